@@ -73,7 +73,7 @@ class Site:
         return outage.duration_ns / 1e9 if outage else 0.0
 
     def last_drill(self) -> drills.Drill:
-        record = drills.parse(self.lab.read(self.other, f"/var/lib/quorate/{drills.NAME}").encode())
+        record = drills.parse(self.lab.read(self.other, f"/var/lib/quorate/{drills.FILE_NAME}").encode())
         assert record is not None
         return record.drills[-1]
 

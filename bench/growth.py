@@ -74,7 +74,7 @@ def change_s(present: str, kind: str, xml: str) -> float:
         at=1,
     )
     began = time.process_time()
-    settled = changes.settled(cib, entry)
+    settled = changes.prepare_for_log(cib, entry)
     if isinstance(settled, Change):
         outcome = apply_guarded(cib, operation_of(settled))
         assert outcome.rc == 0, outcome.message

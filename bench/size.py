@@ -39,12 +39,12 @@ class Cluster:
     """Three simulated nodes with one configuration. Every step gives its virtual and its processor seconds."""
 
     def __init__(self, primitives: int, size: int) -> None:
-        plan = SeedPlan(size=len(NODES), trouble_ns=0, kinds=(), two_node=False, policy="stop")
+        plan = SeedPlan(size=len(NODES), fault_phase_ns=0, kinds=(), two_node=False, no_quorum_policy="stop")
         self._cluster = PlannedCluster(1, plan)
         self._names = size_cibs.primitives(primitives)
         xml = size_cibs.configuration(NODES, primitives, size, POWER, AGENT)
         self._cluster.configuration = SimulatedConfiguration(
-            xml=xml.encode(), exclusive=frozenset(self._names), wanted=dict.fromkeys(self._names, 1)
+            xml=xml.encode(), exclusive=frozenset(self._names), expected_counts=dict.fromkeys(self._names, 1)
         )
 
     def start(self) -> tuple[float, float]:
@@ -58,7 +58,7 @@ class Cluster:
     def lose(self) -> tuple[float, float]:
         """A node loses its power for good."""
         node = self._cluster.nodes[LOST]
-        node.unplugged = True
+        node.is_unplugged = True
         node.power_off()
         return self._until_all_run()
 

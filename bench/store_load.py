@@ -26,7 +26,7 @@ def main(rate: int) -> None:
         for count in itertools.count(1):
             key = b"bench/%s/%d" % (os.uname().nodename.encode(), count % 100)
             change = requests.Do(Transaction((), (Put(key, b"x" * 300),)))
-            store.sendall(frames.frame(requests.encode(requests.StoreQuestion(count, change))))
+            store.sendall(frames.frame(requests.encode(requests.NumberedRequest(count, change))))
             while ready := select.select(
                 [store, sys.stdin], [], [], max(0.0, count / rate - (clock.now() - began) / SECOND)
             )[0]:

@@ -19,14 +19,14 @@ import time
 import zipfile
 from pathlib import Path
 
-from quorate.cli.setup import SetupWork
+from quorate.cli.setup import Installer
 from quorate.tools.installation.layout import (
-    AGENTS,
-    DAEMONS_ELSEWHERE,
-    DAEMONS_OF_DEBIAN,
+    DEBIAN_DAEMON_DIR,
+    DEFAULT_DAEMON_DIR,
+    OCF_AGENTS_DIR,
     OWN_COMMANDS,
+    PACKAGE_UNIT_DIRS,
     SBIN,
-    UNITS_OF_PACKAGES,
     Symlink,
     links,
 )
@@ -185,18 +185,18 @@ def programs(root: Path, architecture: str, again: str) -> list[Symlink]:
 
 
 def place(root: Path, found: list[Symlink]) -> None:
-    SetupWork(root=root).install(
+    Installer(root=root).install(
         [link for link in found if not link.is_contested and link.command not in OWN_COMMANDS[1:]], []
     )
 
 
 def contested(found: list[Symlink]) -> list[str]:
     """Files that quorate links when another package's go, and leaves when they come: the package manager tells of them."""
-    watched = (SBIN, DAEMONS_OF_DEBIAN, DAEMONS_ELSEWHERE, AGENTS, UNITS_OF_PACKAGES[-1])
+    watched = (SBIN, DEBIAN_DAEMON_DIR, DEFAULT_DAEMON_DIR, OCF_AGENTS_DIR, PACKAGE_UNIT_DIRS[-1])
     return [
-        str(link.place)
+        str(link.path)
         for link in found
-        if link.is_contested and any(link.place.is_relative_to(each) for each in watched)
+        if link.is_contested and any(link.path.is_relative_to(each) for each in watched)
     ]
 
 

@@ -19,10 +19,10 @@ from quorate.model.messages.protocol import StatusReply
 from quorate.model.state.fencings import FencingAttempts
 from quorate.model.zones import UTC, LocalTime
 from quorate.tools.doctor import text as doctor_text
-from quorate.tools.doctor.gathering import Gathered
+from quorate.tools.doctor.gathering import GatheredFacts
 from quorate.tools.explain.overview import format_overview
-from quorate.tools.monitor.status import build
-from quorate.tools.monitor.text import BANNER_MARK, render
+from quorate.tools.monitor.status import build_status
+from quorate.tools.monitor.text import BANNER_PREFIX, render
 from tests.console.standin import StandIn, application
 from tests.unit.console.asking import ask
 from tests.unit.core.doctor import clusters
@@ -111,8 +111,8 @@ def _operation(record: object) -> str:
 def told(found: StatusReply) -> Iterator[tuple[str, str]]:
     """Place and text, as its user sees it."""
     now, cib = LocalTime(NOW, UTC), Cib.parse(found.cib or b"")
-    lines = render(build(cib.root, now, reply=found)).splitlines()
-    first = [line for line in lines if line.startswith(BANNER_MARK) or any(each in line for each in _IN_REST)]
+    lines = render(build_status(cib.root, now, reply=found)).splitlines()
+    first = [line for line in lines if line.startswith(BANNER_PREFIX) or any(each in line for each in _IN_REST)]
     yield "crm status", "\n".join(first or ["(no line of its own above the summary)"])
     yield "quorate explain", format_overview(cib.root, NOW, found, as_json=False)
     yield "quorate doctor", _doctor(found, cib)
@@ -128,11 +128,11 @@ def _doctor(found: StatusReply, cib: Cib) -> str:
         for each in found.arbiters
         if each.last == "silent"
     ]
-    tried = {node.name: FencingAttempts(worked_at=NOW - 3600, device="power") for node in found.nodes}
+    tried = {node.name: FencingAttempts(succeeded_at=NOW - 3600, device="power") for node in found.nodes}
     machine, settings = MachineFacts(problems=tuple(silent)), clusters.sized(len(found.nodes))
     facts = clusters.facts(settings, cib, now=NOW, tried=tried, machine=machine, running=Running(status=found))
     diagnosis = examine(facts)
-    gathered = Gathered(facts=facts, looked="quorate.toml, this machine and the running cluster")
+    gathered = GatheredFacts(facts=facts, sources="quorate.toml, this machine and the running cluster")
     paragraphs = doctor_text.format_report(diagnosis, gathered).split("\n\n")[1:]
     return "\n".join([*paragraphs[:-1][:2], "...", paragraphs[-1].splitlines()[-1]])
 

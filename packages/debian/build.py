@@ -9,7 +9,7 @@ from pathlib import Path
 
 from packages import content
 from packages.content import PREFIX, TOP
-from quorate.tools.installation.layout import OWN_COMMANDS, RESTARTS
+from quorate.tools.installation.layout import NEEDRESTART_DIR, OWN_COMMANDS
 
 HERE = Path(__file__).resolve().parent
 AGAIN = "apt-get install --reinstall ./quorate_*.deb"  # no repository has it
@@ -64,10 +64,10 @@ def quorate(root: Path, fields: dict[str, str]) -> Path:
 
 def arbiter(root: Path, fields: dict[str, str]) -> Path:
     content.arbiter(root)
-    (root / RESTARTS.relative_to("/")).mkdir(parents=True)
+    (root / NEEDRESTART_DIR.relative_to("/")).mkdir(parents=True)
     for name in OWN_COMMANDS[1:]:
         unit = f"{name}.service"
-        (root / RESTARTS.relative_to("/") / unit).symlink_to(PREFIX / "share/quorate/needrestart" / unit)
+        (root / NEEDRESTART_DIR.relative_to("/") / unit).symlink_to(PREFIX / "share/quorate/needrestart" / unit)
     documents(root, "quorate-arbiter")
     return pack(root, "quorate-arbiter", fields)
 

@@ -26,9 +26,9 @@ def arguments(words: list[str], up: list[str]) -> list[str]:
 
 if __name__ == "__main__":
     from quorate.cli.lab import lab
-    from quorate.cli.wrapper import carry_out
+    from quorate.cli.wrapper import run_and_exit
     from quorate.lab.lab import left_up
 
-    carry_out(lab, arguments(sys.argv[1:], left_up()))
+    run_and_exit(lab, arguments(sys.argv[1:], left_up()))
 else:
     __path__: list[str] = []  # so Python looks for modules below this one

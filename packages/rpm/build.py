@@ -36,7 +36,7 @@ def quorate(root: Path, architecture: str, fields: dict[str, str]) -> str:
     """Returns what the spec file says of the Python packages in it."""
     found = content.programs(root, architecture, AGAIN)
     shutil.rmtree(root / PREFIX.relative_to("/") / "share/quorate/needrestart")
-    found = [link for link in found if link.place.parent.name != "restart.d"]
+    found = [link for link in found if link.path.parent.name != "restart.d"]
     content.place(root, found)
     programs = root / CHOSEN.parent.relative_to("/")
     (programs / "no-python").write_text(content.filled(HERE / "no-python", fields))

@@ -33,7 +33,7 @@ def installed_directory() -> str:
     return _installed
 
 
-def hold(copy: str) -> None:
+def lock_copy(copy: str) -> None:
     """Keep a copy from being deleted while this process or a fork of it lives. Raises OSError."""
     import fcntl
 

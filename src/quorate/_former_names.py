@@ -40,7 +40,7 @@ FORMER_NAMES = {
 }
 
 
-def present_name(name: str) -> str | None:
+def current_name(name: str) -> str | None:
     """Return the present name of a module, or None if `name` is not a former name."""
     prefix = name
     while prefix and prefix not in FORMER_NAMES:
@@ -51,8 +51,8 @@ def present_name(name: str) -> str | None:
 class _AliasLoader:
     """Loads or runs the present module in place of a former one."""
 
-    def __init__(self, present: str) -> None:
-        self._present = present
+    def __init__(self, current_module: str) -> None:
+        self._current_module = current_module
 
     def create_module(self, spec: "ModuleSpec") -> None:
         """Let Python create the placeholder that `exec_module` replaces."""
@@ -60,11 +60,11 @@ class _AliasLoader:
     def exec_module(self, module: "ModuleType") -> None:
         import importlib
 
-        sys.modules[module.__name__] = importlib.import_module(self._present)
+        sys.modules[module.__name__] = importlib.import_module(self._current_module)
 
     def get_code(self, fullname: str) -> "CodeType":
         """Return the code that `python -m` runs."""
-        source = f"import runpy; runpy.run_module({self._present!r}, run_name='__main__', alter_sys=True)"
+        source = f"import runpy; runpy.run_module({self._current_module!r}, run_name='__main__', alter_sys=True)"
         return compile(source, f"<former name {fullname}>", "exec")
 
 
@@ -72,15 +72,15 @@ class _FormerNameFinder:
     """The entry in `sys.meta_path`. It comes first, or Python would load a second copy of a module in a renamed package."""
 
     def find_spec(self, fullname: str, path: object = None, target: object = None) -> "ModuleSpec | None":
-        present = present_name(fullname)
-        if present is None or fullname == "laboratory":  # That one is a file, which adds names of its own.
+        current_module = current_name(fullname)
+        if current_module is None or fullname == "laboratory":  # That one is a file, which adds names of its own.
             return None
         from importlib.machinery import ModuleSpec
         from importlib.util import find_spec
 
-        if find_spec(present) is None:
+        if find_spec(current_module) is None:
             return None
-        return ModuleSpec(fullname, _AliasLoader(present))  # type: ignore[arg-type]  # importlib.abc is slow to import
+        return ModuleSpec(fullname, _AliasLoader(current_module))  # type: ignore[arg-type]  # importlib.abc is slow to import
 
 
 def install() -> None:

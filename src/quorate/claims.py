@@ -48,7 +48,7 @@ def claim(name: str, *, wait_seconds: float = 0.0) -> Generator[bool]:
         try:
             connection = stack.enter_context(StoreConnection(os.environ))
             guarded = stack.enter_context(closing(GuardedClaim(connection, name)))
-            is_held = guarded.take(wait_seconds=wait_seconds).is_mine
+            is_held = guarded.acquire(wait_seconds=wait_seconds).is_mine
         except CommandFailed as error:
             raise ClaimError(error.message) from None
         if not is_held:

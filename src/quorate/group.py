@@ -126,12 +126,12 @@ class Group:
         self._view: View | None = None
         self._events: deque[Event] = deque()
         self._waiting_bytes = 0
-        self._arrived = asyncio.Event()
+        self._event_arrived = asyncio.Event()
         self._may_read = asyncio.Event()
         self._may_read.set()
         self._end_error: Ended | None = None
         # The outcome of each message in flight, by token.
-        self._sending: dict[int, asyncio.Future[None]] = {}
+        self._pending_sends: dict[int, asyncio.Future[None]] = {}
         self._last_token = 0
         self._writer: asyncio.StreamWriter | None = None
         self._task: asyncio.Task[None] | None = None
@@ -154,7 +154,7 @@ class Group:
             raise self._end_error or Ended(f"group {self.name} has been left")
         self._last_token += 1
         token = self._last_token
-        outcome = self._sending[token] = asyncio.get_running_loop().create_future()
+        outcome = self._pending_sends[token] = asyncio.get_running_loop().create_future()
         self._may_read.set()  # Its outcome arrives behind the events not yet read, so reading must resume.
         request = applications.GroupSend(token=token, payload=bytes(payload))
         self._writer.write(frames.frame(applications.encode(request)))
@@ -165,15 +165,15 @@ class Group:
             await asyncio.wait([outcome])  # The reader task reports the cause.
             outcome.result()
         finally:
-            self._sending.pop(token, None)
+            self._pending_sends.pop(token, None)
 
     async def receive(self) -> Event:
         """Return the next view or message, in order. Raises Ended after the last one."""
         while not self._events:
             if self._end_error is not None:
                 raise self._end_error
-            self._arrived.clear()
-            await self._arrived.wait()
+            self._event_arrived.clear()
+            await self._event_arrived.wait()
         event = self._events.popleft()
         self._waiting_bytes -= _size(event)
         if len(self._events) < _EVENTS_MAX // 2:
@@ -222,15 +222,15 @@ class Group:
         while self._view is None:
             if self._end_error is not None:
                 raise self._end_error
-            self._arrived.clear()
-            await self._arrived.wait()
+            self._event_arrived.clear()
+            await self._event_arrived.wait()
 
     async def _read_events(self, reader: asyncio.StreamReader) -> None:
-        incoming = frames.FrameReader(_FRAME_MAX)
+        frame_reader = frames.FrameReader(_FRAME_MAX)
         cause = "the engine of this node has stopped"
         try:
             while data := await reader.read(_READ_BYTES):
-                for payload in incoming.feed(data):
+                for payload in frame_reader.feed(data):
                     self._on_event(applications.decode_event(payload))
                 if self._waiting_bytes > _WAITING_BYTES_MAX:
                     cause = (
@@ -238,7 +238,7 @@ class Group:
                         "receive them concurrently"
                     )
                     break
-                if len(self._events) >= _EVENTS_MAX and not self._sending:
+                if len(self._events) >= _EVENTS_MAX and not self._pending_sends:
                     self._may_read.clear()
                 await self._may_read.wait()
         except ConnectionError:
@@ -260,16 +260,16 @@ class Group:
             case applications.GroupMessage(token=token):
                 is_own = token is not None
                 self._enqueue(Message(sender=event.sender, payload=event.payload, is_own=is_own))
-                outcome = self._sending.get(token) if token is not None else None
+                outcome = self._pending_sends.get(token) if token is not None else None
                 if outcome is not None and not outcome.done():
                     outcome.set_result(None)
             case applications.GroupLost(token=token, cause=cause):
-                outcome = self._sending.get(token)
+                outcome = self._pending_sends.get(token)
                 if outcome is not None and not outcome.done():
                     outcome.set_exception(MessageLost(f"a message to group {self.name}: {cause}"))
             case applications.GroupEnded(cause=cause):
                 self._end(cause)
-        self._arrived.set()
+        self._event_arrived.set()
 
     def _enqueue(self, event: Event) -> None:
         self._events.append(event)
@@ -279,11 +279,11 @@ class Group:
         """End the membership. Only the first cause is kept. Events that arrived earlier can still be received."""
         if self._end_error is None:
             self._end_error = Ended(f"group {self.name}: {cause}")
-        for outcome in self._sending.values():
+        for outcome in self._pending_sends.values():
             if not outcome.done():
                 outcome.set_exception(self._end_error)
         self._may_read.set()
-        self._arrived.set()
+        self._event_arrived.set()
 
 
 def _size(event: Event) -> int:

@@ -56,7 +56,7 @@ def samples(key: str, agreed: Agreed) -> list[Sample]:
         Sample(protocol.FenceHistory(**common), protocol.FenceHistory(**other, clear=True)),
         Sample(protocol.NodeRemove(**named, node="n9")),
         Sample(protocol.Shutdown(**named, node="n9")),
-        Sample(protocol.TakeoverAsked(**named, node="n9", word="no")),
+        Sample(protocol.TakeoverAsked(**named, node="n9", decision="no")),
         Sample(protocol.ArbitersQuery(**common)),
         Sample(protocol.TroublesQuery(**common)),
         Sample(protocol.AlertRaised(**common)),

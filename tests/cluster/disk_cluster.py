@@ -169,7 +169,7 @@ class DiskCluster:
         for node in NODES:
             os.link(self.disk, f"{self.lab.directory}/{node}/lib/{os.path.basename(DEVICE)}")
         keys = tuple(form.derive_key(key.secret) for key in authkey.parse(key_file, "authkey"))
-        disk_setup.make_disk(Path(self.disk), "laboratory", (1, 2), keys)
+        disk_setup.create_disk(Path(self.disk), "laboratory", (1, 2), keys)
 
     def close(self) -> None:
         for watchdog in self.watchdogs.values():

@@ -31,7 +31,7 @@ def with_remote(plan: Plan, name: str = FAR) -> Plan:
     """One more machine."""
     grown = dataclasses.replace(plan, nodes=(*plan.nodes, name))
     cluster = authkey.parse(plan.files["/etc/quorate/authkey"][0], "the laboratory's key")
-    own = remote_key.render(remote_key.derive(cluster, "laboratory", name))
+    own = remote_key.render(remote_key.derive_remote_key(cluster, "laboratory", name))
     nothing = {path: ("", 0o600) for path in ("/etc/quorate/quorate.toml", "/etc/quorate/authkey")}
     return dataclasses.replace(
         grown,

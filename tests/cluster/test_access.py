@@ -8,7 +8,7 @@ from typing import get_args
 import pytest
 
 from quorate.model.messages import protocol
-from quorate.model.messages.permissions import ROWS, RequestRights, Share, format_grants
+from quorate.model.messages.permissions import REQUEST_RIGHTS, RequestRights, Share, format_grants
 from quorate.model.settings.agreed import Agreed
 
 from .access_helpers import agreed, as_user, is_refused, samples  # noqa: F401 - fixtures
@@ -53,7 +53,7 @@ def is_as_said(
 def test_every_request_has_a_sample(agreed: Agreed) -> None:  # noqa: F811
     asked = [type(sample.within) for sample in samples("k", agreed)]
     assert len(asked) == len(set(asked)) and set(asked) == set(get_args(protocol.Request)) == {
-        row.request for row in ROWS
+        row.request for row in REQUEST_RIGHTS
     }
 
 
@@ -72,7 +72,7 @@ def test_each_role_gets_what_the_table_says(cluster: PeopleCluster, agreed: Agre
             answers = iter(cluster.ask(user, asked))
             for kind, sample in given.items():
                 within, beyond = next(answers), next(answers) if sample.beyond is not None else None
-                row = next(row for row in ROWS if row.request is kind)
+                row = next(row for row in REQUEST_RIGHTS if row.request is kind)
                 if not is_as_said(
                     row, format_grants(row)[column], within, beyond, has_beyond=sample.beyond is not None
                 ):

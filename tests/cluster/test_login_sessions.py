@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.host.services.groups import own_group
+from quorate.host.services.groups import cgroup_of_process
 from tests.waiting import until
 
 pytestmark = [pytest.mark.namespaces, pytest.mark.soak]
@@ -98,7 +98,7 @@ def test_a_service_keeps_what_logind_gives_its_user_until_the_cluster_stops_it(t
 
 def run_machine(directory: Path) -> str:
     """Boot a container that has the files of `directory`/files, wait until it has powered off, and return what it has written."""
-    group = own_group() / f"login-sessions-{os.getpid()}"
+    group = cgroup_of_process() / f"login-sessions-{os.getpid()}"
     script = f"""echo 0 >{group}/cgroup.procs; mkdir top; mount -t tmpfs test top; mkdir top/none; cp -a files top/upper
         unshare --net --mount --uts --ipc --pid --cgroup --fork --kill-child \\
             sh {ROOT}/tests/machines/installation/boot n1 / "$PWD/top" "$PWD/top/none" {uuid.uuid4()}

@@ -59,7 +59,9 @@ class Told:
         (self.serving,) = proved.watch.serving_nodes("address")
         self.other = next(node for node in NODES if node != self.serving)
         texts = [self.text(row) for row in rows]
-        self._proof = prove(settings, cib, select=lambda fault: fault.text in texts, seeds=1, recorded=measured)
+        self._proof = prove(
+            settings, cib, select=lambda fault: fault.text in texts, seeds=1, recorded_durations=measured
+        )
 
     def text(self, row: str) -> str:
         return row.format(active=self.serving, other=self.other)
@@ -134,12 +136,12 @@ def _play(played: Played, row: str, after: contextlib.ExitStack) -> tuple[Ending
     told = played.told()
     verdict = told.verdict(row)
     names = {told.serving: active, told.other: other}  # of the proof -> here
-    ends = {names[node] for node in verdict.worst.where["address"]}
+    ends = {names[node] for node in verdict.worst_run.placement["address"]}
     hit = {names[node] for node in NODES if f"{node} loses power" in verdict.text or f"{node} hangs" in verdict.text}
-    fenced = {names[node] for node in (*verdict.worst.fenced, *verdict.worst.struck)} - hit
+    fenced = {names[node] for node in (*verdict.worst_run.fenced, *verdict.worst_run.self_fenced)} - hit
     struck = boottime_ns()
     played.kind.rows[row](Ground(cluster, active, other, after))
-    time.sleep(STAYS_S if verdict.word >= FaultOutcome.STAYS_DOWN else SEEN_S)
+    time.sleep(STAYS_S if verdict.outcome >= FaultOutcome.STAYS_DOWN else SEEN_S)
     told_ending = (ends, fenced)
 
     def ending() -> Ending:
@@ -152,7 +154,7 @@ def _play(played: Played, row: str, after: contextlib.ExitStack) -> tuple[Ending
         cluster.lab.await_answer(boottime_ns(), 60)
         outage = cluster.lab.outage(struck)
         assert outage is not None
-        told_ms = max(verdict.worst.away_ms.get(each, 0) for each in WEB_RESOURCES)  # what the client asks
+        told_ms = max(verdict.worst_run.outage_ms.get(each, 0) for each in WEB_RESOURCES)  # what the client asks
         tell(f"{played.name}, {row}: told {told_ms / 1000:.1f} s, seen", outage.duration_ns / 1e9)
     return seen, told_ending
 

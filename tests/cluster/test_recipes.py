@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator
 import pytest
 
 from quorate.model.messages import protocol
-from quorate.model.messages.permissions import ROWS, Share
+from quorate.model.messages.permissions import REQUEST_RIGHTS, Share
 from tests.recipes import HARM, PROMISED, reader, recipes
 
 from .access_helpers import agreed, as_user, is_refused, samples  # noqa: F401 - a fixture
@@ -70,7 +70,7 @@ def check_role(cluster: PeopleCluster, what: str, agreed: object) -> None:  # no
     for section, xml in before.items():
         lab.run("n1", ["cibadmin", "--replace", "--scope", section, "--xml-text", xml])
 
-    closed = {row.request for row in ROWS if row.share is Share.NOTHING}
+    closed = {row.request for row in REQUEST_RIGHTS if row.share is Share.NOTHING}
     asked = [sample.within for sample in samples(name, agreed) if type(sample.within) in closed]  # type: ignore[arg-type]
     assert [
         type(each).__name__

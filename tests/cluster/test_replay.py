@@ -55,14 +55,14 @@ def test_a_takeover_is_played_again(cluster: Cluster, tmp_path: Path) -> None:
     cluster.lab.run(others[0], ["sleep", "2"])  # what was heard is written within a second
     fetch(cluster, others, tmp_path)
     found = find_recordings(tmp_path)
-    assert not found.problems and sorted(found.films) == others
-    for films in found.films.values():
+    assert not found.problems and sorted(found.segments_by_node) == others
+    for films in found.segments_by_node.values():
         for film in films:
             player = Player(film)
             events = sum(1 for _ in player.steps())
             assert events > 50 and not player.problem
-            assert player.differing == 0
-    text = "\n".join(replay.lines(tmp_path, None, others[0], None))
+            assert player.differing_count == 0
+    text = "\n".join(replay.format_replay(tmp_path, None, others[0], None))
     assert f"{serving}  absent" in text and f"{serving} is fenced" in text
 
 
@@ -74,9 +74,9 @@ def test_a_report_brings_the_recordings_of_all_nodes_without_secrets(cluster: Cl
     path = tmp_path / "played.tar.bz2"
     path.write_bytes(base64.b64decode(cluster.lab.run("n1", ["base64", "-w0", "/run/played.tar.bz2"]).stdout))
     found = find_recordings(path)
-    assert not found.problems and sorted(found.films) == sorted(NODES)
-    for films in found.films.values():
+    assert not found.problems and sorted(found.segments_by_node) == sorted(NODES)
+    for films in found.segments_by_node.values():
         player = Player(films[-1])
-        assert sum(1 for _ in player.steps()) and not player.problem and player.differing == 0
+        assert sum(1 for _ in player.steps()) and not player.problem and player.differing_count == 0
         document = player.manager.state.cib.serialize()
         assert b"db_password" in document and SECRET.encode() not in document

@@ -12,7 +12,7 @@ from xml.sax.saxutils import quoteattr
 import pytest
 
 from quorate.lab.stacks.quorate import BIN
-from quorate.model.escaping import UNSEEN
+from quorate.model.escaping import UNSAFE_CHARACTERS
 from quorate.model.messages import protocol
 
 from .people import MEMBERS, PeopleCluster
@@ -131,7 +131,7 @@ def test_no_command_forges_a_line_or_moves_a_cursor(cluster: PeopleCluster, comm
         text = told(cluster, command, at_a_terminal=at_a_terminal)
         text = without_colours(text) if at_a_terminal else text
         assert "Traceback" not in text
-        assert not UNSEEN.search(text), text
+        assert not UNSAFE_CHARACTERS.search(text), text
         assert not [
             line
             for line in text.split("\n")
@@ -142,7 +142,7 @@ def test_no_command_forges_a_line_or_moves_a_cursor(cluster: PeopleCluster, comm
 @pytest.mark.parametrize("command", DOCUMENTS)
 def test_a_document_does_nothing_to_a_terminal(cluster: PeopleCluster, command: str) -> None:
     text = told(cluster, command, at_a_terminal=True)
-    assert text and not UNSEEN.search(without_colours(text)), text
+    assert text and not UNSAFE_CHARACTERS.search(without_colours(text)), text
 
 
 def test_who_made_the_last_change_is_told_by_the_cluster(cluster: PeopleCluster) -> None:
@@ -154,4 +154,4 @@ def test_the_log_of_the_node_has_one_line_for_each_entry(cluster: PeopleCluster)
     logs = cluster.lab.run(
         "n1", ["sh", "-c", "cat $(find /var/log /run/quorate -name '*.log' -type f)"], check=False
     ).stdout
-    assert logs and not UNSEEN.search(logs) and FORGED not in logs.split("\n")
+    assert logs and not UNSAFE_CHARACTERS.search(logs) and FORGED not in logs.split("\n")

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from quorate.model.cib import Cib, options_at
-from quorate.model.migration.configuration import active_nodes_by_resource, differences, first_cib
+from quorate.model.migration.configuration import active_nodes_by_resource, build_first_cib, configuration_differences
 from quorate.model.migration.members import Member
 from tests.conformance.shared import shared
 
@@ -24,9 +24,9 @@ def test_every_configuration_of_the_corpus_can_be_taken_over() -> None:
         members = [
             Member(name=name, id=n, former_id=str(n), votes=1, addresses={}) for n, name in enumerate(names, start=1)
         ]
-        first = first_cib(cib, members, cluster="shop", version="1", engine="heartbeat")
+        first = build_first_cib(cib, members, cluster="shop", version="1", engine="heartbeat")
         assert options_at(first, 0).maintenance_mode, path.name
         assert active_nodes_by_resource(first) == {
             resource: kept for resource, nodes in active_nodes_by_resource(cib).items() if (kept := nodes & set(names))
         }, path.name
-        list(differences(cib, members, 0))
+        list(configuration_differences(cib, members, 0))

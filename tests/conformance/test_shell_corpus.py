@@ -44,7 +44,7 @@ def test_every_configuration_survives_being_shown_and_loaded(tmp_path: Path) -> 
     lost = []
     for path in sorted(place.glob("*.xml"))[::EACH]:
         shown = _session(path)
-        text = shown.staged.text(shown.staged.objects(), plain=True) + "\n"
+        text = shown.staged.format_objects(shown.staged.objects(), plain=True) + "\n"
         empty = tmp_path / "empty.xml"
         empty.write_text(EMPTY.format(schema=shown.staged.cib.root.get("validate-with")))
         loaded = _session(empty)

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from quorate.console.pages import paths
 from quorate.console.values import Answer, Standby
-from quorate.console.web.guard import HEADERS
+from quorate.console.web.guard import SECURITY_HEADERS
 from tests.console import chromium, samples
 from tests.console.standin import Entrance, StandIn, application, served
 from tests.waiting import PATIENCE_SECONDS
@@ -65,7 +65,7 @@ def cluster() -> StandIn:
 
 @pytest.fixture
 def entrance(cluster: StandIn) -> Entrance:
-    return application(cluster, HEADERS)
+    return application(cluster, SECURITY_HEADERS)
 
 
 @pytest.fixture

@@ -166,7 +166,7 @@ class RealCluster:
     def configure(self, node: RealNode, name: str | None = None, key: authkey.AuthKey | None = None) -> None:
         """Write the node's files; `name` and `key` other than the cluster's make a stranger of it."""
         key_file = node.directory / "authkey"
-        key_file.write_text(authkey.render([key or self.key]))
+        key_file.write_text(authkey.format_key_file([key or self.key]))
         key_file.chmod(0o600)
         lines = [
             f'cluster = "{name or self.name}"',

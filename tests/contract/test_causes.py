@@ -48,7 +48,7 @@ class Node:
         more = {"multicast": 'group = "239.192.7.1"\n'}.get(kind, "")
         nodes = "".join(f'[[nodes]]\nname = "{name}"\nid = {number}\n' for number, name in enumerate(NAMES, start=1))
         key = self.directory / "authkey"
-        key.write_text(authkey.render([authkey.AuthKey(epoch=1, secret=secret)]))
+        key.write_text(authkey.format_key_file([authkey.AuthKey(epoch=1, secret=secret)]))
         key.chmod(0o600)
         (self.directory / "quorate.toml").write_text(
             f'cluster = "{cluster}"\nnode = "{self.name}"\nkey_file = "{key}"\ntoken_ms = 600\n'

@@ -48,7 +48,7 @@ class Node:
         elif isinstance(request, rq.Release) and self.holder == request.holder and not self.is_slow:
             self.holder = None
         if self.is_slow:
-            return rq.Unavailable("slow", may_count=True)
+            return rq.Unavailable("slow", may_take_effect=True)
         return rq.Claimed(request.name, "" if self.holder is None else "n1", is_mine=self.holder == request.holder)
 
     def start(self, *words: str) -> subprocess.Popen[bytes]:
@@ -184,7 +184,7 @@ def test_a_renewal_that_the_store_reads_after_the_release_is_undone(node: Node) 
         reply = node.answer(request)
         if isinstance(request, rq.Claim) and len(node.store.asked) > 1:
             (node.directory / "alive").unlink(missing_ok=True)
-            return rq.Unavailable("slow", may_count=True)
+            return rq.Unavailable("slow", may_take_effect=True)
         if isinstance(request, rq.Release) and node.store.asked.count(request) == 1:
             node.holder = request.holder  # the renewal takes effect now
         return reply

@@ -111,7 +111,7 @@ def test_a_node_on_the_embedded_engine_names_a_peer_on_corosync(driver: Corosync
     """One cluster, two engines: they cannot hear each other, and the embedded one says why."""
     one, two = driver.node(1), driver.node(2)
     key_file = one.directory / "authkey"
-    key_file.write_text(authkey.render([authkey.AuthKey(epoch=1, secret=bytes(32))]))
+    key_file.write_text(authkey.format_key_file([authkey.AuthKey(epoch=1, secret=bytes(32))]))
     key_file.chmod(0o600)
     text = one.config.read_text().replace('engine = "corosync"', f'key_file = "{key_file}"')
     one.config.write_text(text)

@@ -12,7 +12,7 @@ import pytest
 from click.testing import CliRunner
 
 from quorate.cli.main import quorate
-from quorate.host.engine.seal import Seal
+from quorate.host.engine.seal import PacketCipher
 from quorate.model.engine import group, wire
 from quorate.model.files import authkey
 
@@ -67,16 +67,16 @@ def trio(tmp_path: Path) -> Iterator[RealCluster]:
 
 def test_a_key_is_changed_without_losing_anybody(trio: RealCluster) -> None:
     before = views(trio)
-    recorded = Seal((trio.key,), trio.name, 2, 77).seal(0, wire.encode(wire.GoodBye("x")))
+    recorded = PacketCipher((trio.key,), trio.name, 2, 77).seal(0, wire.encode(wire.GoodBye("x")))
     keygen(trio.nodes[0], "--rotate")
     code, said = key(trio, 1, "reload")
     assert code == 0 and "sends with epoch 1 and accepts 2 and 1" in said
     trio.until(lambda: "epoch 2 has not been seen on it" in key(trio, 1, "status")[1])
     trio.until(lambda: "key-epoch" in trio.nodes[1].diagnoses)  # who lacks it says so as well
-    trio.until(lambda: told(trio.nodes[0]) == group.KeyState(newest=2, sends=1, behind=(2, 3)))
+    trio.until(lambda: told(trio.nodes[0]) == group.KeyState(newest=2, sending_epoch=1, behind=(2, 3)))
     copy(trio, 2, 3)
     assert key(trio, 2, "reload")[0] == 0
-    trio.until(lambda: told(trio.nodes[0]) == group.KeyState(newest=2, sends=1, behind=(3,)))
+    trio.until(lambda: told(trio.nodes[0]) == group.KeyState(newest=2, sending_epoch=1, behind=(3,)))
     trio.nodes[2].signal(signal.SIGHUP)  # or so
     trio.until(lambda: all("sends with epoch 2" in key(trio, n, "status")[1].splitlines()[0] for n in (1, 2, 3)))
     trio.until(lambda: "quorate keygen --finish" in key(trio, 3, "status")[1])
@@ -85,7 +85,7 @@ def test_a_key_is_changed_without_losing_anybody(trio: RealCluster) -> None:
     for number in (1, 2, 3):
         assert key(trio, number, "reload")[0] == 0
     trio.until(lambda: all("accepts 2\n" in key(trio, n, "status")[1] for n in (1, 2, 3)))
-    trio.until(lambda: all(told(node) == group.KeyState(newest=2, sends=2, behind=()) for node in trio.nodes))
+    trio.until(lambda: all(told(node) == group.KeyState(newest=2, sending_epoch=2, behind=()) for node in trio.nodes))
     for node in trio.nodes:
         node.submit(1, b"under the new key")
     trio.until(lambda: all(len(node.delivered) == 3 for node in trio.nodes))
@@ -124,7 +124,7 @@ def test_a_file_that_cannot_be_used_leaves_the_running_keys(trio: RealCluster) -
     path.write_text(good[:-20])
     code, said = key(trio, 1, "reload")
     assert code == 78 and "this is not a key of quorate or it is damaged" in said
-    path.write_text(authkey.render([authkey.AuthKey(epoch=1, secret=os.urandom(32))]))
+    path.write_text(authkey.format_key_file([authkey.AuthKey(epoch=1, secret=os.urandom(32))]))
     code, said = key(trio, 1, "reload")
     assert code == 78 and "the key of epoch 1 is another than the one in use" in said
     path.unlink()
@@ -151,7 +151,7 @@ def test_a_node_with_a_key_of_its_own_gets_the_clusters_and_is_back(trio: RealCl
     """Somebody has typed `quorate keygen` there once more."""
     third = trio.nodes[2]
     third.kill()
-    key_file(third).write_text(authkey.render([authkey.AuthKey(epoch=1, secret=os.urandom(32))]))
+    key_file(third).write_text(authkey.format_key_file([authkey.AuthKey(epoch=1, secret=os.urandom(32))]))
     third.start()
     third.connect()
     third.send(group.Join(incarnation=9))

@@ -15,9 +15,9 @@ from pathlib import Path
 
 import pytest
 
-from quorate.arbiter_servers.lock_service.config import Etcd
+from quorate.arbiter_servers.lock_service.config import EtcdConfig
 from quorate.arbiter_servers.lock_service.etcd_store import EtcdStore
-from quorate.arbiter_servers.lock_service.store import Batch, Contents, StoreError
+from quorate.arbiter_servers.lock_service.store import Batch, StoreContents, StoreError
 from quorate.core.locks import Lock
 from tests.ports import free_port
 from tests.waiting import PATIENCE_SECONDS, until
@@ -67,7 +67,7 @@ def etcd(process: EtcdProcess) -> str:
 
 
 def _answers(url: str) -> bool:
-    store = EtcdStore(Etcd(endpoints=(url,), prefix="/probe"))
+    store = EtcdStore(EtcdConfig(endpoints=(url,), prefix="/probe"))
     try:
         store.load()
     except StoreError:
@@ -77,8 +77,8 @@ def _answers(url: str) -> bool:
     return True
 
 
-def contents(url: str, prefix: str, run: Path | None = None) -> Contents:
-    store = EtcdStore(Etcd(endpoints=(url,), prefix=prefix), run_directory=run)
+def contents(url: str, prefix: str, run: Path | None = None) -> StoreContents:
+    store = EtcdStore(EtcdConfig(endpoints=(url,), prefix=prefix), run_directory=run)
     try:
         return store.load()
     finally:
@@ -90,7 +90,7 @@ def batch(*locks: Lock, token: int = 1, is_settled: bool = False) -> Batch:
 
 
 def test_what_was_written_is_read_again(tmp_path: Path, etcd: str):
-    chosen = Etcd(endpoints=("http://127.0.0.1:1", etcd), prefix="/again")  # the first does not answer
+    chosen = EtcdConfig(endpoints=("http://127.0.0.1:1", etcd), prefix="/again")  # the first does not answer
     store = EtcdStore(chosen, run_directory=tmp_path)
     first = store.load()
     assert (first.locks, first.is_new) == ((), True)
@@ -109,7 +109,7 @@ def test_what_was_written_is_read_again(tmp_path: Path, etcd: str):
 
 
 def test_who_starts_later_ends_the_former(etcd: str):
-    former, later = (EtcdStore(Etcd(endpoints=(etcd,), prefix="/two")) for _ in range(2))
+    former, later = (EtcdStore(EtcdConfig(endpoints=(etcd,), prefix="/two")) for _ in range(2))
     former.load()
     former.write(batch(Lock(name="web", owner="n1", token=1, lease_ms=5)))
     assert [lock.owner for lock in later.load().locks] == ["n1"]
@@ -123,7 +123,7 @@ def test_who_starts_later_ends_the_former(etcd: str):
 
 
 def test_an_etcd_from_a_backup_ends_the_service_and_counts_as_new(tmp_path: Path, process: EtcdProcess):
-    chosen = Etcd(endpoints=(process.url,), prefix="/old")
+    chosen = EtcdConfig(endpoints=(process.url,), prefix="/old")
     store = EtcdStore(chosen, run_directory=tmp_path)
     last = store.load().last_token + 10**9
     store.write(batch(token=last, is_settled=True))
@@ -158,7 +158,7 @@ def test_an_endpoint_that_hangs_or_does_not_tell_what_it_did_stops_nothing(tmp_p
         threading.Thread(target=mute.serve_forever, daemon=True).start()
         hangs, tells_nothing = (f"http://127.0.0.1:{port}" for port in (deaf.getsockname()[1], mute.server_port))
         for endpoints, is_new in (((hangs, tells_nothing, etcd), True), ((tells_nothing, etcd), False)):
-            chosen = Etcd(endpoints=endpoints, prefix="/mute", timeout_ms=1_000)
+            chosen = EtcdConfig(endpoints=endpoints, prefix="/mute", timeout_ms=1_000)
             store = EtcdStore(chosen, run_directory=tmp_path)
             assert store.load().is_new is is_new
             store.close()
@@ -172,7 +172,7 @@ def test_an_endpoint_that_hangs_or_does_not_tell_what_it_did_stops_nothing(tmp_p
 
 def test_no_etcd_is_one_sentence():
     with pytest.raises(StoreError, match=r"^etcd: http://127.0.0.1:1: Connection refused$"):
-        EtcdStore(Etcd(endpoints=("http://127.0.0.1:1",))).load()
+        EtcdStore(EtcdConfig(endpoints=("http://127.0.0.1:1",))).load()
 
 
 def test_the_history_is_linearizable_with_etcd_too(tmp_path: Path, etcd: str):

@@ -17,7 +17,7 @@ import msgspec
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
-from quorate.console.metrics.drbd import Drbd, parse_resources
+from quorate.console.metrics.drbd import DrbdState, parse_resources
 from quorate.console.metrics.page import format_durations, format_metrics
 from quorate.model.messages.protocol import OpenQuestion, StatusReply
 from tests.build import monitored
@@ -48,7 +48,7 @@ def page_of(reply: StatusReply, number: int) -> bytes:
 
 def troubles() -> Iterator[bytes]:
     """All that an alert is about, in clusters of their own."""
-    question = OpenQuestion(id="takeover:db2:b", node="db2", words=("now", "no"), text="db2 was lost")
+    question = OpenQuestion(id="takeover:db2:b", node="db2", choices=("now", "no"), text="db2 was lost")
     ill = msgspec.structs.replace(
         NODE_LOST,
         cluster="ill",
@@ -57,7 +57,7 @@ def troubles() -> Iterator[bytes]:
         arbiters=(clusters.arbiter("silent"),),
         questions=(question,),
     )
-    drbd = Drbd(resources=parse_resources(DRBD), split_brains=(("data", "0"),))
+    drbd = DrbdState(resources=parse_resources(DRBD), split_brains=(("data", "0"),))
     yield format_metrics(facts(ill, missing=frozenset({"/dev/shared"}), drbd=drbd))
     states = clusters.state(1, clusters.ON_DB1) + clusters.state(2, clusters.ON_DB2)
     maintained = clusters.demo_cib(states, options=clusters.pair("maintenance-mode", "true"))
@@ -229,7 +229,7 @@ def test_each_panel_of_the_own_dashboard_shows_something(server: Prometheus, pan
 
 @pytest.mark.parametrize("reply", [*JOBS.values(), None])
 def test_promtool_has_nothing_to_say_of_the_page(reply: StatusReply | None) -> None:
-    known = Drbd(resources=parse_resources(DRBD), split_brains=(("data", "0"),))
+    known = DrbdState(resources=parse_resources(DRBD), split_brains=(("data", "0"),))
     page = format_metrics(facts(reply, drbd=known)) + format_durations({"pacemaker": 0.01})
     checked = subprocess.run([prometheus.TOOL, "check", "metrics"], input=page, capture_output=True)
     assert (checked.returncode, checked.stdout, checked.stderr) == (0, b"", b"")
@@ -350,4 +350,6 @@ def test_a_peer_without_a_disk_on_purpose_is_no_danger(
 ) -> None:
     peer = {"volume": 0, "peer-disk-state": disk, "peer-client": is_client}
     told = json.dumps([{"name": "data", "connections": [{"peer-node-id": 2, "peer_devices": [peer]}]}]).encode()
-    check_firing(tmp_path, format_metrics(facts(HEALTHY, drbd=Drbd(resources=parse_resources(told)))), 30, expected)
+    check_firing(
+        tmp_path, format_metrics(facts(HEALTHY, drbd=DrbdState(resources=parse_resources(told)))), 30, expected
+    )

@@ -11,7 +11,7 @@ import pytest
 
 from quorate.host.arbiters import open_driver
 from quorate.host.manager import link_watch
-from quorate.host.manager.link_watch import LinkWatch
+from quorate.host.manager.link_watch import LinkDiagnoser
 from quorate.host.probes import ProbeError, echo, interface, neighbour
 from quorate.model import network as packets
 from quorate.model.arbiters import ArbiterAnswer, Verdict
@@ -166,7 +166,7 @@ def test_two_links_over_one_switch_are_no_address_used_twice(network: Network, m
     async def told_cause() -> str:
         told: asyncio.Future[str] = asyncio.get_running_loop().create_future()
         settings = Settings.parse(text, "quorate.toml")
-        watch = LinkWatch(settings, lambda severity, code, fields: told.set_result(code))
+        watch = LinkDiagnoser(settings, lambda severity, code, fields: told.set_result(code))
         watch.on_event(group.LinkChanged(peer=NodeId(2), link="net0", up=False, cause="silent"))
         try:
             return await asyncio.wait_for(told, PATIENCE_SECONDS)

@@ -16,7 +16,7 @@ from pathlib import Path
 import pytest
 
 from quorate.host import clock
-from quorate.host.engine.seal import Seal
+from quorate.host.engine.seal import PacketCipher
 from quorate.model.engine import group, wire
 from quorate.model.files import authkey
 from quorate.model.ids import MILLISECOND
@@ -158,15 +158,15 @@ def test_an_attackers_packets_are_told_and_change_nothing(tmp_path: Path) -> Non
             attacker.bind(("127.0.0.9", 0))
             attacker.sendto(b"garbage", target)
             attacker.sendto(os.urandom(100), target)
-            attacker.sendto(Seal((cluster.key,), "other", 2, 5).seal(0, beat), target)
-            attacker.sendto(Seal((cluster.key,), cluster.name, 1, 5).seal(0, beat), target)
-            attacker.sendto(Seal((wrong,), cluster.name, 1, 6).seal(0, beat), target)
+            attacker.sendto(PacketCipher((cluster.key,), "other", 2, 5).seal(0, beat), target)
+            attacker.sendto(PacketCipher((cluster.key,), cluster.name, 1, 5).seal(0, beat), target)
+            attacker.sendto(PacketCipher((wrong,), cluster.name, 1, 6).seal(0, beat), target)
             expected = {"garbage", "foreign-cluster", "unknown-node", "address-mismatch", "duplicate-id", "wrong-key"}
 
             def insists() -> bool:
                 """With these a node is patient: they could be of settings that it gets in a moment."""
                 for claimed in (2, 77):
-                    attacker.sendto(Seal((cluster.key,), cluster.name, claimed, 5).seal(0, beat), target)
+                    attacker.sendto(PacketCipher((cluster.key,), cluster.name, claimed, 5).seal(0, beat), target)
                 return cluster.nodes[0].diagnoses >= expected
 
             cluster.until(insists)

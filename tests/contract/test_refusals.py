@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from quorate.host.manager.icmp_refusals import Refusals, parse_refusal, parse_refusal6
+from quorate.host.manager.icmp_refusals import IcmpRefusalListener, parse_refusal, parse_refusal6
 from quorate.model.engine import group
 from quorate.model.settings import UdpLink
 
@@ -32,8 +32,8 @@ def test_a_kernel_without_an_engine_is_heard_and_a_busy_port_is_not(version: int
     heard: list[group.Diagnosis] = []
 
     async def listen() -> None:
-        refusals = Refusals(three_nodes(version), heard.append)
-        assert refusals.begin() == ""
+        refusals = IcmpRefusalListener(three_nodes(version), heard.append)
+        assert refusals.start() == ""
         with socket.socket(family, socket.SOCK_DGRAM) as sender:
             sender.sendto(b"to a port that is not the engine's", (place(2), PORT + 1))
             sender.sendto(b"to one that is", (place(3), PORT))

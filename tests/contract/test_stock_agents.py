@@ -48,7 +48,7 @@ async def _cycle(agent: str, run_directory: Path, parameters: dict[str, str]) ->
         )
         answer = await got.get()
         while isinstance(
-            answer, (ev.ServiceNews, ev.AgentSlow)
+            answer, (ev.ServiceStopHint, ev.AgentSlow)
         ):  # that the address is gone, which `stop` was asked for
             answer = await got.get()
         assert isinstance(answer, ev.AgentExited)

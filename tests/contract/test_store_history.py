@@ -120,7 +120,7 @@ class Talk:
             if self._streams is None:
                 self._streams = await asyncio.open_unix_connection(str(self._path))
             reader, writer = self._streams
-            writer.write(frames.frame(rq.encode(rq.StoreQuestion(1, request))))  # type: ignore[arg-type]
+            writer.write(frames.frame(rq.encode(rq.NumberedRequest(1, request))))  # type: ignore[arg-type]
             async with asyncio.timeout(8):
                 return rq.decode_answer(await frames.read(reader, rq.FRAME_BYTES_MAX)).answer
         except (OSError, EOFError):
@@ -157,10 +157,10 @@ class Client:
         try:
             answer = await self._talk.ask(request)
         except (OSError, EOFError):
-            answer = rq.Unavailable("lost", may_count=True)
+            answer = rq.Unavailable("lost", may_take_effect=True)
             await asyncio.sleep(0.05)
         if isinstance(answer, rq.Unavailable):
-            if answer.may_count and operation != "look":
+            if answer.may_take_effect and operation != "look":
                 self._note(key, operation, called, "none", token=self._tokens[key])
                 self._tokens[key] = 0  # a look will tell
             return None, called
@@ -196,7 +196,7 @@ class Client:
 
     async def _look(self, key: bytes) -> None:
         answer, called = await self._ask(key, "look", rq.Read(key))
-        if not isinstance(answer, rq.Found):
+        if not isinstance(answer, rq.ReadResult):
             return
         if not answer.rows:
             self._tokens[key] = 0

@@ -16,7 +16,7 @@ import pytest
 from quorate.model.arbiters import Arbiter
 from quorate.model.engine import group
 from quorate.model.settings import Quorum, Settings
-from quorate.model.settings.corosync_change import plan
+from quorate.model.settings.corosync_change import plan_reloads
 
 from . import real_corosync
 from .engine_contract_cases import TOKEN, TOKEN_MS, views
@@ -112,7 +112,7 @@ def test_an_arbiter_that_is_added_lifts_the_veto_of_half(make: Make, has_arbiter
     )
     for following in (alone, helped) if has_arbiter else (alone,):
         for node in (driver.node(1), driver.node(2)):
-            node.conf.write_text(plan(node.conf.read_text(), present, following).final)
+            node.conf.write_text(plan_reloads(node.conf.read_text(), present, following).final)
         run("ip", "netns", "exec", driver.node(1).namespace, "corosync-cfgtool", "-R")
         present = following
     driver.kill(2)

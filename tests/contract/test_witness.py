@@ -175,7 +175,7 @@ def test_exactly_one_side_goes_on_and_the_losers_power_is_cut(service: Service) 
     async def scenario() -> None:
         async with service.drivers() as (one, two):
             await one._send_state(NodeFacts(members=("n1", "n2")))
-            await two._send_state(NodeFacts(members=("n1", "n2"), serves=4))
+            await two._send_state(NodeFacts(members=("n1", "n2"), active_resources=4))
             lost, won = await contest(one, two)
             assert (lost.verdict, won.verdict) == (Verdict.HELD, Verdict.GRANTED)  # n2 serves
             assert won.token > 0 and won.holder == "n2"
@@ -259,7 +259,7 @@ def test_a_switch_that_fails_is_tried_again_while_the_grant_lasts(service: Servi
 
     async def scenario() -> None:
         async with service.drivers() as (one, two):
-            await one._send_state(NodeFacts(members=("n1", "n2"), serves=1))
+            await one._send_state(NodeFacts(members=("n1", "n2"), active_resources=1))
             await two._send_state(NodeFacts(members=("n1", "n2")))
             won, _ = await contest(one, two)
             await come(lambda: service.switched() == ["reboot n2"], service.switched)
@@ -278,7 +278,7 @@ def test_a_node_that_left_is_not_cut_and_the_agent_lists_and_monitors(service: S
 
     async def scenario() -> None:
         async with service.drivers() as (one, two):
-            await one._send_state(NodeFacts(members=("n1", "n2"), serves=1))
+            await one._send_state(NodeFacts(members=("n1", "n2"), active_resources=1))
             await two._send_state(NodeFacts(members=("n1", "n2")))
             await two.close()  # says that it leaves
             assert (await one.ask(question("n1", Operation.ACQUIRE))).verdict is Verdict.GRANTED

@@ -20,14 +20,14 @@ from quorate.model.settings.agreed import Agreed, pack_settings
 from quorate.model.state import files
 from quorate.model.store import backup
 from quorate.tools.shell.language import lexer
-from quorate.tools.shell.language.sets import Context
+from quorate.tools.shell.language.sets import ParseContext
 
 from .values import as_bytes, as_text
 
 KEY = b"k" * 32
 SYSFS_BYTES_MAX = 4096
 HEADER = Header(disk=b"d" * 16, key=KEY, block_bytes=512, cluster="c", created=1, base_term=1, nodes=(1, 2))
-CONTEXT = Context(find=lambda id: None, agent=lambda spec: ("ocf", "heartbeat", spec))
+CONTEXT = ParseContext(find_element=lambda id: None, resolve_agent=lambda spec: ("ocf", "heartbeat", spec))
 # Parameters beside the input, by name.
 ARGUMENTS: dict[str, Any] = {
     "source": "fuzz",
@@ -73,7 +73,7 @@ def _options(module: Any, case: Any) -> list[object]:
     for kind in module.ValueKind:
         try:
             values.append(
-                module.Option(name="a", kind=kind, default=None, short="", values=("b",)).parse(as_text(case))
+                module.Option(name="a", kind=kind, default=None, summary="", values=("b",)).parse(as_text(case))
             )
         except module.OptionError:
             continue
@@ -121,7 +121,7 @@ CALLS: dict[str, Callable[[Any, Any], object]] = {
     "model.watchdog_driver:parse_limits": lambda module, case: module.parse_limits(
         dict.fromkeys(("identity", "min_timeout", "max_timeout", "nowayout"), as_text(case)[:SYSFS_BYTES_MAX])
     ),
-    "model.mounts:on_disks": lambda module, case: module.on_disks(as_text(case)),
+    "model.mounts:on_disks": lambda module, case: module.disk_mounts(as_text(case)),
     "model.options.option:Option.parse": _options,
     "model.posix.syntax:Parser.parse": lambda module, case: module.Parser(as_text(case)).parse(),
     "model.signed:read": _signed,
@@ -356,7 +356,7 @@ SAMPLES: dict[str, tuple[str | bytes, ...]] = {
     "model.cib.document:parse_fragment": (CIB,),
     "model.untrusted:decode_attribute": ('{"a":["b",1]}',),
     "model.fencing.devices:parse_agent": (_METADATA,),
-    "model.files.authkey:parse": (authkey.render(_KEYS),),
+    "model.files.authkey:parse": (authkey.format_key_file(_KEYS),),
     "model.files.keepalived:parse": (
         "vrrp_instance a {\n virtual_router_id 1\n virtual_ipaddress {\n 10.0.0.1/24\n }\n}\n",
     ),

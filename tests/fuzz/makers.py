@@ -273,9 +273,9 @@ def _recorded_events(source: Source) -> Packed:
 
 
 def _recording(source: Source) -> bytes:
-    writer = recording.Frames()
-    opening = as_bytes(Packed(source.message(recording.Opening)))
-    data = b"quorate recording %d\n" % recording.FORMAT + writer.frame(opening) + writer.frame(b"a")
+    writer = recording.FrameEncoder()
+    opening = as_bytes(Packed(source.message(recording.RecordingHeader)))
+    data = b"quorate recording %d\n" % recording.FORMAT + writer.encode_frame(opening) + writer.encode_frame(b"a")
     return data[:-1] if source.one_in(5) else data
 
 
@@ -314,7 +314,7 @@ _DETECTOR = f"""alarm = ["/bin/true"]
 services = [{{ name = "a", kind = "https", port = 1, address = "127.0.0.1", path = "/a", host = "a", status = 200 }}]
 commands = [{{ what = "lock", argv = ["a"], name = "a" }}]
 """
-_LOCK_SERVICE = f"""{lock_config.example().replace('store = "sqlite"', 'store = "etcd"')}
+_LOCK_SERVICE = f"""{lock_config.format_example().replace('store = "sqlite"', 'store = "etcd"')}
 [plain]
 address = "127.0.0.1"
 clients = [{{ name = "n1", address = "127.0.0.0/8" }}]

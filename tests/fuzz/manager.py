@@ -42,7 +42,7 @@ from .decoder_table import SETTINGS
 from .target import PART_DISABLED, Finding, Target, timed
 from .values import NESTED, Binary, Joined, Json, Plausible, Quoted, Source, as_bytes, cases, packed, type_info
 
-MEMBERS, REMOTE = ("n1", "n2"), configuration.REMOTE
+MEMBERS, REMOTE = ("n1", "n2"), configuration.REMOTE_NODE_NAME
 USERS = ("operator", "operator", "operator", "operator", "reader", "stranger")
 STEPS = 24
 ACLS = """<acls>
@@ -279,7 +279,7 @@ def _step(source: Source) -> tuple[Any, ...]:
                 _fields(source, kind, _OF_THE_DRIVER) | ({"rc": source.pick(PLAUSIBLE["rc"])}),
             )
         case "kernel":
-            return "kernel_tells", member, source.message(ev.ServiceNews), source.text()
+            return "kernel_tells", member, source.message(ev.ServiceStopHint), source.text()
     return "wait", source.pick((1, 3, 11))
 
 
@@ -292,7 +292,7 @@ def _cib() -> bytes:
     luck = random.Random(1)
     pieces = [configuration.database(MEMBERS, luck), configuration.remote_site(luck)]
     options = {"enable-acl": "true", "node-health-strategy": "migrate-on-red", "placement-strategy": "balanced"}
-    text = configuration.document(MEMBERS, pieces, options, 1, [REMOTE]).decode()
+    text = configuration.format_cib(MEMBERS, pieces, options, 1, [REMOTE]).decode()
     return (
         text.replace("</constraints>", f"{RULE}</constraints>")
         .replace("</configuration>", f"{ALERTS}{ACLS}</configuration>")
@@ -387,7 +387,7 @@ class FuzzedCluster:
             case None | remote.Gone():
                 pass
             case remote.Question() as question:
-                Calls(_settings(), Path("/nonexistent"), self.cluster.nodes[host].deliver)._on_question(
+                Calls(_settings(), Path("/nonexistent"), self.cluster.nodes[host].deliver)._on_remote_request(
                     _Link(), REMOTE, question
                 )
             case message:
@@ -415,7 +415,7 @@ class FuzzedCluster:
         self._refresh(None)
 
     def kernel_tells(self, member: str, tree: Any, name: Any) -> None:
-        if (news := self._decoded(_event_decoder(ev.ServiceNews), tree)) is not None:
+        if (news := self._decoded(_event_decoder(ev.ServiceStopHint), tree)) is not None:
             self.cluster.nodes[member].deliver(msgspec.structs.replace(news, name=kernel.decode_name(as_bytes(name))))
 
     def wait(self, seconds: float) -> None:

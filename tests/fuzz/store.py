@@ -108,12 +108,14 @@ class _Reader:
     events: list[entries.Event] = field(default_factory=list)
     has_ended: bool = False
 
-    def on_answer(self, answer: requests.Watching | requests.Seen | requests.WatchEnded | requests.Refused) -> None:
+    def on_answer(
+        self, answer: requests.Watching | requests.WatchEvents | requests.WatchEnded | requests.Refused
+    ) -> None:
         if self.has_ended:
             raise Finding("an answer after the end of a watch", repr(answer)[:200])
         received = requests.decode_answer(requests.encode(requests.Answered(1, answer))).answer
-        msgspec.json.encode(etcd.watch_response(etcd.Head(1, 1, 1, 1), received))
-        if isinstance(received, requests.Seen):
+        msgspec.json.encode(etcd.watch_response(etcd.ResponseHeader(1, 1, 1, 1), received))
+        if isinstance(received, requests.WatchEvents):
             if self.events and received.events[0].revision <= self.events[-1].revision:
                 raise Finding("a revision was split or repeated")
             self.events += received.events
@@ -124,7 +126,7 @@ class Watches:
     """The watches of one node, and every event that they could have got."""
 
     def __init__(self, store: Store) -> None:
-        self._store, self._changes = store, watches.Changes(store.log.table)
+        self._store, self._changes = store, watches.ChangeFeed(store.log.table)
         self._events: list[entries.Event] = []
         self._readers: list[_Reader] = []
         self._by_number: dict[int, _Reader] = {}
@@ -137,7 +139,7 @@ class Watches:
             self._changes.watch(number, request, reader.on_answer)
 
     def end(self, number: int) -> None:
-        self._changes.end(number)
+        self._changes.end_watch(number)
         if number in self._by_number:
             self._by_number.pop(number).has_ended = True
 
@@ -152,7 +154,7 @@ class Watches:
                 self._changes.deliver()
 
     def check(self) -> None:
-        while self._changes.are_pending:
+        while self._changes.has_pending_events:
             self.deliver(1)
         for reader in self._readers:
             key, end = reader.request.key, reader.request.end
@@ -178,7 +180,7 @@ class Pair:
         self.watches = {node: Watches(store) for node, store in self.stores.items()}
         self._queue: deque[tuple[str, ev.Event]] = deque((node, ev.ViewStarted((1, 1, 1), True)) for node in NODES)
         self.tick(2)
-        assert all(store.is_both for store in self.stores.values())
+        assert all(store.is_replicating for store in self.stores.values())
 
     def ask(self, node: str, request: requests.Request) -> requests.Reply | None:
         self._number += 1
@@ -218,9 +220,9 @@ class Pair:
                 ).answer
                 self.lease = effect.answer.lease if isinstance(effect.answer, requests.Granted) else self.lease
             case fx.Changed():
-                requests.encode(requests.Answered(1, requests.Seen(effect.events)))
+                requests.encode(requests.Answered(1, requests.WatchEvents(effect.events)))
                 self.watches[node].on_changed(effect.events)
-            case fx.Note() if effect.code == PART_DISABLED:
+            case fx.LogLine() if effect.code == PART_DISABLED:
                 raise Finding(PART_DISABLED, str(effect.fields))
 
 
@@ -246,10 +248,10 @@ def _run_steps(keys: int, steps: list[tuple[str, Any, int]]) -> int:
             continue
         try:
             with timed("store, decoding"):
-                request = requests.decode_question(data).request
+                request = requests.decode_request(data).request
         except msgspec.MsgspecError:
             continue
-        requests.is_under(request, requests.PUBLIC)
+        requests.is_within_prefix(request, requests.PUBLIC_PREFIX)
         if isinstance(request, requests.Watch):
             pair.watches[node].begin(step % WATCH_NUMBERS, request)
         elif isinstance(request, requests.Unwatch):
@@ -264,7 +266,7 @@ def _run_steps(keys: int, steps: list[tuple[str, Any, int]]) -> int:
     for node in NODES:
         pair.watches[node].check()
     first, second = (pair.ask(node, requests.Read(b"\0", b"\0")) for node in NODES)
-    if not isinstance(first, requests.Found):
+    if not isinstance(first, requests.ReadResult):
         raise Finding("the store cannot be read", repr(first))
     if first != second:
         raise Finding("the stores differ")

@@ -18,7 +18,7 @@ import msgspec
 from hypothesis import strategies as st
 from msgspec import inspect
 
-from quorate.model.files.toml import toml_text
+from quorate.model.files.toml import quote_toml_string
 
 Live = Mapping[str, str]  # what stands for a placeholder such as "@boot" when the case runs
 NO_PLACEHOLDERS: Live = {}
@@ -211,7 +211,9 @@ def _json(tree: Any, live: Live) -> str:
 
 
 def _toml_pairs(table: dict[Any, Any], live: Live) -> list[str]:
-    return [f"{toml_text(str(key))} = {_toml(value, live)}" for key, value in table.items() if value is not None]
+    return [
+        f"{quote_toml_string(str(key))} = {_toml(value, live)}" for key, value in table.items() if value is not None
+    ]
 
 
 def _toml(tree: Any, live: Live) -> str:
@@ -227,7 +229,7 @@ def _toml(tree: Any, live: Live) -> str:
         case None | int() | Deep():
             return _json(tree, live)
         case _:
-            return toml_text(as_text(tree, live))
+            return quote_toml_string(as_text(tree, live))
 
 
 @functools.cache

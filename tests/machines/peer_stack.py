@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from quorate.lab import Cable, Laboratory, Plan
 from quorate.lab.lab import PATH
 from quorate.lab.stacks.stack import FENCE_AGENT, Stack
-from quorate.model.settings.corosync import time_lines
+from quorate.model.settings.corosync import format_timeout_lines
 
 from . import ROOT
 
@@ -79,4 +79,4 @@ class EqualTimersPeerStack(PeerStack):
     """The peer with the timers that quorate writes for Corosync, so that both stacks declare a loss after `token_ms`."""
 
     def timer_lines(self, token_ms: int) -> list[str]:
-        return time_lines(token_ms)
+        return format_timeout_lines(token_ms)

@@ -73,7 +73,7 @@ def documents(draw: st.DrawFn, *, values: st.SearchStrategy[str] = VALUES, comme
         etree.strip_tags(cib.root, etree.Comment)
     for name in ("epoch", "num_updates"):
         cib.root.set(name, str(draw(st.integers(0, 5))))
-    cib.touch()
+    cib.invalidate_caches()
     return cib
 
 

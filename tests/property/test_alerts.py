@@ -10,7 +10,7 @@ import msgspec
 from hypothesis import given
 from hypothesis import strategies as st
 
-from quorate.host.alerts.journal import NAME, AlertJournal
+from quorate.host.alerts.journal import FILE_NAME, AlertJournal
 from quorate.host.alerts.receiver import BODY_BYTES_MAX, Exchange, Refused
 from quorate.host.alerts.runner import format_timestamp
 from quorate.model import alerts
@@ -130,7 +130,7 @@ def test_a_token_survives_its_way_and_no_changed_character_does(
 def test_any_journal_is_read_without_an_exception(data: bytes) -> None:
     with tempfile.TemporaryDirectory() as directory:
         path = Path(directory)
-        (path / NAME).write_bytes(data)
+        (path / FILE_NAME).write_bytes(data)
         told: list[str] = []
         records = AlertJournal(path, path / "state", lambda severity, code, fields: told.append(code)).load()
         assert not records or all(isinstance(record, msgspec.Struct) for record in records)

@@ -7,7 +7,7 @@ from hypothesis import event, given
 from lxml import etree
 
 from quorate.model.cib import Cib, CibError, Edit, Operation, apply, diff, patch, validate
-from quorate.model.cib.document import Index, identity
+from quorate.model.cib.document import Index, id_and_references
 from quorate.model.cib.patchset import reconcile
 from tests.examples import at_least
 from tests.property.cib_operations_helpers import plain
@@ -18,7 +18,7 @@ def fresh_index(cib: Cib) -> tuple[Index, Index]:
     ids: Index = {}
     references: Index = {}
     for element in cib.configuration.iter(etree.Element):
-        id, targets = identity(element)
+        id, targets = id_and_references(element)
         if id is not None:
             ids.setdefault(id, {})[element] = None
         for target in targets:

@@ -6,7 +6,7 @@ import hypothesis.strategies as st
 from hypothesis import given
 from lxml import etree
 
-from quorate.model.cib.patch_paths import INDEX_THRESHOLD, Finder, keys_of
+from quorate.model.cib.patch_paths import INDEX_THRESHOLD, PathFinder, keys_of
 
 NAMES = ("a", "b", "c")
 TAGS = ("x", "y-z")
@@ -42,7 +42,7 @@ def by_xpath(root: etree._Element, path: str) -> etree._Element | None:
 def test_they_lead_to_what_xpath_finds(top: etree._Element, todo: list[tuple[str, str]], name: str) -> None:
     root = etree.Element("cib")
     root.append(top)
-    finder = Finder(root)
+    finder = PathFinder(root)
     for _ in range(INDEX_THRESHOLD):
         finder.find("/cib")
     for path, then in todo:

@@ -14,9 +14,9 @@ from quorate.core.detector import (
     Role,
     Truth,
     check_observation,
-    worst,
+    worst_state,
 )
-from quorate.core.detector.keepalived import compare
+from quorate.core.detector.keepalived import check_configurations
 from quorate.model.files import keepalived as keepalived_conf
 
 MACS = [f"52:54:00:00:00:0{n}" for n in range(5)]
@@ -44,7 +44,7 @@ def observations(draw: st.DrawFn) -> Observation:
         AddressObservation(
             address=address,
             macs=draw(st.frozensets(st.sampled_from(MACS))),
-            could_ask=draw(st.booleans()),
+            was_probed=draw(st.booleans()),
             primary=draw(st.sampled_from(["", *names])),
         )
         for address in VIPS[: draw(st.integers(0, 2))]
@@ -55,7 +55,7 @@ def observations(draw: st.DrawFn) -> Observation:
 @given(observations())
 def test_the_order_of_nodes_and_addresses_changes_nothing(seen: Observation) -> None:
     turned = msgspec.structs.replace(seen, nodes=seen.nodes[::-1], addresses=seen.addresses[::-1])
-    assert worst(check_observation(seen)) is worst(check_observation(turned))
+    assert worst_state(check_observation(seen)) is worst_state(check_observation(turned))
     assert {(f.code, f.subject) for f in check_observation(seen)} == {
         (f.code, f.subject) for f in check_observation(turned)
     }
@@ -64,7 +64,7 @@ def test_the_order_of_nodes_and_addresses_changes_nothing(seen: Observation) -> 
 @given(observations())
 def test_seeing_less_never_makes_a_split_brain(seen: Observation) -> None:
     """Forget one fact after the other: proof only gets less."""
-    if worst(check_observation(seen)) is PluginState.SPLIT_BRAIN:
+    if worst_state(check_observation(seen)) is PluginState.SPLIT_BRAIN:
         return
     for place, node in enumerate(seen.nodes):
         for less in (
@@ -75,7 +75,10 @@ def test_seeing_less_never_makes_a_split_brain(seen: Observation) -> None:
             msgspec.structs.replace(node, services=dict.fromkeys(node.services, Truth.UNKNOWN)),
         ):
             nodes = (*seen.nodes[:place], less, *seen.nodes[place + 1 :])
-            assert worst(check_observation(msgspec.structs.replace(seen, nodes=nodes))) is not PluginState.SPLIT_BRAIN
+            assert (
+                worst_state(check_observation(msgspec.structs.replace(seen, nodes=nodes)))
+                is not PluginState.SPLIT_BRAIN
+            )
 
 
 @given(observations())
@@ -98,7 +101,7 @@ def test_any_text_is_a_keepalived_configuration_with_problems(text: str) -> None
     for instance in read.instances:
         assert instance.router_id is None or 1 <= instance.router_id <= 255
     assert len(read.problems) <= 64
-    for finding in compare({"n1": read, "n2": keepalived_conf.parse(text, "n1")}):
+    for finding in check_configurations({"n1": read, "n2": keepalived_conf.parse(text, "n1")}):
         assert finding.state is PluginState.WARNING
 
 
@@ -111,5 +114,5 @@ def test_ids_that_differ_are_always_found(one: int, other: int, how: str) -> Non
         )
         for name, number in (("n1", one), ("n2", other))
     }
-    found = [finding.code for finding in compare(files)]
+    found = [finding.code for finding in check_configurations(files)]
     assert ("router-id-mismatch" in found) == (one != other)

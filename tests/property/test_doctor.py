@@ -11,7 +11,7 @@ from lxml import etree
 from quorate.core.doctor import CODES, examine
 from quorate.model.cib import Cib
 from quorate.tools.doctor import text
-from quorate.tools.doctor.gathering import Gathered
+from quorate.tools.doctor.gathering import GatheredFacts
 from tests.property.cib_strategies import documents
 from tests.property.cluster_shapes import shaped
 from tests.unit.core.doctor.clusters import ARBITRATED, DELAY, DISK, GATEWAY, SETTINGS, WATCHDOG, facts, tried
@@ -66,7 +66,7 @@ def configurations(draw: st.DrawFn) -> Cib:
             value = draw(st.sampled_from(DEVICE[name]))
             etree.SubElement(pairs, "nvpair", id=f"dev{number}-{name}", name=name, value=value)
         resources.insert(0, device)
-    cib.touch()
+    cib.invalidate_caches()
     return cib
 
 
@@ -75,11 +75,11 @@ def configurations(draw: st.DrawFn) -> Cib:
 def test_every_configuration_has_a_diagnosis(cib: Cib, settings: str, is_running: bool) -> None:
     changes = {} if is_running else {"running": None}
     before = cib.serialize()
-    gathered = Gathered(facts=facts(settings, cib, tried=tried(), **changes), looked="it")
+    gathered = GatheredFacts(facts=facts(settings, cib, tried=tried(), **changes), sources="it")
     diagnosis = examine(gathered.facts)
     assert cib.serialize() == before
     for finding in diagnosis.findings:
-        assert finding.code in CODES and finding.what and finding.where and finding.remedy
+        assert finding.code in CODES and finding.problem and finding.where and finding.remedy
     told = json.loads(text.format_json(diagnosis, gathered))
     assert told["exit_code"] == text.exit_code(diagnosis, gathered)
     assert text.format_report(diagnosis, gathered).splitlines()[-1] == told["verdict"]

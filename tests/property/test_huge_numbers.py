@@ -169,7 +169,7 @@ def test_an_injected_exit_code_of_thousands_of_digits_is_a_usage_error() -> None
 
 def test_thousands_of_digits_in_settings_versions_and_durations():
     digits = "9" * 5000
-    with pytest.raises(toml.NotToml):
+    with pytest.raises(toml.TomlSyntaxError):
         toml.values_of(f"token_ms = {digits}")
     assert (
         parse_metadata(

@@ -16,8 +16,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from quorate.arbiter_servers.lock_service import api
-from quorate.arbiter_servers.lock_service.access import AccessDenied, Tokens, plain_client
-from quorate.arbiter_servers.lock_service.config import PlainClient, TokenClient, example, parse
+from quorate.arbiter_servers.lock_service.access import AccessDenied, TokenAuthenticator, identify_plain_client
+from quorate.arbiter_servers.lock_service.config import PlainClient, TokenClient, format_example, parse
 from quorate.host.arbiters.http import HttpClient, HttpError
 from quorate.host.arbiters.lock import decode_lock_answer, verdict_of
 from quorate.model.arbiters import Operation, Question, Verdict
@@ -25,7 +25,7 @@ from quorate.model.settings import SettingsError
 from tests.waiting import PATIENCE_SECONDS
 
 AGENT = Path(__file__).resolve().parents[2] / "agents/resource/quorate/lock"
-EXAMPLE = example().encode()
+EXAMPLE = format_example().encode()
 WORDS = st.sampled_from(
     ["granted", "held", "lost", "stale", "free", "released", "settling", "full", "ok", "ok,update", "", "n1"]
 )
@@ -65,7 +65,7 @@ def test_a_configuration_that_was_damaged(at: int, length: int, put: bytes):
     try:
         parse(EXAMPLE[:at] + put + EXAMPLE[at + length :], "arbiter.toml")
     except SettingsError as error:
-        assert all(mistake.what and mistake.remedy for mistake in error.mistakes)
+        assert all(mistake.what and mistake.remedy for mistake in error.problems)
 
 
 @given(BODIES)
@@ -80,14 +80,14 @@ def test_any_body_is_refused_or_a_valid_request(body: bytes):
 
 @given(st.text(max_size=60))
 def test_no_made_up_authorization_header_names_a_client(text: str):
-    assert Tokens([TokenClient(name="n1", token_sha256="0" * 64)]).client(text) is None
+    assert TokenAuthenticator([TokenClient(name="n1", token_sha256="0" * 64)]).find_client(text) is None
 
 
 @given(st.text(max_size=40), st.text(max_size=20))
 def test_an_address_and_a_name(address: str, name: str):
     clients = [PlainClient(name="a", address="10.0.0.0/8")]
     try:
-        assert plain_client(clients, address, name).name == "a"
+        assert identify_plain_client(clients, address, name).name == "a"
     except AccessDenied as refused:
         assert str(refused)
 

@@ -7,8 +7,8 @@ import posixpath
 from hypothesis import given
 from hypothesis import strategies as st
 
-from quorate.model.agents.programs import AgentDirectories, NoSuchAgent, plugin, program, search_path
-from quorate.model.files import is_below, is_name
+from quorate.model.agents.programs import AgentDirectories, NoSuchAgent, find_program, plugin_path, search_path
+from quorate.model.files import is_contained_path, is_plain_file_name
 
 CLASSES = ("ocf", "lsb", "service", "systemd", "stonith", "heartbeat", "")
 FOLDERS = AgentDirectories(ocf=("/ocf/resource.d", "/own/agents"), fence=("/own/fence", "/usr/sbin"), lsb="/etc/init.d")
@@ -20,7 +20,7 @@ TEXT = st.one_of(
 @given(agent_class=st.sampled_from(CLASSES), provider=st.none() | TEXT, name=TEXT)
 def test_an_agent_lies_in_a_folder_of_agents(agent_class: str, provider: str | None, name: str) -> None:
     try:
-        path = program(FOLDERS, agent_class, provider, name, lambda path: True)
+        path = find_program(FOLDERS, agent_class, provider, name, lambda path: True)
     except NoSuchAgent:
         return
     assert posixpath.normpath(path) == path and "\0" not in path
@@ -34,7 +34,7 @@ def test_an_agent_lies_in_a_folder_of_agents(agent_class: str, provider: str | N
 @given(TEXT)
 def test_a_file_lies_in_its_folder(text: str) -> None:
     path = f"/folder/{text}"
-    if is_below(text):
+    if is_contained_path(text):
         assert posixpath.normpath(path) == path and "\0" not in text
-    assert is_name(text) == (is_below(text) and "/" not in text)
-    assert (found := plugin(text)) is None or posixpath.normpath(found) == found
+    assert is_plain_file_name(text) == (is_contained_path(text) and "/" not in text)
+    assert (found := plugin_path(text)) is None or posixpath.normpath(found) == found

@@ -45,7 +45,7 @@ changes = st.one_of(
     st.builds(lambda name, at: lambda a: change.change_link(a, "net0", {name: f"10.0.0.{at}"}, {}), names, places),
     st.builds(lambda port: lambda a: change.add_link(a, f"p{port}", ends(a, port), {"port": f"540{port}"}), places),
     st.builds(lambda port: lambda a: change.remove_link(a, f"p{port}"), places),
-    st.builds(lambda ms: lambda a: change.options_set(a, {"token_ms": f"{ms}000"}), places),
+    st.builds(lambda ms: lambda a: change.set_options(a, {"token_ms": f"{ms}000"}), places),
     st.just(lambda a: change.add_arbiter(a, "office", "lock", LOCK)),
     st.just(lambda a: change.change_arbiter(a, "office", {"insecure": "true"})),
     st.just(lambda a: change.remove_arbiter(a, "office")),

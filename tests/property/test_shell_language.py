@@ -6,17 +6,17 @@ from hypothesis import given
 from hypothesis import strategies as st
 from lxml import etree
 
-from quorate.tools.shell.language.kinds import BY_KEYWORD, Object
+from quorate.tools.shell.language.kinds import KIND_BY_KEYWORD, ConfigObject
 from quorate.tools.shell.language.lexer import lines_of, quote_value, split
 from quorate.tools.shell.language.parse import parse
 from quorate.tools.shell.language.render import canonical_form, render
-from quorate.tools.shell.language.render_sets import Rendering
-from quorate.tools.shell.language.sets import Context
+from quorate.tools.shell.language.render_sets import RenderOptions
+from quorate.tools.shell.language.sets import ParseContext
 
 TEXT = st.text(st.characters(exclude_categories=("Cs", "Cc"), exclude_characters="\x85\u2028\u2029"), max_size=12)
 NAME = st.from_regex(r"[a-z_#][a-z0-9_.-]{0,8}", fullmatch=True)
 ID = st.from_regex(r"[a-z_][a-z0-9_.-]{0,6}", fullmatch=True)
-CONTEXT = Context(find=lambda id: None, agent=lambda spec: ("ocf", "heartbeat", spec))
+CONTEXT = ParseContext(find_element=lambda id: None, resolve_agent=lambda spec: ("ocf", "heartbeat", spec))
 
 
 @given(TEXT)
@@ -46,7 +46,7 @@ def test_a_primitive_comes_back(
         for action, interval in operations:
             etree.SubElement(holder, "op", name=action, interval=interval)
     _pairs(element, "meta_attributes", meta)
-    text = render(Object(kind=BY_KEYWORD["primitive"], id=name, element=element), Rendering())
+    text = render(ConfigObject(kind=KIND_BY_KEYWORD["primitive"], id=name, element=element), RenderOptions())
     (line,) = lines_of(text)
     words = ["xml", line.text[4:]] if line.text.startswith("xml ") else split(line.text)
     assert canonical_form(parse(words, CONTEXT)) == canonical_form(element)
@@ -73,7 +73,7 @@ def test_resource_sets_come_back(sets: list[tuple[list[str], str, dict[str, str]
             holder.set("action", action)
         for member in members:
             etree.SubElement(holder, "resource_ref", id=member)
-    text = render(Object(kind=BY_KEYWORD["order"], id="o", element=element), Rendering())
+    text = render(ConfigObject(kind=KIND_BY_KEYWORD["order"], id="o", element=element), RenderOptions())
     (line,) = lines_of(text)
     words = ["xml", line.text[4:]] if line.text.startswith("xml ") else split(line.text)
     assert canonical_form(parse(words, CONTEXT)) == canonical_form(element)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
-from quorate.core.controller.transition import INFINITY, Flight, Transition
+from quorate.core.controller.transition import INFINITY, InFlightAction, Transition
 from quorate.model.graph import Action, ActionKind, Graph, Synapse
 
 
@@ -49,7 +49,7 @@ def test_order_limits_and_end(graph: Graph, data: st.DataObject) -> None:
                 transition.confirm(action)
                 confirmed.add(action.id)
                 continue
-            transition.begin(Flight(action=action, key=transition.key(action)))
+            transition.begin(InFlightAction(action=action, key=transition.key(action)))
             flights = [flight.action for flight in transition.flights.values()]
             assert not graph.batch_limit or len(flights) <= graph.batch_limit
             alike = [

@@ -8,8 +8,8 @@ import msgspec
 from hypothesis import given
 from hypothesis import strategies as st
 
-from quorate.arbiter_servers.witness.api import PowerAsk, WitnessRequest, WrittenState
-from quorate.core.witness import NodeState, Side, Witness
+from quorate.arbiter_servers.witness.api import GrantRequest, PowerRequest, StateReport
+from quorate.core.witness import NodeState, Partition, Witness
 from quorate.model.ids import MILLISECOND, SECOND
 
 NODES = ("n1", "n2", "n3")
@@ -38,30 +38,30 @@ def test_one_winner_and_no_cut_without_proof(story: list[tuple[str, str, tuple[s
         now += number * 300 * MILLISECOND
         members = tuple(sorted({node, *group}))
         if what == "report":
-            state = NodeState(node=node, boot_id=f"b{number}", members=members, serves=number, leaving=flag)
-            witness.report(state, now)
+            state = NodeState(node=node, boot_id=f"b{number}", members=members, resource_count=number, leaving=flag)
+            witness.record_report(state, now)
             last[node] = state
             if len(members) > 1 or number:
                 member_boots.add((node, state.boot_id))
         elif what == "enter":
-            witness.enter_contest(Side(holder=node, members=members), now)
+            witness.enter_contest(Partition(holder=node, members=members), now)
             later = now + SECOND
             assert sum(witness.outcome(name, later).wins is True for name in NODES) <= 1
             now = later
         elif what == "grant" and (now >= grant_until or node in grant_side):
             grant_until, grant_side = now + 8 * SECOND, frozenset(members)
-            for cut in witness.on_granted(Side(holder=node, members=members), grant_until, now):
+            for cut in witness.on_granted(Partition(holder=node, members=members), grant_until, now):
                 assert cut.node not in members
                 assert (cut.node, cut.boot_id) in member_boots
                 assert cut.boot_id == last[cut.node].boot_id and not last[cut.node].leaving
         elif what == "ended":
-            witness.on_cut_finished(node, last[node].boot_id if node in last else "", flag, now)
+            witness.on_power_off_finished(node, last[node].boot_id if node in last else "", flag, now)
         for one in NODES:
             for other in NODES:
-                allowed = witness.may_cut(one, other, now, is_settled=True)
-                if allowed.may and not allowed.done and now < grant_until:
+                allowed = witness.power_off_permission(one, other, now, is_settled=True)
+                if allowed.is_allowed and not allowed.is_already_off and now < grant_until:
                     assert one in grant_side
-                assert not (allowed.may and one == other)
+                assert not (allowed.is_allowed and one == other)
 
 
 KEYS = st.sampled_from(["boot_id", "members", "serves", "leaving", "operation", "ttl_ms", "action", "target", "x"])
@@ -73,8 +73,8 @@ trees = st.recursive(
 
 @given(st.binary(max_size=300) | trees.map(msgspec.json.encode))
 def test_any_body_is_a_message_or_refused(body: bytes) -> None:
-    for kind in (WrittenState, WitnessRequest, PowerAsk):
+    for kind in (StateReport, GrantRequest, PowerRequest):
         with contextlib.suppress(msgspec.DecodeError, UnicodeDecodeError, OverflowError):
             read = msgspec.json.decode(body, type=kind)
-            if isinstance(read, WrittenState):
+            if isinstance(read, StateReport):
                 assert len(read.members) <= 64 and read.serves >= 0 and all(len(name) <= 64 for name in read.members)

@@ -9,7 +9,7 @@ from quorate.core.corosync import interface
 from quorate.core.corosync.machine import CorosyncGroup
 from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND, NodeId
-from quorate.simulation.campaigns.group.checkers import GroupChecker, ViewKey, _Run
+from quorate.simulation.campaigns.group.checkers import GroupChecker, ViewKey, _ManagerRun
 from quorate.simulation.campaigns.group.cluster import SOCKET_DELAY_NS, GroupCluster, Listener, StubManager
 from quorate.simulation.engines.corosync import SimulatedCorosync
 from quorate.simulation.network import Network
@@ -48,7 +48,7 @@ class CorosyncNode:
 
     @property
     def engine_run(self) -> int:
-        return self.computer.life if self.computer.is_on else 0
+        return self.computer.boot_count if self.computer.is_on else 0
 
     def start(self) -> None:
         self.computer.switch_on()
@@ -71,10 +71,10 @@ class CorosyncNode:
         self.world.note(self.computer.name, how)
 
     def request(self, request: group.EngineRequest) -> None:
-        life = self.computer.life
+        life = self.computer.boot_count
 
         def arrive() -> None:
-            if self.computer.life == life:
+            if self.computer.boot_count == life:
                 self.computer.receive(lambda: self.handle(interface.ManagerRequest(request=request)))
 
         self.world.after(SOCKET_DELAY_NS, arrive)
@@ -143,24 +143,30 @@ class CorosyncChecker(GroupChecker):
         super().__init__(world, network, token_ns)
         self._seen: dict[tuple[ViewKey, int, int], list[str]] = {}
 
-    def _on_view(self, node: int, run: _Run, view: group.View) -> None:
+    def _on_view(self, node: int, run: _ManagerRun, view: group.View) -> None:
         former = run.view
         if former is not None and view.id.minor > former.id.minor + 1 and view.transitional == (node,):
             run.view = None  # the others went on without it while it did not run; it came along from nowhere
         super()._on_view(node, run, view)
 
-    def _check_entry(self, node: int, run: _Run, key: ViewKey, entry: str) -> None:
+    def _check_entry(self, node: int, run: _ManagerRun, key: ViewKey, entry: str) -> None:
         self._seen.setdefault((key, node, run.number), []).append(entry)
 
-    def _compare_change(
-        self, node: int, run: _Run, view: group.View, key: ViewKey, former: group.View | None, position: int | None
+    def _compare_view_entries(
+        self,
+        node: int,
+        run: _ManagerRun,
+        view: group.View,
+        key: ViewKey,
+        previous_view: group.View | None,
+        position: int | None,
     ) -> None:
-        super()._compare_change(node, run, view, key, former, None)
-        mine = self._changes[key][node]
+        super()._compare_view_entries(node, run, view, key, previous_view, None)
+        mine = self._view_entries[key][node]
         for other in mine.transitional:
-            theirs = self._changes[key].get(int(other))
+            theirs = self._view_entries[key].get(int(other))
             if theirs is not None and other != node:
-                self._compare(mine.former, (node, run.number), (int(other), theirs.run))
+                self._compare(mine.previous_view, (node, run.number), (int(other), theirs.run))
 
     def _compare(self, key: ViewKey, one: tuple[int, int], other: tuple[int, int]) -> None:
         """Compares what two nodes have seen since the last change of a view in which both stayed to its end."""

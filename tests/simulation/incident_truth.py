@@ -170,7 +170,7 @@ class Play:
     def __init__(self, seed: int) -> None:
         self.luck = random.Random(seed)
         self.tapes, self.world = Tapes(every=100_000), World(seed)
-        self.cluster = cluster = SimulatedCluster.of(self.world, Settings.parse(SETTINGS, "test"), CIB)
+        self.cluster = cluster = SimulatedCluster.from_settings(self.world, Settings.parse(SETTINGS, "test"), CIB)
         for node in cluster.nodes.values():
             node.make_manager = self.tapes.make
             node.boot()
@@ -230,7 +230,7 @@ class Play:
         )
 
     def power_off(self, node: str) -> None:
-        self.cluster.nodes[node].unplugged = self.luck.random() < 0.5
+        self.cluster.nodes[node].is_unplugged = self.luck.random() < 0.5
         self.cluster.nodes[node].power_off()
 
     def cut(self, node: str) -> None:
@@ -247,7 +247,7 @@ class Play:
     def dies_and_cannot_be_stopped(self) -> tuple[IncidentCause, str]:
         service = self.a_service()
         node = self.served_by(service)
-        self.cluster.agents.failing.add((node, service, "stop"))
+        self.cluster.agents.failing_actions.add((node, service, "stop"))
         self.cluster.crash_service(node, service)
         return IncidentCause.SERVICE, service
 
@@ -258,7 +258,7 @@ class Play:
     def dies_and_cannot_start_there(self) -> tuple[IncidentCause, str]:
         service = self.a_service()
         node = self.served_by(service)
-        self.cluster.agents.failing.add((node, service, "start"))
+        self.cluster.agents.failing_actions.add((node, service, "start"))
         self.cluster.crash_service(node, service)
         return IncidentCause.SERVICE, service
 
@@ -277,7 +277,7 @@ class Play:
 
     def loses_power_and_the_device_is_slow(self) -> tuple[IncidentCause, str]:
         node = self.a_node()
-        self.cluster.devices[DEVICE] = FenceDevice(ns=(10 * SECOND, 40 * SECOND))
+        self.cluster.devices[DEVICE] = FenceDevice(duration_range_ns=(10 * SECOND, 40 * SECOND))
         self.power_off(node)
         return IncidentCause.NODE, node
 
@@ -287,7 +287,7 @@ class Play:
         self.cluster.ask(
             self.other(node), protocol.FenceAsked(serial=serial, request=request, target=node, action="reboot")
         )
-        return IncidentCause.ORDER, node
+        return IncidentCause.USER_REQUEST, node
 
     def loses_power(self) -> tuple[IncidentCause, str]:
         node = self.a_node()
@@ -297,15 +297,17 @@ class Play:
     def loses_power_and_cannot_start_there(self) -> tuple[IncidentCause, str]:
         service = self.a_service()
         node = self.served_by(service)
-        self.cluster.agents.failing.add((self.luck.choice([each for each in NODES if each != node]), service, "start"))
+        self.cluster.agents.failing_actions.add(
+            (self.luck.choice([each for each in NODES if each != node]), service, "start")
+        )
         self.power_off(node)
         return IncidentCause.NODE, node
 
     def loses_power_and_waits_for_a_person(self) -> tuple[IncidentCause, str]:
         """The fence device does not work. Somebody looks, and confirms that the node is off."""
         node = self.a_node()
-        self.cluster.devices[DEVICE] = FenceDevice(fail=1.0)
-        self.cluster.nodes[node].unplugged = True
+        self.cluster.devices[DEVICE] = FenceDevice(fail_probability=1.0)
+        self.cluster.nodes[node].is_unplugged = True
         self.cluster.nodes[node].power_off()
         at = self.luck.uniform(20, 120)
 
@@ -319,8 +321,8 @@ class Play:
 
     def loses_power_for_good(self) -> tuple[IncidentCause, str]:
         node = self.a_node()
-        self.cluster.devices[DEVICE] = FenceDevice(fail=1.0)
-        self.cluster.nodes[node].unplugged = True
+        self.cluster.devices[DEVICE] = FenceDevice(fail_probability=1.0)
+        self.cluster.nodes[node].is_unplugged = True
         self.cluster.nodes[node].power_off()
         self.run(60)
         return IncidentCause.NODE, node
@@ -333,23 +335,23 @@ class Play:
     def is_emptied(self) -> tuple[IncidentCause, str]:
         node = self.a_node()
         self.standby(node)
-        return IncidentCause.ORDER, node
+        return IncidentCause.USER_REQUEST, node
 
     def is_emptied_and_cannot_be_stopped(self) -> tuple[IncidentCause, str]:
         service = self.a_service()
         node = self.served_by(service)
-        self.cluster.agents.times = lambda name, effect: (
+        self.cluster.agents.duration_override = lambda name, effect: (
             25 * SECOND if (name, effect.resource, effect.operation) == (node, service, "stop") else None
         )
         self.standby(node)
-        return IncidentCause.ORDER, node
+        return IncidentCause.USER_REQUEST, node
 
     def goes_away_and_comes_home(self) -> tuple[IncidentCause, str]:
         node = self.a_node()
         self.standby(node)
         self.run(self.luck.uniform(5, 12))
         self.standby(node, "off")
-        return IncidentCause.ORDER, node
+        return IncidentCause.USER_REQUEST, node
 
 
 FAULTS = (

@@ -21,11 +21,11 @@ class Schedule(Observer):
         defence = (RECIPES | SELF_FENCING_RECIPES)[recipe]
         plan = SeedPlan(
             size=size,
-            trouble_ns=0,
+            fault_phase_ns=0,
             kinds=(),
             rounds=1,
             two_node=defence.two_node,
-            policy="stop",
+            no_quorum_policy="stop",
             stonith=defence.stonith,
             recipe=recipe,
             engine=engine,
@@ -43,7 +43,7 @@ class Schedule(Observer):
             self.wait(6)
         assert self.owners == ["n1"]
 
-    def on_fence_power_off(self, by: str, target: str, ordered: int) -> None:
+    def on_fence_power_off(self, by: str, target: str, requested_at: int) -> None:
         self.fenced.append(target)
 
     def on_self_fenced(self, node: str, cause: str) -> None:
@@ -68,11 +68,11 @@ class Schedule(Observer):
         return (world.now - began) / SECOND
 
     def cut_heartbeats(self, *half: str) -> None:
-        Partition.around(self.cluster, half).inject(self.cluster)
+        Partition.isolating(self.cluster, half).inject(self.cluster)
 
     def cut_from_arbiters(self, *nodes: str) -> None:
         for model in self.cluster.arbiters.models.values():
-            model.cut = set(nodes)
+            model.cut_off_nodes = set(nodes)
         self.cluster.excuse()
 
     def isolate(self, node: str) -> None:
@@ -80,7 +80,7 @@ class Schedule(Observer):
         self.cut_from_arbiters(node)
 
     def heal(self) -> None:
-        Partition.of_all(self.cluster).repair(self.cluster)
+        Partition.isolating_all(self.cluster).repair(self.cluster)
         self.cut_from_arbiters()
 
     def switch_off_and_confirm(self, node: str, through: str) -> None:

@@ -135,7 +135,7 @@ class Run:
 
     def _hear(self, service: Service) -> None:
         service.events.append(self._now)
-        self._give(ev.ServiceNews(about="service", name=service.name, is_supervised=service.is_supervised))
+        self._give(ev.ServiceStopHint(about="service", name=service.name, is_supervised=service.is_supervised))
 
     def _stops(self) -> None:
         """The machine shuts down, and what is not the cluster's to stop ends first."""
@@ -185,7 +185,7 @@ class Run:
             case "start":
                 self._after(pause, lambda: self._ask(service, "monitor", service.interval))
 
-    def _give(self, event: ev.Event | ev.Inner) -> None:
+    def _give(self, event: ev.Event | ev.InternalEvent) -> None:
         for effect in self._executor.handle(event, Moment(self._now)):
             match effect:
                 case fx.SetTimer(name=name, at=at):
@@ -234,7 +234,7 @@ class Run:
         self._after(duration, end)
 
     def _exit(self, effect: fx.RunAgent, rc: int) -> None:
-        self._give(ev.AgentExited(key=effect.key, rc=rc, started_at=1, system_stops=self._is_stopping))
+        self._give(ev.AgentExited(key=effect.key, rc=rc, started_at=1, is_system_shutdown=self._is_stopping))
 
     def _after(self, delay: int, act: Callable[[], None]) -> None:
         self._number += 1

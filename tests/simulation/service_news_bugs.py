@@ -12,15 +12,15 @@ from quorate.core.executor.queue import AgentJob, RecurringMonitor
 from quorate.model.ids import SECOND
 
 
-def _event_is_the_judge(self: Executor, event: ev.ServiceNews, now: int) -> None:
+def _event_is_the_judge(self: Executor, event: ev.ServiceStopHint, now: int) -> None:
     """No agent is asked."""
     for instance in list(early_monitors.affected_queues(event, self._queues.values())):
         for monitor in list(instance.recurring.values()):
-            if instance.current is None and monitor.reported != (7, 0, ""):
-                monitor.reported = (7, 0, "")
-                self._calls += 1
+            if instance.current is None and monitor.reported_outcome != (7, 0, ""):
+                monitor.reported_outcome = (7, 0, "")
+                self._last_call_id += 1
                 self._submit_result(
-                    AgentJob(request=monitor.request, call_id=self._calls, queued_at=now), (7, 0, ""), now
+                    AgentJob(request=monitor.request, call_id=self._last_call_id, queued_at=now), (7, 0, ""), now
                 )
 
 
@@ -30,8 +30,8 @@ def _counts_at_shutdown(monitor: RecurringMonitor, has_failed: bool, system_stop
 
 def _puts_off_the_next(monitor: RecurringMonitor, now: int) -> int:
     """The ordinary monitor comes an interval after one that an event has begun."""
-    if monitor.heard is None:
-        monitor.due = 0
+    if monitor.early_check is None:
+        monitor.due_at = 0
     return _next_at(monitor, now)
 
 

@@ -23,7 +23,7 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.executor import Executor
 from quorate.core.parts import Moment
-from quorate.model.agents.waits import BlockDevice, FilePlace, ProcessSample, Socket, WaitSample
+from quorate.model.agents.waits import BlockDevice, FileSystem, ProcessSample, Socket, WaitSample
 from quorate.model.entries import ActionRequest, ActionResult
 from quorate.model.ids import SECOND
 
@@ -33,7 +33,7 @@ MONITORS = 300
 INTERVAL_S, LIMIT_S = 60, 20
 HOUR_NS = 3600 * SECOND
 DEGRADED = 190
-_DISK = FilePlace(point="/srv", type="ext4", source="/dev/sda1", device="8:1")
+_DISK = FileSystem(point="/srv", type="ext4", source="/dev/sda1", device="8:1")
 _WORDS = {
     "processor": "of a processor",
     "disk": "waited for the disk",
@@ -75,7 +75,7 @@ class Truth(msgspec.Struct, frozen=True):
         service = ProcessSample(pid=5, parent=1, name="db", states="DDDD", part="service", call="fsync", **disk)  # type: ignore[arg-type]
         is_silent = self.is_stopped or self.kind == "stopped-disk"
         return WaitSample(
-            first=9,
+            main_pid=9,
             window_ms=1000,
             processes=(monitor, service) if self.is_stopped else (monitor,),
             devices={"8:1": BlockDevice(name="/dev/sda1", completed=0 if is_silent else 40)},
@@ -136,10 +136,10 @@ class Run:
             truth = Truth("processor", answers=True, is_stopped=False) if self._is_steady else self._truth()
             if chance() < 0.8 or self._is_steady:
                 for _ in range(1 + (chance() < 0.2)):
-                    self._give(ev.AgentSlow(key=run.key, look=truth.look()))
+                    self._give(ev.AgentSlow(key=run.key, sample=truth.look()))
                 last = truth
             if self._old and chance() < 0.3:
-                self._give(ev.AgentSlow(key=self._random.choice(self._old), look=self._truth().look()))
+                self._give(ev.AgentSlow(key=self._random.choice(self._old), sample=self._truth().look()))
         before = self._recorded
         self._give(ev.AgentExited(key=run.key, rc=1, timed_out=True, started_at=1, execution_ms=LIMIT_S * 1000))
         self._judge(last, is_new=self._recorded is not before)
@@ -171,7 +171,7 @@ class Run:
     def _break(self, code: str) -> None:
         raise Broken(f"{code} at {self._now / SECOND:.0f} s")
 
-    def _give(self, event: ev.Event | ev.Inner) -> fx.RunAgent | None:
+    def _give(self, event: ev.Event | ev.InternalEvent) -> fx.RunAgent | None:
         """The run that begins."""
         run = None
         for effect in self._executor.handle(event, Moment(self._now)):

@@ -20,13 +20,15 @@ def _first_look_counts(look: WaitSample, before: queue.SlowDiagnosis | None, aft
 def _looks_of_any_run(self: Executor, event: ev.AgentSlow, now: int) -> None:
     for instance in self._queues.values():
         if instance.current is not None:
-            instance.current.slow = _judged(event.look, instance.current.slow, now - instance.current.begun_at)
+            instance.current.diagnosis = _judged(
+                event.sample, instance.current.diagnosis, now - instance.current.begun_at
+            )
 
 
 _judged = queue.diagnose
 # name: where, which name there, what stands in its place
 BUGS: Mapping[str, tuple[Any, str, Any]] = {
-    "stopped-disk-is-slow": (slowness, "_STOPPED_STORAGE", frozenset()),
+    "stopped-disk-is-slow": (slowness, "_STALLED_STORAGE_CODES", frozenset()),
     "silent-service-is-slow": (queue, "is_merely_slow", lambda look, found: found.code in slowness._SLOW_CODES),
     "first-look-counts": (queue, "diagnose", _first_look_counts),
     "looks-of-any-run": (Executor, "_on_agent_slow", _looks_of_any_run),

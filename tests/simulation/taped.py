@@ -13,7 +13,7 @@ from quorate.core import events as ev
 from quorate.core.manager import Manager, ManagerConfiguration
 from quorate.core.recording import checkpoint, moments, restoring
 from quorate.model.ids import SECOND
-from quorate.model.state.recording import DIRECTORY, Frames, Opening
+from quorate.model.state.recording import DIRECTORY, FrameEncoder, RecordingHeader
 from quorate.simulation.node import WALL_EPOCH
 
 _MODULE_NAME = re.compile(rb"quorate\.(core|model)\.[\w.]+")
@@ -64,8 +64,8 @@ class Tapes:
             place.mkdir(parents=True, exist_ok=True)
             for began, (start, heard) in zip(tape.began, tape.pieces, strict=True):
                 number += 1
-                frames = Frames()
-                opening = Opening(
+                frames = FrameEncoder()
+                opening = RecordingHeader(
                     release=__version__,
                     cluster="simulated",
                     node=node,
@@ -74,7 +74,9 @@ class Tapes:
                     wall_ns=WALL_EPOCH * SECOND + began + (ahead_ns or {}).get(node, 0),
                     checkpoint=start,
                 )
-                (place / f"{number:08}.rec").write_bytes(frames.begin(opening) + frames.frame(moments.encode(heard)))
+                (place / f"{number:08}.rec").write_bytes(
+                    frames.begin(opening) + frames.encode_frame(moments.encode(heard))
+                )
 
     @property
     def events(self) -> int:

@@ -131,7 +131,7 @@ class Hasty(GroupLayer):
     """Planted: the first roster settles a view."""
 
     def _on_roster(self, sender: NodeId, roster: applications.Roster) -> None:
-        self._awaited &= {sender}
+        self._awaited_rosters &= {sender}
         super()._on_roster(sender, roster)
 
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from quorate.analysis.proof.proof import prove
 from quorate.analysis.proof.verdicts import FaultOutcome
-from quorate.analysis.shell import crm
-from quorate.simulation.campaigns.daily.campaign import hunt, run_seed
+from quorate.analysis.shell import run_crm
+from quorate.simulation.campaigns.daily.campaign import find_catching_seed, run_seed
 from quorate.simulation.campaigns.daily.mutants import BUGS
 
 from .proved import cib, device, service, settings
@@ -14,17 +14,17 @@ ACTS = ("bundle-container-dies", "bundle-container-hangs", "bundle-looked-for", 
 
 
 def test_a_day_of_faults() -> None:
-    outcome = run_seed(2, crm, ACTS)
+    outcome = run_seed(2, run_crm, ACTS)
     assert not outcome.violation and any(name.startswith("bundle-") for name in outcome.acts), outcome
 
 
 def test_a_replica_that_is_deleted_is_emptied_first() -> None:
-    outcome = run_seed(1, crm, ("bundle-shrinks",))
+    outcome = run_seed(1, run_crm, ("bundle-shrinks",))
     assert not outcome.violation and outcome.acts["bundle-shrinks"], outcome
 
 
 def test_a_planted_bug_is_caught() -> None:
-    assert hunt(BUGS["container-not-stopped"], range(3, 23), crm, jobs=1) is not None
+    assert find_catching_seed(BUGS["container-not-stopped"], range(3, 23), run_crm, jobs=1) is not None
 
 
 def test_a_proof_plays_what_is_inside() -> None:
@@ -33,8 +33,8 @@ def test_a_proof_plays_what_is_inside() -> None:
     configuration = cib(device("power", agent="fence_apc", pcmk_host_list="db1 db2"), box)
     proof = prove(settings(), configuration, select=lambda fault: fault.text in texts, seeds=1)
     assert proof.services == ("web",) and {each.text for each in proof.verdicts} == set(texts)
-    struck = [each for each in proof.verdicts if each.word is not FaultOutcome.SURVIVES]
+    struck = [each for each in proof.verdicts if each.outcome is not FaultOutcome.SURVIVES]
     assert len(struck) == 4 and all(
-        each.word is FaultOutcome.OUTAGE and each.worst.where["web"] == ("box-0",) for each in struck
+        each.outcome is FaultOutcome.OUTAGE and each.worst_run.placement["web"] == ("box-0",) for each in struck
     ), struck
-    assert not any(each.worst.fenced for each in struck if "power" not in each.text)
+    assert not any(each.worst_run.fenced for each in struck if "power" not in each.text)

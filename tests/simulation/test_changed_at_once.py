@@ -6,12 +6,12 @@ from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.settings import changes
 from quorate.simulation import idle
 from quorate.simulation.campaigns.life.cluster import AdministeredCluster
-from quorate.simulation.campaigns.life.run import LOCK
+from quorate.simulation.campaigns.life.run import LOCK_ARBITER
 from quorate.simulation.world import World
 
 
 def test_the_change_waits_for_the_arbiters_word() -> None:
-    cluster = AdministeredCluster(World(1), ["n1", "n2"], (LOCK,))
+    cluster = AdministeredCluster(World(1), ["n1", "n2"], (LOCK_ARBITER,))
     assert cluster.wait(
         lambda: all(cluster.agreed_settings(name) for name in ("n1", "n2")) and not idle.busy_reason(cluster),
         60 * SECOND,
@@ -29,5 +29,5 @@ def test_the_change_waits_for_the_arbiters_word() -> None:
     while not is_thinking():
         assert cluster.world.now < end, "the arbiter was asked before"
         cluster.world.run_until(cluster.world.now + MILLISECOND)
-    told = cluster.ask_settings("n1", changes.rename_node(present, "n2", "m2"))
+    told = cluster.request_settings("n1", changes.rename_node(present, "n2", "m2"))
     assert told is not None and (told.rc, told.message) == (0, "")

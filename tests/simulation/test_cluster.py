@@ -8,7 +8,7 @@ from __future__ import annotations
 import pytest
 
 from quorate.core import effects as fx
-from quorate.core.manager.signs_of_life import ATTRIBUTE, Sign, encode_signs
+from quorate.core.manager.signs_of_life import ATTRIBUTE, SignOfLife, encode_signs
 from quorate.model.entries import Position
 from quorate.model.ids import SECOND
 from quorate.simulation.campaigns.random_faults.campaign import find_failing_seed, plan_for, run_seed
@@ -49,12 +49,12 @@ def test_no_violation(seed: int):
 @pytest.mark.parametrize("name", QUICK)
 def test_planted_bug_is_caught(name: str):
     outcome = find_failing_seed(name, QUICK_SEEDS, (2, 3, 5), 1)
-    assert outcome is not None, f"{name} escaped: {MUTANTS[name].text}"
+    assert outcome is not None, f"{name} escaped: {MUTANTS[name].description}"
 
 
 def test_a_path_that_takes_no_large_packets_costs_no_node_the_state():
     """Beats pass, so the link is the best one; the other link is sound."""
-    cluster = PlannedCluster(3, SeedPlan(size=3, trouble_ns=0, kinds=(), two_node=False, policy="stop"))
+    cluster = PlannedCluster(3, SeedPlan(size=3, fault_phase_ns=0, kinds=(), two_node=False, no_quorum_policy="stop"))
     cluster.form()
     send, n2 = cluster.network.send, cluster.nodes["n2"].machine.id
     lost = 0
@@ -82,24 +82,24 @@ def test_every_fault_kind_can_happen():
 
 def test_every_recipe_can_happen():
     plans = [plan_for(seed) for seed in range(300)]
-    assert {(plan.policy, plan.stonith) for plan in plans if plan.size > 2} >= {
+    assert {(plan.no_quorum_policy, plan.stonith) for plan in plans if plan.size > 2} >= {
         ("ignore", True),
         ("demote", True),
         ("suicide", True),
         ("stop", False),
         ("freeze", False),
     }
-    assert {plan.policy for plan in plans if plan.two_node} == {"stop", "freeze", "demote", "ignore"}
+    assert {plan.no_quorum_policy for plan in plans if plan.two_node} == {"stop", "freeze", "demote", "ignore"}
 
 
 def test_who_boots_alone_serves_once_a_person_has_called_the_other_off():
     """And it is no violation that it has not seen the other."""
-    plan = SeedPlan(size=2, trouble_ns=0, kinds=(), two_node=True, policy="stop")
+    plan = SeedPlan(size=2, fault_phase_ns=0, kinds=(), two_node=True, no_quorum_policy="stop")
     cluster = PlannedCluster(1, plan)
     cluster.form()
     for node in cluster.nodes.values():
         node.power_off()
-    cluster.nodes["n2"].unplugged = True
+    cluster.nodes["n2"].is_unplugged = True
     cluster.nodes["n1"].boot()
     cluster.world.run_until(cluster.world.now + 30 * SECOND)
     assert not cluster.nodes["n1"].machine.services
@@ -110,14 +110,14 @@ def test_who_boots_alone_serves_once_a_person_has_called_the_other_off():
 
 def test_a_person_who_takes_a_living_node_for_off_makes_no_second_owner():
     """The heartbeats are filtered and the fence device is broken; the machines answer each other."""
-    cluster = PlannedCluster(1, SeedPlan(size=2, trouble_ns=0, kinds=(), two_node=True, policy="stop"))
+    cluster = PlannedCluster(1, SeedPlan(size=2, fault_phase_ns=0, kinds=(), two_node=True, no_quorum_policy="stop"))
     cluster.form()
-    cluster.power_switch.fail = 1.0
+    cluster.fence_device.fail_probability = 1.0
     before = {*cluster.nodes["n1"].machine.services}
     cluster.network.send = lambda *_: None  # type: ignore[method-assign]
     cluster.excuse()
     cluster.world.run_until(cluster.world.now + 10 * SECOND)
-    cluster.set_attribute("n1", ATTRIBUTE, encode_signs([Sign(kind="answers", node="n2", link=LINKS[0])]), "n1")
+    cluster.set_attribute("n1", ATTRIBUTE, encode_signs([SignOfLife(kind="answers", node="n2", link=LINKS[0])]), "n1")
     cluster.world.run_until(cluster.world.now + SECOND)
     cluster.confirm_off("n1", "n2")
     cluster.world.run_until(cluster.world.now + 30 * SECOND)

@@ -10,7 +10,7 @@ import pytest
 
 from quorate.core.corosync import machine, messages
 from quorate.core.corosync.machine import CorosyncGroup
-from quorate.core.corosync.send_queue import Outgoing
+from quorate.core.corosync.send_queue import SendQueue
 from quorate.model.ids import NO_VIEW, ViewId
 from quorate.simulation.campaigns.group.run import GroupRun, run_group
 from quorate.simulation.engines.corosync import SimulatedCorosync
@@ -50,7 +50,7 @@ def _no_freeze(self: CorosyncGroup, change: str) -> None:
     self._frozen = was
 
 
-def _always_together(other: messages.EngineStanding, mine: messages.EngineStanding) -> bool:
+def _always_together(other: messages.EngineState, mine: messages.EngineState) -> bool:
     return mine.previous != NO_VIEW and other.previous != NO_VIEW
 
 
@@ -58,7 +58,7 @@ def _number_from_nothing(self: CorosyncGroup, ring: Any, agreed: Any) -> ViewId:
     return ViewId(ring.sequence, ring.node, 0)
 
 
-def _lose_in_silence(self: Outgoing) -> list[int]:
+def _lose_in_silence(self: SendQueue) -> list[int]:
     count = len(self._sent)
     self._sent.clear()
     self.requeue_in_flight()
@@ -69,7 +69,7 @@ PLANTED: dict[str, tuple[Any, str, Callable[..., Any]]] = {
     "no-freeze": (CorosyncGroup, "_freeze", _no_freeze),
     "always-together": (machine, "_is_transitional", _always_together),
     "number-from-nothing": (CorosyncGroup, "_next_id", _number_from_nothing),
-    "queued-is-delivered": (Outgoing, "abandon_in_flight", _lose_in_silence),
+    "queued-is-delivered": (SendQueue, "abandon_in_flight", _lose_in_silence),
 }
 
 

@@ -71,9 +71,9 @@ def test_of_two_words_about_quorum_the_later_one_counts() -> None:
     cluster.form()
     assert isinstance(cluster.engine, CorosyncEngines)
     for _ in range(10):
-        cluster.engine.veto(True)
+        cluster.engine.set_veto(True)
         cluster.world.run_until(cluster.world.now + 10**6)
-        cluster.engine.veto(False)
+        cluster.engine.set_veto(False)
         cluster.world.run_until(cluster.world.now + 10**9)
         managers = [node.manager for node in cluster.nodes.values() if node.manager is not None]
         assert all(manager.situation.view and not manager.situation.view.vetoed for manager in managers)

@@ -8,12 +8,12 @@ import sys
 
 import pytest
 
-from quorate.analysis.shell import crm
+from quorate.analysis.shell import run_crm
 from quorate.model.ids import SECOND
 from quorate.model.settings import Settings
 from quorate.simulation.campaigns.daily import configuration
-from quorate.simulation.campaigns.daily.campaign import hunt, play
-from quorate.simulation.campaigns.daily.configuration import Piece, document, primitive
+from quorate.simulation.campaigns.daily.campaign import find_catching_seed, run_day
+from quorate.simulation.campaigns.daily.configuration import Piece, format_cib, format_primitive
 from quorate.simulation.campaigns.daily.mutants import BUGS
 from quorate.simulation.campaigns.daily.run import Day
 from quorate.simulation.cluster import SimulatedCluster
@@ -49,43 +49,43 @@ def test_the_same_seed_gives_the_same_trace_under_any_hash_seed() -> None:
 
 @pytest.mark.parametrize("seed", range(1, 4))
 def test_a_day_without_a_violation(seed: int) -> None:
-    assert play(Day(seed, crm)).violation == ""
+    assert run_day(Day(seed, run_crm)).violation == ""
 
 
 @pytest.mark.parametrize("seed", [1, 4])
 def test_nothing_is_stopped_because_an_engine_is_started_again(seed: int) -> None:
     """Its node is given a moment; what is ordered behind its services runs on elsewhere."""
-    outcome = play(Day(seed, crm, ("restart-engine",), ("chain",)))
+    outcome = run_day(Day(seed, run_crm, ("restart-engine",), ("chain",)))
     assert outcome.violation == "" and outcome.acts["restart-engine"]
 
 
 @pytest.mark.parametrize("fault", ["disk-full", "one-way-cut"])
 def test_an_administrator_works_during_a_fault_of_the_table(fault: str) -> None:
-    outcome = play(Day(1, crm, (fault, "move", "standby")))
+    outcome = run_day(Day(1, run_crm, (fault, "move", "standby")))
     assert outcome.violation == "" and outcome.acts[fault]
 
 
 def test_without_quorum_all_runs_on_where_the_policy_is_freeze(monkeypatch: pytest.MonkeyPatch) -> None:
     """Also what is ordered behind services of nodes that are lost."""
-    monkeypatch.setattr(configuration, "POLICIES", ("freeze",))
-    outcome = play(Day(1, crm, ("power", "cut"), ("chain",)))
+    monkeypatch.setattr(configuration, "NO_QUORUM_POLICIES", ("freeze",))
+    outcome = run_day(Day(1, run_crm, ("power", "cut"), ("chain",)))
     assert outcome.violation == "" and outcome.acts["cut"]
 
 
 def test_a_node_in_standby_is_emptied_where_the_policy_is_freeze() -> None:
     """In this day, the node loses its quorum just after the command."""
-    assert play(Day(150000005, crm)).violation == ""
+    assert run_day(Day(150000005, run_crm)).violation == ""
 
 
 def test_replicas_follow_who_stays_promoted_of_two() -> None:
     """The operator insisted, both sides of a cut promoted, and one is demoted when they see each other again."""
-    assert play(Day(8, crm, ("without-defence",))).violation == ""
+    assert run_day(Day(8, run_crm, ("without-defence",))).violation == ""
 
 
 @pytest.mark.parametrize("name", QUICK_BUGS)
 def test_a_planted_bug_is_caught(name: str) -> None:
     """All of them: `quorate simulate --daily --mutants`."""
-    assert hunt(BUGS[name], range(1, 11), crm, jobs=1) is not None
+    assert find_catching_seed(BUGS[name], range(1, 11), run_crm, jobs=1) is not None
 
 
 SETTINGS = """
@@ -112,8 +112,8 @@ options = { url = "https://192.0.2.9:7480", token_file = "/etc/quorate/lock.toke
 def test_any_quorate_toml_and_cib_come_to_the_stage() -> None:
     """Without its peer a node serves on by the word of the arbiter."""
     world = World(1)
-    cib = document(["db1", "db2"], [Piece(id="web", xml=primitive("web", "Service"))], {}, 100)
-    cluster = SimulatedCluster.of(world, Settings.parse(SETTINGS, "quorate.toml"), cib)
+    cib = format_cib(["db1", "db2"], [Piece(id="web", xml=format_primitive("web", "Service"))], {}, 100)
+    cluster = SimulatedCluster.from_settings(world, Settings.parse(SETTINGS, "quorate.toml"), cib)
     for node in cluster.nodes.values():
         node.boot()
     world.run_until(20 * SECOND)
@@ -121,12 +121,12 @@ def test_any_quorate_toml_and_cib_come_to_the_stage() -> None:
     cluster.nodes[owner].power_off()
     world.run_until(60 * SECOND)
     assert cluster.owners("web") == ["db2" if owner == "db1" else "db1"]
-    assert cluster.arbiters.grants
+    assert cluster.arbiters.grant_count
 
 
 @pytest.fixture
 def formed() -> Day:
-    day = Day(1, crm)
+    day = Day(1, run_crm)
     day._start_cluster()
     return day
 
@@ -157,14 +157,14 @@ def test_software_is_stopped_and_started_while_services_run(formed: Day) -> None
 
 @pytest.mark.parametrize("act", ["stop-that-fails", "device-fails", "dies-meanwhile", "without-defence"])
 def test_troubles_with_what_keeps_nodes_apart(act: str) -> None:
-    outcome = play(Day(1, crm, (act,), ("plain", "layers")))
+    outcome = run_day(Day(1, run_crm, (act,), ("plain", "layers")))
     assert outcome.violation == ""
     assert outcome.acts[act]
 
 
 def test_a_node_that_is_missing_when_the_whole_cluster_starts_anew_is_fenced() -> None:
     """It has left cleanly, but nobody remembers that. So this is no violation."""
-    day = next(day for seed in range(1, 10) if len((day := Day(seed, crm)).names) == 3 and not day.cluster.remotes)
+    day = next(day for seed in range(1, 10) if len((day := Day(seed, run_crm)).names) == 3 and not day.cluster.remotes)
     day._start_cluster()
     *others, missing = day.cluster.nodes.values()
     boot = missing.machine.boot

@@ -9,22 +9,30 @@ import msgspec
 import pytest
 from lxml import etree
 
-from quorate.analysis.shell import crm
+from quorate.analysis.shell import run_crm
 from quorate.core import effects as fx
 from quorate.model.ids import SECOND
 from quorate.simulation import idle
 from quorate.simulation.campaigns.daily.checkers import SETTLED_NS, FreezePolicyChecker
-from quorate.simulation.campaigns.daily.configuration import Piece, blocking, database, document, plain, primitive, slow
+from quorate.simulation.campaigns.daily.configuration import (
+    Piece,
+    blocking,
+    database,
+    format_cib,
+    format_primitive,
+    plain,
+    slow,
+)
 from quorate.simulation.campaigns.daily.defences import ACCEPT_RISK_OPTION, UNSAFE_OPTIONS
 from quorate.simulation.campaigns.daily.run import Day
 from quorate.simulation.campaigns.daily.scenarios import cut_off
-from quorate.simulation.expected import returns_soon
+from quorate.simulation.expected import recovers_quickly
 from quorate.simulation.ground_truth import RunningAction, RunningService
 from quorate.simulation.world import Violation
 
 
 def formed(*pieces: Piece, options: dict[str, str] | None = None) -> Day:
-    day = Day(4, crm, fixed_cib=document(["n1", "n2", "n3"], pieces, options or {}, 100))
+    day = Day(4, run_crm, fixed_cib=format_cib(["n1", "n2", "n3"], pieces, options or {}, 100))
     day._start_cluster()
     day.world.run_until(day.world.now + 20 * SECOND)
     return day
@@ -32,7 +40,7 @@ def formed(*pieces: Piece, options: dict[str, str] | None = None) -> Day:
 
 @pytest.fixture
 def one() -> Day:
-    return formed(Piece(id="one", xml=primitive("one", "Service", {"setting": "a"})))
+    return formed(Piece(id="one", xml=format_primitive("one", "Service", {"setting": "a"})))
 
 
 @pytest.fixture
@@ -101,10 +109,10 @@ def test_a_start_before_the_promotion_has_ended(replicated: Day) -> None:
 
 def test_two_sides_that_serve_on_the_operators_word_do_not_await_each_other() -> None:
     """One side has the store and may start the shop; the other has just begun to start a store of its own."""
-    both = "".join(primitive(each, "Heavy", {"setting": "a"}) for each in ("store", "shop"))
+    both = "".join(format_primitive(each, "Heavy", {"setting": "a"}) for each in ("store", "shop"))
     chain = Piece(id="store", xml=both, constraints='<rsc_order id="store-first" first="store" then="shop"/>')
     day = formed(chain, options={ACCEPT_RISK_OPTION: "accepted", **UNSAFE_OPTIONS})
-    day.owner_checker.may_be_two = True
+    day.owner_checker.is_split_brain_accepted = True
     (holder,), (lost,) = day.cluster.owners("store"), day.cluster.owners("shop")
     assert holder != lost
     cut_off(day, lost)
@@ -114,7 +122,7 @@ def test_two_sides_that_serve_on_the_operators_word_do_not_await_each_other() ->
 
 def test_a_healthy_node_is_fenced(one: Day) -> None:
     assert violation(lambda: one.cluster.fence("n1", power_off("n2"), lambda rc: None)) == "healthy-fenced"
-    one.health.excuse("n2")
+    one.fencing_checker.excuse("n2")
     assert violation(lambda: one.cluster.fence("n1", power_off("n2"), lambda rc: None)) == ""
 
 
@@ -125,7 +133,7 @@ def test_a_node_without_power_may_be_fenced_again(one: Day) -> None:
 
 def test_a_service_is_stopped_by_a_harmless_act(one: Day) -> None:
     owner, _ = where(one, "one")
-    one.stop_checker.expected = "a restart"
+    one.stop_checker.active_scenario = "a restart"
     assert (
         violation(lambda: one.cluster.notify(lambda each: each.on_service_stopped(owner, "one"))) == "stopped-in-vain"
     )
@@ -137,9 +145,9 @@ def test_transitions_without_end(one: Day) -> None:
 
 
 def test_two_nodes_switch_each_other_off() -> None:
-    day = Day(4, crm, fixed_cib=document(["n1", "n2"], [], {}, 0))
+    day = Day(4, run_crm, fixed_cib=format_cib(["n1", "n2"], [], {}, 0))
     day._start_cluster()
-    day.health.excuse()
+    day.fencing_checker.excuse()
     day.cluster.fence("n1", power_off("n2"), lambda rc: None)
     day.cluster.fence("n2", power_off("n1"), lambda rc: None)
     assert violation(lambda: day.world.run_until(day.world.now + 5 * SECOND)) == "shot-each-other"
@@ -153,34 +161,34 @@ def test_at_rest_something_does_not_run(one: Day) -> None:
 
 
 def test_at_rest_the_cluster_has_forgotten_what_runs(one: Day) -> None:
-    idle.check(one.cluster)
+    idle.check_idle_cluster(one.cluster)
     _, other = where(one, "one")
     one.cluster.nodes[other].machine.services["one"] = RunningService(
         since=0, agent="Service", parameters={"setting": "a"}
     )
-    assert violation(lambda: idle.check(one.cluster)) == "forgotten"
+    assert violation(lambda: idle.check_idle_cluster(one.cluster)) == "forgotten"
 
 
 def test_at_rest_a_service_has_former_parameters(one: Day) -> None:
     owner, _ = where(one, "one")
     one.cluster.nodes[owner].machine.services["one"].parameters = {"setting": "former"}
-    assert violation(lambda: idle.check(one.cluster)) == "stale-parameters"
+    assert violation(lambda: idle.check_idle_cluster(one.cluster)) == "stale-parameters"
 
 
 def test_at_rest_a_replica_follows_nobody(replicated: Day) -> None:
-    idle.check(replicated.cluster)
+    idle.check_idle_cluster(replicated.cluster)
     replica = next(node for node in replicated.cluster.nodes.values() if not node.machine.services["db"].is_promoted)
-    replica.machine.services["db"].follows = replica.name
-    assert violation(lambda: idle.check(replicated.cluster)) == "follows-nobody"
+    replica.machine.services["db"].followed_node = replica.name
+    assert violation(lambda: idle.check_idle_cluster(replicated.cluster)) == "follows-nobody"
 
 
 def test_a_frozen_node_stops_a_service() -> None:
-    one = Piece(id="one", xml=primitive("one", "Service"))
+    one = Piece(id="one", xml=format_primitive("one", "Service"))
     day = formed(one, options={"no-quorum-policy": "freeze"})
     owner, _ = where(day, "one")
     manager = day.cluster.nodes[owner].manager
     assert manager is not None
-    day.health.excuse()
+    day.fencing_checker.excuse()
     for name in day.names:
         if name != owner:
             day.cluster.nodes[name].power_off()
@@ -199,7 +207,7 @@ def test_nothing_is_expected_of_a_cluster_in_maintenance(one: Day) -> None:
 
 def test_a_trouble_that_nobody_has_noticed_yet_still_counts(one: Day) -> None:
     assert one.is_healthy()
-    one.health.excuse("n2")
+    one.fencing_checker.excuse("n2")
     assert not one.is_healthy()
     one.world.run_until(one.world.now + SETTLED_NS)
     assert one.is_healthy()
@@ -207,9 +215,9 @@ def test_a_trouble_that_nobody_has_noticed_yet_still_counts(one: Day) -> None:
 
 @pytest.mark.parametrize("make", [blocking, slow])
 def test_what_waits_or_is_slow_is_known_under_any_name(make: Callable[..., Piece]) -> None:
-    cib = document(["n1"], [make((), random.Random(1)), plain((), random.Random(1))], {}, 0)
+    cib = format_cib(["n1"], [make((), random.Random(1)), plain((), random.Random(1))], {}, 0)
     configuration = etree.fromstring(cib).find("configuration")
     (waits,) = configuration.xpath("resources/primitive[@id='bank' or @id='big']")
     waits.set("id", "renamed")
-    assert not returns_soon(configuration, "renamed") and not returns_soon(configuration, "renamed:0")
-    assert returns_soon(configuration, "one")
+    assert not recovers_quickly(configuration, "renamed") and not recovers_quickly(configuration, "renamed:0")
+    assert recovers_quickly(configuration, "one")

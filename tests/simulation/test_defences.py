@@ -12,11 +12,11 @@ from quorate.core.arbitration.arbiter_state import ArbiterState
 from quorate.core.arbitration.machine import Arbitration
 from quorate.core.quorum.last_man import text_in
 from quorate.model.ids import SECOND
-from quorate.simulation.campaigns.random_faults.campaign import find_failing_seed, plan_for, play
+from quorate.simulation.campaigns.random_faults.campaign import find_failing_seed, plan_for, run_plan
 from quorate.simulation.campaigns.random_faults.cluster import PlannedCluster
 from quorate.simulation.campaigns.random_faults.mutants import MUTANTS
 from quorate.simulation.campaigns.random_faults.pairs import Script, run_script, scripts
-from quorate.simulation.campaigns.random_faults.plan import RECIPES, Recipe, SeedPlan, one_service
+from quorate.simulation.campaigns.random_faults.plan import RECIPES, Recipe, SeedPlan, single_service_configuration
 from quorate.simulation.campaigns.random_faults.scenarios import ARBITER_FAULTS
 from quorate.simulation.campaigns.random_faults.who_serves import format_cell
 
@@ -38,18 +38,18 @@ QUICK = (
 @pytest.mark.parametrize("name", [name for name, recipe in RECIPES.items() if 2 in recipe.sizes])
 def test_no_violation(name: str) -> None:
     recipe = RECIPES[name]
-    plan = plan_for(7, (2,), KINDS, engine="heartbeat", recipes=(name,), trouble_s=50)
-    cluster = PlannedCluster(7, msgspec.structs.replace(plan, policy="stop", kinds=KINDS))
-    run = play(cluster)
+    plan = plan_for(7, (2,), KINDS, engine="heartbeat", recipes=(name,), fault_phase_s=50)
+    cluster = PlannedCluster(7, msgspec.structs.replace(plan, no_quorum_policy="stop", kinds=KINDS))
+    run = run_plan(cluster)
     assert run.violation == "", "\n".join([*run.trace[-60:], run.violation])
     assert run.starts > 0
-    assert bool(cluster.arbiters.grants) is recipe.votes
+    assert bool(cluster.arbiters.grant_count) is recipe.has_voting_arbiter
 
 
 @pytest.mark.parametrize("name", QUICK)
 def test_planted_bug_is_caught(name: str) -> None:
     run = find_failing_seed(name, range(1, 9), MUTANTS[name].sizes, 1)
-    assert run is not None, f"{name} escaped: {MUTANTS[name].text}"
+    assert run is not None, f"{name} escaped: {MUTANTS[name].description}"
 
 
 @pytest.mark.parametrize(
@@ -100,21 +100,23 @@ def test_every_arbiters_fault_and_every_defence_can_happen() -> None:
 def test_the_last_two_of_five_serve_on() -> None:
     """One node after the other loses its power; each loss leaves a majority of those who then vote, and the five never are less
     than they were told."""
-    plan = SeedPlan(size=5, trouble_ns=0, kinds=("partition",), two_node=False, policy="stop", recipe="last-man")
+    plan = SeedPlan(
+        size=5, fault_phase_ns=0, kinds=("partition",), two_node=False, no_quorum_policy="stop", recipe="last-man"
+    )
     cluster = PlannedCluster(5, plan)
     cluster.form()
     manager = cluster.nodes["n1"].manager
     assert manager is not None
     texts = []
     for name in ("n5", "n4", "n3"):
-        cluster.nodes[name].unplugged = True
+        cluster.nodes[name].is_unplugged = True
         cluster.nodes[name].power_off()
         cluster.world.run_until(cluster.world.now + 12 * SECOND)
         assert manager.situation.rights.quorate and manager.situation.rights.write
         texts.append(text_in(manager.state.cib))
     assert texts == ["2 n1 n2 n3 n4", "4 n1 n2 n3", "6 n1 n2"]
     for name in ("n3", "n4", "n5"):
-        cluster.nodes[name].unplugged = False
+        cluster.nodes[name].is_unplugged = False
         cluster.nodes[name].boot()
     cluster.world.run_until(cluster.world.now + 20 * SECOND)
     assert text_in(manager.state.cib).split(maxsplit=1)[1] == "n1 n2 n3 n4 n5"
@@ -122,16 +124,18 @@ def test_the_last_two_of_five_serve_on() -> None:
 
 def test_those_who_were_left_behind_have_no_quorum_though_they_are_most() -> None:
     """Three of five were dropped one after the other and fenced; they boot apart from the other two."""
-    plan = SeedPlan(size=5, trouble_ns=0, kinds=("partition",), two_node=False, policy="stop", recipe="last-man")
+    plan = SeedPlan(
+        size=5, fault_phase_ns=0, kinds=("partition",), two_node=False, no_quorum_policy="stop", recipe="last-man"
+    )
     cluster = PlannedCluster(5, plan)
     cluster.form()
     for name in ("n5", "n4", "n3"):
-        cluster.nodes[name].unplugged = True
+        cluster.nodes[name].is_unplugged = True
         cluster.nodes[name].power_off()
         cluster.world.run_until(cluster.world.now + 12 * SECOND)
     cluster.network.partition([1, 2], [3, 4, 5])
     for name in ("n3", "n4", "n5"):
-        cluster.nodes[name].unplugged = False
+        cluster.nodes[name].is_unplugged = False
         cluster.nodes[name].boot()
     cluster.world.run_until(cluster.world.now + 30 * SECOND)
     quorate = [name for name, node in cluster.nodes.items() if node.manager and node.manager.situation.rights.quorate]
@@ -154,26 +158,34 @@ def test_a_grant_is_given_away_only_when_nobody_counts_it_any_more(
     if is_mutated:
         monkeypatch.setattr(Arbitration, "_is_counted_elsewhere", lambda self, line, now: False)
     cluster.set_standby("n1", "n1", "on")
-    (model,) = cluster.arbiters.voting
+    (model,) = cluster.arbiters.voting_models
     counted_though_free = False
     for _ in range(100):
         schedule.wait(0.05)
         now, manager = cluster.world.now, cluster.nodes["n2"].manager
         is_counted = manager is not None and manager.arbitration_inputs.arbiter_verdicts(now).granted > 0
-        counted_though_free |= is_counted and not model.holds(model.holder, now)
+        counted_though_free |= is_counted and not model.is_held_by(model.holder, now)
     assert cluster.network.has_cuts()
     assert counted_though_free is is_mutated
 
 
 def test_a_node_that_was_isolated_starts_nothing_while_the_other_still_stops(monkeypatch: pytest.MonkeyPatch) -> None:
     """It meets the third in the moment in which that loses who serves, and whose stops take 15 s."""
-    monkeypatch.setitem(RECIPES, "majority", Recipe(name="majority", text="", stonith=False, watchdog=True, sizes=(3,)))
+    monkeypatch.setitem(
+        RECIPES, "majority", Recipe(name="majority", description="", stonith=False, watchdog=True, sizes=(3,))
+    )
     plan = SeedPlan(
-        size=3, trouble_ns=0, kinds=("partition",), two_node=False, policy="stop", stonith=False, recipe="majority"
+        size=3,
+        fault_phase_ns=0,
+        kinds=("partition",),
+        two_node=False,
+        no_quorum_policy="stop",
+        stonith=False,
+        recipe="majority",
     )
     cluster = PlannedCluster(1, plan)
-    cluster.configuration = one_service(sorted(cluster.nodes), stonith=False)
-    cluster.one_owner.exclusive = cluster.configuration.exclusive
+    cluster.configuration = single_service_configuration(sorted(cluster.nodes), stonith=False)
+    cluster.owner_checker.exclusive = cluster.configuration.exclusive
     cluster.form()
     (name,) = cluster.owners("service1")
     node, ids = cluster.nodes[name], {each: node.machine.id for each, node in cluster.nodes.items()}
@@ -197,10 +209,13 @@ def test_a_node_that_was_isolated_starts_nothing_while_the_other_still_stops(mon
 
 def test_a_dead_cable_to_the_router_does_not_stop_the_two_that_are_left(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(
-        RECIPES, "three", Recipe(name="three", text="", arbiters=RECIPES["reference"].arbiters, sizes=(3,))
+        RECIPES, "three", Recipe(name="three", description="", arbiters=RECIPES["reference"].arbiters, sizes=(3,))
     )
     cluster = PlannedCluster(
-        1, SeedPlan(size=3, trouble_ns=0, kinds=("partition",), two_node=False, policy="stop", recipe="three")
+        1,
+        SeedPlan(
+            size=3, fault_phase_ns=0, kinds=("partition",), two_node=False, no_quorum_policy="stop", recipe="three"
+        ),
     )
     cluster.form()
     cluster.in_fault_phase = True
@@ -208,10 +223,10 @@ def test_a_dead_cable_to_the_router_does_not_stop_the_two_that_are_left(monkeypa
     assert manager is not None
     dc = manager.situation.dc or ""
     (router,) = cluster.arbiters.models.values()
-    router.cut = {dc}
+    router.cut_off_nodes = {dc}
     cluster.world.run_until(cluster.world.now + 20 * SECOND)
     third = max(name for name in cluster.nodes if name != dc)
-    cluster.nodes[third].unplugged = True
+    cluster.nodes[third].is_unplugged = True
     cluster.nodes[third].power_off()
     cluster.world.run_until(cluster.world.now + 20 * SECOND)
     left = [node.manager.situation for node in cluster.nodes.values() if node.manager is not None]

@@ -10,7 +10,7 @@ import pytest
 from quorate.analysis.drill import trial
 from quorate.analysis.drill.services import DrilledService, find_services, objections
 from quorate.analysis.drill.trial import DrillPlan, Trial
-from quorate.analysis.shell import SimulatedWire, crm
+from quorate.analysis.shell import SimulatedConnection, run_crm
 from quorate.core.effects import RunFenceAgent
 from quorate.model.ids import SECOND
 from quorate.model.state.drills import Drill
@@ -25,14 +25,14 @@ class Site:
     """A cluster at rest with a service, and a program on the other node, whose time is the cluster's."""
 
     def __init__(self, monkeypatch: pytest.MonkeyPatch) -> None:
-        self.day = Day(3, crm, (), ("plain",))
+        self.day = Day(3, run_crm, (), ("plain",))
         self.day._start_cluster()
         assert self.day.wait_healthy()
         self.cluster, self.world = self.day.cluster, self.day.world
         self.name = _movable_resources(self.day)[0]
         (self.home,) = self.cluster.owners(self.name)
         self.target = next(name for name in self.day.names if name != self.home)
-        self.backend = LiveBackend("", client="quorate", wire=SimulatedWire(self.cluster, self.target))
+        self.backend = LiveBackend("", client="quorate", wire=SimulatedConnection(self.cluster, self.target))
         self.sleeps = 0
         monkeypatch.setattr(trial.time, "time", lambda: float(self.cluster.nodes[self.target].wall))
         monkeypatch.setattr(trial.time, "sleep", self.sleep)
@@ -49,9 +49,9 @@ class Site:
 
     def drilled(self, *, is_hard: bool = False, limit_s: int = 120) -> Drill:
         if is_hard:
-            self.day.health.excuse(self.home)
+            self.day.fencing_checker.excuse(self.home)
         plan = DrillPlan(service=self.service, home=self.home, target=self.target, is_hard=is_hard, limit_s=limit_s)
-        begun = Drill(id="d", service=self.name, at=1, by="root", is_hard=is_hard, version="0.0.0")
+        begun = Drill(id="d", service=self.name, at=1, user="root", is_hard=is_hard, version="0.0.0")
         return Trial(plan, self.backend, None, lambda line: None).run(begun)
 
     @property
@@ -91,7 +91,9 @@ def test_a_home_that_boots_at_once_does_not_spare_the_takeover(
     site: Site, monkeypatch: pytest.MonkeyPatch, told_after_s: int
 ) -> None:
     """The configuration prefers the home, and that may be a member again before the fence device has told of its success."""
-    assert site.day.write("constraints", f'<rsc_location id="home" rsc="{site.name}" node="{site.home}" score="1000"/>')
+    assert site.day.write_section(
+        "constraints", f'<rsc_location id="home" rsc="{site.name}" node="{site.home}" score="1000"/>'
+    )
     fence = site.cluster.fence
 
     def tells_late(by: str, effect: RunFenceAgent, done: Callable[[int], None]) -> None:
@@ -167,7 +169,7 @@ def test_a_drill_that_is_stopped_in_any_step_leaves_the_service_running(
 
 
 def test_a_start_that_fails_ends_the_drill_early(site: Site) -> None:
-    site.cluster.agents.failing.add((site.target, site.name, "start"))
+    site.cluster.agents.failing_actions.add((site.target, site.name, "start"))
     done = site.drilled()
     assert "the cluster has started it again on" in done.outcome or "no other node" in done.outcome
     assert site.sleeps < 100 and site.cluster.owners(site.name) == [site.home]

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.analysis.shell import crm
+from quorate.analysis.shell import run_crm
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.simulation.campaigns.daily.configuration import Piece, document, primitive
+from quorate.simulation.campaigns.daily.configuration import Piece, format_cib, format_primitive
 from quorate.simulation.campaigns.daily.run import Day
 from quorate.simulation.campaigns.daily.scenarios import check_recovers
 from quorate.simulation.node import SimulatedNode
@@ -20,8 +20,8 @@ WAYS = {
 
 def upgraded(way: str, names: list[str]) -> tuple[Day, SimulatedNode]:
     """The software of the node that has the service is stopped, the service runs on."""
-    pieces = [Piece(id=name, xml=primitive(name, "Service")) for name in ("web", "one", "two")]
-    day = Day(1, crm, fixed_cib=document(names, pieces, {"stonith-enabled": "true"}, 100))
+    pieces = [Piece(id=name, xml=format_primitive(name, "Service")) for name in ("web", "one", "two")]
+    day = Day(1, run_crm, fixed_cib=format_cib(names, pieces, {"stonith-enabled": "true"}, 100))
     day._start_cluster()
     (owner,) = day.cluster.owners("web")
     assert day.crm(WAYS[way][0].format(node=owner)) == 0
@@ -53,7 +53,7 @@ def test_a_node_on_its_way_back_is_not_fenced(way: str, after_ms: int) -> None:
 
 def test_a_node_that_stays_away_is_fenced_and_its_service_starts_elsewhere() -> None:
     day, node = upgraded("node", ["n1", "n2", "n3"])
-    day.health.excuse(node.name)
+    day.fencing_checker.excuse(node.name)
     boot = node.machine.boot
     assert day.crm(f"node ready {node.name}") == 0
     check_recovers(day, "one", 0, "runs beside it")

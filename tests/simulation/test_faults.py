@@ -21,7 +21,7 @@ from quorate.simulation.engines.heartbeat import HeartbeatEngines
 from quorate.simulation.engines.views_node import ViewsEngines
 from quorate.simulation.faults import Fault, NodeFault
 from quorate.simulation.faults.nodes import PowerCut
-from quorate.simulation.faults.table import FAULTS, Campaign, Needs
+from quorate.simulation.faults.table import FAULTS, Campaign, Requirement
 from quorate.simulation.world import World
 
 
@@ -41,17 +41,20 @@ def test_every_fault_has_a_row() -> None:
 @pytest.mark.parametrize("name", [name for name, row in FAULTS.items() if row.drawn_by is not Campaign.NONE])
 def test_a_fault_that_campaigns_draw_begins_and_ends_and_has_a_text(name: str) -> None:
     row = FAULTS[name]
-    engine = "corosync" if row.needs is Needs.COROSYNC else "heartbeat"
-    recipe = "reference" if row.needs is Needs.ARBITER else ""
+    engine = "corosync" if row.needs is Requirement.COROSYNC else "heartbeat"
+    recipe = "reference" if row.needs is Requirement.ARBITER else ""
     cluster = PlannedCluster(
-        1, SeedPlan(size=2, trouble_ns=0, kinds=(), two_node=True, policy="stop", engine=engine, recipe=recipe)
+        1,
+        SeedPlan(
+            size=2, fault_phase_ns=0, kinds=(), two_node=True, no_quorum_policy="stop", engine=engine, recipe=recipe
+        ),
     )
     if name == "service-dies":
         cluster.form()
     for node in cluster.nodes.values():
         node.boot()
     fault = row.fault.draw(cluster, random.Random(1))
-    assert fault is not None and fault.text()
+    assert fault is not None and fault.format_trace_line()
     fault.inject(cluster)
     assert set(fault.fenceable_nodes(cluster)) <= set(cluster.nodes)
     fault.repair(cluster)
@@ -62,7 +65,7 @@ def test_a_fault_that_campaigns_draw_begins_and_ends_and_has_a_text(name: str) -
 )
 def test_a_service_is_taken_over_after_a_power_cut_on_every_engine(engine: MakeEngine) -> None:
     world = World(1)
-    cluster = SimulatedCluster.of(world, first_settings(["n1", "n2", "n3"]), initial_cib(), engine)
+    cluster = SimulatedCluster.from_settings(world, first_settings(["n1", "n2", "n3"]), initial_cib(), engine)
     cluster.observers.append(OwnerChecker(cluster))
     for node in cluster.nodes.values():
         node.boot()

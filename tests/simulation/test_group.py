@@ -64,7 +64,7 @@ def test_planted_bug_is_caught(mutant: GroupMutant) -> None:
 def test_a_token_that_adapts_loses_nobody_who_runs(seed: int) -> None:
     run = run_token(seed)
     assert run.violation is None, run.violation + "\n" + "\n".join(run.trace[-60:])
-    assert run.noticed_ms
+    assert run.detection_ms
 
 
 def test_the_same_seed_gives_the_same_trace_under_any_hash_seed() -> None:
@@ -265,7 +265,7 @@ def test_a_paused_node_accuses_nobody(nodes: int) -> None:
         cluster.run(5)
         cluster.resume(node)
         settle_ms(cluster, 10)
-        assert cluster.checker.pauses_watched == 1
+        assert cluster.checker.pauses_checked == 1
         assert cluster.nodes[node].reports["paused"] == 1
 
 
@@ -307,8 +307,8 @@ def test_messages_go_where_the_other_node_hears(nodes: int, crossed: int) -> Non
 def test_who_is_heard_but_takes_no_messages_is_no_member_for_long(deaf: int) -> None:
     cluster = together(3, links=("lan", "ring"))
     for other in set(cluster.nodes) - {deaf}:
-        cluster.network.lose_large(other, deaf, 240)  # less than the smallest part
-        cluster.network.lose_large(deaf, other, 240)
+        cluster.network.drop_large_datagrams(other, deaf, 240)  # less than the smallest part
+        cluster.network.drop_large_datagrams(deaf, other, 240)
     others = [node for node in cluster.nodes if node != deaf]
     told = {node: listened(cluster, node) for node in others}
     for node in others:
@@ -427,7 +427,7 @@ def test_newcomers_that_a_member_cannot_hear_take_nobodys_place() -> None:
 def speaking(*versions: tuple[int, int]) -> GroupCluster:
     cluster = GroupCluster("versions", len(versions))
     for node, speaks in enumerate(versions, 1):
-        cluster.nodes[node].install(speaks)
+        cluster.nodes[node].install_release(speaks)
     cluster.start()
     return cluster
 
@@ -444,7 +444,7 @@ def test_rolling_upgrade_loses_neither_members_nor_messages(before: tuple[int, i
             cluster.managers[talker].submit(100)
         cluster.run(0.1)
         cluster.stop(node)
-        cluster.nodes[node].install(after)
+        cluster.nodes[node].install_release(after)
         assert settle_ms(cluster) < 50
         for talker in (1, 2, 3):
             cluster.managers[talker].submit(100)
@@ -487,7 +487,7 @@ def test_who_shares_a_version_with_each_of_two_strangers_stays_where_it_is() -> 
     shown = cluster.checker.format_divergence()
     assert shown.count("nodes=(1, 2)") == 2 and shown.count("nodes=(3,)") == 1
     cluster.stop(1)
-    cluster.nodes[1].install((1, 2))
+    cluster.nodes[1].install_release((1, 2))
     cluster.start(1)
     assert settle_ms(cluster) < 1000
     assert set(cluster.protocols().values()) == {2}

@@ -38,7 +38,8 @@ def test_a_node_that_missed_a_change_of_the_token_comes_back() -> None:
     cluster.run(15)
     assert cluster.is_settled() and cluster.has_common_view()
     assert all(
-        node.engine is not None and node.engine.configuration.beat_ns == SECOND for node in cluster.nodes.values()
+        node.engine is not None and node.engine.configuration.heartbeat_interval_ns == SECOND
+        for node in cluster.nodes.values()
     )
 
 

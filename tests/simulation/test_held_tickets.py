@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.analysis.shell import crm
+from quorate.analysis.shell import run_crm
 from quorate.core.replication.stored import apply_stored_change
 from quorate.model import entries
 from quorate.model.cib import status
-from quorate.model.cib.held_tickets import ATTRIBUTE
+from quorate.model.cib.held_tickets import HELD_TICKETS_ATTRIBUTE
 from quorate.model.ids import SECOND
-from quorate.simulation.campaigns.daily.campaign import play
-from quorate.simulation.campaigns.daily.configuration import Piece, document, primitive
+from quorate.simulation.campaigns.daily.campaign import run_day
+from quorate.simulation.campaigns.daily.configuration import Piece, format_cib, format_primitive
 from quorate.simulation.campaigns.daily.run import Day
 from tests.build import cib
 
@@ -21,8 +21,8 @@ WALL = 1_700_000_000  # of the simulator when it begins
 def in_maintenance(size: int, owner: str, expires_s: int = 600) -> Day:
     needs = '<rsc_ticket id="needs" rsc="branch" ticket="site" loss-policy="stop"/>'
     home = f'<rsc_location id="home" rsc="branch" node="{owner}" score="100"/>'
-    piece = Piece(id="branch", xml=primitive("branch", "Service"), constraints=needs + home)
-    day = Day(1, crm, fixed_cib=document([f"n{number + 1}" for number in range(size)], [piece], {}, 100))
+    piece = Piece(id="branch", xml=format_primitive("branch", "Service"), constraints=needs + home)
+    day = Day(1, run_crm, fixed_cib=format_cib([f"n{number + 1}" for number in range(size)], [piece], {}, 100))
     day._start_cluster()
     assert day.crm(f"-t site -g --force -S expires -v{WALL + expires_s}", "crm_ticket") == 0 and day.wait_idle()
     assert day.cluster.owners("branch") == [owner]
@@ -60,7 +60,7 @@ def test_a_service_keeps_its_ticket(size: int, owner: str, returning: int, pause
     assert day.cluster.nodes[owner].machine.services.get("branch") is service
     manager = day.cluster.nodes["n1"].manager
     assert manager is not None and not any(
-        status.get_attribute(manager.state.cib, name, ATTRIBUTE) for name in day.names
+        status.get_attribute(manager.state.cib, name, HELD_TICKETS_ATTRIBUTE) for name in day.names
     )
 
 
@@ -105,4 +105,4 @@ def test_a_ticket_that_has_expired_meanwhile_is_lost() -> None:
 
 
 def test_the_day_that_found_it() -> None:
-    assert play(Day(18518215, crm)).violation == ""
+    assert run_day(Day(18518215, run_crm)).violation == ""

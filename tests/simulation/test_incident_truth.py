@@ -24,7 +24,9 @@ NEAR_NS = SECOND // 5
 
 def account_of(directory: Path, teller: str) -> list[Incident]:
     reader = FactReader()
-    return incidents(fact for film in find_recordings(directory).films[teller] for fact in reader.facts(film))
+    return incidents(
+        fact for film in find_recordings(directory).segments_by_node[teller] for fact in reader.read_segment(film)
+    )
 
 
 def is_near(one: int | None, other: int | None) -> bool:
@@ -34,13 +36,17 @@ def is_near(one: int | None, other: int | None) -> bool:
 def differences(one: Incident, truth: Told) -> list[str]:
     """In words. A service that dies is noticed by its monitor: before that the account names the last answer, and not the death."""
     found = []
-    if one.cause is not truth.cause or truth.about not in (one.first.node, one.first.resource, *one.first.why.split()):
-        found.append(f"the cause is {truth.cause} of {truth.about}, not {one.cause} of {one.first}")
-    earliest = min((each.since for each in one.interruptions), default=one.begins - (MONITOR_S + 1) * SECOND)
-    if not min(earliest, one.begins) - NEAR_NS <= wall(truth.begins) <= one.begins + NEAR_NS:
-        found.append(f"it began {(one.begins - wall(truth.begins)) / SECOND:.2f} s before it is said to")
-    if not is_near(one.ends, None if truth.ends is None else wall(truth.ends)):
-        found.append(f"it ended at {truth.ends}, not {one.ends and one.ends - wall(0)}")
+    if one.cause is not truth.cause or truth.about not in (
+        one.cause_fact.node,
+        one.cause_fact.resource,
+        *one.cause_fact.why.split(),
+    ):
+        found.append(f"the cause is {truth.cause} of {truth.about}, not {one.cause} of {one.cause_fact}")
+    earliest = min((each.since for each in one.interruptions), default=one.started_at - (MONITOR_S + 1) * SECOND)
+    if not min(earliest, one.started_at) - NEAR_NS <= wall(truth.begins) <= one.started_at + NEAR_NS:
+        found.append(f"it began {(one.started_at - wall(truth.begins)) / SECOND:.2f} s before it is said to")
+    if not is_near(one.ended_at, None if truth.ends is None else wall(truth.ends)):
+        found.append(f"it ended at {truth.ends}, not {one.ended_at and one.ended_at - wall(0)}")
     told = sorted((each.resource, each.is_promoted, each.since, each.noticed, each.until) for each in one.interruptions)
     true = sorted(
         (*service, wall(since), until and wall(until), truth.last_answer[service, since])
@@ -62,7 +68,7 @@ def differences(one: Incident, truth: Told) -> list[str]:
 def test_the_account_agrees_with_the_truth(seed: int, tmp_path: Path) -> None:
     fault, teller, truth = played(seed, tmp_path)
     found = account_of(tmp_path, teller)
-    assert len(found) == 1, f"{fault}: {[(one.cause, one.first) for one in found]}"
+    assert len(found) == 1, f"{fault}: {[(one.cause, one.cause_fact) for one in found]}"
     assert differences(found[0], truth) == [], fault
 
 
@@ -76,7 +82,7 @@ def test_two_failures_are_two_incidents_and_a_restart_of_quorate_is_none(tmp_pat
     play.cluster.nodes["n3"].replace_engine()
     play.run(30)
     play.tapes.write(tmp_path)
-    assert [one.first.resource for one in account_of(tmp_path, "n1")] == ["mail", "mail"]
+    assert [one.cause_fact.resource for one in account_of(tmp_path, "n1")] == ["mail", "mail"]
 
 
 def test_a_node_that_was_off_says_so_and_a_report_lets_another_one_tell(tmp_path: Path) -> None:
@@ -86,6 +92,6 @@ def test_a_node_that_was_off_says_so_and_a_report_lets_another_one_tell(tmp_path
     play.run(60)
     play.tapes.write(tmp_path)
     (own,) = account_of(tmp_path, node)
-    assert own.cause is IncidentCause.UNRECORDED and set(own.first.by.split(", ")) == {"n1", "n2", "n3"} - {node}
+    assert own.cause is IncidentCause.UNRECORDED and set(own.cause_fact.by.split(", ")) == {"n1", "n2", "n3"} - {node}
     told = "\n".join(format_incident(tmp_path, "last", None, None))
     assert f"{node} IS LOST" in told and "Not served: mail for" in told

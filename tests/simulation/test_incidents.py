@@ -11,7 +11,7 @@ from click.testing import CliRunner
 from quorate.analysis.replay.terminal import format_date_time
 from quorate.cli.explain import format_incident
 from quorate.cli.main import quorate
-from quorate.core.events import ServiceNews
+from quorate.core.events import ServiceStopHint
 from quorate.model.ids import SECOND
 from quorate.simulation.campaigns.random_faults.cluster import PlannedCluster
 from quorate.simulation.campaigns.random_faults.plan import SeedPlan
@@ -27,20 +27,22 @@ def report(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """A service dies and cannot be stopped, so its node is fenced. Later another node loses its power."""
     tapes = Tapes(every=200)
     cluster = PlannedCluster(
-        3, SeedPlan(size=3, trouble_ns=0, kinds=(), two_node=False, policy="stop"), make_manager=tapes.make
+        3,
+        SeedPlan(size=3, fault_phase_ns=0, kinds=(), two_node=False, no_quorum_policy="stop"),
+        make_manager=tapes.make,
     )
     cluster.form()
     cluster.world.run_until(40 * SECOND)
     node = next(node for node in cluster.nodes.values() if "service1" in node.machine.services)
-    cluster.agent_faults.fail = 1.0
+    cluster.agent_faults.fail_probability = 1.0
     cluster.crash_service(node.name, "service1")
     while node.machine.is_on:
         assert cluster.world.now < 100 * SECOND
         cluster.world.run_until(cluster.world.now + SECOND // 10)
-    cluster.agent_faults.fail = 0.0
+    cluster.agent_faults.fail_probability = 0.0
     cluster.world.run_until(LOST_S * SECOND)
     victim = next(each for each in cluster.nodes.values() if each is not node and each.machine.services)
-    victim.unplugged = True
+    victim.is_unplugged = True
     victim.power_off()
     cluster.world.run_until((LOST_S + 40) * SECOND)
     directory = tmp_path_factory.mktemp("report")
@@ -107,11 +109,13 @@ def test_a_node_that_has_booted_says_how_long_it_was_away(report: Path):
 def test_a_node_that_ran_on_is_not_called_fenced(tmp_path: Path):
     tapes = Tapes(every=200)
     cluster = PlannedCluster(
-        3, SeedPlan(size=3, trouble_ns=0, kinds=(), two_node=False, policy="stop"), make_manager=tapes.make
+        3,
+        SeedPlan(size=3, fault_phase_ns=0, kinds=(), two_node=False, no_quorum_policy="stop"),
+        make_manager=tapes.make,
     )
     cluster.form()
     cluster.world.run_until(40 * SECOND)
-    cluster.power_switch.lie = 1.0
+    cluster.fence_device.lie_probability = 1.0
     cluster.excuse("n3")
     cluster.network.partition((1, 2), (3,))
     cluster.world.run_until(55 * SECOND)
@@ -126,12 +130,14 @@ def test_a_node_that_ran_on_is_not_called_fenced(tmp_path: Path):
 def test_every_node_begins_with_the_event_that_was_true(tmp_path: Path):
     tapes = Tapes(every=200)
     cluster = PlannedCluster(
-        3, SeedPlan(size=3, trouble_ns=0, kinds=(), two_node=False, policy="stop"), make_manager=tapes.make
+        3,
+        SeedPlan(size=3, fault_phase_ns=0, kinds=(), two_node=False, no_quorum_policy="stop"),
+        make_manager=tapes.make,
     )
     cluster.form()
     cluster.world.run_until(40 * SECOND)
     node = next(node for node in cluster.nodes.values() if "service1" in node.machine.services)
-    news = ServiceNews(about="service", name="service1")
+    news = ServiceStopHint(about="service", name="service1")
     node.deliver(news)  # The service runs on.
     cluster.world.run_until(43 * SECOND)
     cluster.crash_service(node.name, "service1")

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from quorate.analysis.shell import crm
+from quorate.analysis.shell import run_crm
 from quorate.model.ids import SECOND
 from quorate.model.settings import Settings
-from quorate.simulation.campaigns.daily.configuration import Piece, document, primitive
+from quorate.simulation.campaigns.daily.configuration import Piece, format_cib, format_primitive
 from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.world import World
 
@@ -14,8 +14,8 @@ from .started_anew_helpers import SETTINGS
 
 def test_what_was_renamed_while_it_ran_is_found_and_stopped_when_both_nodes_are_back() -> None:
     world = World(1)
-    cib = document(["n1", "n2"], [Piece(id="web", xml=primitive("web", "Service"))], {}, 100)
-    cluster = SimulatedCluster.of(world, Settings.parse(SETTINGS, "quorate.toml"), cib)
+    cib = format_cib(["n1", "n2"], [Piece(id="web", xml=format_primitive("web", "Service"))], {}, 100)
+    cluster = SimulatedCluster.from_settings(world, Settings.parse(SETTINGS, "quorate.toml"), cib)
 
     def passes(seconds: int) -> None:
         world.run_until(world.now + seconds * SECOND)
@@ -26,7 +26,7 @@ def test_what_was_renamed_while_it_ran_is_found_and_stopped_when_both_nodes_are_
     (serving,) = cluster.owners("web")
     other = next(name for name in cluster.nodes if name != serving)
     for command in (f"node maintenance {serving}", "-F configure rename web shop"):
-        assert crm(cluster, serving, command)[0] == 0
+        assert run_crm(cluster, serving, command)[0] == 0
         passes(10)
     cluster.nodes[other].power_off()
     passes(3)  # it is fenced, and boots
@@ -38,7 +38,7 @@ def test_what_was_renamed_while_it_ran_is_found_and_stopped_when_both_nodes_are_
     passes(20)
     cluster.nodes[serving].start_software()
     passes(20)
-    assert crm(cluster, other, f"node ready {serving}")[0] == 0
+    assert run_crm(cluster, other, f"node ready {serving}")[0] == 0
     passes(30)
     assert cluster.owners("web") == []
     assert len(cluster.owners("shop")) == 1

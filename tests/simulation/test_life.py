@@ -7,15 +7,15 @@ import pytest
 
 from quorate.model.ids import SECOND
 from quorate.model.settings.agreed import Agreed
-from quorate.model.settings.changes import add_node, options_set, remove_arbiter
+from quorate.model.settings.changes import add_node, remove_arbiter, set_options
 from quorate.simulation import idle
 from quorate.simulation.campaigns.life import away_scenarios
 from quorate.simulation.campaigns.life.campaign import make_life, run_seed
 from quorate.simulation.campaigns.life.cluster import FILE_POLL_NS, AdministeredCluster, address, first_settings
 from quorate.simulation.campaigns.life.mutants import BUGS
-from quorate.simulation.campaigns.life.run import LOCK, worst_partitions
+from quorate.simulation.campaigns.life.run import LOCK_ARBITER, worst_partitions
 from quorate.simulation.campaigns.life.scenarios import SCENARIOS
-from quorate.simulation.campaigns.runner import first_caught
+from quorate.simulation.campaigns.runner import find_first_failure
 from quorate.simulation.world import World
 
 from .hash_seeds import outputs
@@ -55,13 +55,13 @@ def test_changes_while_a_node_is_away_leave_the_others_their_quorum(change: str)
 def test_a_node_that_missed_the_removal_of_its_arbiter_gets_no_quorum() -> None:
     """It starts where it reaches the lock service and the fence device, but not the other node."""
     world = World(1)
-    cluster = AdministeredCluster(world, ["n1", "n2"], (LOCK,))
+    cluster = AdministeredCluster(world, ["n1", "n2"], (LOCK_ARBITER,))
     world.run_until(80 * SECOND)
     serving, away = cluster.nodes.values()
     boot = serving.machine.boot
     away.ask_to_stop()
     world.run_until(100 * SECOND)
-    answer = cluster.ask_settings("n1", remove_arbiter(cluster.query_settings("n1"), LOCK.name))
+    answer = cluster.request_settings("n1", remove_arbiter(cluster.query_settings("n1"), LOCK_ARBITER.name))
     assert answer is not None and answer.rc == 0
     world.run_until(130 * SECOND)
     cluster.network.partition((1,), (2,))
@@ -75,24 +75,24 @@ def test_a_node_that_missed_the_removal_of_its_arbiter_gets_no_quorum() -> None:
 def test_a_lone_node_can_remove_a_dead_arbiter_only_when_that_has_recorded_it() -> None:
     """Otherwise the arbiter could come back and grant to the absent node, which has the former settings."""
     world = World(1)
-    cluster = AdministeredCluster(world, ["n1", "n2"], (LOCK,))
+    cluster = AdministeredCluster(world, ["n1", "n2"], (LOCK_ARBITER,))
     world.run_until(80 * SECOND)
     cluster.nodes["n2"].ask_to_stop()
     world.run_until(100 * SECOND)
-    cluster.arbiters.models[LOCK.name].is_down = True
+    cluster.arbiters.models[LOCK_ARBITER.name].is_down = True
     world.run_until(101 * SECOND)
-    answer = cluster.ask_settings("n1", remove_arbiter(cluster.query_settings("n1"), LOCK.name))
+    answer = cluster.request_settings("n1", remove_arbiter(cluster.query_settings("n1"), LOCK_ARBITER.name))
     assert answer is not None and answer.rc == 112
     world.run_until(160 * SECOND)
     assert cluster.agreed_settings("n1").former is not None and not cluster.nodes["n1"].manager.situation.rights.quorate
-    cluster.arbiters.models[LOCK.name].restart(world.now)
+    cluster.arbiters.models[LOCK_ARBITER.name].restart(world.now)
     world.run_until(220 * SECOND)
     assert cluster.agreed_settings("n1").former is None and cluster.nodes["n1"].manager.situation.rights.quorate
 
 
 def test_a_lone_node_is_not_reset_after_its_arbiter_was_removed() -> None:
     world = World(1)
-    cluster = AdministeredCluster(world, ["n1", "n2"], (LOCK,))
+    cluster = AdministeredCluster(world, ["n1", "n2"], (LOCK_ARBITER,))
     world.run_until(20 * SECOND)
     cluster.nodes["n2"].ask_to_stop()
     world.run_until(30 * SECOND)
@@ -100,9 +100,9 @@ def test_a_lone_node_is_not_reset_after_its_arbiter_was_removed() -> None:
     assert cluster.set_option("n1", "stonith-enabled", "false")
     world.run_until(35 * SECOND)
     assert serving.manager.promises.owed.off_ms > 0
-    answer = cluster.ask_settings("n1", remove_arbiter(cluster.query_settings("n1"), LOCK.name))
+    answer = cluster.request_settings("n1", remove_arbiter(cluster.query_settings("n1"), LOCK_ARBITER.name))
     assert answer is not None and answer.rc == 0
-    cluster.arbiters.models[LOCK.name].is_down = True
+    cluster.arbiters.models[LOCK_ARBITER.name].is_down = True
     world.run_until(200 * SECOND)
     assert (serving.machine.boot, cluster.owners("vip"), serving.manager.promises.owed.off_ms) == (1, ["n1"], 0)
 
@@ -110,7 +110,7 @@ def test_a_lone_node_is_not_reset_after_its_arbiter_was_removed() -> None:
 def test_a_restarted_node_that_acquires_the_grant_does_not_suspect_the_node_that_has_just_left() -> None:
     """The third node had quorum until a moment ago, so no other partition can have had the grant."""
     world = World(1)
-    cluster = AdministeredCluster(world, ["n1", "n2", "n3"], (LOCK,))
+    cluster = AdministeredCluster(world, ["n1", "n2", "n3"], (LOCK_ARBITER,))
     first, second, _ = cluster.nodes.values()
     for node in (first, second):
         world.run_until(world.now + 20 * SECOND)
@@ -130,13 +130,13 @@ def test_a_renamed_machine_is_fenced_by_its_outlet() -> None:
 
 @pytest.mark.parametrize("name", BUGS)
 def test_a_planted_bug_is_caught(name: str) -> None:
-    assert first_caught(run_seed, BUGS[name], range(1, 31), jobs=1) is not None
+    assert find_first_failure(run_seed, BUGS[name], range(1, 31), jobs=1) is not None
 
 
 def agreed(*votes: int) -> Agreed:
     names = [f"n{i + 1}" for i in range(len(votes))]
     present = msgspec.structs.replace(Agreed.from_settings(first_settings(names)), identity="a", epoch=1)
-    return options_set(present, {f"votes.{name}": str(count) for name, count in zip(names, votes, strict=True)})
+    return set_options(present, {f"votes.{name}": str(count) for name, count in zip(names, votes, strict=True)})
 
 
 @pytest.mark.parametrize(
@@ -171,13 +171,13 @@ def test_a_file_that_was_put_right_is_read_while_the_manager_runs() -> None:
     assert right is not None
 
     def files() -> list[Agreed | None]:
-        told = cluster.ask_settings("n1")
+        told = cluster.request_settings("n1")
         assert told is not None
         return [each.file for each in told.nodes]
 
-    edited = msgspec.structs.replace(right.bare, token_ms=5_000)
+    edited = msgspec.structs.replace(right.without_bookkeeping, token_ms=5_000)
     for file, seen in ((edited, [None, edited]), (right, [None, None])):
-        cluster.edit("n2", file)
+        cluster.edit_settings_file("n2", file)
         cluster.world.run_until(cluster.world.now + FILE_POLL_NS + SECOND)
         assert files() == seen
 
@@ -189,7 +189,7 @@ def test_another_machine_of_the_same_name_is_in_another_boot() -> None:
     former, present = cluster.nodes["n1"], cluster.agreed_settings("n1")
     assert present is not None
     former.power_off()
-    new = cluster.add_machine("n1", present.bare)
+    new = cluster.add_machine("n1", present.without_bookkeeping)
     assert new.machine.boot_id != former.machine.boot_id
     cluster.world.run_until(cluster.world.now + 10 * SECOND)
     assert new._manager_incarnation != former._manager_incarnation

@@ -38,14 +38,14 @@ def test_the_other_node_has_its_quorum(cluster: AdministeredCluster, change: str
         following = msgspec.structs.replace(
             following, nodes=tuple(msgspec.structs.replace(each, votes=2) for each in following.nodes)
         )
-    cluster.arbiters.build(following.arbiters)
+    cluster.arbiters.add_missing(following.arbiters)
     if change != "added":
-        assert cluster.ask_settings("n1", following) is not None and cluster.wait_until_idle()
+        assert cluster.request_settings("n1", following) is not None and cluster.wait_until_idle()
         moved_from = cluster.agreed_settings("n1")
         assert moved_from is not None and moved_from.arbiters
         more = {"votes": "2"} if change == "weighed" else device("b")
         following = changes.change_arbiter(moved_from, "disk", more)
-    cluster.ask_later("n1", following)
+    cluster.send_settings_request("n1", following)
 
     def is_open() -> bool:
         agreed = cluster.agreed_settings(other)

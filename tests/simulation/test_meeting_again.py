@@ -7,7 +7,7 @@ import pytest
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.simulation.campaigns.random_faults.cluster import PlannedCluster
 from quorate.simulation.campaigns.random_faults.pairs import plan_of
-from quorate.simulation.campaigns.random_faults.plan import one_service
+from quorate.simulation.campaigns.random_faults.plan import single_service_configuration
 
 SWITCH_MS = 9_000
 
@@ -16,10 +16,10 @@ SWITCH_MS = 9_000
 def test_the_one_that_is_switched_off_is_fenced_once(monkeypatch: pytest.MonkeyPatch, apart_ms: int) -> None:
     """Its state is the newer one when they meet, and knows nothing of the order."""
     cluster = PlannedCluster(1, plan_of(("fencing", ())))
-    cluster.configuration = one_service(sorted(cluster.nodes), stonith=True)
+    cluster.configuration = single_service_configuration(sorted(cluster.nodes), stonith=True)
     cluster.form()
     cluster.in_fault_phase = True
-    cluster.power_switch.ns = (50 * MILLISECOND, SWITCH_MS * MILLISECOND)
+    cluster.fence_device.duration_range_ns = (50 * MILLISECOND, SWITCH_MS * MILLISECOND)
     monkeypatch.setattr(cluster, "between", lambda low, high: high)
     (serving,) = cluster.owners("service1")
     (other,) = set(cluster.nodes) - {serving}
@@ -45,10 +45,10 @@ def test_a_node_that_boots_faster_than_its_power_switch_works_is_not_fenced_agai
 ) -> None:
     """A virtual machine has crashed and is there again when the hypervisor carries out the order."""
     cluster = PlannedCluster(1, plan_of(("fencing", ())))
-    cluster.configuration = one_service(sorted(cluster.nodes), stonith=True)
+    cluster.configuration = single_service_configuration(sorted(cluster.nodes), stonith=True)
     cluster.form()
     cluster.in_fault_phase = True
-    cluster.power_switch.ns = (50 * MILLISECOND, SWITCH_MS * MILLISECOND)
+    cluster.fence_device.duration_range_ns = (50 * MILLISECOND, SWITCH_MS * MILLISECOND)
     monkeypatch.setattr(cluster, "between", lambda low, high: high if high == SWITCH_MS else low)
     (serving,) = cluster.owners("service1")
     (other,) = set(cluster.nodes) - {serving}

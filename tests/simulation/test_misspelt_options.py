@@ -8,7 +8,7 @@ import pytest
 from quorate.core.quorum.conditions import Presence
 from quorate.model.ids import SECOND
 from quorate.simulation.campaigns.random_faults.cluster import PlannedCluster
-from quorate.simulation.campaigns.random_faults.plan import RECIPES, Recipe, SeedPlan, one_service
+from quorate.simulation.campaigns.random_faults.plan import RECIPES, Recipe, SeedPlan, single_service_configuration
 
 
 @pytest.mark.parametrize(("value", "presence"), [("ture", Presence.LOST), ("False", Presence.LAPSED)])
@@ -16,20 +16,23 @@ def test_a_lost_node_counts_as_fenced_only_without_fencing(
     value: str, presence: Presence, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Two nodes with a lock service, without watchdogs, and a device that knows neither of them: one is cut off for two minutes."""
-    monkeypatch.setitem(RECIPES, "bare", Recipe(name="bare", text="", arbiters=RECIPES["lock"].arbiters))
+    monkeypatch.setitem(RECIPES, "bare", Recipe(name="bare", description="", arbiters=RECIPES["lock"].arbiters))
     cluster = PlannedCluster(
-        3, SeedPlan(size=2, trouble_ns=0, kinds=("partition",), two_node=False, policy="stop", recipe="bare")
+        3,
+        SeedPlan(
+            size=2, fault_phase_ns=0, kinds=("partition",), two_node=False, no_quorum_policy="stop", recipe="bare"
+        ),
     )
-    made = one_service(sorted(cluster.nodes), stonith=True)
+    made = single_service_configuration(sorted(cluster.nodes), stonith=True)
     xml = made.xml.replace(b'name="stonith-enabled" value="true"', f'name="stonith-enabled" value="{value}"'.encode())
     xml = xml.replace(b'name="pcmk_host_list" value="n1 n2"', b'name="pcmk_host_list" value="n8 n9"')
     assert b"n8 n9" in xml and value.encode() in xml
     cluster.configuration = msgspec.structs.replace(made, xml=xml)
-    cluster.one_owner.exclusive = made.exclusive
+    cluster.owner_checker.exclusive = made.exclusive
     cluster.form()
     (owner,) = cluster.owners("service1")
     (other,) = set(cluster.nodes) - {owner}
-    cluster.nodes[owner].unplugged = True
+    cluster.nodes[owner].is_unplugged = True
     cluster.nodes[owner].power_off()
     cluster.world.run_until(cluster.world.now + 120 * SECOND)
     manager = cluster.nodes[other].manager

@@ -28,14 +28,14 @@ def test_a_small_mtu_costs_no_node_and_is_reported_until_it_heals(seed: int) -> 
 @pytest.mark.parametrize("search", [1, 70_000])
 def test_a_probe_has_exactly_the_size_that_it_tests(search: int) -> None:
     for size in (1400, *SMALLER_SIZES):
-        assert wire.sealed_bytes(_build_probe(search, size)) == size
+        assert wire.datagram_size(_build_probe(search, size)) == size
 
 
 def test_a_second_drop_of_the_mtu_is_followed_at_once() -> None:
     cluster = together(2)
     views = cluster.checker.views
     for mtu in (1300, 600, 300):
-        cluster.network.lose_large(1, 2, mtu)
+        cluster.network.drop_large_datagrams(1, 2, mtu)
         cluster.managers[1].submit(60_000)
         assert settle_ms(cluster) < 1000
     assert cluster.checker.views == views
@@ -45,8 +45,8 @@ def test_a_small_mtu_together_with_ordinary_loss_costs_no_node() -> None:
     cluster = together(3)
     views = cluster.checker.views
     cluster.network.conditions["lan"].loss = 0.02
-    cluster.network.lose_large(1, 2, 1000)
-    cluster.network.lose_large(2, 1, 1000)
+    cluster.network.drop_large_datagrams(1, 2, 1000)
+    cluster.network.drop_large_datagrams(2, 1, 1000)
     cluster.managers[2].submit(100_000)
     settle_ms(cluster)
     assert cluster.checker.views == views
@@ -68,11 +68,11 @@ def test_ordinary_loss_of_large_messages_is_not_reported_as_a_small_mtu() -> Non
 
 def test_a_peer_that_cannot_put_parts_together_gets_none_and_the_path_is_reported() -> None:
     cluster = GroupCluster("old-peer", 2)
-    cluster.nodes[2].install((1, 1))
+    cluster.nodes[2].install_release((1, 1))
     cluster.start()
     settle_ms(cluster)
     told = listened(cluster, 1)
-    cluster.network.lose_large(1, 2, 1300)
+    cluster.network.drop_large_datagrams(1, 2, 1300)
     cluster.run(12)
     engine = cluster.nodes[1].engine
     assert engine is not None and engine.detector.datagram_bytes(NodeId(2), "lan") == 0

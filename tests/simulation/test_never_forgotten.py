@@ -5,11 +5,11 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.analysis.shell import crm
+from quorate.analysis.shell import run_crm
 from quorate.model.cib.holdings import possibly_active
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.simulation import idle
-from quorate.simulation.campaigns.daily.configuration import Piece, document, primitive
+from quorate.simulation.campaigns.daily.configuration import Piece, format_cib, format_primitive
 from quorate.simulation.campaigns.daily.run import Day
 
 NAMES = ["n1", "n2", "n3"]
@@ -19,7 +19,7 @@ CLUSTER = ("-F configure property maintenance-mode=true", "-F configure property
 
 def formed(service: str) -> tuple[Day, str]:
     """The day, and the node that has the service."""
-    day = Day(1, crm, fixed_cib=document(NAMES, [Piece(id="web", xml=service)], {"stonith-enabled": "true"}, 100))
+    day = Day(1, run_crm, fixed_cib=format_cib(NAMES, [Piece(id="web", xml=service)], {"stonith-enabled": "true"}, 100))
     day._start_cluster()
     return day, day.cluster.owners("web")[0]
 
@@ -28,12 +28,12 @@ def formed(service: str) -> tuple[Day, str]:
 @pytest.mark.parametrize("change", ["rename web shop", "delete web", "clone all web meta globally-unique=true"])
 @pytest.mark.parametrize("asked", ["refresh", "refresh web {node}"])
 def test_a_refresh_looks_for_what_is_no_longer_configured(begins: str, ends: str, change: str, asked: str) -> None:
-    day, node = formed(primitive("web", "Address", {"ip": "10.0.0.1"}))
+    day, node = formed(format_primitive("web", "Address", {"ip": "10.0.0.1"}))
     for command in (begins.format(node=node), f"-F configure {change}", f"resource {asked.format(node=node)}"):
         assert day.crm(command) == 0
         assert day.wait_idle()
     assert day.cluster.owners("web") == [node]
-    idle.check_known(day.cluster)
+    idle.check_status_complete(day.cluster)
     assert day.crm(ends.format(node=node)) == 0
     day.world.run_until(day.world.now + SECOND)
     assert day.wait_idle()
@@ -41,20 +41,20 @@ def test_a_refresh_looks_for_what_is_no_longer_configured(begins: str, ends: str
 
 
 def test_a_refresh_forgets_what_has_ended_by_itself() -> None:
-    day, node = formed(primitive("web", "Service"))
+    day, node = formed(format_primitive("web", "Service"))
     for command in (f"node maintenance {node}", "-F configure delete web"):
         assert day.crm(command) == 0
         assert day.wait_idle()
     day.cluster.crash_service(node, "web")
     assert day.crm("resource refresh") == 0
     assert day.wait_idle()
-    dc = idle.dc_of(day.cluster)
+    dc = idle.find_dc(day.cluster)
     assert dc is not None and possibly_active(dc.state.cib, node) == ()
 
 
 def test_a_probe_in_the_midst_of_a_live_migration_is_not_the_last_word() -> None:
     """The cluster goes into maintenance meanwhile, so nobody completes the migration."""
-    day, source = formed(primitive("web", "Guest", meta={"allow-migrate": "true"}))
+    day, source = formed(format_primitive("web", "Guest", meta={"allow-migrate": "true"}))
     target = next(name for name in NAMES if name != source)
     assert day.crm(f"resource move web {target}") == 0
     day.world.run_until(day.world.now + 300 * MILLISECOND)
@@ -64,7 +64,7 @@ def test_a_probe_in_the_midst_of_a_live_migration_is_not_the_last_word() -> None
         day.world.run_until(day.world.now + 600 * MILLISECOND)
     assert day.wait_idle()
     assert day.cluster.owners("web") == [target]
-    idle.check_known(day.cluster)
+    idle.check_status_complete(day.cluster)
     assert day.crm(CLUSTER[1]) == 0
     assert day.wait_idle()
     assert day.cluster.owners("web") == [target]

@@ -33,7 +33,7 @@ class Cluster(Observer):
     def __init__(self):
         self.world = World(1)
         cib = initial_cib().replace(b"</configuration>", ALERT)
-        self.cluster = SimulatedCluster.of(self.world, first_settings(["n1", "n2", "n3"]), cib, ViewsEngines)
+        self.cluster = SimulatedCluster.from_settings(self.world, first_settings(["n1", "n2", "n3"]), cib, ViewsEngines)
         self.cluster.observers += [OwnerChecker(self.cluster), self]
         self.codes, self.alerts = [], []
         observe = self.cluster.observe
@@ -73,7 +73,7 @@ def test_services_keep_running_and_a_lost_node_is_fenced(part, kind, method, mon
     for name, node in cluster.nodes.items():
         play.ask(name, protocol.StatusQuery)
         for resource in ("vip", "db"):
-            node.deliver_later(0, ev.ServiceNews(about="service", name=resource))
+            node.deliver_later(0, ev.ServiceStopHint(about="service", name=resource))
     play.wait(5)
     assert cluster.owners("vip") == [owner]
 
@@ -81,7 +81,7 @@ def test_services_keep_running_and_a_lost_node_is_fenced(part, kind, method, mon
     play.wait(10)
     assert "fenced" in play.codes and cluster.owners("vip") not in ([], [owner])
     (heir,) = cluster.owners("vip")
-    cluster.nodes[heir].deliver_later(0, ev.ServiceNews(about="service", name="vip"))
+    cluster.nodes[heir].deliver_later(0, ev.ServiceStopHint(about="service", name="vip"))
     play.wait(1)
     banners = " ".join(play.ask(heir, protocol.StatusQuery).banners)
     assert f'The part "{part}" of {heir} is disabled' in banners and "secret" not in banners

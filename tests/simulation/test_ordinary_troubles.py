@@ -6,12 +6,12 @@ import json
 
 import pytest
 
-from quorate.analysis.shell import crm
+from quorate.analysis.shell import run_crm
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.simulation.campaigns.daily import unexplained_outage
-from quorate.simulation.campaigns.daily.campaign import hunt, play
-from quorate.simulation.campaigns.daily.configuration import Piece, document, primitive
+from quorate.simulation.campaigns.daily.campaign import find_catching_seed, run_day
+from quorate.simulation.campaigns.daily.configuration import Piece, format_cib, format_primitive
 from quorate.simulation.campaigns.daily.mutants import BUGS
 from quorate.simulation.campaigns.daily.run import Day
 from quorate.simulation.engines.views import Views
@@ -32,19 +32,21 @@ ACTS = ("booth", "writing-agent", "ban-in-capitals", "unreadable-ban", "feigned-
 
 @pytest.mark.parametrize("name", PLANTED)
 def test_a_planted_bug_is_caught(name: str) -> None:
-    assert hunt(BUGS[name], range(1, 31), crm, jobs=1) is not None
+    assert find_catching_seed(BUGS[name], range(1, 31), run_crm, jobs=1) is not None
 
 
 @pytest.mark.parametrize("act", ACTS)
 def test_without_it_nothing_is_found(act: str) -> None:
-    outcome = play(Day(1, crm, (act,), ("plain",)))
+    outcome = run_day(Day(1, run_crm, (act,), ("plain",)))
     assert outcome.violation == "" and outcome.acts[act]
 
 
 @pytest.fixture
 def one() -> Day:
     day = Day(
-        4, crm, fixed_cib=document(["n1", "n2", "n3"], [Piece(id="one", xml=primitive("one", "Service"))], {}, 100)
+        4,
+        run_crm,
+        fixed_cib=format_cib(["n1", "n2", "n3"], [Piece(id="one", xml=format_primitive("one", "Service"))], {}, 100),
     )
     day._start_cluster()
     day.wait_idle()
@@ -65,12 +67,14 @@ def test_a_member_to_whom_nothing_can_be_said(one: Day, monkeypatch: pytest.Monk
 def test_a_service_that_is_down_and_nobody_is_told_why(one: Day, monkeypatch: pytest.MonkeyPatch) -> None:
     one.crm("resource unmanage one")
     one.cluster.crash_service(one.cluster.owners("one")[0], "one")
-    one.world.run_until(one.world.now + 3 * unexplained_outage.LONG_NS)  # whoever asks is told that it is not managed
+    one.world.run_until(
+        one.world.now + 3 * unexplained_outage.LONG_OUTAGE_NS
+    )  # whoever asks is told that it is not managed
     told = json.loads(one._explain("one"))
-    monkeypatch.setattr(unexplained_outage, "CAUSES", ("not_running",))
+    monkeypatch.setattr(unexplained_outage, "CAUSE_KEYS", ("not_running",))
     assert not told["primitives"][0]["not_running"] and not told["waiting"]
     with pytest.raises(Violation, match="down-untold"):
-        one.world.run_until(one.world.now + 3 * unexplained_outage.LONG_NS)
+        one.world.run_until(one.world.now + 3 * unexplained_outage.LONG_OUTAGE_NS)
 
 
 def test_a_service_is_not_down_without_a_word_because_its_failure_expires_as_one_asks(one: Day) -> None:
@@ -85,5 +89,5 @@ def test_a_service_is_not_down_without_a_word_because_its_failure_expires_as_one
         [json.dumps({"waiting": [], "primitives": []}), said, json.dumps({"waiting": [], "primitives": []}), said]
     )
     explained.watch()
-    one.world.run_until(one.world.now + 3 * unexplained_outage.LONG_NS)
+    one.world.run_until(one.world.now + 3 * unexplained_outage.LONG_OUTAGE_NS)
     assert not list(answers)

@@ -12,7 +12,7 @@ from quorate.simulation.campaigns.random_faults.mutants import MUTANTS
 from quorate.simulation.campaigns.storage.mutants import BUGS as STORAGE
 
 ALL = {
-    f"{part}:{name}": bug.plant
+    f"{part}:{name}": bug.make_patches
     for part, bugs in {
         "cluster": MUTANTS,
         "daily": DAILY,

@@ -7,7 +7,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from quorate.analysis.incidents.facts import EntryKind, Fact
+from quorate.analysis.incidents.facts import Fact, FactKind
 from quorate.analysis.proof.inputs import Inputs
 from quorate.analysis.proof.proof import NO_FAULT, Proof, prove
 from quorate.analysis.proof.remedies import find_remedies
@@ -15,7 +15,7 @@ from quorate.analysis.proof.runs import CaseRun
 from quorate.analysis.proof.text import differences, format_proof
 from quorate.analysis.proof.times import longest_times
 from quorate.analysis.proof.verdicts import ELECTION_MS, FaultOutcome, build_verdict, worst_store_effects
-from quorate.cli.prove import as_json
+from quorate.cli.prove import format_json
 from quorate.model.ids import SECOND
 from quorate.model.sentences import say
 from quorate.model.settings import UdpLink
@@ -265,7 +265,7 @@ def test_a_planted_mistake_is_found_with_its_remedy(name: str) -> None:
     proof = played(inputs, text)
     verdict = proof.find(text)
     assert verdict is not None and not verdict.problem
-    assert verdict.word is word
+    assert verdict.outcome is word
     found = find_remedies(inputs, proof)
     assert found[verdict.id].lines == lines
 
@@ -296,7 +296,7 @@ SAFEGUARDS = {
 def test_no_remedy_takes_away_a_safeguard(name: str) -> None:
     proof = played(SAFEGUARDS[name], "db1 loses power")
     (verdict,) = proof.verdicts
-    assert verdict.word is FaultOutcome.STAYS_DOWN
+    assert verdict.outcome is FaultOutcome.STAYS_DOWN
     lines = [line for each in find_remedies(SAFEGUARDS[name], proof).values() for line in each.lines]
     assert not [line for line in lines if "fencing_topology" in line or "together" in line]
 
@@ -327,14 +327,14 @@ def test_a_start_that_takes_minutes_is_waited_for() -> None:
         "</operations>", '<op id="db-b" name="start" interval="0" timeout="900s"/></operations>'
     )
     proof = played(given(cib(devices(), slow, status=took("db1", "db", start=400_000))), "db1 loses power")
-    assert [(each.text, each.word) for each in proof.verdicts] == [("db1 loses power", FaultOutcome.OUTAGE)]
-    assert proof.verdicts[0].seconds > 400
+    assert [(each.text, each.outcome) for each in proof.verdicts] == [("db1 loses power", FaultOutcome.OUTAGE)]
+    assert proof.verdicts[0].outage_seconds > 400
 
 
 def test_only_a_running_service_makes_its_stop_hang() -> None:
     held = given(cib(devices(), service("web", stop="20s"), status=took("db1", "web", stop=40_000)))
     proof = played(held, "web dies", "web dies, its start fails", "db1 is put into standby")
-    fenced = {each.text: {*each.worst.fenced} for each in proof.verdicts}
+    fenced = {each.text: {*each.worst_run.fenced} for each in proof.verdicts}
     assert fenced == {"web dies": set(), "web dies, its start fails": set(), "db1 is put into standby": {"db1"}}
 
 
@@ -345,7 +345,7 @@ def test_a_fault_that_cannot_be_played_is_not_survived() -> None:
     proofs = [Proof(verdicts=[each], services=("web",)) for each in (known, unknown)]
     inputs = given(cib(devices(), WEB))
     assert "0 faults survived" in "\n".join(format_proof(inputs, proofs[1], {}))
-    assert '"verdict": "not-played"' in as_json(inputs, proofs[1], {}, 3)
+    assert '"verdict": "not-played"' in format_json(inputs, proofs[1], {}, 3)
     assert differences(*proofs) == differences(*proofs[::-1]) == ([], [])
 
 
@@ -361,7 +361,7 @@ def test_without_any_fencing_the_cluster_does_not_start_and_devices_help() -> No
 def test_switched_off_fencing_lets_a_service_run_twice() -> None:
     inputs = given(cib(devices(3), WEB, count=3, stonith_enabled="false"), settings(3))
     proof = played(inputs, "db1 hangs")
-    assert [each.word for each in proof.verdicts] == [FaultOutcome.UNSAFE]
+    assert [each.outcome for each in proof.verdicts] == [FaultOutcome.UNSAFE]
     assert find_remedies(inputs, proof)["c4"].lines == ("crm configure property stonith-enabled=true",)
 
 
@@ -375,7 +375,7 @@ def test_a_sound_cluster_survives_or_takes_over() -> None:
     )
     texts = (*texts, "db1 is cut from every network", "db2 is cut from every network")
     proof = played(given(cib(devices(), WEB)), *texts)
-    assert {each.text: each.word for each in proof.verdicts} == {
+    assert {each.text: each.outcome for each in proof.verdicts} == {
         "db1 loses power": FaultOutcome.OUTAGE,
         "db1 hangs": FaultOutcome.OUTAGE,
         "every heartbeat link fails": FaultOutcome.SURVIVES,
@@ -403,20 +403,20 @@ def test_two_faults_in_order() -> None:
     inputs = given(cib(devices(), WEB))
     text = "fence-db1 fails, then db1 loses power"
     proof = prove(inputs.settings, inputs.cib, select=lambda fault: fault.text == text, in_pairs=True)
-    assert [(each.word, each.services) for each in proof.verdicts] == [(FaultOutcome.STAYS_DOWN, ("web",))]
+    assert [(each.outcome, each.services) for each in proof.verdicts] == [(FaultOutcome.STAYS_DOWN, ("web",))]
 
 
 def test_times_of_a_recording() -> None:
-    def fact(kind: EntryKind, at: int = 0, **more: object) -> Fact:
+    def fact(kind: FactKind, at: int = 0, **more: object) -> Fact:
         return Fact(at=at * SECOND, kind=kind, **more)  # type: ignore[arg-type]
 
     facts = [
-        fact(EntryKind.DONE, resource="db:1", operation="start", took=3 * SECOND),
-        fact(EntryKind.DONE, resource="db:0", operation="start", took=2 * SECOND),
-        fact(EntryKind.FAILED, resource="web", operation="stop", took=20 * SECOND, is_cut_off=True),
-        fact(EntryKind.FAILED, resource="web", operation="start", took=SECOND),
-        fact(EntryKind.FENCING, at=10, key="f", delay=2 * SECOND),
-        fact(EntryKind.FENCED, at=15, key="f", by="power"),
+        fact(FactKind.DONE, resource="db:1", operation="start", took=3 * SECOND),
+        fact(FactKind.DONE, resource="db:0", operation="start", took=2 * SECOND),
+        fact(FactKind.FAILED, resource="web", operation="stop", took=20 * SECOND, is_cut_off=True),
+        fact(FactKind.FAILED, resource="web", operation="start", took=SECOND),
+        fact(FactKind.FENCING, at=10, key="f", delay=2 * SECOND),
+        fact(FactKind.FENCED, at=15, key="f", by="power"),
     ]
     assert longest_times(iter(facts)) == {("db", "start"): 3_000, ("web", "stop"): 21_000, ("power", "off"): 3_000}
 
@@ -424,7 +424,7 @@ def test_times_of_a_recording() -> None:
 def test_what_somebody_has_switched_off_is_no_fault() -> None:
     proof = played(given(cib(devices(), WEB, service("app", target_role="Stopped"))), "db1 loses power")
     assert [each.text for each in proof.verdicts] == ["db1 loses power"]
-    assert proof.off == ("app",)
+    assert proof.disabled_services == ("app",)
 
 
 @pytest.mark.parametrize("resources", [(), (WEB,)])
@@ -432,5 +432,5 @@ def test_a_primary_by_the_store_moves_when_its_node_is_off(resources: tuple[str,
     """Also where the cluster runs no service itself."""
     inputs = given(cib(devices(), *resources), settings(more='[store]\nnodes = ["db1", "db2"]\n'))
     found = worst_store_effects(("db1", "db2"), played(inputs, "db1 loses power", "db2 loses power").verdicts)
-    assert [each.lost for each in found] == ["db1", "db2"]
-    assert all(each.ms is not None and ELECTION_MS < each.ms < 30_000 for each in found)
+    assert [each.lost_node for each in found] == ["db1", "db2"]
+    assert all(each.outage_ms is not None and ELECTION_MS < each.outage_ms < 30_000 for each in found)

@@ -9,8 +9,8 @@ import pytest
 from click.testing import CliRunner, Result
 from lxml import etree
 
-from quorate.analysis.proof.inputs import read_other
-from quorate.analysis.proof.pictures import table
+from quorate.analysis.proof.inputs import with_cib_from_file
+from quorate.analysis.proof.pictures import draw_table
 from quorate.analysis.proof.proof import Proof
 from quorate.cli.main import quorate
 from quorate.model.cib import Cib
@@ -75,7 +75,7 @@ def test_pictures_are_svg_and_say_what_they_show(tmp_path: Path) -> None:
     prove(tmp_path, SOUND, "--show", "c1", "--svg", str(picture))
     assert _texts(picture)[:3] == ["no power", "db1 web", "db2 web"]
     proof = Proof(verdicts=[], services=("web",))
-    assert table(proof).startswith(b"<?xml")
+    assert draw_table(proof).startswith(b"<?xml")
     done = prove(tmp_path, SOUND, "--show", "c1", "--svg", str(tmp_path / "nowhere" / "picture.svg"))
     assert done.return_value == 3 and "No such file or directory" in done.output
 
@@ -95,7 +95,7 @@ def test_what_a_change_makes_worse(tmp_path: Path) -> None:
 
 def test_the_other_configuration_is_read_alike(tmp_path: Path) -> None:
     (tmp_path / "old.xml").write_bytes(cib(devices(), service("web"), BOX).serialize())
-    old = read_other(given(SOUND), str(tmp_path / "old.xml"))
+    old = with_cib_from_file(given(SOUND), str(tmp_path / "old.xml"))
     assert old.not_simulated == ("bundle box",) and old.cib.find_id("box") is None
 
 

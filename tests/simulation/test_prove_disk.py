@@ -26,10 +26,10 @@ def test_a_lost_node_is_waited_for_until_its_watchdog_has_struck() -> None:
     texts = ("db1 loses power", "db2 loses power", "db1 loses power and qd fails")
     proof = prove(chosen, cib(EVICT, service("web")), select=lambda fault: fault.text in texts, seeds=1)
     times = disk_timing.times_of(chosen, chosen.arbiters[0])
-    (taken_over,) = (each for each in proof.verdicts if each.word is FaultOutcome.OUTAGE)
-    assert taken_over.seconds * 1000 > disk_timing.death_ms(times)
+    (taken_over,) = (each for each in proof.verdicts if each.outcome is FaultOutcome.OUTAGE)
+    assert taken_over.outage_seconds * 1000 > disk_timing.death_ms(times)
     alone = proof.find("db1 loses power and qd fails")
-    assert alone is not None and alone.worst.struck == ("db2",) and alone.worst.where["web"] == ()
+    assert alone is not None and alone.worst_run.self_fenced == ("db2",) and alone.worst_run.placement["web"] == ()
 
 
 def test_without_a_watchdog_the_silence_of_a_lost_node_proves_nothing() -> None:
@@ -40,4 +40,4 @@ def test_without_a_watchdog_the_silence_of_a_lost_node_proves_nothing() -> None:
         select=lambda fault: fault.text in texts,
         seeds=1,
     )
-    assert {each.word for each in proof.verdicts} == {FaultOutcome.STAYS_DOWN, FaultOutcome.AT_RISK}
+    assert {each.outcome for each in proof.verdicts} == {FaultOutcome.STAYS_DOWN, FaultOutcome.AT_RISK}

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from quorate.analysis.proof.proof import prove
-from quorate.analysis.proof.text import remark
+from quorate.analysis.proof.text import detail_message
 from quorate.model.words import in_words
 
 from .proved import cib, devices, given, service
@@ -22,6 +22,6 @@ def test_how_long_a_dead_service_is_away(agent: str, most: int, told: str) -> No
     inputs = given(cib(devices(), service("web", monitor="60s", agent=agent)))
     proof = prove(inputs.settings, inputs.cib, jobs=1, seeds=1, select=lambda fault: fault.text == "web dies")
     found = proof.find("web dies")
-    assert found is not None and 0 < found.seconds < most
-    assert (found.seconds > 50) is (agent == "Dummy")
-    assert in_words(remark(found, proof)) == told
+    assert found is not None and 0 < found.outage_seconds < most
+    assert (found.outage_seconds > 50) is (agent == "Dummy")
+    assert in_words(detail_message(found, proof)) == told

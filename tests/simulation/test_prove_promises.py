@@ -10,7 +10,7 @@ from quorate.analysis.proof.proof import prove
 from quorate.analysis.proof.remedies import find_remedies
 from quorate.analysis.proof.text import format_proof
 from quorate.analysis.proof.verdicts import FaultOutcome
-from quorate.cli.prove import as_json
+from quorate.cli.prove import format_json
 
 from .proved import NODES, cib, devices, given, service, settings
 
@@ -24,10 +24,10 @@ def test_the_outage_is_the_failover_time(time: str, seconds: int) -> None:
     inputs = given(configuration, settings(3, more=WATCHDOG))
     proof = prove(inputs.settings, configuration, select=lambda fault: fault.text == "db1 loses power", seeds=1)
     (verdict,) = proof.verdicts
-    assert verdict.word is FaultOutcome.OUTAGE and abs(verdict.seconds - seconds) < 2
+    assert verdict.outcome is FaultOutcome.OUTAGE and abs(verdict.outage_seconds - seconds) < 2
     (line,) = (line for line in format_proof(inputs, proof, {}) if line.startswith("PROMISE"))
     assert "each node is reset by its watchdog" in line and "paused virtual machine" in line
-    assert [entry["node"] for entry in json.loads(as_json(inputs, proof, {}, 0))["promises"]] == list(NODES)
+    assert [entry["node"] for entry in json.loads(format_json(inputs, proof, {}, 0))["promises"]] == list(NODES)
 
 
 def test_a_node_that_hangs_is_reset_by_its_watchdog() -> None:
@@ -35,7 +35,7 @@ def test_a_node_that_hangs_is_reset_by_its_watchdog() -> None:
     inputs = given(configuration, settings(3, more=WATCHDOG))
     proof = prove(inputs.settings, configuration, select=lambda fault: fault.text.startswith("db1 hangs"), seeds=1)
     (verdict,) = proof.verdicts
-    assert verdict.word is FaultOutcome.OUTAGE and verdict.worst.struck == ("db1",)
+    assert verdict.outcome is FaultOutcome.OUTAGE and verdict.worst_run.self_fenced == ("db1",)
     assert any("db1 self-fences" in line for line in format_proof(inputs, proof, {}))
 
 
@@ -45,5 +45,5 @@ def test_a_watchdog_is_proposed_where_the_bmc_loses_power_with_its_node() -> Non
         inputs.settings, inputs.cib, select=lambda fault: fault.text == "db1 and fence-db1 lose power", seeds=1
     )
     (verdict,) = proof.verdicts
-    assert verdict.word is FaultOutcome.STAYS_DOWN
+    assert verdict.outcome is FaultOutcome.STAYS_DOWN
     assert "[watchdog]" in find_remedies(inputs, proof)[verdict.id].lines[0]

@@ -5,10 +5,10 @@ from __future__ import annotations
 import pytest
 
 from quorate.analysis.proof.inputs import Inputs
-from quorate.analysis.proof.inputs import given as read
+from quorate.analysis.proof.inputs import inputs_for_node as read
 from quorate.analysis.proof.proof import NO_FAULT, Proof, prove
 from quorate.analysis.proof.remedies import find_remedies
-from quorate.analysis.proof.text import format_proof, remark
+from quorate.analysis.proof.text import detail_message, format_proof
 from quorate.analysis.proof.verdicts import FaultOutcome, Verdict
 from quorate.model.cib import Cib
 from quorate.model.words import in_words
@@ -32,7 +32,7 @@ def only(proof: Proof, text: str) -> Verdict:
 def lost(inputs: Inputs) -> tuple[Proof, str]:
     """Either node loses its power; the fault that hits the service."""
     proof = played(inputs, "db1 loses power", "db2 loses power")
-    return proof, max(proof.verdicts, key=lambda verdict: verdict.word).text
+    return proof, max(proof.verdicts, key=lambda verdict: verdict.outcome).text
 
 
 def remedy(inputs: Inputs, proof: Proof, text: str) -> tuple[str, ...]:
@@ -44,7 +44,7 @@ def remedy(inputs: Inputs, proof: Proof, text: str) -> tuple[str, ...]:
 def test_letters_that_nobody_reads_fence_nobody_and_the_disk_can_be_used_otherwise(agent: str) -> None:
     inputs = given(cib(device("sbd", agent), WEB))
     proof, text = lost(inputs)
-    assert only(proof, text).word is FaultOutcome.STAYS_DOWN
+    assert only(proof, text).outcome is FaultOutcome.STAYS_DOWN
     assert [line for line in remedy(inputs, proof, text) if "fence_quorate_disk" in line]
 
 
@@ -79,7 +79,7 @@ def test_a_device_that_cannot_work_is_named_first_and_fences_nobody(name: str) -
     configuration, said, helps = POWERLESS[name]
     inputs = read(settings(), configuration, "cib.xml")
     proof, text = lost(inputs)
-    assert only(proof, text).word is FaultOutcome.STAYS_DOWN
+    assert only(proof, text).outcome is FaultOutcome.STAYS_DOWN
     assert remedy(inputs, proof, text) == (helps,)
     assert format_proof(inputs, proof, {})[1] == f"FENCING     {said}"
 
@@ -93,7 +93,7 @@ def test_a_device_whose_package_is_elsewhere_or_that_runs_somewhere_is_believed(
             status=failed_start("db1") + '<node_state uname="db2" crmd="online"/>',
         ),
     ):
-        assert read(settings(), configuration, "cib.xml").powerless == ()
+        assert read(settings(), configuration, "cib.xml").broken_devices == ()
 
 
 def own(*nodes: str) -> str:
@@ -108,8 +108,8 @@ def test_a_controller_without_a_host_list_switches_its_own_machine(banned: bool)
     controllers = "".join(device(f"bmc{i}", ip=f"10.9.0.{i}") for i in range(3))
     inputs = given(cib(controllers, WEB, count=3, constraints=own(*NODES) if banned else ""), settings(3))
     proof = played(inputs, *(f"{node} hangs" for node in NODES))
-    worst = max(proof.verdicts, key=lambda verdict: verdict.word)
-    assert worst.worst.astray and worst.word >= FaultOutcome.AT_RISK
+    worst = max(proof.verdicts, key=lambda verdict: verdict.outcome)
+    assert worst.worst_run.wrongly_fenced and worst.outcome >= FaultOutcome.AT_RISK
     found = find_remedies(inputs, proof)[worst.id].lines
     wanted = NODES if banned else ("NODE",) * 3
     assert found[:3] == tuple(f"crm resource param bmc{i} set pcmk_host_list {node}" for i, node in enumerate(wanted))
@@ -119,7 +119,7 @@ def test_a_service_that_is_bound_to_a_fence_device_goes_down_with_it() -> None:
     together = '<rsc_colocation id="c" rsc="web" with-rsc="fence-db1" score="INFINITY"/>'
     inputs = given(cib(devices(), WEB, constraints=together))
     proof = played(inputs, "fence-db1 fails")
-    assert only(proof, "fence-db1 fails").word is FaultOutcome.STAYS_DOWN
+    assert only(proof, "fence-db1 fails").outcome is FaultOutcome.STAYS_DOWN
     assert remedy(inputs, proof, "fence-db1 fails") == ("crm configure delete c",)
 
 
@@ -132,10 +132,10 @@ def replicated(agent: str) -> Cib:
 
 
 def test_a_database_that_has_ended_comes_back_where_its_agent_can_demote_it() -> None:
-    assert only(played(given(replicated("pgsql")), "db dies"), "db dies").word is FaultOutcome.OUTAGE
+    assert only(played(given(replicated("pgsql")), "db dies"), "db dies").outcome is FaultOutcome.OUTAGE
     inputs = given(replicated("mysql"))
     proof = played(inputs, "db dies")
-    told = in_words(remark(only(proof, "db dies"), proof))
+    told = in_words(detail_message(only(proof, "db dies"), proof))
     assert told == "db vip: its demote may fail where it has ended, and then on-fail=stop"
     assert remedy(inputs, proof, "db dies") == ("crm configure set db.demote.0.on-fail restart",)
 
@@ -143,7 +143,7 @@ def test_a_database_that_has_ended_comes_back_where_its_agent_can_demote_it() ->
 def test_services_without_a_monitor_are_one_line_with_all_commands() -> None:
     names = ("a", "b", "c")
     inputs = given(cib(devices(), *(service(name, monitor="") for name in names)))
-    proof = prove(inputs.settings, inputs.cib, select=lambda fault: fault.service in names and fault.count == 1)
+    proof = prove(inputs.settings, inputs.cib, select=lambda fault: fault.service in names and fault.fault_count == 1)
     told = [line for line in format_proof(inputs, proof, find_remedies(inputs, proof)) if line.startswith("STAYS DOWN")]
     assert len(told) == 1 and "a b c: no monitor, so nobody notices (and 14 more faults)" in told[0]
     assert {each.lines for each in find_remedies(inputs, proof).values()} == {
@@ -153,12 +153,15 @@ def test_services_without_a_monitor_are_one_line_with_all_commands() -> None:
 
 def test_a_promoted_instance_without_a_monitor_of_its_own_is_told_as_such() -> None:
     proof = played(given(cib(devices(), clone("dbs", service("db"), promotable="true"))), "db dies")
-    assert in_words(remark(only(proof, "db dies"), proof)) == "db: no monitor for the role Promoted, so nobody notices"
+    assert (
+        in_words(detail_message(only(proof, "db dies"), proof))
+        == "db: no monitor for the role Promoted, so nobody notices"
+    )
 
 
 def test_a_clone_that_runs_everywhere_anyway_puts_nothing_at_risk() -> None:
     inputs = given(cib(devices(), WEB, clone("all", service("look", requires="nothing"))))
-    assert only(played(inputs, "db2 hangs"), "db2 hangs").word is FaultOutcome.SURVIVES
+    assert only(played(inputs, "db2 hangs"), "db2 hangs").outcome is FaultOutcome.SURVIVES
 
 
 def test_two_databases_that_may_not_be_promoted_on_one_node() -> None:
@@ -169,7 +172,7 @@ def test_two_databases_that_may_not_be_promoted_on_one_node() -> None:
     clones = (clone(f"{name}s", inner, promotable="true") for name, inner in zip(("one", "two"), watched, strict=True))
     inputs = given(cib(devices(), *clones, constraints=apart))
     proof = played(inputs, "db1 loses power")
-    assert "colocation constraint apart with" in in_words(remark(only(proof, "db1 loses power"), proof))
+    assert "colocation constraint apart with" in in_words(detail_message(only(proof, "db1 loses power"), proof))
     wish = "crm configure colocation apart -1: ones:Promoted twos:Promoted"
     assert remedy(inputs, proof, "db1 loses power") == ("crm configure delete apart", wish)
 
@@ -177,7 +180,7 @@ def test_two_databases_that_may_not_be_promoted_on_one_node() -> None:
 def test_a_cluster_in_maintenance_is_played_as_it_is_afterwards() -> None:
     inputs = read(settings(), cib(devices(), WEB, maintenance_mode="true"), "cib.xml")
     proof, text = lost(inputs)
-    assert proof.find(NO_FAULT) is None and only(proof, text).word is FaultOutcome.OUTAGE
+    assert proof.find(NO_FAULT) is None and only(proof, text).outcome is FaultOutcome.OUTAGE
     assert format_proof(inputs, proof, {})[1].startswith("MAINTENANCE nobody mends a fault")
 
 
@@ -189,6 +192,6 @@ def test_of_two_reasons_both_are_told_and_the_first_has_its_remedy() -> None:
         cib(WEB, service("app"), constraints=location, stonith_enabled="false", two_nodes_without_defence="refused")
     )
     proof = played(inputs)
-    told = in_words(remark(only(proof, NO_FAULT), proof))
+    told = in_words(detail_message(only(proof, NO_FAULT), proof))
     assert "without fencing" in told and "pingd is not set" in told
     assert remedy(inputs, proof, NO_FAULT)[-1] == "crm configure property stonith-enabled=true"

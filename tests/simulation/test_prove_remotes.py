@@ -36,9 +36,9 @@ def test_a_remote_node_fails() -> None:
     assert proof.services == ("site",)
     for text, returns in lost.items():
         found = proof.find(text)
-        assert found is not None and found.word is FaultOutcome.OUTAGE, found
-        assert (found.worst.where["site"] == ("web3",)) is returns, found
-    assert [each.text for each in proof.verdicts if each.word is FaultOutcome.SURVIVES] == [
+        assert found is not None and found.outcome is FaultOutcome.OUTAGE, found
+        assert (found.worst_run.placement["site"] == ("web3",)) is returns, found
+    assert [each.text for each in proof.verdicts if each.outcome is FaultOutcome.SURVIVES] == [
         "quorate remote on web3 is killed"
     ]
 
@@ -47,7 +47,7 @@ def test_a_remote_node_that_nothing_can_fence() -> None:
     configuration = cib(power("db1 db2"), FAR, service("site"), constraints=HOME)
     proof = proved(configuration, "web3 loses power")
     (lost,) = proof.verdicts
-    assert lost.word is FaultOutcome.STAYS_DOWN and "web3" in lost.worst.unfenced
+    assert lost.outcome is FaultOutcome.STAYS_DOWN and "web3" in lost.worst_run.unfenced
     assert find_remedies(given(configuration), proof)[lost.id].lines == (
         "crm resource param power set pcmk_host_list 'db1 db2 web3'",
     )
@@ -59,9 +59,9 @@ def test_the_node_that_runs_a_guest_fails() -> None:
     proof = proved(configuration, "db1 loses power", "db2 loses power", "inside hangs")
     struck = next(each for each in proof.verdicts if "vm" in each.services and each.text != "inside hangs")
     assert (
-        struck.word is FaultOutcome.OUTAGE
+        struck.outcome is FaultOutcome.OUTAGE
         and set(struck.services) == {"vm", "app"}
-        and struck.worst.where["app"] == ("inside",)
+        and struck.worst_run.placement["app"] == ("inside",)
     )
     hung = proof.find("inside hangs")
-    assert hung is not None and hung.word is FaultOutcome.OUTAGE and not hung.worst.fenced
+    assert hung is not None and hung.outcome is FaultOutcome.OUTAGE and not hung.worst_run.fenced

@@ -17,6 +17,6 @@ def played(*texts: str) -> Proof:
 def test_a_return_that_was_played_for_another_fault() -> None:
     alone, together = played(ENDS[1]), played(*ENDS)
     first, second = together.verdicts
-    assert first.worst.rest and first.worst.rest == second.worst.rest
+    assert first.worst_run.idle_state_name and first.worst_run.idle_state_name == second.worst_run.idle_state_name
     assert [second] == alone.verdicts
-    assert second.worst.where["agent"] == ("db1", "db2")  # also on the node that has come back
+    assert second.worst_run.placement["agent"] == ("db1", "db2")  # also on the node that has come back

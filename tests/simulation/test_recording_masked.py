@@ -22,13 +22,13 @@ from quorate.model import entries
 from quorate.model.engine import group
 from quorate.model.ids import SECOND
 from quorate.model.messages import peer_requests, protocol
-from quorate.model.settings.agreed import SET, Agreed
+from quorate.model.settings.agreed import SETTINGS_SET_ID, Agreed
 from quorate.model.state.recording import decode_recording
 from quorate.simulation.campaigns.random_faults.cluster import PlannedCluster
 from quorate.simulation.campaigns.random_faults.plan import SeedPlan
 from quorate.tools import pacemaker_commands
 from quorate.tools.report import collection
-from quorate.tools.report.recordings import PlaceholderMasks, recordings
+from quorate.tools.report.recordings import PlaceholderMasker, masked_recordings
 
 from .proved import settings
 from .taped import Tapes
@@ -50,7 +50,9 @@ def nodes(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
 def _recorded(directory: Path) -> Path:
     tapes = Tapes(every=150)
     cluster = PlannedCluster(
-        3, SeedPlan(size=3, trouble_ns=0, kinds=(), two_node=False, policy="stop"), make_manager=tapes.make
+        3,
+        SeedPlan(size=3, fault_phase_ns=0, kinds=(), two_node=False, no_quorum_policy="stop"),
+        make_manager=tapes.make,
     )
     cluster.form()
 
@@ -106,21 +108,21 @@ def unpacked(data: bytes) -> bytes:
 def test_no_secret_leaves_the_node_and_the_replay_is_exact(nodes: Path, tmp_path: Path):
     before = b"".join(unpacked(path.read_bytes()) for path in nodes.rglob("*.rec"))
     assert all(secret in before for secret in SECRETS)
-    marks = PlaceholderMasks()
+    marks = PlaceholderMasker()
     for node in ("n1", "n2", "n3"):
         (tmp_path / node / "recording").mkdir(parents=True)
-        for name, data in recordings(nodes / node, 0, FOR_EVER, marks):
+        for name, data in masked_recordings(nodes / node, 0, FOR_EVER, marks):
             assert "LEFT_OUT" not in name, data
             assert not any(secret in unpacked(data) for secret in SECRETS)
             (tmp_path / node / name).write_bytes(data)
     assert marks.counts == {"passwd": 2}
     found = find_recordings(tmp_path)
     assert not found.problems
-    played = [Player(film) for films in found.films.values() for film in films]
+    played = [Player(film) for films in found.segments_by_node.values() for film in films]
     assert len(played) == len(list(nodes.rglob("*.rec")))
     for player in played:
         assert sum(1 for _ in player.steps()) and not player.problem
-        assert player.differing == 0
+        assert player.differing_count == 0
     assert any(re.search(rb'name="passwd" value="\*{6,}2"', player.manager.state.cib.serialize()) for player in played)
 
 
@@ -128,7 +130,7 @@ def test_a_secret_inside_a_node_attribute_stays_on_the_node(tmp_path: Path):
     """Some checkpoints are taken after the attributes were set, so the values are in the state as well as in the events."""
     tapes = Tapes(every=60)
     cluster = PlannedCluster(
-        2, SeedPlan(size=2, trouble_ns=0, kinds=(), two_node=True, policy="stop"), make_manager=tapes.make
+        2, SeedPlan(size=2, fault_phase_ns=0, kinds=(), two_node=True, no_quorum_policy="stop"), make_manager=tapes.make
     )
     cluster.form()
     values = ("https://anna:tiger@example.org/?sig=tiger", "user=anna password=tiger")
@@ -146,13 +148,13 @@ def test_a_secret_inside_a_node_attribute_stays_on_the_node(tmp_path: Path):
     assert b"tiger" in decode_recording(max((tmp_path / "nodes/n1/recording").iterdir()).read_bytes())[0].checkpoint
     for node in ("n1", "n2"):
         (tmp_path / "report" / node / "recording").mkdir(parents=True)
-        for name, data in recordings(tmp_path / "nodes" / node, 0, FOR_EVER, PlaceholderMasks()):
+        for name, data in masked_recordings(tmp_path / "nodes" / node, 0, FOR_EVER, PlaceholderMasker()):
             assert "LEFT_OUT" not in name, data
             assert not re.findall(rb"(?s).{0,60}tiger", unpacked(data))
             (tmp_path / "report" / node / name).write_bytes(data)
-    for films in find_recordings(tmp_path / "report").films.values():
+    for films in find_recordings(tmp_path / "report").segments_by_node.values():
         for player in map(Player, films):
-            assert sum(1 for _ in player.steps()) and not player.problem and player.differing == 0
+            assert sum(1 for _ in player.steps()) and not player.problem and player.differing_count == 0
 
 
 def test_only_files_of_that_time_are_taken(nodes: Path):
@@ -161,7 +163,7 @@ def test_only_files_of_that_time_are_taken(nodes: Path):
         decode_recording((nodes / "n2" / "recording" / name).read_bytes())[0].wall_ns // SECOND for name in names
     ]
     assert len(names) > 2
-    found = {name for name, _ in recordings(nodes / "n2", openings[1] + 1, openings[1] + 1, PlaceholderMasks())}
+    found = {name for name, _ in masked_recordings(nodes / "n2", openings[1] + 1, openings[1] + 1, PlaceholderMasker())}
     assert f"recording/{names[1]}" in found and f"recording/{names[-1]}" not in found
 
 
@@ -170,7 +172,7 @@ def test_a_patch_names_the_attribute_beside_its_value():
         b'<diff><change operation="modify" path="/cib//nvpair[@id=\'x\']"><change-list><change-attr name="value" operation="set" '
         b'value="tiger-2"/></change-list><change-result><nvpair id="x" name="passwd" value="tiger-2"/></change-result></change></diff>'
     )
-    assert b"tiger" not in PlaceholderMasks().xml(patch)
+    assert b"tiger" not in PlaceholderMasker().mask_xml(patch)
 
 
 @pytest.mark.parametrize("changed", ['nvpair name="url"', "recipient"])
@@ -180,7 +182,7 @@ def test_a_patch_that_changes_a_url_has_no_password(changed: str):
         f'<diff><change operation="modify" path="/cib//*[@id=\'x\']"><change-list><change-attr name="value" operation="set" {value}/>'
         f'</change-list><change-result><{changed} id="x" {value}/></change-result></change></diff>'
     )
-    assert PlaceholderMasks().xml(patch.encode()).decode() == patch.replace("tiger", "****1")
+    assert PlaceholderMasker().mask_xml(patch.encode()).decode() == patch.replace("tiger", "****1")
 
 
 @pytest.mark.parametrize("password", ["tiger", "tiger-2345"])
@@ -194,26 +196,26 @@ def test_the_program_of_an_arbiter_may_get_a_password(password: str, tmp_path: P
     event = ev.FileRead(file=agreed)
     recorder.record_event(1, event, manager.handle(event, 1))
     recorder.close()
-    marks = PlaceholderMasks()
-    ((name, data),) = recordings(tmp_path, 0, FOR_EVER, marks)
+    marks = PlaceholderMasker()
+    ((name, data),) = masked_recordings(tmp_path, 0, FOR_EVER, marks)
     mark = "1".rjust(len(password), "*")
     assert name == "recording/00000001.rec" and f"/check --password {mark} --host h".encode() in unpacked(data)
     assert password.encode() not in unpacked(data)
-    pair = etree.Element("nvpair", id=SET, name=SET, value=agreed.text)
-    hidden = etree.fromstring(marks.xml(etree.tostring(pair))).get("value")
+    pair = etree.Element("nvpair", id=SETTINGS_SET_ID, name=SETTINGS_SET_ID, value=agreed.text)
+    hidden = etree.fromstring(marks.mask_xml(etree.tostring(pair))).get("value")
     assert hidden == agreed.text.replace(password, mark)
 
 
 def test_there_is_a_bound_for_what_takes_long(nodes: Path, monkeypatch: pytest.MonkeyPatch):
     monkeypatch.setattr("quorate.tools.report.recordings.EVENTS_MAX", 200)
-    *taken, (last, why) = recordings(nodes / "n2", 0, FOR_EVER, PlaceholderMasks())
+    *taken, (last, why) = masked_recordings(nodes / "n2", 0, FOR_EVER, PlaceholderMasker())
     assert last == "recording/LEFT_OUT" and b"shorter time" in why
     assert 0 < len(taken) < len(list((nodes / "n2" / "recording").iterdir()))
 
 
 def test_a_report_of_a_node_has_them(nodes: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch):
     """The state directory of n2 is that of this node; the cluster does not run."""
-    monkeypatch.setattr(collection, "RECORDINGS_SECONDS", 1_000.0)
+    monkeypatch.setattr(collection, "RECORDINGS_TIMEOUT_SECONDS", 1_000.0)
     config = tmp_path / "quorate.toml"
     config.write_text(f'node = "n2"\nstate_dir = "{nodes / "n2"}"\nrun_dir = "{tmp_path}"\n')
     found = collection.collect(

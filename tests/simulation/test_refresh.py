@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from quorate.analysis.shell import crm
+from quorate.analysis.shell import run_crm
 from quorate.simulation.campaigns.daily.run import Day
 
 
 def test_what_stands_on_a_promoted_database_runs_on() -> None:
-    day = Day(1, crm)  # its cluster has the promotable clone ms
+    day = Day(1, run_crm)  # its cluster has the promotable clone ms
     day._start_cluster()
     for line in (
         "primitive client ocf:simulated:Service op monitor interval=10s",

@@ -7,7 +7,7 @@ import pytest
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.settings import changes
 from quorate.simulation.campaigns.life.cluster import AdministeredCluster
-from quorate.simulation.campaigns.life.run import LOCK
+from quorate.simulation.campaigns.life.run import LOCK_ARBITER
 from quorate.simulation.world import World
 
 
@@ -15,7 +15,7 @@ from quorate.simulation.world import World
 def test_a_renamed_node_is_not_fenced_when_it_joins(alone_ms: int) -> None:
     """On Corosync it is always alone for a moment. Then it has a history of its own, which no node of the cluster is called after."""
     world = World(1)
-    cluster = AdministeredCluster(world, ["n1", "n2"], (LOCK,))
+    cluster = AdministeredCluster(world, ["n1", "n2"], (LOCK_ARBITER,))
     world.run_until(80 * SECOND)
     renamed = cluster.nodes["n2"]
     boot = renamed.machine.boot
@@ -23,7 +23,7 @@ def test_a_renamed_node_is_not_fenced_when_it_joins(alone_ms: int) -> None:
     world.run_until(world.now + 20 * SECOND)
     present = cluster.query_settings("n1")
     assert present is not None
-    answer = cluster.ask_settings("n1", changes.rename_node(present, "n2", "m2"))
+    answer = cluster.request_settings("n1", changes.rename_node(present, "n2", "m2"))
     assert answer is not None and answer.rc == 0
 
     cluster.network.partition((1,), (2,))

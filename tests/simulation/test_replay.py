@@ -19,7 +19,7 @@ from quorate.analysis.replay.terminal import format_date_time, print_lines
 from quorate.cli import replay
 from quorate.core.recording import moments
 from quorate.model.ids import SECOND
-from quorate.model.state.recording import Frames, decode_recording
+from quorate.model.state.recording import FrameEncoder, decode_recording
 from quorate.simulation.campaigns.random_faults.cluster import PlannedCluster
 from quorate.simulation.campaigns.random_faults.plan import SeedPlan
 from quorate.simulation.node import WALL_EPOCH
@@ -37,11 +37,13 @@ def report(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
     """Of three nodes; n1 loses its power in second 30."""
     tapes = Tapes(every=10_000)
     cluster = PlannedCluster(
-        3, SeedPlan(size=3, trouble_ns=0, kinds=(), two_node=False, policy="stop"), make_manager=tapes.make
+        3,
+        SeedPlan(size=3, fault_phase_ns=0, kinds=(), two_node=False, no_quorum_policy="stop"),
+        make_manager=tapes.make,
     )
     cluster.form()
     cluster.world.run_until(LOST_S * SECOND)
-    cluster.nodes["n1"].unplugged = True
+    cluster.nodes["n1"].is_unplugged = True
     cluster.nodes["n1"].power_off()
     cluster.world.run_until((LOST_S + 60) * SECOND)
     assert tapes.differing() == []
@@ -52,7 +54,7 @@ def report(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
 
 def shown(path: Path, at_s: int | None = None, node: str | None = None, words: str | None = None) -> str:
     at = None if at_s is None else format_date_time((WALL_EPOCH + at_s) * SECOND)
-    return "\n".join(replay.lines(path, at, node, words))
+    return "\n".join(replay.format_replay(path, at, node, words))
 
 
 def part(text: str, node: str) -> str:
@@ -99,7 +101,7 @@ QUESTIONS = (
 
 def test_questions_are_answered_in_every_situation(report: Path):
     """A live manager defers the status during a membership change. A replayed one cannot, because its time stands still."""
-    player = Player(find_recordings(report).films["n2"][0])
+    player = Player(find_recordings(report).segments_by_node["n2"][0])
     situations = []
     for _ in player.steps():
         if player.manager.situation not in situations[-1:]:
@@ -107,22 +109,24 @@ def test_questions_are_answered_in_every_situation(report: Path):
             for question in QUESTIONS:
                 assert "looked at, not changed" not in replay.run_command(player, question.split())[1], (
                     question,
-                    player.events,
+                    player.event_count,
                 )
     assert (True, False) in pairwise(situation.synced for situation in situations)
-    assert (player.problem, player.differing) == ("", 0)
+    assert (player.problem, player.differing_count) == ("", 0)
 
 
 def test_a_moment_during_a_membership_change_is_shown_as_such(report: Path, tmp_path: Path):
-    player = Player(find_recordings(report).films["n2"][0])
+    player = Player(find_recordings(report).segments_by_node["n2"][0])
     events = next(
-        player.events for _ in player.steps() if player.now > LOST_S * SECOND and not player.manager.situation.synced
+        player.event_count
+        for _ in player.steps()
+        if player.now > LOST_S * SECOND and not player.manager.situation.synced
     )
     path = copied(report, tmp_path, "n2")
     opening, frames = decode_recording(path.read_bytes())
     recorded = [event for frame in frames for event in moments.decode(frame)]
-    again = Frames()
-    path.write_bytes(again.begin(opening) + again.frame(msgspec.msgpack.encode(recorded[:events])))
+    again = FrameEncoder()
+    path.write_bytes(again.begin(opening) + again.encode_frame(msgspec.msgpack.encode(recorded[:events])))
     text = shown(tmp_path)
     assert "the membership is changing" in text and "It may do nothing" in text
     assert "the membership is changing" in shown(tmp_path, words="crm_mon -1")
@@ -157,17 +161,17 @@ def test_a_truncated_recording_is_played_up_to_its_end(report: Path, tmp_path: P
     path = copied(report, tmp_path, "n2")
     opening, frames = decode_recording(path.read_bytes())
     (events,) = frames
-    again = Frames()
-    path.write_bytes(again.begin(opening) + again.frame(events) + again.frame(events)[:-5])
+    again = FrameEncoder()
+    path.write_bytes(again.begin(opening) + again.encode_frame(events) + again.encode_frame(events)[:-5])
     text = shown(tmp_path)
     assert "can be read up to here only: it is cut off" in text and "n1  absent" in text
 
 
 def changed(path: Path, **fields: object) -> None:
     opening, frames = decode_recording(path.read_bytes())
-    again = Frames()
+    again = FrameEncoder()
     path.write_bytes(
-        again.begin(msgspec.structs.replace(opening, **fields)) + b"".join(again.frame(each) for each in frames)
+        again.begin(msgspec.structs.replace(opening, **fields)) + b"".join(again.encode_frame(each) for each in frames)
     )
 
 
@@ -193,9 +197,9 @@ def test_a_report_of_a_stranger_runs_nothing(report: Path, tmp_path: Path, monke
 def test_events_that_are_none_end_it_with_a_sentence(report: Path, tmp_path: Path):
     path = copied(report, tmp_path, "n2")
     opening, _ = decode_recording(path.read_bytes())
-    again = Frames()
+    again = FrameEncoder()
     nonsense = msgspec.msgpack.encode([(opening.at, "Started", {"boot_id": 3}, 0)])
-    path.write_bytes(again.begin(opening) + again.frame(nonsense))
+    path.write_bytes(again.begin(opening) + again.encode_frame(nonsense))
     done = CliRunner().invoke(replay.replay, [str(tmp_path)])
     assert done.exit_code == Exit.DATAERR and "a Started in it cannot be read" in done.output
 
@@ -223,15 +227,17 @@ def test_a_mistake_gets_one_sentence(report: Path, tmp_path: Path, arguments: li
 def test_an_archive_that_grows_without_end_is_left(report: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch):
     files = {str(path.relative_to(report)): path.read_bytes() for path in report.rglob("*.rec")}
     write_archive(str(tmp_path / "r.tar.bz2"), files, 0)
-    monkeypatch.setattr("quorate.analysis.replay.sources.UNPACKED_MAX", len(files["n1/recording/00000001.rec"]) + 1)
+    monkeypatch.setattr(
+        "quorate.analysis.replay.sources.UNPACKED_BYTES_MAX", len(files["n1/recording/00000001.rec"]) + 1
+    )
     found = find_recordings(tmp_path / "r.tar.bz2")
-    assert list(found.films) == ["n1"] and "is too large" in found.problems[0]
+    assert list(found.segments_by_node) == ["n1"] and "is too large" in found.problems[0]
 
 
 def test_a_pipe_in_a_report_is_not_waited_for(report: Path, tmp_path: Path):
     copied(report, tmp_path, "n2")
     os.mkfifo(tmp_path / "00000002.rec")
-    assert len(find_recordings(tmp_path).films["n2"]) == 1
+    assert len(find_recordings(tmp_path).segments_by_node["n2"]) == 1
 
 
 def test_no_text_of_a_stranger_reaches_into_the_terminal(capsys: pytest.CaptureFixture[str]):

@@ -4,14 +4,20 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.analysis.shell import crm
+from quorate.analysis.shell import run_crm
 from quorate.model.ids import SECOND
 from quorate.simulation.campaigns.daily import configuration
-from quorate.simulation.campaigns.daily.configuration import Piece, document, operation, pairs, primitive
+from quorate.simulation.campaigns.daily.configuration import (
+    Piece,
+    format_cib,
+    format_nvset,
+    format_operation,
+    format_primitive,
+)
 from quorate.simulation.campaigns.daily.run import Day
 from quorate.simulation.campaigns.random_faults.cluster import PlannedCluster
 from quorate.simulation.campaigns.random_faults.pairs import plan_of
-from quorate.simulation.campaigns.random_faults.plan import one_service
+from quorate.simulation.campaigns.random_faults.plan import single_service_configuration
 from quorate.simulation.faults.surroundings import Partition
 
 NODES = ("n1", "n2", "n3")
@@ -21,12 +27,12 @@ def home(resource: str, node: str = "n3", score: int = 500) -> str:
     return f'<rsc_location id="{resource}-on-{node}" rsc="{resource}" node="{node}" score="{score}"/>'
 
 
-DATA = Piece(id="data", xml=primitive("data", "Service", meta={"requires": "fencing"}), constraints=home("data"))
-DEFAULT = Piece(id="data", xml=primitive("data", "Service"), constraints=home("data"))
+DATA = Piece(id="data", xml=format_primitive("data", "Service", meta={"requires": "fencing"}), constraints=home("data"))
+DEFAULT = Piece(id="data", xml=format_primitive("data", "Service"), constraints=home("data"))
 
 
 def formed(*pieces: Piece, defaults: str = "", remotes: tuple[str, ...] = ()) -> Day:
-    day = Day(1, crm, fixed_cib=document(NODES, pieces, {}, 0, remotes))
+    day = Day(1, run_crm, fixed_cib=format_cib(NODES, pieces, {}, 0, remotes))
     for name in remotes:
         day.cluster.add_remote(name)
     day._start_cluster()
@@ -37,7 +43,7 @@ def formed(*pieces: Piece, defaults: str = "", remotes: tuple[str, ...] = ()) ->
 
 def lose_unfenced(day: Day, *nodes: str) -> None:
     """The nodes lose their power, and the fence device fails."""
-    day.cluster.power_switch.fail = 1.0
+    day.cluster.fence_device.fail_probability = 1.0
     for name in nodes:
         day.cluster.nodes[name].power_off()
     day.world.run_until(day.world.now + 15 * SECOND)
@@ -46,11 +52,11 @@ def lose_unfenced(day: Day, *nodes: str) -> None:
 @pytest.mark.parametrize("requires", ["quorum", "nothing", "Quorum"])
 @pytest.mark.parametrize("written_in", ["primitive", "group", "clone", "rsc_defaults"])
 def test_it_fails_over_while_the_lost_node_is_not_fenced(written_in: str, requires: str) -> None:
-    plain, meta = primitive("light", "Service"), {"requires": requires}
+    plain, meta = format_primitive("light", "Service"), {"requires": requires}
     xml = {
-        "primitive": primitive("light", "Service", meta=meta),
-        "group": f'<group id="top">{pairs("top", "meta_attributes", meta)}{primitive("first", "Service")}{plain}</group>',
-        "clone": f'<clone id="top">{pairs("top", "meta_attributes", meta | {"clone-max": "1"})}{plain}</clone>',
+        "primitive": format_primitive("light", "Service", meta=meta),
+        "group": f'<group id="top">{format_nvset("top", "meta_attributes", meta)}{format_primitive("first", "Service")}{plain}</group>',
+        "clone": f'<clone id="top">{format_nvset("top", "meta_attributes", meta | {"clone-max": "1"})}{plain}</clone>',
         "rsc_defaults": plain,
     }[written_in]
     top = "top" if written_in in ("group", "clone") else "light"
@@ -68,9 +74,11 @@ def test_it_fails_over_while_the_lost_node_is_not_fenced(written_in: str, requir
 
 
 def test_it_is_promoted_while_the_lost_node_is_not_fenced() -> None:
-    watched = operation("db", "monitor", 11, 20, role="Promoted")
-    meta = pairs("ms", "meta_attributes", {"promotable": "true", "requires": "quorum"})
-    day = formed(Piece(id="ms", xml=f'<clone id="ms">{meta}{primitive("db", "Database", operations=watched)}</clone>'))
+    watched = format_operation("db", "monitor", 11, 20, role="Promoted")
+    meta = format_nvset("ms", "meta_attributes", {"promotable": "true", "requires": "quorum"})
+    day = formed(
+        Piece(id="ms", xml=f'<clone id="ms">{meta}{format_primitive("db", "Database", operations=watched)}</clone>')
+    )
 
     def promoted() -> list[str]:
         return [name for name in day.cluster.owners("db") if day.cluster.nodes[name].machine.services["db"].is_promoted]
@@ -83,7 +91,7 @@ def test_it_is_promoted_while_the_lost_node_is_not_fenced() -> None:
 def test_only_what_requires_nothing_starts_without_quorum() -> None:
     day = formed(
         *(
-            Piece(id=name, xml=primitive(name, "Service", meta={"requires": name}), constraints=home(name, "n1"))
+            Piece(id=name, xml=format_primitive(name, "Service", meta={"requires": name}), constraints=home(name, "n1"))
             for name in ("nothing", "quorum")
         )
     )
@@ -95,9 +103,9 @@ def test_only_what_requires_nothing_starts_without_quorum() -> None:
 
 
 def test_it_starts_on_a_remote_node() -> None:
-    remote = configuration.REMOTE
+    remote = configuration.REMOTE_NODE_NAME
     connection = f'<primitive id="{remote}" class="ocf" provider="pacemaker" type="remote"/>'
-    light = primitive("light", "Service", meta={"requires": "quorum"})
+    light = format_primitive("light", "Service", meta={"requires": "quorum"})
     places = home(remote, "n1") + home("light") + home("light", remote, 100) + home("data", remote, 100)
     day = formed(Piece(id="light", xml=connection + light, constraints=places), DEFAULT, remotes=(remote,))
     assert day.cluster.owners("light") == ["n3"]
@@ -110,14 +118,14 @@ def test_it_starts_on_a_remote_node() -> None:
 def test_where_a_waiting_time_replaces_the_fence_device_only_a_written_value_counts(requires: str) -> None:
     """The default of `requires` is `quorum` there, and must not shorten the wait."""
     cluster = PlannedCluster(1, plan_of(("lock-lapse", ())))
-    cluster.configuration = one_service(sorted(cluster.nodes), stonith=False)
+    cluster.configuration = single_service_configuration(sorted(cluster.nodes), stonith=False)
     cluster.form()
     if requires:
-        assert crm(cluster, "n1", f"resource meta service1 set requires {requires}")[0] == 0
+        assert run_crm(cluster, "n1", f"resource meta service1 set requires {requires}")[0] == 0
     cluster.world.run_until(cluster.world.now + 10 * SECOND)
     (owner,) = cluster.owners("service1")
     cluster.excuse()
-    Partition.of_all(cluster).inject(cluster)
+    Partition.isolating_all(cluster).inject(cluster)
     cluster.nodes[owner].power_off()
     cluster.world.run_until(cluster.world.now + 6 * SECOND)
     assert bool(cluster.owners("service1")) is bool(requires)

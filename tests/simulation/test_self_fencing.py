@@ -56,11 +56,11 @@ def test_a_rare_schedule(seed: int) -> None:
     assert main(["--self-fencing", "--nodes", "2,3,4,5", "--engine", "both", "--replay", str(seed)]) == 0
 
 
-@pytest.mark.parametrize("name", [name for name, mutant in MUTANTS.items() if mutant.is_of_promises])
+@pytest.mark.parametrize("name", [name for name, mutant in MUTANTS.items() if mutant.needs_self_fencing])
 def test_a_mutant_is_caught_by_a_seed_that_passes_without_it(name: str) -> None:
     mutant = MUTANTS[name]
     outcome = find_failing_seed(name, range(1, 61), SIZES, 1)
-    assert outcome is not None, f"{name} escaped: {mutant.text}"
+    assert outcome is not None, f"{name} escaped: {mutant.description}"
     assert outcome.violation.partition(":")[0] == CAUGHT_AS[name]
     unchanged = run_seed(
         outcome.seed, SIZES, mutant.kinds, engine="views", recipes=mutant.recipes, is_self_fencing=True

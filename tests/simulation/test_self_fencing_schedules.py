@@ -8,7 +8,7 @@ import pytest
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.promises import CLEAN_STOP
 from quorate.model.settings.agreed import agreed_settings
-from quorate.simulation.campaigns.random_faults.plan import location
+from quorate.simulation.campaigns.random_faults.plan import location_options
 from quorate.simulation.faults.nodes import KillManager, Pause, PowerCut, SlowStops, StopProcess, WatchdogMissing
 from quorate.simulation.faults.surroundings import DeviceTrouble
 
@@ -191,7 +191,7 @@ def test_a_cut_while_the_arbiter_moves_costs_one_fencing(cut_after_ms: int) -> N
     assert manager is not None
     agreed = agreed_settings(manager.state.cib)
     assert agreed is not None
-    moved = msgspec.structs.replace(agreed.arbiters[0], options=location("lock", 2))
+    moved = msgspec.structs.replace(agreed.arbiters[0], options=location_options("lock", 2))
     schedule.cluster.change_settings("n1", msgspec.structs.replace(agreed, arbiters=(moved,)))
     schedule.wait(cut_after_ms / 1_000)
     schedule.cut_heartbeats("n1")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from quorate.model.ids import SECOND
 from quorate.model.settings import Settings
-from quorate.simulation.campaigns.daily.configuration import Piece, document, primitive
+from quorate.simulation.campaigns.daily.configuration import Piece, format_cib, format_primitive
 from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.world import World
 
@@ -14,8 +14,8 @@ from .started_anew_helpers import SETTINGS
 def test_a_node_that_was_stopped_and_sees_nobody_serves_nothing_and_fences_nobody() -> None:
     """Its cables were out when it was started again. The other serves, where clients reach it."""
     world = World(1)
-    cib = document(["n1", "n2"], [Piece(id="web", xml=primitive("web", "Service"))], {}, 100)
-    cluster = SimulatedCluster.of(world, Settings.parse(SETTINGS, "quorate.toml"), cib)
+    cib = format_cib(["n1", "n2"], [Piece(id="web", xml=format_primitive("web", "Service"))], {}, 100)
+    cluster = SimulatedCluster.from_settings(world, Settings.parse(SETTINGS, "quorate.toml"), cib)
     for node in cluster.nodes.values():
         node.boot()
     world.run_until(20 * SECOND)

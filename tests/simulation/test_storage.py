@@ -8,7 +8,7 @@ import sys
 
 import pytest
 
-from quorate.simulation.campaigns.runner import first_caught
+from quorate.simulation.campaigns.runner import find_first_failure
 from quorate.simulation.campaigns.storage.campaign import main, run_seed
 from quorate.simulation.campaigns.storage.mutants import BUGS
 from quorate.simulation.campaigns.storage.scenarios import SCENARIOS
@@ -39,7 +39,7 @@ QUICK = (
 
 @pytest.mark.parametrize("name", QUICK)
 def test_a_planted_bug_is_caught(name: str) -> None:
-    assert first_caught(run_seed, BUGS[name], range(1, 41)) is not None
+    assert find_first_failure(run_seed, BUGS[name], range(1, 41)) is not None
 
 
 def test_the_same_seed_gives_the_same_trace_under_any_hash_seed() -> None:

@@ -8,7 +8,7 @@ import sys
 
 import pytest
 
-from quorate.simulation.campaigns.runner import first_caught
+from quorate.simulation.campaigns.runner import find_first_failure
 from quorate.simulation.campaigns.store.campaign import main, run_seed
 from quorate.simulation.campaigns.store.mutants import BUGS
 from quorate.simulation.campaigns.store.scenarios import SCENARIOS
@@ -28,7 +28,7 @@ def test_no_acknowledged_change_is_lost(act: str) -> None:
 
 @pytest.mark.parametrize("name", sorted(BUGS))
 def test_a_planted_bug_is_caught(name: str) -> None:
-    assert first_caught(run_seed, BUGS[name], range(1, 61)) is not None
+    assert find_first_failure(run_seed, BUGS[name], range(1, 61)) is not None
 
 
 def test_the_same_seed_gives_the_same_trace_under_any_hash_seed() -> None:

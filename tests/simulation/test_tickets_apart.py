@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.analysis.shell import crm
+from quorate.analysis.shell import run_crm
 from quorate.model.ids import SECOND
-from quorate.simulation.campaigns.daily.configuration import document
+from quorate.simulation.campaigns.daily.configuration import format_cib
 from quorate.simulation.campaigns.daily.run import Day
 from quorate.simulation.campaigns.daily.scenarios import cut_off, heal
 from quorate.simulation.cluster import FenceDevice
@@ -18,10 +18,10 @@ GRANT, REVOKE = ("-t site-a -g --force -S owner -v1 -S term -v1", "-t site-a -r 
 @pytest.fixture
 def apart() -> Day:
     """Nobody fences n3, which is cut off."""
-    day = Day(4, crm, fixed_cib=document(["n1", "n2", "n3"], [], {"no-quorum-policy": "freeze"}, 100))
+    day = Day(4, run_crm, fixed_cib=format_cib(["n1", "n2", "n3"], [], {"no-quorum-policy": "freeze"}, 100))
     day._start_cluster()
-    day.cluster.devices["power"] = FenceDevice(fail=1.0)
-    assert crm(day.cluster, "n1", GRANT, "crm_ticket")[0] == 0
+    day.cluster.devices["power"] = FenceDevice(fail_probability=1.0)
+    assert run_crm(day.cluster, "n1", GRANT, "crm_ticket")[0] == 0
     day.wait_idle()
     return day
 
@@ -43,16 +43,16 @@ def meet(day: Day) -> None:
 
 
 def test_a_grant_is_refused_and_changes_nothing(apart: Day) -> None:
-    assert crm(apart.cluster, "n1", REVOKE, "crm_ticket")[0] == 0
+    assert run_crm(apart.cluster, "n1", REVOKE, "crm_ticket")[0] == 0
     parted(apart)
-    code, said = crm(apart.cluster, "n3", GRANT, "crm_ticket")
+    code, said = run_crm(apart.cluster, "n3", GRANT, "crm_ticket")
     assert code and "has no quorum" in said and not granted(apart, "n3")
-    assert crm(apart.cluster, "n1", GRANT, "crm_ticket")[0] == 0
+    assert run_crm(apart.cluster, "n1", GRANT, "crm_ticket")[0] == 0
 
 
 def test_a_revocation_holds_there_and_is_told_to_the_others_when_they_meet(apart: Day) -> None:
     parted(apart)
-    code, said = crm(apart.cluster, "n3", REVOKE, "crm_ticket")
+    code, said = run_crm(apart.cluster, "n3", REVOKE, "crm_ticket")
     assert code and "on this side only" in said
     apart.world.run_until(apart.world.now + SECOND)
     assert not granted(apart, "n3") and granted(apart, "n1")
@@ -61,20 +61,20 @@ def test_a_revocation_holds_there_and_is_told_to_the_others_when_they_meet(apart
 
 
 def test_a_revocation_is_told_although_the_clock_of_who_granted_it_was_ahead(apart: Day) -> None:
-    assert crm(apart.cluster, "n1", f"-t site-a --force -S last-granted -v {2**40}", "crm_ticket")[0] == 0
+    assert run_crm(apart.cluster, "n1", f"-t site-a --force -S last-granted -v {2**40}", "crm_ticket")[0] == 0
     apart.wait_idle()
     parted(apart)
-    crm(apart.cluster, "n3", REVOKE, "crm_ticket")
+    run_crm(apart.cluster, "n3", REVOKE, "crm_ticket")
     meet(apart)
     assert not any(granted(apart, name) for name in apart.names)
 
 
 def test_a_newer_grant_of_the_others_stays(apart: Day) -> None:
     parted(apart)
-    crm(apart.cluster, "n3", REVOKE, "crm_ticket")
+    run_crm(apart.cluster, "n3", REVOKE, "crm_ticket")
     apart.world.run_until(apart.world.now + 2 * SECOND)
     for order in (REVOKE, GRANT):
-        assert crm(apart.cluster, "n1", order, "crm_ticket")[0] == 0
+        assert run_crm(apart.cluster, "n1", order, "crm_ticket")[0] == 0
     meet(apart)
     assert all(granted(apart, name) for name in apart.names)
 
@@ -84,18 +84,18 @@ def test_a_newer_grant_of_the_others_stays(apart: Day) -> None:
 def test_booths_own_count_decides_and_no_clock(apart: Day, clock: int, term: int, stays: bool) -> None:
     """The others were given another grant, and the clock of who gave it is wrong."""
     parted(apart)
-    assert crm(apart.cluster, "n3", REVOKE.replace("-S term -v1", "-S term -v2"), "crm_ticket")[0]
+    assert run_crm(apart.cluster, "n3", REVOKE.replace("-S term -v1", "-S term -v2"), "crm_ticket")[0]
     grant = f"{GRANT.replace('-S term -v1', f'-S term -v{term}')} -S last-granted -v {clock}"
-    assert crm(apart.cluster, "n1", grant, "crm_ticket")[0] == 0
+    assert run_crm(apart.cluster, "n1", grant, "crm_ticket")[0] == 0
     meet(apart)
     assert {granted(apart, name) for name in apart.names} == {stays}
 
 
 @pytest.mark.parametrize("order", [GRANT, REVOKE])
 def test_an_order_is_not_confirmed_if_the_quorum_is_lost_while_it_is_on_its_way(apart: Day, order: str) -> None:
-    assert crm(apart.cluster, "n1", REVOKE if order == GRANT else GRANT, "crm_ticket")[0] == 0
+    assert run_crm(apart.cluster, "n1", REVOKE if order == GRANT else GRANT, "crm_ticket")[0] == 0
     apart.wait_idle()
     cut_off(apart, "n3")  # n3 has not noticed it yet
-    assert crm(apart.cluster, "n3", order, "crm_ticket")[0]
+    assert run_crm(apart.cluster, "n3", order, "crm_ticket")[0]
     meet(apart)
     assert not any(granted(apart, name) for name in apart.names)

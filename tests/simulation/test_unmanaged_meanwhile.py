@@ -4,15 +4,15 @@ from __future__ import annotations
 
 import random
 
-from quorate.analysis.shell import crm
+from quorate.analysis.shell import run_crm
 from quorate.model.ids import SECOND
-from quorate.simulation.campaigns.daily.configuration import database, document
+from quorate.simulation.campaigns.daily.configuration import database, format_cib
 from quorate.simulation.campaigns.daily.run import Day
 
 
 def test_what_stands_behind_a_promotion_waits_for_it_though_it_is_unmanaged_meanwhile() -> None:
     """The simulated cluster's observers object to a start before its time."""
-    day = Day(4, crm, fixed_cib=document(["n1", "n2", "n3"], [database((), random.Random(2))], {}, 100))
+    day = Day(4, run_crm, fixed_cib=format_cib(["n1", "n2", "n3"], [database((), random.Random(2))], {}, 100))
     day._start_cluster()
     assert day.crm("resource stop ms") == 0
     assert day.wait_idle()

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.analysis.shell import crm
+from quorate.analysis.shell import run_crm
 from quorate.simulation.campaigns.daily import update_scenarios
 from quorate.simulation.campaigns.daily.campaign import PLAYBOOK, run_seed
 from quorate.simulation.campaigns.daily.mutants import BUGS
 
 
 def test_a_day_of_updates_among_faults() -> None:
-    outcome = run_seed(2, crm, ("bad-update", "update-leader-dies", "update-among-troubles"), ("plain",))
+    outcome = run_seed(2, run_crm, ("bad-update", "update-leader-dies", "update-among-troubles"), ("plain",))
     assert outcome.violation == "" and outcome.acts
 
 
@@ -28,10 +28,10 @@ CAUGHT = {
 def test_a_planted_bug_is_caught(name: str) -> None:
     bug = BUGS[name]
     found = (
-        violation for seed in range(1, 9) if (violation := run_seed(seed, crm, bug.acts, bug.pieces, bug).violation)
+        violation for seed in range(1, 9) if (violation := run_seed(seed, run_crm, bug.acts, bug.pieces, bug).violation)
     )
     assert next(found, "none").partition(":")[0] in CAUGHT[name].split()
 
 
 def test_other_days_have_no_update() -> None:
-    assert set(update_scenarios.SCENARIOS) <= set(PLAYBOOK.named)
+    assert set(update_scenarios.SCENARIOS) <= set(PLAYBOOK.on_request)

@@ -54,7 +54,7 @@ CIB = b"""<cib epoch="1" num_updates="0" admin_epoch="0" validate-with="pacemake
 
 def standby(cluster: SimulatedCluster) -> None:
     """A person empties db1, and the database needs longer for its stop than it may."""
-    cluster.agents.times = lambda node, effect: (
+    cluster.agents.duration_override = lambda node, effect: (
         25 * SECOND if (effect.resource, effect.operation) == ("pgsql", "stop") else None
     )
     serial, request = cluster.new_request("standby")
@@ -77,7 +77,7 @@ def standby(cluster: SimulatedCluster) -> None:
 
 
 def power(cluster: SimulatedCluster) -> None:
-    cluster.nodes["db1"].unplugged = True
+    cluster.nodes["db1"].is_unplugged = True
     cluster.nodes["db1"].power_off()
 
 
@@ -88,7 +88,7 @@ def attribute(cluster: SimulatedCluster) -> None:
 
 def dies(cluster: SimulatedCluster) -> None:
     """The database ends by itself, and cannot be stopped: its node is fenced before anybody misses it."""
-    cluster.agents.failing.add(("db1", "pgsql", "stop"))
+    cluster.agents.failing_actions.add(("db1", "pgsql", "stop"))
     cluster.crash_service("db1", "pgsql")
 
 
@@ -97,7 +97,7 @@ TROUBLES = {trouble.__name__: trouble for trouble in (standby, power, attribute,
 
 def recorded(trouble: Callable[[SimulatedCluster], None], directory: Path) -> None:
     tapes, world = Tapes(every=100_000), World(5)
-    cluster = SimulatedCluster.of(world, Settings.parse(SETTINGS, "test"), CIB)
+    cluster = SimulatedCluster.from_settings(world, Settings.parse(SETTINGS, "test"), CIB)
     for node in cluster.nodes.values():
         node.make_manager = tapes.make
         node.boot()
@@ -120,7 +120,7 @@ def reports(tmp_path_factory: pytest.TempPathFactory) -> dict[str, Path]:
 
 
 def answer(path: Path, change: str) -> list[str]:
-    return list(what_if.lines(path, change, "last"))
+    return list(what_if.format_what_if(path, change, "last"))
 
 
 def row(lines: list[str], begins: str) -> str:

@@ -32,7 +32,7 @@ def _explain(call: Invocation) -> int:
 PROGRAMS = {"crm": shell.main, "crm_ticket": crm_ticket.main, "explain": _explain}
 
 
-class SimulatedWire:
+class SimulatedConnection:
     """A connection to the manager (the main cluster daemon) of one simulated node. If the manager exits, the pending
     request fails.
     """
@@ -52,12 +52,12 @@ class SimulatedWire:
     def ask(self, request: protocol.Request, answer: type[AnswerT], *, timeout: float = ANSWER_SECONDS) -> AnswerT:
         replies: list[protocol.Answer] = []
         world, process = self._cluster.world, self._cluster.nodes[self._node].manager_process
-        end, run = world.now + int(timeout * SECOND), process.run
+        deadline, incarnation = world.now + int(timeout * SECOND), process.run
         self._cluster.ask(self._node, request, replies.append)
         while not replies:
-            if process.run != run or not process.alive:
+            if process.run != incarnation or not process.alive:
                 raise CommandFailed(Exit.DISCONNECT, f"The connection to the cluster on {self._node} was lost")
-            if world.now > end or not world.step(end + 1):
+            if world.now > deadline or not world.step(deadline + 1):
                 raise CommandFailed(Exit.TIMEOUT, "The cluster did not answer in time")
         if not isinstance(replies[0], answer):
             raise CommandFailed(Exit.PROTOCOL, f"{type(replies[0]).__name__} is not a valid reply to this request")
@@ -70,7 +70,7 @@ class SimulatedWire:
         pass
 
 
-def crm(cluster: SimulatedCluster, node: str, text: str, program: str = "crm") -> tuple[int, str]:
+def run_crm(cluster: SimulatedCluster, node: str, text: str, program: str = "crm") -> tuple[int, str]:
     """Run `crm TEXT`, or another of PROGRAMS, as if it were typed on `node`. Return its exit code and all of its
     output.
     """
@@ -82,9 +82,9 @@ def crm(cluster: SimulatedCluster, node: str, text: str, program: str = "crm") -
         out=output,
         err=output,
         user="root",
-        wall=lambda: wall,
-        wire=SimulatedWire(cluster, node),
-        asks_agents=False,
+        wall_clock=lambda: wall,
+        wire=SimulatedConnection(cluster, node),
+        may_run_agents=False,
     )
     try:
         return PROGRAMS[program](call), output.getvalue()

@@ -36,8 +36,8 @@ def write(
     - `is_masked`: the umask applies to `mode`.
     - `prepare`: called with the descriptor of the temporary file before the rename, to set an owner or a time.
     """
-    with _temporary_file(path, data, mode, durable=durable, is_masked=is_masked, prepare=prepare) as new:
-        os.replace(new, path)
+    with _temporary_file(path, data, mode, durable=durable, is_masked=is_masked, prepare=prepare) as temporary_path:
+        os.replace(temporary_path, path)
     if durable:
         sync_directory(path.parent)
         _remove_stale(path)
@@ -50,25 +50,25 @@ def create(path: Path, data: bytes, mode: int) -> None:
     a concurrent writer.
     """
     try:
-        with _temporary_file(path, data, mode, durable=True, is_masked=True, prepare=None) as new:
-            os.link(new, path)
-            new.unlink()
+        with _temporary_file(path, data, mode, durable=True, is_masked=True, prepare=None) as temporary_path:
+            os.link(temporary_path, path)
+            temporary_path.unlink()
         sync_directory(path.parent)
     except OSError as error:
         raise OSError(error.errno, error.strerror, str(path)) from None
     _remove_stale(path)
 
 
-def copy_permissions(former: os.stat_result) -> Callable[[int], None]:
+def copy_permissions(original: os.stat_result) -> Callable[[int], None]:
     """Return a function for `prepare` that gives the new file the owner and mode of `original`. Use it for files that
     users maintain.
     """
 
     def apply(descriptor: int) -> None:
-        new = os.fstat(descriptor)
-        if (new.st_uid, new.st_gid) != (former.st_uid, former.st_gid):
-            os.fchown(descriptor, former.st_uid, former.st_gid)
-        os.fchmod(descriptor, stat.S_IMODE(former.st_mode))  # after fchown, which clears some mode bits
+        current = os.fstat(descriptor)
+        if (current.st_uid, current.st_gid) != (original.st_uid, original.st_gid):
+            os.fchown(descriptor, original.st_uid, original.st_gid)
+        os.fchmod(descriptor, stat.S_IMODE(original.st_mode))  # after fchown, which clears some mode bits
 
     return apply
 
@@ -96,10 +96,12 @@ def _temporary_file(
     """Write the data to a temporary file next to `path`, and yield its path. It is removed on any error, including one
     in the caller's block.
     """
-    new = path.with_name(f"{_TEMPORARY_PREFIX}{path.name}.{threading.get_native_id()}")
-    new.unlink(missing_ok=True)
+    temporary_path = path.with_name(f"{_TEMPORARY_PREFIX}{path.name}.{threading.get_native_id()}")
+    temporary_path.unlink(missing_ok=True)
     descriptor = os.open(
-        new, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_NOFOLLOW | os.O_CLOEXEC, mode if is_masked else mode & 0o600
+        temporary_path,
+        os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_NOFOLLOW | os.O_CLOEXEC,
+        mode if is_masked else mode & 0o600,
     )
     try:
         with open(descriptor, "wb") as file:
@@ -111,10 +113,10 @@ def _temporary_file(
                 prepare(descriptor)
             if durable:
                 os.fsync(descriptor)
-        yield new
+        yield temporary_path
     except BaseException:
         with contextlib.suppress(OSError):  # the first error is the one that matters
-            new.unlink(missing_ok=True)
+            temporary_path.unlink(missing_ok=True)
         raise
 
 

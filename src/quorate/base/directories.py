@@ -62,8 +62,8 @@ def _fix_permissions(path: Path, mode: int) -> None:
             return
         if os.geteuid() == 0 != info.st_uid:
             os.fchown(descriptor, 0, -1)
-        if too_open := permissions & 0o777 & ~mode:
-            os.fchmod(descriptor, permissions & ~too_open)
+        if excess_bits := permissions & 0o777 & ~mode:
+            os.fchmod(descriptor, permissions & ~excess_bits)
     except OSError as error:
         if error.errno not in _PERMISSIONS_UNSUPPORTED:
             raise

@@ -56,13 +56,13 @@ def _parse_length(header: bytes, max_bytes: int) -> int:
 
 
 def _receive_exactly(connection: socket.socket, count: int) -> bytes:
-    pieces = bytearray()
-    while len(pieces) < count:
-        piece = connection.recv(min(count - len(pieces), 1 << 20))
-        if not piece:
+    data = bytearray()
+    while len(data) < count:
+        chunk = connection.recv(min(count - len(data), 1 << 20))
+        if not chunk:
             raise EOFError("the connection ended")
-        pieces += piece
-    return bytes(pieces)
+        data += chunk
+    return bytes(data)
 
 
 class FrameReader:

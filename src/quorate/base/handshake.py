@@ -56,18 +56,18 @@ class SessionCipher:
 
     def __init__(self, send_key: bytes, receive_key: bytes) -> None:
         self._send_cipher, self._receive_cipher = AESGCM(send_key), AESGCM(receive_key)
-        self._sent = self._received = 0
+        self._sent_count = self._received_count = 0
 
     def seal(self, data: bytes) -> bytes:
         """Encrypt the next message."""
-        self._sent += 1
-        return self._send_cipher.encrypt(self._sent.to_bytes(12, "big"), data, None)
+        self._sent_count += 1
+        return self._send_cipher.encrypt(self._sent_count.to_bytes(12, "big"), data, None)
 
     def open(self, sealed: bytes) -> bytes:
         """Decrypt the next message. Raises AuthenticationError."""
-        self._received += 1
+        self._received_count += 1
         try:
-            return self._receive_cipher.decrypt(self._received.to_bytes(12, "big"), sealed, None)
+            return self._receive_cipher.decrypt(self._received_count.to_bytes(12, "big"), sealed, None)
         except InvalidTag:
             raise AuthenticationError(
                 "a message was modified in transit, or was not made with the common secret"

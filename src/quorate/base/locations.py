@@ -41,11 +41,11 @@ def prefixes() -> tuple[Path, ...]:
     """
     from pathlib import Path
 
-    here = Path(_build.installed_directory())
-    above = (
-        path.parents[min(3, len(path.parents) - 1)] for path in (here.resolve(), here)
+    package_directory = Path(_build.installed_directory())
+    install_prefixes = (
+        path.parents[min(3, len(path.parents) - 1)] for path in (package_directory.resolve(), package_directory)
     )  # A directory in the path may be a symlink.
-    return tuple(dict.fromkeys((Path(sys.prefix), *above)))
+    return tuple(dict.fromkeys((Path(sys.prefix), *install_prefixes)))
 
 
 def corosync_conf_path() -> Path:
@@ -69,6 +69,6 @@ def is_corosync_running() -> bool:
 
     try:
         with open("/proc/net/unix", encoding="utf-8", errors="replace") as table:
-            return corosync.answers(table)
+            return corosync.has_cmap_socket(table)
     except OSError:
         return False

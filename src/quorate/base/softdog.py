@@ -22,9 +22,9 @@ _RECORDS_MAX = 200_000
 
 def ignores_expiry(root: Path = Path("/")) -> bool:
     """Return whether softdog is known to have `soft_noboot` set."""
-    logged = noboot_in_log(_kernel_log(root / "dev/kmsg"))
-    if logged is not None:
-        return logged
+    is_logged_as_noboot = noboot_in_log(_kernel_log(root / "dev/kmsg"))
+    if is_logged_as_noboot is not None:
+        return is_logged_as_noboot
     files = [path for name in _MODPROBE_DIRECTORIES for path in sorted((root / name).glob("*.conf"))]
     return is_noboot_configured(_read(root / "proc/cmdline"), [_read(path) for path in files])
 

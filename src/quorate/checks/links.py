@@ -30,42 +30,42 @@ def open_file(path: str | os.PathLike[str], flags: int, mode: int) -> int:
 
 
 def _open(path: str, flags: int, mode: int, descriptors: contextlib.ExitStack) -> int:
-    def pin(name: str, directory: int | None, extra_flags: int = os.O_NOFOLLOW) -> int:
+    def open_path_fd(name: str, directory: int | None, extra_flags: int = os.O_NOFOLLOW) -> int:
         descriptor = os.open(name, os.O_PATH | extra_flags, dir_fd=directory)
         descriptors.callback(os.close, descriptor)
         return descriptor
 
-    current, names = pin("/" if path.startswith("/") else ".", None), path.split("/")[::-1]
-    owners: list[int] = []  # the owners of the links that were followed
+    current, names = open_path_fd("/" if path.startswith("/") else ".", None), path.split("/")[::-1]
+    link_owners: list[int] = []  # the owners of the links that were followed
     while names:
         name = names.pop() or "."
         try:
-            entry = pin(name, current)
+            entry = open_path_fd(name, current)
         except FileNotFoundError:
             if names or not flags & os.O_CREAT:
                 raise
-            _require_owner(current, owners)
+            _require_owner(current, link_owners)
             return os.open(name, flags | os.O_NOFOLLOW, mode, dir_fd=current)
         status = os.fstat(entry)
         if not stat.S_ISLNK(status.st_mode):
             if not names:
-                _require_owner(entry, owners)
-                if not _untrusted_owners(owners):
+                _require_owner(entry, link_owners)
+                if not _untrusted_owners(link_owners):
                     return os.open(name, flags | os.O_NOFOLLOW, mode, dir_fd=current)
             current = entry
         elif not names and flags & os.O_EXCL:
             raise OSError(errno.EEXIST, os.strerror(errno.EEXIST))
-        elif len(owners) >= _LINKS_MAX:
+        elif len(link_owners) >= _LINKS_MAX:
             raise OSError(errno.ELOOP, os.strerror(errno.ELOOP))
         # a magic link, as behind /dev/stdout, which only the kernel can follow
         elif status.st_dev == os.stat("/proc").st_dev:
-            current = pin(name, current, 0)
+            current = open_path_fd(name, current, 0)
         else:
-            owners.append(status.st_uid)
+            link_owners.append(status.st_uid)
             target = os.readlink("", dir_fd=entry)
             names += target.split("/")[::-1]
-            current = pin("/", None) if target.startswith("/") else current
-    _require_owner(current, owners)
+            current = open_path_fd("/", None) if target.startswith("/") else current
+    _require_owner(current, link_owners)
     return os.open(f"/proc/self/fd/{current}", flags, mode)
 
 

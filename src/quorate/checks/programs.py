@@ -28,9 +28,9 @@ from quorate.model.words import in_words
 
 from . import sandbox_init
 
-SECONDS = 20.0
-BYTES_MAX = 8 * 1024 * 1024
-PATH = "/usr/sbin:/usr/bin:/sbin:/bin:/usr/local/sbin:/usr/local/bin"
+TIMEOUT_SECONDS = 20.0
+OUTPUT_BYTES_MAX = 8 * 1024 * 1024
+DEFAULT_PATH = "/usr/sbin:/usr/bin:/sbin:/bin:/usr/local/sbin:/usr/local/bin"
 _SET_UP_SECONDS = 60  # for a sandbox on a very busy node
 _DRAIN_SECONDS = 1  # for the output of a killed program, whose children may hold the pipes open
 _REASON_MAX = 300
@@ -73,8 +73,8 @@ def run(
     sandbox: Sandbox | None = None,
     environ: Mapping[str, str] | None = None,
     stdin: bytes = b"",
-    seconds: float = SECONDS,
-    bytes_max: int | None = BYTES_MAX,
+    seconds: float = TIMEOUT_SECONDS,
+    bytes_max: int | None = OUTPUT_BYTES_MAX,
 ) -> ProgramResult:
     """Run a program for a check. Raises NotChecked.
 
@@ -82,13 +82,13 @@ def run(
     belongs to a service needs a `sandbox`, where it gets no standard input. Only system queries and quorate's own
     programs run without one.
     """
-    variables = dict(environ) if environ is not None else {"PATH": os.environ.get("PATH", PATH), "LC_ALL": "C"}
-    program = argv[0] if "/" in argv[0] else shutil.which(argv[0], path=variables.get("PATH", PATH))
+    variables = dict(environ) if environ is not None else {"PATH": os.environ.get("PATH", DEFAULT_PATH), "LC_ALL": "C"}
+    program = argv[0] if "/" in argv[0] else shutil.which(argv[0], path=variables.get("PATH", DEFAULT_PATH))
     if program is None:
         return ProgramResult(code=-1, errors="No such file or directory")
     # this interpreter is already running
-    executed = () if program == sys.executable else with_interpreter(program)
-    require_trusted(program, (*executed, *loads), sandbox.user if sandbox is not None else "")
+    executables = () if program == sys.executable else with_interpreter(program)
+    require_trusted(program, (*executables, *loads), sandbox.user if sandbox is not None else "")
     if sandbox is None:
         return _execute([program, *argv[1:]], variables, stdin, seconds, bytes_max)
     task = {"argv": [program, *argv[1:]], "environ": variables, "seconds": seconds, **msgspec.structs.asdict(sandbox)}
@@ -102,7 +102,7 @@ def run(
         *(("--net",) if sandbox.has_own_network else ()),
     ]
     command = ["unshare", *namespaces, "--propagation", "private", "--", sys.executable, "-IBS", sandbox_init.__file__]
-    return _parse_answer(run(command, stdin=json.dumps(task).encode(), seconds=_SET_UP_SECONDS + seconds))
+    return _parse_sandbox_reply(run(command, stdin=json.dumps(task).encode(), seconds=_SET_UP_SECONDS + seconds))
 
 
 def require_trusted(program: str, paths: Iterable[str], user: str = "") -> None:
@@ -122,14 +122,14 @@ def output(argv: Sequence[str]) -> str:
     return run(argv).out
 
 
-def _parse_answer(result: ProgramResult) -> ProgramResult:
+def _parse_sandbox_reply(result: ProgramResult) -> ProgramResult:
     try:
-        answer = decode_json(result.data)
+        reply = decode_json(result.data)
     except ValueError:
-        answer = {"refused": result.errors or "it did not end in time"}
-    if "refused" in answer:
-        raise NotChecked(say("drill.no-stage", why=" ".join(answer["refused"].split())[:_REASON_MAX]))
-    return ProgramResult(code=answer["code"], data=answer["output"].encode(), created=tuple(answer["created"]))
+        reply = {"refused": result.errors or "it did not end in time"}
+    if "refused" in reply:
+        raise NotChecked(say("drill.no-stage", why=" ".join(reply["refused"].split())[:_REASON_MAX]))
+    return ProgramResult(code=reply["code"], data=reply["output"].encode(), created=tuple(reply["created"]))
 
 
 def _execute(
@@ -159,4 +159,4 @@ def _execute(
             os.killpg(child.pid, signal.SIGKILL)
             with contextlib.suppress(subprocess.TimeoutExpired):
                 data, errors = child.communicate(timeout=_DRAIN_SECONDS)
-    return ProgramResult(code=code, data=data[:bytes_max], errors=errors[:BYTES_MAX].decode(errors="replace"))
+    return ProgramResult(code=code, data=data[:bytes_max], errors=errors[:OUTPUT_BYTES_MAX].decode(errors="replace"))

@@ -32,13 +32,13 @@ import sys
 import tempfile
 from typing import Any
 
-REQUIRED = ("/etc", "/var", "/run")  # without an overlay on these, healthy services would fail their checks
-KERNEL = ("/proc", "/sys", "/dev")
-TEMPORARY = "/tmp"  # noqa: S108 - only in this mount namespace
-TEXT_MAX = 64 * 1024
-CREATED_MAX = 50
+REQUIRED_OVERLAYS = ("/etc", "/var", "/run")  # without an overlay on these, healthy services would fail their checks
+KERNEL_DIRECTORIES = ("/proc", "/sys", "/dev")
+TMP_DIRECTORY = "/tmp"  # noqa: S108 - only in this mount namespace
+OUTPUT_BYTES_MAX = 64 * 1024
+CREATED_DIRECTORIES_MAX = 50
 MOUNTS_MAX = 900  # each takes a file descriptor
-HIDDEN_KINDS = (
+SKIPPED_FS_TYPES = (
     "proc",
     "sysfs",
     "cgroup",
@@ -68,24 +68,24 @@ class RefusedError(Exception):
     """The sandbox cannot be set up. The message gives the reason."""
 
 
-def _check(result: int, operation: str) -> None:
+def _raise_on_error(result: int, operation: str) -> None:
     if result != 0:
-        number = ctypes.get_errno()
-        raise OSError(number, f"{operation}: {os.strerror(number)}")
+        error_number = ctypes.get_errno()
+        raise OSError(error_number, f"{operation}: {os.strerror(error_number)}")
 
 
-def mount(source: str, target: str, kind: str = "", flags: int = 0, options: str = "") -> None:
+def mount(source: str, target: str, fs_type: str = "", flags: int = 0, options: str = "") -> None:
     arguments = (
         os.fsencode(source),
         os.fsencode(target),
-        kind.encode() or None,
+        fs_type.encode() or None,
         ctypes.c_ulong(flags),
         options.encode() or None,
     )
-    _check(_libc.mount(*arguments), f"mount on {target}")
+    _raise_on_error(_libc.mount(*arguments), f"mount on {target}")
 
 
-def mount_memory(target: str, size: str) -> None:
+def mount_tmpfs(target: str, size: str) -> None:
     mount("quorate-stage", target, "tmpfs", options=f"mode=1777,size={size}")
 
 
@@ -93,7 +93,7 @@ def set_read_only(path: str, is_read_only: bool = True) -> None:
     """Change a mount and all mounts below it, in this namespace only."""
     attributes = (ctypes.c_uint64 * 4)(*((MOUNT_ATTR_RDONLY, 0) if is_read_only else (0, MOUNT_ATTR_RDONLY)), 0, 0)
     flags, size = ctypes.c_uint(AT_RECURSIVE if is_read_only else 0), ctypes.c_size_t(ctypes.sizeof(attributes))
-    _check(
+    _raise_on_error(
         _libc.syscall(ctypes.c_long(MOUNT_SETATTR), ctypes.c_int(-1), os.fsencode(path), flags, attributes, size),
         f"remount {path}",
     )
@@ -116,15 +116,15 @@ def _overlay_targets() -> dict[str, str]:
     """
     with open("/proc/self/mountinfo", "rb") as file:
         mounts = parse_mounts(file.read())
-    kinds = {entry.path: "" for entry in os.scandir("/") if entry.is_dir(follow_symlinks=False)} | mounts
+    fs_types = {entry.path: "" for entry in os.scandir("/") if entry.is_dir(follow_symlinks=False)} | mounts
     targets = [
         target
-        for target, kind in kinds.items()
-        if "/" + target.split("/")[1] not in ("/", *KERNEL) and kind not in HIDDEN_KINDS
+        for target, kind in fs_types.items()
+        if "/" + target.split("/")[1] not in ("/", *KERNEL_DIRECTORIES) and kind not in SKIPPED_FS_TYPES
     ]
     if len(targets) > MOUNTS_MAX:
         raise RefusedError(f"{len(targets)} file systems are mounted")
-    return {target: kinds[target] for target in sorted(targets, key=lambda target: target.count("/"))}
+    return {target: fs_types[target] for target in sorted(targets, key=lambda target: target.count("/"))}
 
 
 def mount_overlays() -> list[tuple[str, str, str]]:
@@ -146,9 +146,9 @@ def mount_overlays() -> list[tuple[str, str, str]]:
         sources.append((target, source, flags))
     set_read_only("/")
     set_read_only("/proc", False)
-    mount_memory(TEMPORARY, "64m")
-    scratch = f"/proc/self/fd/{os.open(TEMPORARY, os.O_PATH)}"
-    mount_memory(TEMPORARY, "64m")  # it hides the upper directories
+    mount_tmpfs(TMP_DIRECTORY, "64m")
+    scratch = f"/proc/self/fd/{os.open(TMP_DIRECTORY, os.O_PATH)}"
+    mount_tmpfs(TMP_DIRECTORY, "64m")  # it hides the upper directories
     layers = []
     for number, (target, source, flags) in enumerate(sources):
         try:
@@ -158,14 +158,14 @@ def mount_overlays() -> list[tuple[str, str, str]]:
                 )
                 continue
         except OSError:
-            if target in REQUIRED:
+            if target in REQUIRED_OVERLAYS:
                 raise
-        if target != TEMPORARY:
+        if target != TMP_DIRECTORY:
             with contextlib.suppress(OSError):  # then the program sees the directory below the mount point
                 if flags & os.ST_RDONLY or not stat.S_ISSOCK(os.stat(source).st_mode):
                     mount(source, target, flags=MS_BIND | MS_REC)  # read-only, like its source
     if os.path.isdir("/dev/shm"):  # noqa: S108
-        mount_memory("/dev/shm", "64m")  # noqa: S108
+        mount_tmpfs("/dev/shm", "64m")  # noqa: S108
     return layers
 
 
@@ -183,7 +183,7 @@ def mount_empty_disks(disks: list[str], directories: list[str]) -> None:
     """Mount empty file systems in place of the disks that are on another node, and create the expected directories."""
     for disk in disks:
         if os.path.isdir(disk):
-            mount_memory(disk, "16m")
+            mount_tmpfs(disk, "16m")
     for directory in directories:
         if any(directory.startswith(disk.rstrip("/") + "/") for disk in disks) and not os.path.lexists(directory):
             with contextlib.suppress(OSError):  # the mount point is missing, which is reported as a fact of its own
@@ -214,7 +214,7 @@ def run_program(task: dict[str, Any]) -> tuple[int | None, str]:
             "group": user.pw_gid,
             "extra_groups": os.getgrouplist(user.pw_name, user.pw_gid),
         }
-    with tempfile.TemporaryFile(dir=TEMPORARY) as file:  # not a pipe, which a lingering child would hold open
+    with tempfile.TemporaryFile(dir=TMP_DIRECTORY) as file:  # not a pipe, which a lingering child would hold open
         if identity:
             os.fchown(file.fileno(), identity["user"], identity["group"])  # services open /dev/stderr by name
         try:
@@ -233,19 +233,19 @@ def run_program(task: dict[str, Any]) -> tuple[int | None, str]:
         code = None
         with contextlib.suppress(subprocess.TimeoutExpired):
             code = child.wait(task["seconds"])
-        file.seek(max(0, os.fstat(file.fileno()).st_size - TEXT_MAX))
-        return code, file.read(TEXT_MAX).decode(errors="replace")
+        file.seek(max(0, os.fstat(file.fileno()).st_size - OUTPUT_BYTES_MAX))
+        return code, file.read(OUTPUT_BYTES_MAX).decode(errors="replace")
 
 
 def created_directories(layers: list[tuple[str, str, str]]) -> list[str]:
     """Return the directories that exist only in the overlays, without temporary ones."""
     paths = []
     for target, lower, upper in layers:
-        for directory, names, _ in os.walk(upper) if target != TEMPORARY else ():
+        for directory, names, _ in os.walk(upper) if target != TMP_DIRECTORY else ():
             for name in names:
-                inner = os.path.relpath(os.path.join(directory, name), upper)
-                if not os.path.lexists(os.path.join(lower, inner)):
-                    paths.append(os.path.join(target, inner))
+                relative_path = os.path.relpath(os.path.join(directory, name), upper)
+                if not os.path.lexists(os.path.join(lower, relative_path)):
+                    paths.append(os.path.join(target, relative_path))
     return paths
 
 
@@ -258,7 +258,7 @@ def main() -> int:
     try:
         layers = mount_overlays()
         mount_empty_disks(task["disks"], task["directories"])
-        before = set(created_directories(layers))
+        existing_directories = set(created_directories(layers))
         if task["has_own_network"]:
             set_up_network()
         mount("/proc/sys", "/proc/sys", flags=MS_BIND | MS_REC)
@@ -267,8 +267,8 @@ def main() -> int:
     except (RefusedError, OSError) as error:
         json.dump({"refused": _encodable(str(error))}, sys.stdout)
         return 0
-    directories = [_encodable(path) for path in created_directories(layers) if path not in before]
-    json.dump({"code": code, "output": _encodable(text), "created": directories[:CREATED_MAX]}, sys.stdout)
+    directories = [_encodable(path) for path in created_directories(layers) if path not in existing_directories]
+    json.dump({"code": code, "output": _encodable(text), "created": directories[:CREATED_DIRECTORIES_MAX]}, sys.stdout)
     return 0
 
 

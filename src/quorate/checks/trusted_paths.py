@@ -31,8 +31,8 @@ def foreign_writer(paths: Iterable[str], uid: int = 0) -> Sentence | None:
 
     A path that does not exist counts as modifiable by the users who can create it.
     """
-    trusted = _administrators() | {uid}
-    return next(filter(None, (_examine_path(path, trusted) for path in dict.fromkeys(paths))), None)
+    trusted_uids = _administrators() | {uid}
+    return next(filter(None, (_examine_path(path, trusted_uids) for path in dict.fromkeys(paths))), None)
 
 
 def command_paths(argv: Sequence[str]) -> tuple[str, ...]:
@@ -69,11 +69,11 @@ def _administrators() -> frozenset[int]:
     return frozenset((0, os.stat("/").st_uid, os.stat(__file__).st_uid))
 
 
-def _examine_path(path: str, trusted: frozenset[int]) -> Sentence | None:
+def _examine_path(path: str, trusted_uids: frozenset[int]) -> Sentence | None:
     """Resolve the path one component at a time, as the kernel does, and examine each directory that is passed."""
     if "\0" in path:
         return None  # no file has such a name
-    current, links = "/", 0
+    current, link_count = "/", 0
     names = os.path.join(os.getcwd() if not path.startswith("/") else "/", path).split("/")[::-1]
     try:
         while names:
@@ -82,44 +82,46 @@ def _examine_path(path: str, trusted: frozenset[int]) -> Sentence | None:
                 current = os.path.dirname(current) if name == ".." else current
                 continue
             directory, entry = os.lstat(current), os.path.join(current, name)
-            writer = _examine_entry(current, directory, trusted)
-            if writer is not None and not (directory.st_mode & stat.S_ISVTX and directory.st_uid in trusted):
+            writer = _examine_entry(current, directory, trusted_uids)
+            if writer is not None and not (directory.st_mode & stat.S_ISVTX and directory.st_uid in trusted_uids):
                 return writer
             try:
                 status = os.lstat(entry)
             except (FileNotFoundError, NotADirectoryError):
                 return writer
             # In a sticky directory, only the owner can replace an entry.
-            if writer is not None and status.st_uid not in trusted:
+            if writer is not None and status.st_uid not in trusted_uids:
                 return say("drill.owned-by", path=decode_name(entry), user=_user_name(status.st_uid))
             if not stat.S_ISLNK(status.st_mode):
                 current = entry
                 continue
-            links += 1
-            if links > _LINKS_MAX:
+            link_count += 1
+            if link_count > _LINKS_MAX:
                 return None  # the kernel refuses it, too
             target = os.readlink(entry)
             names += target.split("/")[::-1]
             current = "/" if target.startswith("/") else current
         status = os.lstat(current)
         return (
-            None if stat.S_ISCHR(status.st_mode) and current == os.devnull else _examine_entry(current, status, trusted)
+            None
+            if stat.S_ISCHR(status.st_mode) and current == os.devnull
+            else _examine_entry(current, status, trusted_uids)
         )
     except OSError as error:
         return say("drill.rights-unknown", path=decode_name(path), error=str(error.strerror))
 
 
-def _examine_entry(path: str, status: os.stat_result, trusted: frozenset[int]) -> Sentence | None:
+def _examine_entry(path: str, status: os.stat_result, trusted_uids: frozenset[int]) -> Sentence | None:
     """Return a message that says which untrusted user can write this one file or directory, or None."""
-    if status.st_uid not in trusted:
+    if status.st_uid not in trusted_uids:
         return say("drill.owned-by", path=decode_name(path), user=_user_name(status.st_uid))
     if status.st_mode & stat.S_IWOTH:
         return say("drill.world-writable", path=decode_name(path))
     if status.st_mode & stat.S_IWGRP:  # with an ACL, these bits are its mask
         if _has_acl(path):
             return say("drill.acl-writable", path=decode_name(path))
-        name, members = _group(status.st_gid)
-        if members is None or not members <= trusted:
+        name, members = _group_members(status.st_gid)
+        if members is None or not members <= trusted_uids:
             return say("drill.group-writable", path=decode_name(path), group=name)
     return None
 
@@ -131,7 +133,7 @@ def _has_acl(path: str) -> bool:
         return False  # it has none, or the file system has no ACLs
 
 
-def _group(gid: int) -> tuple[str, frozenset[int] | None]:
+def _group_members(gid: int) -> tuple[str, frozenset[int] | None]:
     """Return the name and the members of a group. The members are None if they cannot be listed, as with a directory service."""
     try:
         group = grp.getgrgid(gid)

@@ -37,11 +37,11 @@ def alert(text: str, kind: str, task: str, config: str | None) -> int:
     return send_request(config, request, "sent to {recipients} recipients")
 
 
-def send_request(config: str | None, request: protocol.Request, done: str) -> int:
+def send_request(config: str | None, request: protocol.Request, success_template: str) -> int:
     """Send a request to the local manager, print the result, and return the exit code."""
     try:
-        where = places.places(places.load_settings(places.config_path(config)))
-        reply = ask(Path(where.manager_socket), request, _TIMEOUT_SECONDS)
+        paths = places.places(places.load_settings(places.config_path(config)))
+        reply = ask(Path(paths.manager_socket), request, _TIMEOUT_SECONDS)
     except (places.PlaceError, settings.SettingsError) as error:
         click.echo(str(error), err=True)
         return ExitCode.CONFIG
@@ -55,5 +55,5 @@ def send_request(config: str | None, request: protocol.Request, done: str) -> in
         click.echo(reply.message, err=True)
         return reply.rc
     data = reply.data if isinstance(reply.data, dict) else {}
-    click.echo(done.format(recipients=data.get("recipients", 0)))
+    click.echo(success_template.format(recipients=data.get("recipients", 0)))
     return 0

@@ -15,38 +15,38 @@ import msgspec
 import tomlkit
 
 from quorate.model.cib import Cib
-from quorate.model.escaping import one_line
+from quorate.model.escaping import escape_one_line
 from quorate.model.masked_urls import mask_urls
 from quorate.model.settings import SettingsError
 from quorate.model.settings.agreed import Agreed
 from quorate.model.settings.text import format_shared_part
 from quorate.tools.apply import document, operator_state
 from quorate.tools.apply.document import Document
-from quorate.tools.apply.plan import Applying, Limits, Outage
+from quorate.tools.apply.plan import ApplyRun, Limits, Outage
 from quorate.tools.apply.resources import is_set_by_cluster
 from quorate.tools.apply.settings import NodeSetup, plan_file, write_file
 from quorate.tools.backends import open_backend
-from quorate.tools.changes.cluster import ChangedCluster
+from quorate.tools.changes.cluster import SettingsClient
 from quorate.tools.changes.proposal import ChangeOptions, ask_confirmation, run_reporting_errors
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.installation.layout import start_command
 from quorate.tools.invocation import Invocation, from_process
-from quorate.tools.shell.configuration import HIDDEN_DEFAULT, is_hidden
+from quorate.tools.shell.configuration import DEFAULT_HIDDEN_PATTERNS, is_hidden
 from quorate.tools.shell.language.kinds import in_listing_order, objects
 from quorate.tools.shell.language.render import is_xml, render
-from quorate.tools.shell.language.render_sets import Rendering
+from quorate.tools.shell.language.render_sets import RenderOptions
 from quorate.tools.shell.structure import detach
 
 # The output of `quorate apply` is one `Report`, printed as JSON for programs or as text for people.
 
 
-FORMAT = 1  # the version of the JSON format; keys may be added without changing it
+JSON_FORMAT_VERSION = 1  # the version of the JSON format; keys may be added without changing it
 
 
 class Report(msgspec.Struct, kw_only=True):
     """The result of a run of `quorate apply`."""
 
-    format: int = FORMAT
+    format: int = JSON_FORMAT_VERSION
     exit_code: int = 0
     differs: bool = False  # the cluster did not match the document
     changed: bool = False  # this run has changed the cluster, even if it failed afterwards
@@ -79,10 +79,10 @@ def _plan_lines(report: Report) -> Iterator[str]:
 def _format_outage(outage: Outage) -> str:
     """Format the predicted outage, with the worst effect first."""
     parts = []
-    if outage.lost:
-        parts.append(f"{', '.join(outage.lost)} will stop and can run nowhere")
-    if outage.away_s:
-        parts.append(", ".join(f"{name} about {seconds:g} s" for name, seconds in outage.away_s.items()))
+    if outage.unplaceable:
+        parts.append(f"{', '.join(outage.unplaceable)} will stop and can run nowhere")
+    if outage.downtime_s:
+        parts.append(", ".join(f"{name} about {seconds:g} s" for name, seconds in outage.downtime_s.items()))
     if outage.stops:
         parts.append(f"{', '.join(outage.stops)} will be stopped")
     if outage.deferred:
@@ -92,7 +92,7 @@ def _format_outage(outage: Outage) -> str:
     return f"Predicted outage: {'; '.join(parts) or 'none'}."
 
 
-DIFFERS = 2  # the exit code of --check if the cluster differs
+EXIT_DIFFERS = 2  # the exit code of --check if the cluster differs
 
 
 @click.command(
@@ -162,36 +162,38 @@ def apply(
         raise click.UsageError("--node goes with --local")
     if is_json and not (is_check or yes):
         raise click.UsageError("--json cannot ask: give --check or --yes with it")
-    run = _Run(call, Limits(force=force, outage_s=outage_s, wait_s=wait_s), is_check=is_check, is_json=is_json, yes=yes)
+    run = _ApplyRun(
+        call, Limits(force=force, outage_s=outage_s, wait_s=wait_s), is_check=is_check, is_json=is_json, yes=yes
+    )
     try:
-        desired = _read(call, file)
+        desired = _read_document(call, file)
         run.apply_to_machine(desired, node) if is_local else run.apply_to_cluster(desired)
     except SettingsError as error:
-        run.fail(Exit.CONFIG, [str(problem) for problem in error.mistakes])
+        run.fail(Exit.CONFIG, [str(problem) for problem in error.problems])
     except CommandFailed as failure:
-        run.fail(Exit.ERROR if failure.code == DIFFERS else failure.code, failure.message.splitlines())
+        run.fail(Exit.ERROR if failure.code == EXIT_DIFFERS else failure.code, failure.message.splitlines())
     return run.finish()
 
 
-def _read(call: Invocation, file: str) -> Document:
+def _read_document(call: Invocation, file: str) -> Document:
     try:
         data = call.read_file(file)
     except OSError as error:
         raise CommandFailed(
             Exit.NOINPUT, f"{file} cannot be read: {error.strerror or error}; check its name and permissions"
         ) from None
-    return document.read(data, "standard input" if file == "-" else file)
+    return document.parse_document(data, "standard input" if file == "-" else file)
 
 
 def _export(call: Invocation) -> int:
     with closing(open_backend(call)) as backend:
         click.echo(
-            _format_document(ChangedCluster(None).agreed if backend.live else None, backend.cib()).encode(), nl=False
+            _format_document(SettingsClient(None).agreed if backend.live else None, backend.cib()).encode(), nl=False
         )
     return Exit.OK
 
 
-class _Run:
+class _ApplyRun:
     """One run of the command. It fills the report, and prints it step by step."""
 
     def __init__(self, call: Invocation, limits: Limits, *, is_check: bool, is_json: bool, yes: bool) -> None:
@@ -201,25 +203,31 @@ class _Run:
         self._is_json = is_json
         self._yes = yes
         self._report = Report()
-        self._done: list[str] = []
+        self._completed_changes: list[str] = []
 
     def apply_to_cluster(self, desired: Document) -> None:
         report = self._report
         with closing(open_backend(self._call)) as backend:
-            applying = Applying(self._call, backend, desired, self._limits)
-            self._done = applying.done
-            plan = applying.plan()
-            report.differs, report.settings, report.difference = plan.changes, plan.settings, plan.change.lines
-            report.outage, report.kept, report.ended = plan.outage, plan.kept, plan.ended
+            applier = ApplyRun(self._call, backend, desired, self._limits)
+            self._completed_changes = applier.changed_parts
+            plan = applier.plan()
+            report.differs, report.settings, report.difference = (
+                plan.has_changes,
+                plan.settings_changes,
+                plan.change.diff_lines,
+            )
+            report.outage, report.kept, report.ended = plan.outage, plan.kept_operator_state, plan.ended_operator_state
             report.warnings = tuple(map(mask_urls, plan.warnings))
             report.summary = (
-                _format_outage(plan.outage) if plan.changes else "Nothing to change: the cluster matches the document."
+                _format_outage(plan.outage)
+                if plan.has_changes
+                else "Nothing to change: the cluster matches the document."
             )
-            self._show()
-            applying.check_outage(plan)
+            self._print_plan()
+            applier.check_outage(plan)
             if self._should_proceed("Change the cluster?"):
-                applying.execute(plan)
-                applying.await_actions(plan)
+                applier.execute(plan)
+                applier.await_actions(plan)
                 self._print("Done.")
 
     def apply_to_machine(self, desired: Document, node: str | None) -> None:
@@ -236,26 +244,26 @@ class _Run:
             if plan.lines
             else f"Nothing to change in {plan.machine.file}."
         )
-        self._show()
+        self._print_plan()
         if self._should_proceed(f"Write {plan.machine.file}?"):
             write_file(plan)
-            self._done.append("file")
+            self._completed_changes.append("file")
             self._print("Done.", *_next_steps(plan.machine))
 
     def fail(self, code: int, reasons: list[str]) -> None:
         report = self._report
         report.exit_code, report.errors = int(code), tuple(map(mask_urls, reasons))
-        if self._done:
-            report.summary = f"Changed before this error: {' and '.join(self._done)}."
+        if self._completed_changes:
+            report.summary = f"Changed before this error: {' and '.join(self._completed_changes)}."
         elif code in (Exit.INDETERMINATE, Exit.TIMEOUT) and report.differs:
             report.summary = "It is not known whether the change was made: --check tells."
         else:
             report.summary = "Nothing was changed."
         for line in () if self._is_json else (*(f"error: {reason}" for reason in report.errors), report.summary):
-            click.echo(one_line(line), err=True)
+            click.echo(escape_one_line(line), err=True)
 
     def finish(self) -> int:
-        self._report.changed = bool(self._done)
+        self._report.changed = bool(self._completed_changes)
         if self._is_json:
             click.echo(msgspec.json.format(msgspec.json.encode(self._report)))
         return self._report.exit_code
@@ -265,7 +273,7 @@ class _Run:
         if not self._report.differs:
             return False
         if self._is_check:
-            self._report.exit_code = DIFFERS
+            self._report.exit_code = EXIT_DIFFERS
             return False
         if not self._yes and not sys.stdin.isatty():
             raise CommandFailed(Exit.USAGE, "nobody can be asked here; --yes confirms it")
@@ -274,15 +282,15 @@ class _Run:
             self._print("Nothing was changed.")
         return not self._report.exit_code
 
-    def _show(self) -> None:
+    def _print_plan(self) -> None:
         self._print(*_plan_lines(self._report))
         for warning in () if self._is_json else self._report.warnings:
-            click.echo(one_line(f"warning: {warning}"), err=True)
+            click.echo(escape_one_line(f"warning: {warning}"), err=True)
         self._print(self._report.summary)
 
     def _print(self, *lines: str) -> None:
         for line in () if self._is_json else lines:
-            click.echo(one_line(line))
+            click.echo(escape_one_line(line))
 
 
 def _next_steps(setup: NodeSetup) -> Iterator[str]:
@@ -296,7 +304,7 @@ def _next_steps(setup: NodeSetup) -> Iterator[str]:
 # `quorate apply --export` prints the document of the running cluster, as a starting point.
 
 
-def _format_document(agreed: Agreed | None, cib: Cib) -> str:
+def _format_document(cluster_settings: Agreed | None, cib: Cib) -> str:
     """Return the document that describes a cluster.
 
     It leaves out what the cluster writes itself, and operator state such as standby and maintenance. Secrets are
@@ -306,22 +314,22 @@ def _format_document(agreed: Agreed | None, cib: Cib) -> str:
     for pair in configuration.findall("crm_config/cluster_property_set/nvpair"):
         if is_set_by_cluster(pair):
             detach(pair)
-    rendering = Rendering(
-        hidden=lambda name: is_hidden(name, HIDDEN_DEFAULT),
+    rendering = RenderOptions(
+        is_hidden=lambda name: is_hidden(name, DEFAULT_HIDDEN_PATTERNS),
         masks_urls=True,
-        referenced={reference.get("id-ref") or "" for reference in configuration.iterfind(".//*[@id-ref]")},
+        referenced_ids={reference.get("id-ref") or "" for reference in configuration.iterfind(".//*[@id-ref]")},
         nodes=[node.get("uname") or "" for node in configuration.iterfind("nodes/node")],
     )
-    exported = [
+    exported_items = [
         item
         for item in in_listing_order(objects(configuration))
         if item.keyword not in ("node", "property") or len(item.element)
     ]
-    texts = [(item.element, render(item, rendering)) for item in exported]
-    as_xml = {element for element, text in texts if is_xml(text)}  # these already include their nested resources
-    crm = "".join(f"{text}\n" for element, text in texts if as_xml.isdisjoint(element.iterancestors())).replace(
-        "\\\n\t", "\\\n    "
-    )
-    value = f"'''\n{crm}'''" if "'''" not in crm else tomlkit.string(crm).as_string()
-    settings = "" if agreed is None else f"{mask_urls(format_shared_part(agreed))}\n"
+    texts = [(item.element, render(item, rendering)) for item in exported_items]
+    xml_elements = {element for element, text in texts if is_xml(text)}  # these already include their nested resources
+    crm_text = "".join(
+        f"{text}\n" for element, text in texts if xml_elements.isdisjoint(element.iterancestors())
+    ).replace("\\\n\t", "\\\n    ")
+    value = f"'''\n{crm_text}'''" if "'''" not in crm_text else tomlkit.string(crm_text).as_string()
+    settings = "" if cluster_settings is None else f"{mask_urls(format_shared_part(cluster_settings))}\n"
     return f"{settings}[resources]\ncrm = {value}\n"

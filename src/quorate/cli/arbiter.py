@@ -12,7 +12,7 @@ import click
 
 from quorate.model.arbiters import NATURES
 from quorate.model.settings import changes as change
-from quorate.tools.changes.cluster import ChangedCluster
+from quorate.tools.changes.cluster import SettingsClient
 from quorate.tools.changes.proposal import ChangeOptions, change_command, propose
 from quorate.tools.failure import Exit
 
@@ -29,7 +29,7 @@ def arbiter() -> None:
 @click.argument("kind", type=click.Choice(list(NATURES)))
 @click.argument("values", metavar="[KEY=VALUE...]", nargs=-1)
 @change_command
-def add_arbiter(cluster: ChangedCluster, wishes: ChangeOptions, name: str, kind: str, values: Sequence[str]) -> int:
+def add_arbiter(cluster: SettingsClient, wishes: ChangeOptions, name: str, kind: str, values: Sequence[str]) -> int:
     """Add the arbiter NAME. If it votes, the same change removes two_node."""
     propose(cluster, wishes, change.add_arbiter(cluster.agreed, name, kind, parse_pairs(values)))
     return Exit.OK
@@ -39,7 +39,7 @@ def add_arbiter(cluster: ChangedCluster, wishes: ChangeOptions, name: str, kind:
 @click.argument("name")
 @click.argument("values", metavar="KEY=VALUE...", nargs=-1, required=True)
 @change_command
-def change_arbiter(cluster: ChangedCluster, wishes: ChangeOptions, name: str, values: Sequence[str]) -> int:
+def change_arbiter(cluster: SettingsClient, wishes: ChangeOptions, name: str, values: Sequence[str]) -> int:
     """Change options of the arbiter NAME.
 
     An example is the new address of a lock service. KEY= without a value removes an option."""
@@ -50,7 +50,7 @@ def change_arbiter(cluster: ChangedCluster, wishes: ChangeOptions, name: str, va
 @arbiter.command("remove")
 @click.argument("name")
 @change_command
-def remove_arbiter(cluster: ChangedCluster, wishes: ChangeOptions, name: str) -> int:
+def remove_arbiter(cluster: SettingsClient, wishes: ChangeOptions, name: str) -> int:
     """Remove the arbiter NAME. If two nodes then have no arbiter that votes, the same change sets two_node."""
     propose(cluster, wishes, change.remove_arbiter(cluster.agreed, name))
     return Exit.OK

@@ -22,13 +22,13 @@ from quorate.core.arbitration.table import answering_arbiters, decisions
 from quorate.core.quorum.rights import POLICIES, Electorate
 from quorate.host import places
 from quorate.host.arbiters import arbiter_client
-from quorate.host.arbiters.arbiter_client import surroundings
+from quorate.host.arbiters.arbiter_client import node_context
 from quorate.host.manager.daemon import manager_configuration
 from quorate.host.manager_client import ask
 from quorate.host.sockets.exchange import NotRunning
 from quorate.model import settings
 from quorate.model.arbiters import Arbiter, Nature
-from quorate.model.escaping import one_line
+from quorate.model.escaping import escape_one_line
 from quorate.model.messages import protocol
 from quorate.model.reports import ExitCode
 from quorate.model.words import in_words
@@ -46,7 +46,7 @@ def format_table(electorate: Electorate, arbiters: Sequence[Arbiter], policy: st
     """Format the decision table, with one row per decision and at most ROWS_MAX rows."""
     rows = list(itertools.islice(decisions(electorate, arbiters, policy), ROWS_MAX + 1))
     names = [arbiter.name for arbiter in answering_arbiters(arbiters)]
-    head = [
+    header = [
         "members",
         f"votes ({electorate.needed} needed)",
         *names,
@@ -56,36 +56,45 @@ def format_table(electorate: Electorate, arbiters: Sequence[Arbiter], policy: st
         "take over once settled",
         "so this side",
     ]
-    table = [head]
+    table = [header]
     for row in rows[:ROWS_MAX]:
         arbiter_votes = sum(
-            a.weight for a, (_, w) in zip(answering_arbiters(arbiters), row.words, strict=True) if w == "granted"
+            a.weight
+            for a, (_, answer) in zip(answering_arbiters(arbiters), row.verdicts, strict=True)
+            if answer == "granted"
         )
         table.append(
             [
                 " ".join(row.members),
                 str(electorate.count(row.members) + arbiter_votes),
-                *(word for _, word in row.words),
-                "yes" if row.thinking else "over",
-                *("yes" if has else "-" for has in (row.lost.keep, row.lost.fence, row.settled.take_over)),
+                *(word for _, word in row.verdicts),
+                "yes" if row.in_grace else "over",
+                *(
+                    "yes" if is_permitted else "-"
+                    for is_permitted in (
+                        row.rights_while_lost.keep,
+                        row.rights_while_lost.fence,
+                        row.rights_after_fencing.take_over,
+                    )
+                ),
                 in_words(row.outcome),
             ]
         )
-    widths = [max(len(line[column]) for line in table) for column in range(len(head))]
+    widths = [max(len(line[column]) for line in table) for column in range(len(header))]
     lines = ["  ".join(cell.ljust(width) for cell, width in zip(line, widths, strict=True)).rstrip() for line in table]
     lines.insert(1, "  ".join("-" * width for width in widths))
     if len(rows) > ROWS_MAX:
         lines.append(f"... more than {ROWS_MAX} rows")
-    postponing = [arbiter.name for arbiter in arbiters if arbiter.nature is Nature.POSTPONE]
-    if postponing:
+    postponing_arbiters = [arbiter.name for arbiter in arbiters if arbiter.nature is Nature.POSTPONE]
+    if postponing_arbiters:
         commands = "`quorate takeover now NODE` or `quorate takeover no NODE`"
-        lines.append(f"Fencing and what follows wait for {', '.join(postponing)}, {commands}.")
+        lines.append(f"Fencing and what follows wait for {', '.join(postponing_arbiters)}, {commands}.")
     return "\n".join(lines) + "\n"
 
 
 # The arbiters that --table uses if the node is not configured yet: one that votes and one that can veto.
-EXAMPLE = (Arbiter(name="lock", kind="lock"), Arbiter(name="gateway", kind="reference"))
-_ANSWER_SECONDS = 10
+EXAMPLE_ARBITERS = (Arbiter(name="lock", kind="lock"), Arbiter(name="gateway", kind="reference"))
+_TIMEOUT_SECONDS = 10
 
 
 @click.command()
@@ -112,7 +121,9 @@ def arbiters(config: str | None, table: bool, policy: str, as_json: bool, is_tri
         click.echo(
             f"{path} does not exist yet. As an example, two nodes with a lock service and a reference address:\n"
         )
-        click.echo(format_table(Electorate(votes={"n1": 1, "n2": 1}, arbiter_votes=1), EXAMPLE, policy), nl=False)
+        click.echo(
+            format_table(Electorate(votes={"n1": 1, "n2": 1}, arbiter_votes=1), EXAMPLE_ARBITERS, policy), nl=False
+        )
         return 0
     try:
         node_settings = places.load_settings(path)
@@ -126,30 +137,30 @@ def arbiters(config: str | None, table: bool, policy: str, as_json: bool, is_tri
     if is_trial:
         return _print_trial(node_settings, as_json)
     try:
-        reply = ask(places.places(node_settings).manager_socket, protocol.ArbitersQuery(serial=1), _ANSWER_SECONDS)
+        reply = ask(places.places(node_settings).manager_socket, protocol.ArbitersQuery(serial=1), _TIMEOUT_SECONDS)
     except NotRunning as error:
         click.echo(str(error), err=True)
         return ExitCode.DISCONNECT
     if not isinstance(reply, protocol.Reply) or reply.rc != 0:
         click.echo(reply.message if isinstance(reply, protocol.Reply) else "the manager gave no answer", err=True)
         return ExitCode.ERROR
-    click.echo(json.dumps(reply.data, indent=2) if as_json else describe(reply.data), nl=as_json)
+    click.echo(json.dumps(reply.data, indent=2) if as_json else format_status(reply.data), nl=as_json)
     return ExitCode.ERROR if any(row["last"] in ("silent", "objects") for row in reply.data["arbiters"]) else 0
 
 
-def faults(node_settings: settings.Settings) -> dict[str, str]:
+def find_problems(node_settings: settings.Settings) -> dict[str, str]:
     """Test all arbiters, and return the problem, by name, for each that this node cannot use."""
     paths = places.places(node_settings)
-    problems = arbiter_client.try_arbiters(node_settings.arbiters, lambda: surroundings(node_settings, paths))
+    problems = arbiter_client.try_arbiters(node_settings.arbiters, lambda: node_context(node_settings, paths))
     for arbiter in node_settings.arbiters:
-        if arbiter.kind == "disk" and (disk_problems := disk_command.faults(node_settings, arbiter)):
+        if arbiter.kind == "disk" and (disk_problems := disk_command.find_disk_problems(node_settings, arbiter)):
             problems[arbiter.name] = "; ".join(disk_problems)
     return problems
 
 
 def _print_trial(node_settings: settings.Settings, as_json: bool) -> int:
     """Test all arbiters, print the result for each, and return the exit code."""
-    problems = faults(node_settings)
+    problems = find_problems(node_settings)
     if as_json:
         click.echo(json.dumps(problems))
     else:
@@ -158,7 +169,7 @@ def _print_trial(node_settings: settings.Settings, as_json: bool) -> int:
     return ExitCode.ERROR if problems else 0
 
 
-def describe(data: dict[str, Any]) -> str:
+def format_status(data: dict[str, Any]) -> str:
     """Format the manager's report on the arbiters (`core/manager/arbiter_status.describe`) as text."""
     lines = [f"Votes:      {data['votes']} of {data['expected']}, {data['needed']} are needed"]
     if data["tie_breaker"]:
@@ -172,7 +183,7 @@ def describe(data: dict[str, Any]) -> str:
     if not data["arbiters"]:
         lines.append("No arbiter is configured ([[arbiters]] in quorate.toml).")
     for row in data["arbiters"]:
-        lines.append(f"{row['name']} ({row['kind']}, {_format_weight(row)}): {_state(row, data)}")
+        lines.append(f"{row['name']} ({row['kind']}, {_format_weight(row)}): {_format_state(row, data)}")
         if row["detail"]:
             lines.append(f"  {row['detail']}")
     for name in data["postponed"]:
@@ -184,7 +195,7 @@ def describe(data: dict[str, Any]) -> str:
     for name, ms in data["lapses"]:
         expiry = f"ends by itself, in {ms / 1000:.0f} s at the latest" if ms else "has ended by itself"
         lines.append(f"Lapse:      the right of {name} {expiry}")
-    return "\n".join(map(one_line, lines)) + "\n"
+    return "\n".join(map(escape_one_line, lines)) + "\n"
 
 
 def _format_weight(row: dict[str, Any]) -> str:
@@ -193,21 +204,19 @@ def _format_weight(row: dict[str, Any]) -> str:
     return "objects" if row["nature"] == "veto" else "postpones"
 
 
-def _state(row: dict[str, Any], data: dict[str, Any]) -> str:
+def _format_state(row: dict[str, Any], data: dict[str, Any]) -> str:
     if row["nature"] == "postpone":
         return "waits" if data["postponed"] else "nothing to postpone"
-    last = row["last"]
+    last_answer = row["last"]
     if row["word"] == "granted" and row["counts"]:
         return f"granted to this partition, for {row['left_ms'] / 1000:.1f} s more unless renewed" + (
-            "; SILENT at the last question" if last == "silent" else ""
+            "; SILENT at the last question" if last_answer == "silent" else ""
         )
-    if row["counts"] and last == "objects":
+    if row["counts"] and last_answer == "objects":
         return "OBJECTS to this node, and not to another of this partition: the partition keeps its rights"
-    if row["counts"] and last != "silent":
+    if row["counts"] and last_answer != "silent":
         return "nothing against this partition"
-    if not last:
+    if not last_answer:
         return row["word"] or ("not asked by this node" if data["dc"] != data["node"] else "not asked yet")
-    holder = f" by {row['holder']}" if last == "held" and row["holder"] else ""
-    return (
-        f"{last.upper() if last in ('silent', 'objects') else last}{holder}, {max(0, row['last_ms']) / 1000:.0f} s ago"
-    )
+    holder = f" by {row['holder']}" if last_answer == "held" and row["holder"] else ""
+    return f"{last_answer.upper() if last_answer in ('silent', 'objects') else last_answer}{holder}, {max(0, row['last_ms']) / 1000:.0f} s ago"

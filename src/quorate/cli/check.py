@@ -27,7 +27,7 @@ def check(path: str | None, config: str | None) -> int:
     try:
         settings = read_settings(target)
     except SettingsError as error:
-        for settings_error in error.mistakes:
+        for settings_error in error.problems:
             click.echo(f"error: {settings_error}", err=True)
         return Exit.CONFIG
     findings = list(examine(settings))

@@ -19,7 +19,7 @@ from quorate.tools.store.channel import Finished
 from quorate.tools.store.client import StoreConnection, reply_error
 from quorate.tools.store.guarding import GuardedClaim
 
-_HELP = {"help_option_names": ["-h", "--help"]}
+_HELP_SETTINGS = {"help_option_names": ["-h", "--help"]}
 NAME_MAX = 200
 
 
@@ -45,7 +45,7 @@ class _ClaimCommand(click.Command):
         return rest
 
 
-@click.command(cls=_ClaimCommand, context_settings={**_HELP, "ignore_unknown_options": False})
+@click.command(cls=_ClaimCommand, context_settings={**_HELP_SETTINGS, "ignore_unknown_options": False})
 @click.argument("name")
 @click.argument("command", nargs=-1, type=click.UNPROCESSED)
 @click.option(
@@ -118,10 +118,10 @@ def claim(
                 owner = holding.acquire(connection, name, ttl_ms=1000 * (for_seconds or 0), wait_seconds=wait_seconds)
                 return 0 if owner.is_mine else report_conflict(owner)
             with running.GuardedCommand(connection, name, command) as job:
-                owner = job.claim.take(wait_seconds=wait_seconds, keep_seconds=for_seconds or 0)
+                owner = job.claim.acquire(wait_seconds=wait_seconds, keep_seconds=for_seconds or 0)
                 if not owner.is_mine:
                     return report_conflict(owner)
-                code = _run(job, name, command[0])
+                code = _run_command(job, name, command[0])
     except KeyboardInterrupt:
         running.exit_by_interrupt()
     if job.is_interrupted:
@@ -131,29 +131,29 @@ def claim(
 
 def _query_owner(connection: StoreConnection, name: str) -> requests.Claimed:
     answer = connection.ask(requests.Claims(name))
-    if not isinstance(answer, requests.Held):
+    if not isinstance(answer, requests.ClaimList):
         raise reply_error(answer)
     return answer.claims[0] if answer.claims else requests.Claimed(name, "", is_mine=False)
 
 
-def _run(job: running.GuardedCommand, name: str, program: str) -> int:
+def _run_command(job: running.GuardedCommand, name: str, program: str) -> int:
     """Run the command, release the claim unless processes are left, and return the exit code."""
-    finished = job.run()
+    result = job.run()
     code: int = Exit.TEMPFAIL
-    if finished is None:
+    if result is None:
         click.echo(f"error: the guardian of the claim {name} was killed, and the command was ended", err=True)
-    elif finished.start_errno:
-        click.echo(f"error: {program}: cannot be started: {os.strerror(finished.start_errno)}", err=True)
+    elif result.start_errno:
+        click.echo(f"error: {program}: cannot be started: {os.strerror(result.start_errno)}", err=True)
         code = Exit.NOT_INSTALLED
-    elif finished.is_lost:
+    elif result.is_lost:
         click.echo(f"error: this node has lost the claim {name}, and the command was ended", err=True)
     else:
-        code = finished.returncode if finished.returncode >= 0 else 128 - finished.returncode
-    _release_claim(job.claim, name, finished)
+        code = result.returncode if result.returncode >= 0 else 128 - result.returncode
+    _release_claim(job.claim, name, result)
     return code
 
 
-def _release_claim(guarded: GuardedClaim, name: str, finished: Finished | None) -> None:
+def _release_claim(guarded_claim: GuardedClaim, name: str, result: Finished | None) -> None:
     """Release a claim, and warn if that fails. A failure does not change the exit code, which is the command's."""
 
     def on_delay(error: CommandFailed) -> None:
@@ -163,10 +163,10 @@ def _release_claim(guarded: GuardedClaim, name: str, finished: Finished | None) 
         )
 
     try:
-        guarded.release(finished, on_delay=on_delay)
+        guarded_claim.release(result, on_delay=on_delay)
     except (CommandFailed, KeyboardInterrupt) as error:
         detail = f": {error.message}" if isinstance(error, CommandFailed) else ""
-        remedy = "Later" if finished is None else "This is retried in the background. By hand"
+        remedy = "Later" if result is None else "This is retried in the background. By hand"
         click.echo(
             f"warning: the claim {name} is not given back yet{detail}. {remedy}: quorate claim {name} --release",
             err=True,

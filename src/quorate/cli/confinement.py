@@ -29,17 +29,17 @@ def confinement(context: click.Context) -> int:
 
     This covers the local machine only. The exit code is 1 if a process is not confined or was denied something.
     """
-    return _show() if context.invoked_subcommand is None else Exit.OK
+    return _print_status() if context.invoked_subcommand is None else Exit.OK
 
 
-def _show() -> int:
+def _print_status() -> int:
     module = problems.active_module()
     if not module:
         click.echo("The kernel of this machine uses neither SELinux nor AppArmor, so nothing is confined.")
         return Exit.OK
-    is_off, running = os.path.exists(OFF_FILE), problems.running_processes(module)
+    is_off, processes = os.path.exists(OFF_FILE), problems.running_processes(module)
     click.echo(f"This machine uses {module}." + (" Confinement is switched off." if is_off else ""))
-    for process in running:
+    for process in processes:
         state = (
             "not confined"
             if not process.is_confined
@@ -47,13 +47,13 @@ def _show() -> int:
             if process.is_enforced and not is_off
             else "only logged"
         )
-        click.echo(f"{'quorate-' + process.role:<17}{process.id:>8}  {state:<14}{process.label}")
-    if not running:
+        click.echo(f"{'quorate-' + process.role:<17}{process.pid:>8}  {state:<14}{process.label}")
+    if not processes:
         click.echo("No process of quorate that faces a network runs here.")
-    found = problems.problems()
-    for problem in found:
+    found_problems = problems.problems()
+    for problem in found_problems:
         click.echo("\n".join(("", in_words(problem.said), *(f"    {line}" for line in problem.lines))))
-    return Exit.ERROR if found else Exit.OK
+    return Exit.ERROR if found_problems else Exit.OK
 
 
 @confinement.command()

@@ -21,21 +21,21 @@ import msgspec
 from quorate.host import places
 from quorate.host.sockets.exchange import NotRunning, exchange
 from quorate.model.messages import peer_requests
-from quorate.model.messages.visits import CODE_SECONDS, Open, Opened
+from quorate.model.messages.visits import CODE_SECONDS, LoginLink, Open
 from quorate.model.secrets import Secret
 from quorate.model.settings import SettingsError
-from quorate.model.state.console import Closed, Scope, book_of
+from quorate.model.state.console import Scope, SessionRevocation, build_registry
 from quorate.model.untrusted import decode_json
 from quorate.tools.client import run_dir
 from quorate.tools.failure import CommandFailed, Exit
-from quorate.tools.peer_requests import keep_secret, stored_secrets
+from quorate.tools.peer_requests import store_secret, stored_secrets
 
 from .wrapper import config_option
 
 CLOCK_SKEW_SECONDS = 60  # the nodes' clocks may differ by this much
-_SOCKET = "door.sock"
-_ANSWER_BYTES_MAX = 65_536
-_ANSWER_SECONDS = 15
+_SOCKET_NAME = "door.sock"
+_REPLY_BYTES_MAX = 65_536
+_TIMEOUT_SECONDS = 15
 P = ParamSpec("P")
 
 
@@ -44,7 +44,7 @@ def reporting_errors(command: Callable[P, int]) -> Callable[P, int]:
 
     @config_option
     @functools.wraps(command)
-    def told(config: str | None, *args: P.args, **kwargs: P.kwargs) -> int:
+    def wrapper(config: str | None, *args: P.args, **kwargs: P.kwargs) -> int:
         if config:
             os.environ["QUORATE_CONFIG"] = config
         try:
@@ -53,7 +53,7 @@ def reporting_errors(command: Callable[P, int]) -> Callable[P, int]:
             click.echo(failure.message, err=True)
             return failure.code
 
-    return told  # type: ignore[return-value]
+    return wrapper  # type: ignore[return-value]
 
 
 @click.group()
@@ -65,7 +65,9 @@ def console() -> None:
 
 @console.command("open")
 @click.option(
-    "--user", default="", help="Open it with the permissions of this user. Only root may name another user. Default: you."
+    "--user",
+    default="",
+    help="Open it with the permissions of this user. Only root may name another user. Default: you.",
 )
 @click.option(
     "--scope",
@@ -100,12 +102,12 @@ def open_(user: str, scope: Scope) -> int:
     return 0
 
 
-def _request_link(environ: Mapping[str, str], request: Open) -> Opened:
-    path = Path(run_dir(environ)) / _SOCKET
+def _request_link(environ: Mapping[str, str], request: Open) -> LoginLink:
+    path = Path(run_dir(environ)) / _SOCKET_NAME
     try:
-        answer = exchange(path, msgspec.json.encode(request), max_bytes=_ANSWER_BYTES_MAX, seconds=_ANSWER_SECONDS)
+        answer = exchange(path, msgspec.json.encode(request), max_bytes=_REPLY_BYTES_MAX, seconds=_TIMEOUT_SECONDS)
         if answer is not None:
-            return decode_json(answer, Opened)
+            return decode_json(answer, LoginLink)
     except NotRunning as error:
         if "Permission" in str(error):
             raise CommandFailed(
@@ -144,20 +146,28 @@ def close(user: str) -> int:
 
     Links that USER has not opened yet become invalid too. Tokens remain valid: use `quorate token revoke` for them.
     """
-    former = max((book_of([secret]).closed.get(user, 0) for secret in stored_secrets(os.environ)), default=0)
-    distribute(Closed(user=user, at=max(time.time_ns() // 10**9 + CLOCK_SKEW_SECONDS, former + 1)).secret(0))
+    last_closed_at = max(
+        (build_registry([secret]).revocations.get(user, 0) for secret in stored_secrets(os.environ)), default=0
+    )
+    distribute_secret(
+        SessionRevocation(
+            user=user, at=max(time.time_ns() // 10**9 + CLOCK_SKEW_SECONDS, last_closed_at + 1)
+        ).to_secret(0)
+    )
     click.echo(f"The sessions of {user} have ended", err=True)
     return 0
 
 
-def distribute(secret: Secret) -> None:
+def distribute_secret(secret: Secret) -> None:
     """Send a secret to all nodes that are up. Nodes that are offline are listed, and get it when they come back."""
-    outcome = keep_secret(os.environ, secret)
+    outcome = store_secret(os.environ, secret)
     if outcome.problem:
         raise CommandFailed(Exit.ERROR, outcome.problem)
     problems = {node: answer.problem for node, answer in outcome.answers.items() if answer.problem}
-    away = sorted(node for node, answer in outcome.answers.items() if answer.reason == peer_requests.NOT_UP.code)
-    if away:
-        click.echo(f"{', '.join(away)}: offline; will be updated when it comes back", err=True)
-    if failed := [f"{node}: {problem}" for node, problem in sorted(problems.items()) if node not in away]:
-        raise CommandFailed(Exit.ERROR, f"Not all nodes have it: {'; '.join(failed)}")
+    offline_nodes = sorted(
+        node for node, answer in outcome.answers.items() if answer.reason == peer_requests.NOT_UP.code
+    )
+    if offline_nodes:
+        click.echo(f"{', '.join(offline_nodes)}: offline; will be updated when it comes back", err=True)
+    if failures := [f"{node}: {problem}" for node, problem in sorted(problems.items()) if node not in offline_nodes]:
+        raise CommandFailed(Exit.ERROR, f"Not all nodes have it: {'; '.join(failures)}")

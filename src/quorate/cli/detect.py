@@ -16,7 +16,14 @@ import click
 import msgspec
 
 from quorate.base import atomic_file
-from quorate.core.detector import Confirmation, Judgement, Observation, PluginState, check_observation, worst
+from quorate.core.detector import (
+    DetectorFinding,
+    FindingDebouncer,
+    Observation,
+    PluginState,
+    check_observation,
+    worst_state,
+)
 from quorate.host import clock
 from quorate.host.detector import report
 from quorate.host.detector.probes import Prober
@@ -25,24 +32,24 @@ from quorate.host.probes import ProbeError
 from quorate.model.files import detector as detector_file
 from quorate.model.settings import SettingsError
 
-_SHOW: dict[str, Callable[[Sequence[Judgement], Observation], str]] = {
-    "text": report.text,
-    "json": report.as_json,
-    "plugin": report.plugin,
+_FORMATTERS: dict[str, Callable[[Sequence[DetectorFinding], Observation], str]] = {
+    "text": report.format_text,
+    "json": report.format_json,
+    "plugin": report.format_plugin_line,
 }
 _ALARM_TIMEOUT_S = 30.0
 
 
-class _Outcome(msgspec.Struct, frozen=True, kw_only=True):
+class _RoundResult(msgspec.Struct, frozen=True, kw_only=True):
     """The result of one round of probes: the confirmed findings, those not confirmed yet, and the raw observation."""
 
-    findings: tuple[Judgement, ...]
-    unconfirmed: tuple[Judgement, ...]
-    seen: Observation
+    findings: tuple[DetectorFinding, ...]
+    unconfirmed: tuple[DetectorFinding, ...]
+    observation: Observation
 
     @property
     def state(self) -> PluginState:
-        return worst(self.findings)
+        return worst_state(self.findings)
 
 
 @click.command()
@@ -54,7 +61,11 @@ class _Outcome(msgspec.Struct, frozen=True, kw_only=True):
 )
 @click.option("--watch", is_flag=True, help="Repeat the check, and print only changes.")
 @click.option(
-    "--output", type=click.Choice(sorted(_SHOW)), default="text", show_default=True, help="The format of the output."
+    "--output",
+    type=click.Choice(sorted(_FORMATTERS)),
+    default="text",
+    show_default=True,
+    help="The format of the output.",
 )
 @click.option(
     "--metrics", type=click.Path(dir_okay=False), help="Write Prometheus metrics to this file after each check."
@@ -69,7 +80,7 @@ def detect(config: str, watch: bool, output: str, metrics: str | None, check: bo
         click.echo(detector_file.EXAMPLE, nl=False)
         return 0
     try:
-        file = load(Path(config))
+        file = load_config(Path(config))
     except (SettingsError, OSError) as error:
         click.echo(_format_error(error, config), err=True)
         return int(PluginState.UNKNOWN)
@@ -77,58 +88,58 @@ def detect(config: str, watch: bool, output: str, metrics: str | None, check: bo
         click.echo(f"{config}: {len(file.nodes)} nodes, {len(file.addresses)} addresses: can be used")
         return 0
     try:
-        return asyncio.run(_watch(file, output, metrics) if watch else _once(file, output, metrics))
+        return asyncio.run(_probe_continuously(file, output, metrics) if watch else _probe_once(file, output, metrics))
     except KeyboardInterrupt:
         return 130
 
 
-def load(path: Path) -> detector_file.DetectorFile:
+def load_config(path: Path) -> detector_file.DetectorFile:
     """Read the detector's configuration file. Raises SettingsError, OSError."""
     with open(path, "rb") as file:
         return detector_file.parse(file.read((1 << 20) + 1), str(path))
 
 
-async def _once(file: detector_file.DetectorFile, output: str, metrics: str | None) -> int:
+async def _probe_once(config: detector_file.DetectorFile, output: str, metrics: str | None) -> int:
     """Probe until the findings are confirmed, print them, and return the exit code.
 
     At most twice as many rounds are run as a stable result needs. Findings that keep flapping are then reported
     unconfirmed.
     """
-    prober, confirmation = Prober(file), Confirmation(file.confirm)
-    for _ in range(2 * file.confirm):
-        outcome = await _look(prober, confirmation)
+    prober, confirmation = Prober(config), FindingDebouncer(config.confirm)
+    for _ in range(2 * config.confirm):
+        outcome = await _run_round(prober, confirmation)
         if not confirmation.is_waiting:
             break
-        await asyncio.sleep(file.confirm_pause_ms / 1000)
+        await asyncio.sleep(config.confirm_pause_ms / 1000)
     outcome = msgspec.structs.replace(outcome, findings=outcome.findings + outcome.unconfirmed)
-    click.echo(_SHOW[output](outcome.findings, outcome.seen))
+    click.echo(_FORMATTERS[output](outcome.findings, outcome.observation))
     _write_metrics(metrics, outcome)
     return int(outcome.state)
 
 
-async def _watch(file: detector_file.DetectorFile, output: str, metrics: str | None) -> int:
+async def _probe_continuously(config: detector_file.DetectorFile, output: str, metrics: str | None) -> int:
     """Probe until SIGINT or SIGTERM arrives. Print the findings when they change, and run the alarm program when the
     state changes.
     """
-    prober, confirmation = Prober(file), Confirmation(file.confirm)
+    prober, confirmation = Prober(config), FindingDebouncer(config.confirm)
     printed_keys: object = None
     state = PluginState.OK
     stop_requested = asyncio.Event()
-    for number in (signal.SIGINT, signal.SIGTERM):
-        asyncio.get_running_loop().add_signal_handler(number, stop_requested.set)
+    for signal_number in (signal.SIGINT, signal.SIGTERM):
+        asyncio.get_running_loop().add_signal_handler(signal_number, stop_requested.set)
     while not stop_requested.is_set():
-        outcome = await _look(prober, confirmation)
+        outcome = await _run_round(prober, confirmation)
         # with only unconfirmed findings, the state is still open
         if outcome.findings or not outcome.unconfirmed:
             keys = {finding.key for finding in outcome.findings}
             if keys != printed_keys:
                 printed_keys = keys
-                click.echo(_SHOW[output](outcome.findings, outcome.seen))
+                click.echo(_FORMATTERS[output](outcome.findings, outcome.observation))
             _write_metrics(metrics, outcome)
-            if outcome.state is not state and file.alarm:
-                await _run_alarm(file.alarm, outcome)
+            if outcome.state is not state and config.alarm:
+                await _run_alarm(config.alarm, outcome)
             state = outcome.state
-        pause_ms = file.confirm_pause_ms if confirmation.is_waiting else file.interval_ms
+        pause_ms = config.confirm_pause_ms if confirmation.is_waiting else config.interval_ms
         try:
             async with asyncio.timeout(pause_ms / 1000):
                 await stop_requested.wait()
@@ -137,16 +148,21 @@ async def _watch(file: detector_file.DetectorFile, output: str, metrics: str | N
     return int(state)
 
 
-async def _look(prober: Prober, confirmation: Confirmation) -> _Outcome:
+async def _run_round(prober: Prober, confirmation: FindingDebouncer) -> _RoundResult:
     probe_round = await prober.run_round()
-    confirmation.add_round(check_observation(probe_round.seen))
+    confirmation.add_round(check_observation(probe_round.observation))
     findings = (*confirmation.confirmed_findings, *probe_round.mismatches)
-    return _Outcome(findings=findings, unconfirmed=confirmation.unconfirmed_findings, seen=probe_round.seen)
+    return _RoundResult(
+        findings=findings, unconfirmed=confirmation.unconfirmed_findings, observation=probe_round.observation
+    )
 
 
-async def _run_alarm(argv: Sequence[str], outcome: _Outcome) -> None:
+async def _run_alarm(argv: Sequence[str], outcome: _RoundResult) -> None:
     name = outcome.state.name.lower().replace("_", "-")
-    environment = {"QUORATE_DETECT_STATE": name, "QUORATE_DETECT_TEXT": report.plugin(outcome.findings, outcome.seen)}
+    environment = {
+        "QUORATE_DETECT_STATE": name,
+        "QUORATE_DETECT_TEXT": report.format_plugin_line(outcome.findings, outcome.observation),
+    }
     try:
         result = await ProbePrograms().run(argv, _ALARM_TIMEOUT_S, environment)
     except ProbeError as error:
@@ -156,12 +172,12 @@ async def _run_alarm(argv: Sequence[str], outcome: _Outcome) -> None:
         click.echo(f"the alarm program failed: {argv[0]}: exit {result.code}", err=True)
 
 
-def _write_metrics(path: str | None, outcome: _Outcome) -> None:
+def _write_metrics(path: str | None, outcome: _RoundResult) -> None:
     """Write the metrics file atomically, so that a reader sees either the old or the new content."""
     if path is None:
         return
     try:
-        metrics = report.metrics(outcome.findings, outcome.seen, clock.wall()).encode()
+        metrics = report.format_metrics(outcome.findings, outcome.observation, clock.wall()).encode()
         atomic_file.write(Path(path), metrics, 0o644, durable=False, is_masked=True)
     except OSError as error:
         click.echo(f"{path}: the metrics cannot be written: {error.strerror}", err=True)

@@ -34,8 +34,8 @@ from quorate.model.words import in_words
 from .wrapper import config_option
 
 _POLL_SECONDS = 0.4
-_SPEED_READS = 20
-_SLOW_MS = 100
+_LATENCY_SAMPLES = 20
+_SLOW_READ_MS = 100
 
 
 class _DiskContext:
@@ -52,16 +52,16 @@ class _DiskContext:
         configured_device = self.arbiter.options.get("device", "") if self.arbiter is not None else ""
         self.path = Path(device or configured_device)
         self.keys = disk_keys(Path(self.settings.key_file))
-        self.nodes = tuple(node.id for node in self.settings.nodes)
+        self.node_ids = tuple(node.id for node in self.settings.nodes)
 
-    def name(self, node_id: int) -> str:
+    def node_name(self, node_id: int) -> str:
         return self.settings.name_of(node_id) or f"node {node_id}"
 
     def open(self, *, writable: bool = False) -> QuorumDisk:
         return open_disk(self.path, self.settings.cluster, self.keys, writable=writable)
 
 
-def _options(command: Any) -> Any:
+def _common_options(command: Any) -> Any:
     for option in (
         config_option,
         click.option("--arbiter", default="", help="The name of the arbiter, if there are several of the kind disk."),
@@ -77,7 +77,7 @@ def disk() -> None:
 
 
 @disk.command()
-@_options
+@_common_options
 @click.option("--force", is_flag=True, help="Write to the device even if it contains other data.")
 @click.option("--add", is_flag=True, help="Only add slots for nodes that have none.")
 @click.option("--slot", metavar="NODE", help="Only write a new slot for this node. The node must be off.")
@@ -86,21 +86,23 @@ def init(config: str | None, arbiter: str, device: str | None, force: bool, add:
     try:
         context = _DiskContext(config, arbiter, device)
         if add:
-            added = disk_setup.add_slots(context.path, context.settings.cluster, context.nodes, context.keys)
-            click.echo(f"slots were added for: {', '.join(map(context.name, added)) or 'nobody, all have one'}")
-            if added:
+            added_ids = disk_setup.add_slots(context.path, context.settings.cluster, context.node_ids, context.keys)
+            click.echo(
+                f"slots were added for: {', '.join(map(context.node_name, added_ids)) or 'nobody, all have one'}"
+            )
+            if added_ids:
                 click.echo("next: restart quorate on the nodes that were there before, one after the other")
         elif slot is not None:
             node = context.settings.id_of(slot)
             if node is None:
                 raise DiskError(f"{slot}: there is no such node in {context.settings.source}")
-            disk_setup.renew_slot(context.path, context.settings.cluster, node, context.keys)
+            disk_setup.reset_slot(context.path, context.settings.cluster, node, context.keys)
             click.echo(f"the slot of {slot} is new")
         else:
-            header = disk_setup.make_disk(
-                context.path, context.settings.cluster, context.nodes, context.keys, force=force
+            header = disk_setup.create_disk(
+                context.path, context.settings.cluster, context.node_ids, context.keys, force=force
             )
-            cluster, slots = context.settings.cluster, len(context.nodes)
+            cluster, slots = context.settings.cluster, len(context.node_ids)
             click.echo(
                 f"{context.path}: quorum disk of cluster {cluster}, {slots} slots, blocks of {header.block_bytes} bytes"
             )
@@ -111,14 +113,14 @@ def init(config: str | None, arbiter: str, device: str | None, force: bool, add:
 
 
 @disk.command()
-@_options
+@_common_options
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 def show(config: str | None, arbiter: str, device: str | None, as_json: bool) -> int:
     """Show the slot of each node, which nodes write, which node has the lock, and poison pills (eviction letters)."""
     try:
         context = _DiskContext(config, arbiter, device)
         quorum_disk = context.open()
-        facts = _facts(context, quorum_disk)
+        state = _disk_state(context, quorum_disk)
         quorum_disk.file.close()
     except (DiskError, places.PlaceError, settings.SettingsError, authkey.AuthKeyError) as error:
         click.echo(str(error), err=True)
@@ -126,100 +128,100 @@ def show(config: str | None, arbiter: str, device: str | None, as_json: bool) ->
     except OSError as error:
         click.echo(f"{context.path}: cannot be read: {error.strerror}; check the disk and its cables", err=True)
         return ExitCode.ERROR
-    for line in [json.dumps(facts, indent=2)] if as_json else _format_facts(facts):
+    for line in [json.dumps(state, indent=2)] if as_json else _format_disk_state(state):
         click.echo(line)
     return 0
 
 
-def _facts(context: _DiskContext, quorum_disk: QuorumDisk) -> dict[str, Any]:
+def _disk_state(context: _DiskContext, quorum_disk: QuorumDisk) -> dict[str, Any]:
     """Return the state of the disk as a JSON-ready dictionary."""
     header = quorum_disk.header
-    living = disk_setup.living_slots(quorum_disk)
+    live_slots = disk_setup.active_slots(quorum_disk)
     records = quorum_disk.read_records()
-    intact = [record for record in records if isinstance(record, Record)]
-    newest = max(intact, key=lambda record: (record.decided, record.holder.lineage, record.holder.epoch))
-    slots = [_slot_facts(context, quorum_disk, slot, record, slot in living) for slot, record in enumerate(records)]
+    intact_records = [record for record in records if isinstance(record, Record)]
+    newest_record = max(intact_records, key=lambda record: (record.decided, record.holder.lineage, record.holder.epoch))
+    slots = [_slot_state(context, quorum_disk, slot, record, slot in live_slots) for slot, record in enumerate(records)]
     return {
         "device": str(context.path),
         "cluster": header.cluster,
         "disk": header.disk.hex(),
         "block_bytes": header.block_bytes,
         "created": header.created,
-        "lock": _lock_facts(context, header, records, newest),
+        "lock": _lock_state(context, header, records, newest_record),
         "slots": slots,
     }
 
 
-def _lock_facts(
-    context: _DiskContext, header: disk_format.Header, records: tuple[Record | Fault, ...], newest: Record
+def _lock_state(
+    context: _DiskContext, header: disk_format.Header, records: tuple[Record | Fault, ...], newest_record: Record
 ) -> dict[str, Any]:
-    slot = newest.holder.slot
+    slot = newest_record.holder.slot
     if slot == NO_SLOT or slot >= len(header.nodes):
-        return {"state": "free", "term": newest.decided}
+        return {"state": "free", "term": newest_record.decided}
     holder = records[slot]
     state = "held"
     if isinstance(holder, Record):
-        if holder.released >= newest.decided:
+        if holder.released >= newest_record.decided:
             state = "given back"
-        elif holder.boot != newest.holder.boot:
+        elif holder.boot != newest_record.holder.boot:
             state = "held by a former boot"
     return {
         "state": state,
-        "term": newest.decided,
-        "holder": context.name(header.nodes[slot]),
+        "term": newest_record.decided,
+        "holder": context.node_name(header.nodes[slot]),
         "claims": holder.renewal if isinstance(holder, Record) else None,
         "lease_ms": holder.lease_ms if isinstance(holder, Record) else None,
-        "epoch": newest.holder.epoch,
-        "lineage": newest.holder.lineage,
+        "epoch": newest_record.holder.epoch,
+        "lineage": newest_record.holder.lineage,
     }
 
 
-def _slot_facts(
+def _slot_state(
     context: _DiskContext, quorum_disk: QuorumDisk, slot: int, record: Record | Fault, is_alive: bool
 ) -> dict[str, Any]:
     node = quorum_disk.header.nodes[slot]
-    facts: dict[str, Any] = {"slot": slot, "node": context.name(node), "id": node}
+    slot_state: dict[str, Any] = {"slot": slot, "node": context.node_name(node), "id": node}
     if isinstance(record, Fault):
-        return {**facts, "state": "unusable", "cause": record.text}
-    facts["state"] = "never written" if record.boot == disk_format.NO_BOOT else "lives" if is_alive else "silent"
-    facts["sequence"] = record.sequence
-    facts["boot"] = record.boot.hex()[:8]
-    facts["age_ms"] = max(0, clock.wall() * 1000 - record.wall_ms) if record.wall_ms else None
-    facts["sees"] = [
-        context.name(other)
+        return {**slot_state, "state": "unusable", "cause": record.text}
+    slot_state["state"] = "never written" if record.boot == disk_format.NO_BOOT else "lives" if is_alive else "silent"
+    slot_state["sequence"] = record.sequence
+    slot_state["boot"] = record.boot.hex()[:8]
+    slot_state["age_ms"] = max(0, clock.wall() * 1000 - record.wall_ms) if record.wall_ms else None
+    slot_state["sees"] = [
+        context.node_name(other)
         for other_slot, other in enumerate(quorum_disk.header.nodes)
         if record.sees >> other_slot & 1
     ]
-    facts["manager"] = record.manager
-    facts["watchdog_ms"] = record.watchdog_ms
-    facts["death_ms"] = record.death_ms
+    slot_state["manager"] = record.manager
+    slot_state["watchdog_ms"] = record.watchdog_ms
+    slot_state["death_ms"] = record.death_ms
     poison_pill = quorum_disk.read_letter(slot)
     if isinstance(poison_pill, Letter):
         is_pending = poison_pill.boot == record.boot and poison_pill.number != record.answered
-        facts["letter"] = {
+        slot_state["letter"] = {
             "how": poison_pill.how,
-            "by": context.name(poison_pill.by),
+            "by": context.node_name(poison_pill.by),
             "cause": poison_pill.cause,
             "open": is_pending,
         }
     elif isinstance(poison_pill, Fault):
-        facts["letter"] = {"cause": poison_pill.text, "open": False}
-    return facts
+        slot_state["letter"] = {"cause": poison_pill.text, "open": False}
+    return slot_state
 
 
-def _format_facts(facts: dict[str, Any]) -> list[str]:
-    created = time.strftime("%Y-%m-%d %H:%M", time.localtime(facts["created"]))
+def _format_disk_state(state: dict[str, Any]) -> list[str]:
+    created = time.strftime("%Y-%m-%d %H:%M", time.localtime(state["created"]))
     lines = [
-        f"{facts['device']}: quorum disk of cluster {facts['cluster']}, made {created}, blocks of {facts['block_bytes']} bytes"
+        f"{state['device']}: quorum disk of cluster {state['cluster']}, made {created}, blocks of {state['block_bytes']} bytes"
     ]
-    lock = facts["lock"]
+    lock = state["lock"]
     if lock["state"] == "free":
         lines.append("lock: nobody has it")
     else:
         lines.append(
             f"lock: {lock['holder']}, {lock['state']} (term {lock['term']}, claim {lock['claims']}, lease {lock['lease_ms']} ms)"
         )
-    for slot in facts["slots"]:
+    for slot in state["slots"]:
         lines.append(_format_slot(slot))
     return lines
 
@@ -238,7 +240,7 @@ def _format_slot(slot: dict[str, Any]) -> str:
 
 
 @disk.command()
-@_options
+@_common_options
 def check(config: str | None, arbiter: str, device: str | None) -> int:
     """Check the quorum disk, its speed and its timing settings."""
     try:
@@ -248,7 +250,7 @@ def check(config: str | None, arbiter: str, device: str | None) -> int:
         click.echo(str(error), err=True)
         return ExitCode.CONFIG
     try:
-        problems = _problems(context, quorum_disk)
+        problems = _all_problems(context, quorum_disk)
     except OSError as error:
         problems = [f"{context.path}: cannot be read: {error.strerror}; check the disk and its cables"]
     quorum_disk.file.close()
@@ -259,7 +261,7 @@ def check(config: str | None, arbiter: str, device: str | None) -> int:
     return ExitCode.ERROR if problems else 0
 
 
-def faults(node_settings: settings.Settings, arbiter: Arbiter) -> list[str]:
+def find_disk_problems(node_settings: settings.Settings, arbiter: Arbiter) -> list[str]:
     """Return the problems of the disk itself. It must be readable, belong to this cluster, and have an intact slot for
     every node.
     """
@@ -288,27 +290,27 @@ def _slot_problems(path: Path, quorum_disk: QuorumDisk, node_settings: settings.
     return problems
 
 
-def _problems(context: _DiskContext, quorum_disk: QuorumDisk) -> list[str]:
+def _all_problems(context: _DiskContext, quorum_disk: QuorumDisk) -> list[str]:
     """Return the problems of the slots, of the read latency and of the timing settings."""
     problems = _slot_problems(context.path, quorum_disk, context.settings)
     started_at = clock.now()
-    for _ in range(_SPEED_READS):
+    for _ in range(_LATENCY_SAMPLES):
         quorum_disk.read_records()
-    read_ms = (clock.now() - started_at) / _SPEED_READS / MILLISECOND
-    if read_ms > _SLOW_MS:
+    read_ms = (clock.now() - started_at) / _LATENCY_SAMPLES / MILLISECOND
+    if read_ms > _SLOW_READ_MS:
         problems.append(
             f"{context.path}: a read takes {read_ms:.0f} ms; raise timeout_ms of the arbiter, or use a faster disk"
         )
     if context.arbiter is not None:
         problems += (
-            in_words(problem.said)
-            for problem in disk_timing.problems(disk_timing.times_of(context.settings, context.arbiter))
+            in_words(problem.message)
+            for problem in disk_timing.timing_problems(disk_timing.times_of(context.settings, context.arbiter))
         )
     return problems
 
 
 @disk.command()
-@_options
+@_common_options
 @click.option("--node", required=True, help="The node to evict.")
 @click.option("--how", type=click.Choice(["off", "reboot"]), default="reboot")
 @click.option(
@@ -342,7 +344,9 @@ def evict(
     return 0 if outcome[0] else ExitCode.ERROR
 
 
-def _evict(context: _DiskContext, node: str, how: str, letter_ms: int, boot: str, cause: str) -> tuple[bool, str]:
+def _evict(
+    context: _DiskContext, node: str, action: str, pill_timeout_ms: int, boot: str, cause: str
+) -> tuple[bool, str]:
     """Write a poison pill to the node's slot, and poll until the outcome is known. Return whether the node is off, and
     a message.
     """
@@ -358,17 +362,23 @@ def _evict(context: _DiskContext, node: str, how: str, letter_ms: int, boot: str
     poison_pill = Letter(
         boot=disk_format.boot_digest(boot) if boot else record.boot,
         number=int.from_bytes(os.urandom(7), "big") + 1,
-        how=how,
+        how=action,
         by=context.settings.node_id,
         wall_ms=clock.wall() * 1000,
         cause=cause,
     )
-    drift = context.arbiter.drift_ppm if context.arbiter is not None else 10_000
+    drift_ppm = context.arbiter.drift_ppm if context.arbiter is not None else 10_000
     eviction = Eviction(
-        node, record, poison_pill, clock.now(), drift_ppm=drift, pill_timeout_ms=letter_ms, is_named=bool(boot)
+        node,
+        record,
+        poison_pill,
+        clock.now(),
+        drift_ppm=drift_ppm,
+        pill_timeout_ms=pill_timeout_ms,
+        is_named=bool(boot),
     )
     while True:
-        if eviction.rewrite:
+        if eviction.needs_rewrite:
             quorum_disk.write_letter(slot, poison_pill)
         started_at = clock.now()
         outcome = eviction.check(

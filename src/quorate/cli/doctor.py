@@ -11,7 +11,7 @@ import shutil
 import click
 
 from quorate.base.locations import config_path
-from quorate.core.doctor import CODES, examine, meaning
+from quorate.core.doctor import CODES, examine, explanation_of
 from quorate.model.cib import Cib, CibError
 from quorate.model.masked_urls import mask_urls
 from quorate.model.settings import SettingsError
@@ -20,7 +20,7 @@ from quorate.tools.doctor import text
 from quorate.tools.doctor.gathering import gather
 from quorate.tools.invocation import from_process
 from quorate.tools.staging import CONFIG_HELP
-from quorate.tools.terminal import paint
+from quorate.tools.terminal import colourize
 
 
 @click.command(
@@ -45,15 +45,15 @@ def doctor(config: str | None, file: str | None, as_json: bool, brief: bool, cod
     [doctor.accepted] in quorate.toml."""
     if codes:
         width = max(map(len, CODES))
-        click.echo("\n".join(f"{code:<{width}}  {in_words(meaning(code))}" for code in CODES))
+        click.echo("\n".join(f"{code:<{width}}  {in_words(explanation_of(code))}" for code in CODES))
         return 0
     try:
-        gathered = gather(config_path(config), None if file is None else _read(file), os.environ)
+        collected_data = gather(config_path(config), None if file is None else _read_cib(file), os.environ)
     except SettingsError as error:
-        for setting_error in error.mistakes:
+        for setting_error in error.problems:
             click.echo(f"error: {setting_error}", err=True)
         click.echo("UNKNOWN: the settings cannot be read, so nothing else was looked at")
-        return text.UNSEEN
+        return text.EXIT_UNKNOWN
     except (OSError, CibError) as error:
         # raised by quorate, with a complete message
         has_own_message = isinstance(error, OSError) and error.strerror is None
@@ -62,22 +62,22 @@ def doctor(config: str | None, file: str | None, as_json: bool, brief: bool, cod
             err=True,
         )
         click.echo("UNKNOWN: there is no configuration to judge")
-        return text.UNSEEN
-    diagnosis = examine(gathered.facts)
+        return text.EXIT_UNKNOWN
+    diagnosis = examine(collected_data.facts)
     if as_json:
-        click.echo(mask_urls(text.format_json(diagnosis, gathered)))
+        click.echo(mask_urls(text.format_json(diagnosis, collected_data)))
     elif brief:
         codes_found = " ".join(dict.fromkeys(finding.code for finding in diagnosis.findings))
-        click.echo(text.format_verdict(diagnosis, gathered) + (f" ({codes_found})" if codes_found else ""))
+        click.echo(text.format_verdict(diagnosis, collected_data) + (f" ({codes_found})" if codes_found else ""))
     else:
         invocation = from_process("quorate", [])
         width = min(140, shutil.get_terminal_size((text.WIDTH, 24)).columns) if invocation.out_is_tty else text.WIDTH
-        report = text.format_report(diagnosis, gathered, width)
+        report = text.format_report(diagnosis, collected_data, width)
         report = mask_urls(report)
-        click.echo(paint(report, text.COLOURS) if invocation.wants_colours else report)
-    return text.exit_code(diagnosis, gathered)
+        click.echo(colourize(report, text.COLOURS) if invocation.uses_colour else report)
+    return text.exit_code(diagnosis, collected_data)
 
 
-def _read(file: str) -> Cib:
+def _read_cib(file: str) -> Cib:
     """Read a CIB from a file. Raises OSError, CibError."""
     return Cib.parse(from_process("quorate", []).read_file(file))

@@ -22,8 +22,8 @@ from quorate.tools.simulate.summary import format_dot as for_graphviz
 from quorate.tools.staging import print_document
 
 ACTIONS_MAX = 2000  # a larger graph is unreadable as a picture
-_CHAR_WIDTH, _HEIGHT, _GAP, _ROW = 7, 26, 16, 70
-_FILL = {ActionKind.RESOURCE: "#dff0d8", ActionKind.PSEUDO: "#f5f5f5", ActionKind.CLUSTER: "#f2dede"}
+_CHAR_WIDTH, _BOX_HEIGHT, _GAP, _ROW_HEIGHT = 7, 26, 16, 70
+_FILL_COLOURS = {ActionKind.RESOURCE: "#dff0d8", ActionKind.PSEUDO: "#f5f5f5", ActionKind.CLUSTER: "#f2dede"}
 
 
 def label(action: Action) -> str:
@@ -36,20 +36,22 @@ def direct_prerequisites(graph: Graph) -> dict[int, tuple[int, ...]]:
     This relies on a transition graph having no cycles.
     """
     inputs: dict[int, tuple[int, ...]] = {}
-    known = {action.id for synapse in graph.synapses for action in synapse.actions}
+    known_ids = {action.id for synapse in graph.synapses for action in synapse.actions}
     for synapse in graph.synapses:
         for action in synapse.actions:
-            inputs[action.id] = tuple(sorted({action_id for action_id in synapse.inputs if action_id in known}))
+            inputs[action.id] = tuple(sorted({action_id for action_id in synapse.inputs if action_id in known_ids}))
     order = _topological_order(inputs)
-    reach: dict[int, set[int]] = {}
-    direct: dict[int, tuple[int, ...]] = {}
+    all_prerequisites: dict[int, set[int]] = {}
+    direct_inputs: dict[int, tuple[int, ...]] = {}
     for action_id in order:
-        indirect: set[int] = set()
+        indirect_inputs: set[int] = set()
         for prerequisite in inputs[action_id]:
-            indirect |= reach[prerequisite]
-        direct[action_id] = tuple(prerequisite for prerequisite in inputs[action_id] if prerequisite not in indirect)
-        reach[action_id] = indirect | set(inputs[action_id])
-    return direct
+            indirect_inputs |= all_prerequisites[prerequisite]
+        direct_inputs[action_id] = tuple(
+            prerequisite for prerequisite in inputs[action_id] if prerequisite not in indirect_inputs
+        )
+        all_prerequisites[action_id] = indirect_inputs | set(inputs[action_id])
+    return direct_inputs
 
 
 def _topological_order(inputs: dict[int, tuple[int, ...]]) -> list[int]:
@@ -59,34 +61,34 @@ def _topological_order(inputs: dict[int, tuple[int, ...]]) -> list[int]:
     for action_id, prerequisites in inputs.items():
         for prerequisite in prerequisites:
             dependents.setdefault(prerequisite, []).append(action_id)
-    ready = sorted(action_id for action_id, count in unmet_counts.items() if not count)
+    ready_ids = sorted(action_id for action_id, count in unmet_counts.items() if not count)
     order: list[int] = []
-    while ready:
-        action_id = ready.pop(0)
+    while ready_ids:
+        action_id = ready_ids.pop(0)
         order.append(action_id)
         for dependent in dependents.get(action_id, ()):
             unmet_counts[dependent] -= 1
             if not unmet_counts[dependent]:
-                ready.append(dependent)
+                ready_ids.append(dependent)
     return order
 
 
 def render_svg(graph: Graph) -> str:
     actions = {action.id: action for synapse in graph.synapses for action in synapse.actions}
     arrows = direct_prerequisites(graph)
-    level: dict[int, int] = {}
+    row_of: dict[int, int] = {}
     for action_id in arrows:
-        level[action_id] = max((level[prerequisite] + 1 for prerequisite in arrows[action_id]), default=0)
-    rows: list[list[int]] = [[] for _ in range(max(level.values(), default=-1) + 1)]
+        row_of[action_id] = max((row_of[prerequisite] + 1 for prerequisite in arrows[action_id]), default=0)
+    rows: list[list[int]] = [[] for _ in range(max(row_of.values(), default=-1) + 1)]
     for action_id in arrows:
-        rows[level[action_id]].append(action_id)
-    middle: dict[int, float] = {}
+        rows[row_of[action_id]].append(action_id)
+    centre_x: dict[int, float] = {}
     boxes: dict[int, tuple[float, float, float]] = {}  # x, y, width
-    widest = 200.0
+    total_width = 200.0
     for depth, row in enumerate(rows):
         row.sort(
             key=lambda action_id: (
-                sum(middle[prerequisite] for prerequisite in arrows[action_id]) / len(arrows[action_id])
+                sum(centre_x[prerequisite] for prerequisite in arrows[action_id]) / len(arrows[action_id])
                 if arrows[action_id]
                 else 0.0,
                 label(actions[action_id]),
@@ -95,13 +97,13 @@ def render_svg(graph: Graph) -> str:
         x = float(_GAP)
         for action_id in row:
             width = float(_CHAR_WIDTH * len(label(actions[action_id])) + 14)
-            boxes[action_id] = (x, depth * _ROW + _GAP, width)
-            middle[action_id] = x + width / 2
+            boxes[action_id] = (x, depth * _ROW_HEIGHT + _GAP, width)
+            centre_x[action_id] = x + width / 2
             x += width + _GAP
-        widest = max(widest, x)
-    height = max(len(rows), 1) * _ROW + _GAP
+        total_width = max(total_width, x)
+    height = max(len(rows), 1) * _ROW_HEIGHT + _GAP
     parts = [
-        f'<svg xmlns="http://www.w3.org/2000/svg" width="{widest:.0f}" height="{height}" font-family="monospace" font-size="11">',
+        f'<svg xmlns="http://www.w3.org/2000/svg" width="{total_width:.0f}" height="{height}" font-family="monospace" font-size="11">',
         '<defs><marker id="a" viewBox="0 0 8 8" refX="8" refY="4" markerWidth="7" markerHeight="7" orient="auto">'
         '<path d="M0,0 L8,4 L0,8 z" fill="#777"/></marker></defs>',
     ]
@@ -110,15 +112,15 @@ def render_svg(graph: Graph) -> str:
         for prerequisite in prerequisites:
             fx, fy, fw = boxes[prerequisite]
             parts.append(
-                f'<path d="M{fx + fw / 2:.1f},{fy + _HEIGHT:.1f} L{tx + tw / 2:.1f},{ty:.1f}" stroke="#777" fill="none" '
+                f'<path d="M{fx + fw / 2:.1f},{fy + _BOX_HEIGHT:.1f} L{tx + tw / 2:.1f},{ty:.1f}" stroke="#777" fill="none" '
                 'marker-end="url(#a)"/>'
             )
     for action_id, (x, y, width) in boxes.items():
         action = actions[action_id]
         dashed = ' stroke-dasharray="4"' if action.kind is ActionKind.PSEUDO else ""
         parts.append(
-            f'<g><title>{escape(label(action))}</title><rect x="{x:.1f}" y="{y:.1f}" width="{width}" height="{_HEIGHT}" '
-            f'rx="5" fill="{_FILL[action.kind]}" stroke="#555"{dashed}/>'
+            f'<g><title>{escape(label(action))}</title><rect x="{x:.1f}" y="{y:.1f}" width="{width}" height="{_BOX_HEIGHT}" '
+            f'rx="5" fill="{_FILL_COLOURS[action.kind]}" stroke="#555"{dashed}/>'
             f'<text x="{x + 7:.1f}" y="{y + 17:.1f}">{escape(label(action))}</text></g>'
         )
     return "\n".join([*parts, "</svg>"]) + "\n"
@@ -151,7 +153,7 @@ def dot(as_svg: bool, file: str | None, output: str | None) -> None:
         if output is None:
             print_document(text.encode())
         else:
-            with open(call.path(output), "w", encoding="utf-8") as stream:
+            with open(call.resolve_path(output), "w", encoding="utf-8") as stream:
                 stream.write(text)
     except BrokenPipeError:
         os._exit(141)

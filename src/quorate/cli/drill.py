@@ -21,7 +21,7 @@ import click
 import msgspec
 
 from quorate.analysis.drill import text
-from quorate.analysis.drill.check import CheckResult, check, store_result
+from quorate.analysis.drill.check import CheckResult, check_readiness, store_result
 from quorate.analysis.drill.services import (
     DrilledService,
     current_node,
@@ -38,7 +38,7 @@ from quorate.checks.programs import NotChecked, require_trusted
 from quorate.checks.trusted_paths import command_paths
 from quorate.core.scheduler import unpack
 from quorate.model.cib import Cib, CibError
-from quorate.model.escaping import one_line
+from quorate.model.escaping import escape_one_line
 from quorate.model.messages import protocol
 from quorate.model.settings import Settings, SettingsError
 from quorate.model.state import fencings as fencing_record
@@ -52,10 +52,10 @@ from quorate.tools.node_files import read_settings
 from quorate.tools.staging import ask_confirmation
 
 LIMIT_SECONDS, HARD_LIMIT_SECONDS = 300, 900
-REFUSED, NOT_DONE = 1, 2
+EXIT_REFUSED, EXIT_NOT_DONE = 1, 2
 
 
-class DrilledCluster(msgspec.Struct, frozen=True):
+class ClusterSnapshot(msgspec.Struct, frozen=True):
     """The connection to the cluster, and a snapshot of its status and CIB."""
 
     backend: Backend
@@ -144,12 +144,12 @@ def drill(
 
 
 @contextmanager
-def _connect() -> Iterator[DrilledCluster]:
+def _connect() -> Iterator[ClusterSnapshot]:
     call = from_process("quorate", sys.argv[1:])
     try:
         settings = read_settings(config_path(None))
     except SettingsError as error:
-        raise CommandFailed(Exit.CONFIG, str(error.mistakes[0])) from None
+        raise CommandFailed(Exit.CONFIG, str(error.problems[0])) from None
     call.environ = {**call.environ, "QUORATE_RUN": call.environ.get("QUORATE_RUN") or settings.run_dir}
     with closing(open_backend(call)) as backend:
         if not backend.live:
@@ -158,26 +158,26 @@ def _connect() -> Iterator[DrilledCluster]:
             )
         status = backend.status()
         try:
-            yield DrilledCluster(backend, dict(call.environ), settings, status, Cib.parse(status.cib or b""))
+            yield ClusterSnapshot(backend, dict(call.environ), settings, status, Cib.parse(status.cib or b""))
         except CibError as error:
             raise CommandFailed(Exit.DATAERR, f"The configuration cannot be read: {error}") from None
 
 
-def _run_check(cluster: DrilledCluster, names: tuple[str, ...], is_json: bool) -> int:
-    check_result = check(cluster.environ, cluster.status, cluster.cib, names)
+def _run_check(cluster: ClusterSnapshot, names: tuple[str, ...], is_json: bool) -> int:
+    check_result = check_readiness(cluster.environ, cluster.status, cluster.cib, names)
     failed_nodes = store_result(cluster.environ, check_result) if check_result.services else ()
     if is_json:
-        click.echo(text.as_json(check_result))
+        click.echo(text.format_json(check_result))
     else:
         for line in text.format_check(check_result):
-            click.echo(one_line(line))
+            click.echo(escape_one_line(line))
     if failed_nodes:
         click.echo(f"The doctor on {', '.join(failed_nodes)} will not know this result", err=True)
     return text.exit_code(check_result)
 
 
 def _run_drill(
-    cluster: DrilledCluster,
+    cluster: ClusterSnapshot,
     name: str,
     *,
     is_hard: bool,
@@ -202,33 +202,31 @@ def _run_drill(
     if obstacles:
         return _refuse(obstacles)
     click.echo("Asking the nodes whether they could start it ...")
-    check_result = check(cluster.environ, cluster.status, cib, (service.id,))
+    check_result = check_readiness(cluster.environ, cluster.status, cib, (service.id,))
     store_result(cluster.environ, check_result)
     destination = _choose_target(possible_targets(service, home, cib, now), service, target, check_result)
     if destination is None:
         for line in text.format_check(check_result):
-            click.echo(one_line(line))
-        return _refuse(
-            [f"{service.id} might not start on {target or 'any other node'}; fix the problems above"]
-        )
+            click.echo(escape_one_line(line))
+        return _refuse([f"{service.id} might not start on {target or 'any other node'}; fix the problems above"])
     plan = _with_predictions(
         cluster, DrillPlan(service=service, home=home, target=destination, is_hard=is_hard, limit_s=limit_s)
     )
-    if DOWN in (plan.there_ms, plan.back_ms):
+    if DOWN in (plan.failover_ms, plan.failback_ms):
         return _refuse([f"in the simulation {service.id} stays down; `quorate prove` says why"])
     for line in _format_plan(plan):
-        click.echo(one_line(line))
+        click.echo(escape_one_line(line))
     if not yes and not ask_confirmation("Begin", "Nothing was moved"):
-        return REFUSED
+        return EXIT_REFUSED
     status = cluster.backend.status()  # the check and the prompt took time, so the status may be stale
     cluster = msgspec.structs.replace(cluster, status=status, cib=Cib.parse(status.cib or b""))
-    if changed := _stale_plan_reasons(cluster, plan):
-        return _refuse(changed)
+    if stale_reasons := _stale_plan_reasons(cluster, plan):
+        return _refuse(stale_reasons)
     return _execute_drill(cluster, plan, check_result, program, file)
 
 
 def _obstacles(
-    cluster: DrilledCluster, status: protocol.StatusReply, cib: Cib, service: DrilledService, is_hard: bool
+    cluster: ClusterSnapshot, status: protocol.StatusReply, cib: Cib, service: DrilledService, is_hard: bool
 ) -> list[str]:
     """Return the reasons why the service must not be drilled now."""
     now = int(time.time())
@@ -243,7 +241,7 @@ def _obstacles(
     return obstacles or list(move_objections(service, home, status, cib, now, cluster.settings if is_hard else None))
 
 
-def _stale_plan_reasons(cluster: DrilledCluster, plan: DrillPlan) -> list[str]:
+def _stale_plan_reasons(cluster: ClusterSnapshot, plan: DrillPlan) -> list[str]:
     """Return the reasons why the plan is no longer valid."""
     now = int(time.time())
     (service,) = find_services(cluster.cib, now, (plan.service.id,))
@@ -258,9 +256,9 @@ def _stale_plan_reasons(cluster: DrilledCluster, plan: DrillPlan) -> list[str]:
 
 def _refuse(reasons: list[str]) -> int:
     for reason in reasons:
-        click.echo(f"quorate: {one_line(reason)}", err=True)
+        click.echo(f"quorate: {escape_one_line(reason)}", err=True)
     click.echo("Nothing was moved", err=True)
-    return REFUSED
+    return EXIT_REFUSED
 
 
 def _choose_target(
@@ -270,15 +268,15 @@ def _choose_target(
 
     Nodes that could not start the service are excluded.
     """
-    ready = [
+    ready_nodes = [
         node for node in nodes if not any(lack.severity == "error" for lack in check_result.problems_of(service, node))
     ]
-    return next((node for node in ready if requested in (None, node) and node in check_result.nodes), None)
+    return next((node for node in ready_nodes if requested in (None, node) and node in check_result.nodes), None)
 
 
-def _read_fencing_record(cluster: DrilledCluster) -> dict[str, fencing_record.FencingAttempts]:
+def _read_fencing_record(cluster: ClusterSnapshot) -> dict[str, fencing_record.FencingAttempts]:
     try:
-        return fencing_record.parse(Path(cluster.settings.state_dir, fencing_record.NAME).read_bytes()) or {}
+        return fencing_record.parse(Path(cluster.settings.state_dir, fencing_record.FILE_NAME).read_bytes()) or {}
     except FileNotFoundError:
         return {}
     except OSError as error:
@@ -287,7 +285,7 @@ def _read_fencing_record(cluster: DrilledCluster) -> dict[str, fencing_record.Fe
         ) from None
 
 
-def _with_predictions(cluster: DrilledCluster, plan: DrillPlan) -> DrillPlan:
+def _with_predictions(cluster: ClusterSnapshot, plan: DrillPlan) -> DrillPlan:
     """Return the plan with the outage times that the simulator predicts."""
     from quorate.analysis.drill.predicted import move_step, power_cut_step, predicted_ms
     from quorate.analysis.proof.inputs import NothingToProve, read_inputs
@@ -303,7 +301,7 @@ def _with_predictions(cluster: DrilledCluster, plan: DrillPlan) -> DrillPlan:
         if plan.is_hard
         else move_ms
     )
-    return msgspec.structs.replace(plan, there_ms=outbound_ms, back_ms=move_ms)
+    return msgspec.structs.replace(plan, failover_ms=outbound_ms, failback_ms=move_ms)
 
 
 def _format_plan(plan: DrillPlan) -> Iterator[str]:
@@ -314,8 +312,8 @@ def _format_plan(plan: DrillPlan) -> Iterator[str]:
     else:
         yield f"{name} will move from {home} to {target}, and back."
     yield (
-        f"Predicted: no answer for {text.format_seconds(plan.there_ms)} on the way there, "
-        f"{text.format_seconds(plan.back_ms)} on the way back."
+        f"Predicted: no answer for {text.format_seconds(plan.failover_ms)} on the way there, "
+        f"{text.format_seconds(plan.failback_ms)} on the way back."
     )
     yield f"After {plan.limit_s} s it goes back to {home} by itself. Ctrl-C and `crm resource clear {name}` end the drill."
 
@@ -324,11 +322,11 @@ def _format_plan(plan: DrillPlan) -> Iterator[str]:
 def _signals_as_interrupt() -> Iterator[None]:
     """Treat termination signals like Ctrl-C, so that the service moves back before the command exits."""
 
-    def stop(number: int, frame: object) -> None:
+    def on_signal(signal_number: int, frame: object) -> None:
         raise KeyboardInterrupt
 
     old_handlers = {
-        signal_number: signal.signal(signal_number, stop) for signal_number in (signal.SIGTERM, signal.SIGHUP)
+        signal_number: signal.signal(signal_number, on_signal) for signal_number in (signal.SIGTERM, signal.SIGHUP)
     }
     try:
         yield
@@ -340,11 +338,11 @@ def _signals_as_interrupt() -> Iterator[None]:
 def _print_line(line: str) -> None:
     """Print a line, ignoring errors. The service must move back even if the terminal has been closed."""
     with suppress(OSError):
-        click.echo(one_line(line))
+        click.echo(escape_one_line(line))
 
 
 def _execute_drill(
-    cluster: DrilledCluster, plan: DrillPlan, check_result: CheckResult, program: str, file: str | None
+    cluster: ClusterSnapshot, plan: DrillPlan, check_result: CheckResult, program: str, file: str | None
 ) -> int:
     root = cluster.cib.root
     record = Drill(
@@ -352,7 +350,7 @@ def _execute_drill(
         service=plan.service.id,
         at=int(time.time()),
         is_hard=plan.is_hard,
-        by=os.environ.get("SUDO_USER") or os.environ.get("USER") or "root",
+        user=os.environ.get("SUDO_USER") or os.environ.get("USER") or "root",
         version=".".join(root.get(attribute) or "0" for attribute in ("admin_epoch", "epoch", "num_updates")),
     )
     try:
@@ -363,7 +361,9 @@ def _execute_drill(
     client = ProbingClient(_virtual_ips(cluster.cib, plan.service), check_result.ports, program)
     is_measured = client.start()
     if not is_measured and program:
-        return _refuse([f"`{program}` fails while {plan.service.id} runs; it must exit with 0 when the service answers"])
+        return _refuse(
+            [f"`{program}` fails while {plan.service.id} runs; it must exit with 0 when the service answers"]
+        )
     record = msgspec.structs.replace(record, client=client.name if is_measured else "")
     nodes = tuple(node.name for node in cluster.status.nodes if node.manager)
     drills.broadcast_update(cluster.environ, DrillRecord(drills=(record,)), nodes)
@@ -385,14 +385,14 @@ def _execute_drill(
         )
     _print_line(f"Done: {plan.service.id} is back on {plan.home}" if result.is_done else f"NOT DONE: {result.outcome}")
     if file is not None:
-        write = text.as_html if file.endswith((".html", ".htm")) else text.as_text
+        format_report = text.format_html_report if file.endswith((".html", ".htm")) else text.format_text_report
         try:
             atomic_file.write(
-                Path(file), write(result, cluster.status.cluster, check_result).encode(), 0o644, durable=False
+                Path(file), format_report(result, cluster.status.cluster, check_result).encode(), 0o644, durable=False
             )
         except OSError as error:
             click.echo(f"quorate: the report cannot be written to {file}: {error.strerror}", err=True)
-    return 0 if result.is_done else NOT_DONE
+    return 0 if result.is_done else EXIT_NOT_DONE
 
 
 def _virtual_ips(cib: Cib, service: DrilledService) -> list[str]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import click
 
 from quorate.model.settings import changes as change
-from quorate.tools.changes.cluster import ChangedCluster
+from quorate.tools.changes.cluster import SettingsClient
 from quorate.tools.changes.proposal import ChangeOptions, change_command, propose
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.setup import corosync
@@ -17,12 +17,12 @@ from quorate.tools.setup import corosync
     "--files", is_flag=True, help="Only write corosync.conf and a key on this node. You copy them to the other nodes."
 )
 @change_command
-def engine(cluster: ChangedCluster, wishes: ChangeOptions, name: str, files: bool) -> int:
+def engine(cluster: SettingsClient, wishes: ChangeOptions, name: str, files: bool) -> int:
     """Change between quorate's own heartbeats and Corosync on all nodes, while services run."""
-    following = change.change_engine(cluster.agreed, name)
+    new_settings = change.change_engine(cluster.agreed, name)
     if files:
         if name != "corosync":
             raise CommandFailed(Exit.USAGE, "--files goes with corosync: the embedded engine needs only the key file")
-        return corosync.write(following.apply_to(cluster.settings), None, wishes.force)
-    propose(cluster, wishes, following)
+        return corosync.write_corosync_files(new_settings.apply_to(cluster.settings), None, wishes.force)
+    propose(cluster, wishes, new_settings)
     return Exit.OK

@@ -46,12 +46,12 @@ def find_incident(segments: Sequence[RecordingSegment], at_ns: int | None, resou
         reader = FactReader()
         candidates = incidents(reader.read_all(segments[start:end]))
         incident = select_incident(
-            [candidate for candidate in candidates if resource is None or candidate.concerns(resource)], at_ns
+            [candidate for candidate in candidates if resource is None or candidate.involves_resource(resource)], at_ns
         )
         if incident is None:
             is_complete = at_ns is not None and reader.starts_healthy
         else:
-            is_complete = incident.begins - segments[start].opening.wall_ns > QUIET_NS and (
+            is_complete = incident.started_at - segments[start].opening.wall_ns > QUIET_NS and (
                 reader.starts_healthy or incident.is_ongoing
             )
         if is_complete or not start:
@@ -67,18 +67,20 @@ def select_incident(
     from quorate.analysis.replay import sources, terminal
     from quorate.tools.history.incidents.grouping import IncidentCause
 
-    if node is not None and node not in recordings.films:
+    if node is not None and node not in recordings.segments_by_node:
         raise CommandFailed(
-            Exit.NOSUCH, f"there is no recording of {node}; there are: {', '.join(sorted(recordings.films))}"
+            Exit.NOSUCH, f"there is no recording of {node}; there are: {', '.join(sorted(recordings.segments_by_node))}"
         )
-    ends = {name: sources.ends_ns(segments[-1]) for name, segments in sorted(recordings.films.items())}
+    end_times_ns = {
+        name: sources.end_time_ns(segments[-1]) for name, segments in sorted(recordings.segments_by_node.items())
+    }
     # The node whose recording ends last has seen the most.
-    candidate_nodes = [node] if node else sorted(ends, key=lambda name: -ends[name])
-    at_ns = None if at == LAST else terminal.parse_time_ns(at, ends[candidate_nodes[0]])
+    candidate_nodes = [node] if node else sorted(end_times_ns, key=lambda name: -end_times_ns[name])
+    at_ns = None if at == LAST else terminal.parse_time_ns(at, end_times_ns[candidate_nodes[0]])
     fallback: tuple[str, Incident] | None = None
     for recording_node in candidate_nodes:
-        incident = find_incident(recordings.films[recording_node], at_ns, resource)
-        if incident is not None and not incident.is_cut and incident.cause is not IncidentCause.UNRECORDED:
+        incident = find_incident(recordings.segments_by_node[recording_node], at_ns, resource)
+        if incident is not None and not incident.is_truncated and incident.cause is not IncidentCause.UNRECORDED:
             return recording_node, incident
         fallback = fallback or (None if incident is None else (recording_node, incident))
     if fallback is None:
@@ -95,7 +97,7 @@ def format_incident(path: Path, at: str, resource: str | None, node: str | None)
     recordings = find_recordings(path)
     recording_node, incident = select_incident(recordings, at, resource, node)
     yield from (f"Left out: {problem}" for problem in recordings.problems)
-    yield from text.format_account(incident, recording_node)
+    yield from text.format_incident(incident, recording_node)
 
 
 @click.command(context_settings={"help_option_names": ["-h", "--help"]})

@@ -9,7 +9,7 @@ import click
 from lxml import etree
 
 from quorate.model.entries import matches_resource
-from quorate.model.escaping import one_line
+from quorate.model.escaping import escape_one_line
 from quorate.model.sentences import say
 from quorate.model.state import left_running
 from quorate.model.words import in_words
@@ -18,7 +18,7 @@ from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.invocation import from_process
 
 
-def _with_members(root: etree._Element, resource: str) -> list[str]:
+def _resource_and_member_names(root: etree._Element, resource: str) -> list[str]:
     """Return the name of a resource and the names of the primitives in it."""
     elements = (element for element in root.iterfind("configuration/resources//*") if element.get("id") == resource)
     return [resource, *(primitive.get("id", "") for parent in elements for primitive in parent.iter("primitive"))]
@@ -61,15 +61,22 @@ def explain(resource: str | None, node: str | None, as_json: bool, file: str | N
             click.echo(
                 format_explanation(root, now, resource, node, as_json, reply.waiting if reply is not None else ())
             )
-            for name, message in reply.slow if reply is not None and not as_json else ():
+            for name, message in reply.slow_actions if reply is not None and not as_json else ():
                 if matches_resource(resource, name):
                     click.echo(in_words(message))
-            for message in left_running.select_messages(reply.sentences) if reply is not None and not as_json else ():
+            for message in (
+                left_running.select_messages(reply.banner_messages) if reply is not None and not as_json else ()
+            ):
                 if any(
-                    matches_resource(name, str(message.fields["resource"])) for name in _with_members(root, resource)
+                    matches_resource(name, str(message.fields["resource"]))
+                    for name in _resource_and_member_names(root, resource)
                 ):
-                    click.echo(one_line(in_words(message)))
-            if reply is not None and not as_json and any(matches_resource(resource, name) for name in reply.polled):
+                    click.echo(escape_one_line(in_words(message)))
+            if (
+                reply is not None
+                and not as_json
+                and any(matches_resource(resource, name) for name in reply.polled_services)
+            ):
                 click.echo(in_words(say("services.polled", resource=resource, node=reply.node)))
     except CommandFailed as failure:
         click.echo(f"quorate: {failure.message}", err=True)

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import click
 
-from quorate.host.volume_export.keeper import start_keeper
+from quorate.host.volume_export.keeper import start_holder
 
 
 @click.command()
@@ -19,4 +19,4 @@ def fronts(foreground: bool) -> int:
     The agent ocf:quorate:VolumeFront starts this command. You do not need to run it. It returns when agents can use it,
     and its background process exits after the last volume has stopped.
     """
-    return start_keeper(foreground)
+    return start_holder(foreground)

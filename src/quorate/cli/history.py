@@ -19,15 +19,15 @@ from quorate.model.cib import Cib, CibError
 from quorate.model.cib.document import CONFIGURATION_SECTIONS
 from quorate.model.patterns import lazy_pattern
 from quorate.model.settings import SettingsError
-from quorate.model.state.history import DIRECTORY, FORK_NAME, LOST, Fork, TakeFork, decode_fork
+from quorate.model.state.history import DIRECTORY, FORK_NAME, LOST_FORKS_ATTRIBUTE, Fork, TakeFork, decode_fork
 from quorate.model.update import Updates
 from quorate.tools.backends import open_backend
-from quorate.tools.drills import read as read_drills
+from quorate.tools.drills import read_record as read_drills
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.history import restore as restoring
 from quorate.tools.history import text
-from quorate.tools.history.difference import difference
-from quorate.tools.history.reader import ConfigurationHistory, Entry, local_forks, take_fork
+from quorate.tools.history.difference import format_difference
+from quorate.tools.history.reader import ConfigurationHistory, HistoryEntry, local_forks, take_fork
 from quorate.tools.invocation import Invocation, from_process
 from quorate.tools.node_files import read_settings
 from quorate.tools.peer_requests import ask_peers
@@ -36,9 +36,9 @@ from quorate.tools.times import parse_time
 
 SHOWN_DEFAULT = 20
 PEER_TIMEOUT_SECONDS = 15.0
-_NUMBER = lazy_pattern(r"\d+(?:\.\d+)?~*")
+_ENTRY_NUMBER_PATTERN = lazy_pattern(r"\d+(?:\.\d+)?~*")
 _NOW = "now"
-_HELP = {"help_option_names": ["-h", "--help"]}
+_HELP_SETTINGS = {"help_option_names": ["-h", "--help"]}
 
 
 class HistorySource:
@@ -49,11 +49,11 @@ class HistorySource:
         try:
             settings = read_settings(config_path(config))
         except SettingsError as error:
-            raise CommandFailed(Exit.CONFIG, str(error.mistakes[0])) from None
+            raise CommandFailed(Exit.CONFIG, str(error.problems[0])) from None
         self.call.environ = {**self.call.environ, "QUORATE_RUN": settings.run_dir}
         self.node = settings.node
-        self.state = Path(settings.state_dir)
-        self.history = ConfigurationHistory(self.state / DIRECTORY)
+        self.state_dir = Path(settings.state_dir)
+        self.history = ConfigurationHistory(self.state_dir / DIRECTORY)
 
     def current_cib(self) -> Cib:
         """Return the CIB of the running cluster, or the last one in this node's history if the cluster is not running."""
@@ -62,46 +62,48 @@ class HistorySource:
         except CommandFailed as failure:
             if failure.code != Exit.DISCONNECT:
                 raise
-        latest = self.history.latest(1)
+        latest = self.history.latest_changes(1)
         if not latest:
-            raise CommandFailed(Exit.NOINPUT, f"This node has kept no history yet ({self.state / DIRECTORY})")
+            raise CommandFailed(Exit.NOINPUT, f"This node has kept no history yet ({self.state_dir / DIRECTORY})")
         return latest[0].cib
 
     def live_cib(self) -> Cib:
         with closing(open_backend(self.call)) as backend:
             return backend.cib()
 
-    def entry(self, selector: str) -> Entry:
+    def find_entry(self, selector: str) -> HistoryEntry:
         """Find an entry by number or time. Raises CommandFailed, with what is available, if there is no such entry."""
-        number = _NUMBER.fullmatch(selector)
-        if number:
+        number_match = _ENTRY_NUMBER_PATTERN.fullmatch(selector)
+        if number_match:
             match = self.history.find_by_number(selector)
         else:
             try:
-                match = self.history.as_of(parse_time(selector, time.time()))
+                match = self.history.entry_at_time(parse_time(selector, time.time()))
             except ValueError as error:
                 message = f"{error}; or give an entry's number (`quorate history` lists them) or a fork's name"
                 raise CommandFailed(Exit.USAGE, message) from None
         if match is not None:
             return match
         if not self.history.entries:
-            raise CommandFailed(Exit.NOSUCH, f"This node has kept no history yet ({self.state / DIRECTORY})")
+            raise CommandFailed(Exit.NOSUCH, f"This node has kept no history yet ({self.state_dir / DIRECTORY})")
         oldest = self.history.entries[0]
-        problem = f"There is no entry {selector}" if number else f"There is nothing as old as {selector!r}"
+        problem = f"There is no entry {selector}" if number_match else f"There is nothing as old as {selector!r}"
         raise CommandFailed(
             Exit.NOSUCH,
             f"{problem}; the history of this node begins at {text.format_time(oldest.at)} with entry {oldest.number or '-'}",
         )
 
-    def fork(self, name: str) -> Fork:
+    def fetch_fork(self, name: str) -> Fork:
         """Fetch a fork from this node or another one. Every node that has it marks it as seen."""
-        request = TakeFork(name=name, by=self.call.environ.get("SUDO_USER", "root"))
-        result = take_fork(self.state, request)
-        others = self._holders(name)
+        request = TakeFork(name=name, reviewer=self.call.environ.get("SUDO_USER", "root"))
+        result = take_fork(self.state_dir, request)
+        other_holders = self._holders(name)
         problem = ""
-        if others or result is None:
+        if other_holders or result is None:
             try:
-                outcome = ask_peers(self.call.environ, request, others or None, seconds=PEER_TIMEOUT_SECONDS)
+                outcome = ask_peers(
+                    self.call.environ, request, other_holders or None, timeout_seconds=PEER_TIMEOUT_SECONDS
+                )
             except CommandFailed as failure:
                 problem = f"; the other nodes cannot be asked: {failure.message}"
             else:
@@ -122,7 +124,7 @@ class HistorySource:
             (state.get("uname") or "", pair)
             for state in states
             for pair in state.iter("nvpair")
-            if pair.get("name") == LOST
+            if pair.get("name") == LOST_FORKS_ATTRIBUTE
         ]
         return tuple(node for node, pair in reports if node != self.node and name in (pair.get("value") or "").split())
 
@@ -130,10 +132,14 @@ class HistorySource:
         """Return the CIB that `selector` names: "now", a fork, an entry's number or a time."""
         if selector == _NOW:
             return self.current_cib()
-        return Cib.parse(self.fork(selector).document) if FORK_NAME.fullmatch(selector) else self.entry(selector).cib
+        return (
+            Cib.parse(self.fetch_fork(selector).document)
+            if FORK_NAME.fullmatch(selector)
+            else self.find_entry(selector).cib
+        )
 
 
-@click.group(context_settings=_HELP, invoke_without_command=True)
+@click.group(context_settings=_HELP_SETTINGS, invoke_without_command=True)
 @click.option("--config", type=click.Path(dir_okay=False), help=CONFIG_HELP)
 @click.option(
     "-n", "count", type=click.IntRange(1), default=SHOWN_DEFAULT, show_default=True, help="How many entries to show."
@@ -153,8 +159,8 @@ def history(context: click.Context, config: str | None, count: int, everything: 
     source = HistorySource(config)
     if everything:
         source.history.read_all()
-    entries = source.history.changes if everything else source.history.latest(count)
-    forks = local_forks(source.state)
+    entries = source.history.changes if everything else source.history.latest_changes(count)
+    forks = local_forks(source.state_dir)
     if as_json:
         fork_dicts = [
             {"name": fork.name, "at": fork.at, "lost": fork.note is not None, "seen": not fork.is_unseen}
@@ -170,7 +176,7 @@ def history(context: click.Context, config: str | None, count: int, everything: 
     return 0
 
 
-@history.command(context_settings=_HELP)
+@history.command(context_settings=_HELP_SETTINGS)
 @click.argument("entry", nargs=-1, required=True)
 @click.option(
     "--xml", "as_xml", is_flag=True, help="Print the whole configuration as XML, for cibadmin and crm_simulate."
@@ -187,9 +193,9 @@ def show(config: str | None, entry: tuple[str, ...], as_xml: bool) -> int:
         print_document(source.select_cib(selector).serialize(pretty=True))
         return 0
     if FORK_NAME.fullmatch(selector):
-        fork = source.fork(selector)
+        fork = source.fetch_fork(selector)
         base = Cib.parse(fork.base) if fork.base else source.current_cib()
-        lines = difference(base, Cib.parse(fork.document))
+        lines = format_difference(base, Cib.parse(fork.document))
         heading = (
             "What was changed there and is not in the cluster"
             if fork.base
@@ -197,12 +203,17 @@ def show(config: str | None, entry: tuple[str, ...], as_xml: bool) -> int:
         )
         echo([f"{heading}:", *lines] if lines else [f"{selector} says the same as the present configuration"])
         return 0
-    history_entry = source.entry(selector)
-    echo([text.format_heading(history_entry), *(text.changes_of(history_entry) or ["(nothing that can be shown)"])])
+    history_entry = source.find_entry(selector)
+    echo(
+        [
+            text.format_heading(history_entry),
+            *(text.format_entry_diff(history_entry) or ["(nothing that can be shown)"]),
+        ]
+    )
     return 0
 
 
-@history.command(context_settings=_HELP)
+@history.command(context_settings=_HELP_SETTINGS)
 @click.argument("old")
 @click.argument("new", default=_NOW)
 @click.pass_obj
@@ -212,12 +223,12 @@ def diff(config: str | None, old: str, new: str) -> int:
 
     Without NEW, OLD is compared with the present configuration. The exit code is 1 if there is a difference."""
     source = HistorySource(config)
-    lines = difference(source.select_cib(old), source.select_cib(new))
+    lines = format_difference(source.select_cib(old), source.select_cib(new))
     echo(lines or ["Both are the same"])
     return 1 if lines else 0
 
 
-@history.command(context_settings=_HELP)
+@history.command(context_settings=_HELP_SETTINGS)
 @click.argument("entry", nargs=-1, required=True)
 @click.option(
     "--only",
@@ -241,40 +252,40 @@ def restore(
     try:
         source = HistorySource(config)
         if FORK_NAME.fullmatch(selector):
-            fork = source.fork(selector)
-            present, old_cib = source.live_cib(), Cib.parse(fork.document)
+            fork = source.fetch_fork(selector)
+            current_cib, old_cib = source.live_cib(), Cib.parse(fork.document)
             if whole or only or not fork.base:
-                target = restoring.with_past_configuration(present, old_cib, only)
+                target = restoring.with_past_configuration(current_cib, old_cib, only)
             else:
-                target = restoring.with_changes_of(present, Cib.parse(fork.base), old_cib)
+                target = restoring.merge_fork(current_cib, Cib.parse(fork.base), old_cib)
         else:
-            old_cib = source.entry(selector).cib
-            present = source.live_cib()
-            target = restoring.with_past_configuration(present, old_cib, only)
-        staged = restoring.stage_change(present, target, int(time.time()))
-        if staged is None:
+            old_cib = source.find_entry(selector).cib
+            current_cib = source.live_cib()
+            target = restoring.with_past_configuration(current_cib, old_cib, only)
+        staged_change = restoring.stage_change(current_cib, target, int(time.time()))
+        if staged_change is None:
             click.echo("Nothing to do: the configuration is like that already")
             return 0
-        planned_actions = restoring.preview_actions(staged.result, source.call.now())
-        show_change(staged.lines, planned_actions)
+        planned_actions = restoring.preview_actions(staged_change.result, source.call.now())
+        show_change(staged_change.diff_lines, planned_actions)
         if dry_run:
             return 0
         if not yes and not ask_confirmation():
             return 1
-        _commit(source, staged.patch)
+        _commit(source, staged_change.patch)
     except CibError as error:
         raise CommandFailed(Exit.DATAERR, f"{selector} cannot be read: {error}") from None
     click.echo("Done")
     return 0
 
 
-@history.command(context_settings=_HELP)
+@history.command(context_settings=_HELP_SETTINGS)
 @click.pass_obj
 @report_failures
 def drills(config: str | None) -> int:
     """List the failovers that were tested with `quorate drill`."""
     try:
-        past_drills = read_drills(HistorySource(config).state).drills
+        past_drills = read_drills(HistorySource(config).state_dir).drills
     except OSError as error:
         raise CommandFailed(Exit.INSUFFICIENT_PRIV, f"The record of drills cannot be read: {error.strerror}") from None
     echo(
@@ -284,7 +295,7 @@ def drills(config: str | None) -> int:
     return 0
 
 
-@history.command(context_settings=_HELP)
+@history.command(context_settings=_HELP_SETTINGS)
 @click.pass_obj
 @report_failures
 def updates(config: str | None) -> int:
@@ -292,8 +303,8 @@ def updates(config: str | None) -> int:
     with closing(open_backend(HistorySource(config).call)) as backend:
         update_history = backend.status().updates or Updates()
     runs = [
-        *update_history.earlier,
-        *([update_history.run] if update_history.run is not None and update_history.run.is_agreed else []),
+        *update_history.finished_runs,
+        *([update_history.run] if update_history.run is not None and update_history.run.is_approved else []),
     ]
     echo(
         [line for run in runs for line in text.format_update(run)]

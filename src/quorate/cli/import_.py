@@ -18,9 +18,9 @@ from quorate import __version__
 from quorate.base.locations import config_path, corosync_conf_path
 from quorate.core.doctor import Facts, Severity, examine
 from quorate.model.cib import Cib
-from quorate.model.migration import CannotImport, Difference
-from quorate.model.migration.configuration import differences, first_cib
-from quorate.model.migration.corosync import Imported, convert
+from quorate.model.migration import Difference, MigrationError
+from quorate.model.migration.configuration import build_first_cib, configuration_differences
+from quorate.model.migration.corosync import ImportedSettings, convert
 from quorate.model.migration.members import KnownMembers
 from quorate.model.sentences import say
 from quorate.model.settings import corosync as corosync_conf
@@ -30,7 +30,7 @@ from quorate.tools.failure import CommandFailed, Exit, fail
 from quorate.tools.invocation import from_process
 from quorate.tools.migration import old_cluster, steps
 from quorate.tools.node_files import is_local
-from quorate.tools.pacemaker_commands.crm_verify import findings
+from quorate.tools.pacemaker_commands.crm_verify import verify_cib
 
 STEPS = {
     "files": "read the old cluster, and write the files of this node",
@@ -43,11 +43,11 @@ STEPS = {
 class ImportPlan(msgspec.Struct, frozen=True, kw_only=True):
     """Everything that is derived from the old cluster's files, before anything is written."""
 
-    source: old_cluster.Source  # Pacemaker's CIB.
-    conversion: Imported  # The settings that were converted from corosync.conf.
-    first: Cib  # The CIB with which quorate starts.
-    key: str | None  # The text of the key file; None if none is written.
-    conf: Path  # The path of corosync.conf.
+    source: old_cluster.CibSource  # Pacemaker's CIB.
+    conversion: ImportedSettings  # The settings that were converted from corosync.conf.
+    initial_cib: Cib  # The CIB with which quorate starts.
+    key_text: str | None  # The text of the key file; None if none is written.
+    conf_path: Path  # The path of corosync.conf.
     notes: tuple[Difference, ...]  # What will be different under quorate.
 
 
@@ -115,22 +115,22 @@ def import_(
     try:
         if step == "files" or dry_run:
             if undo and not dry_run:
-                lines = steps.undo(steps.own_settings(target), target)
+                lines = steps.undo(steps.read_local_settings(target), target)
             else:
                 options = {"engine": engine, "key_file": key_file, "state_dir": state_dir, "run_dir": run_dir}
                 overrides = {name: value for name, value in options.items() if value and value != "heartbeat"}
                 plan = plan_import(
                     Path(corosync_conf) if corosync_conf else corosync_conf_path(), cib, node, overrides, target
                 )
-                lines = list(told(plan))
-                lines += shown(plan, target) if dry_run else write(plan, target, force)
+                lines = list(format_summary(plan))
+                lines += format_dry_run(plan, target) if dry_run else write_files(plan, target, force)
         elif step == "hold":
             lines = steps.hold(undo)
         elif step == "switch":
             lines = steps.switch(target, undo)
         else:
             lines = steps.manage(target, undo, force)
-    except (CommandFailed, CannotImport) as error:
+    except (CommandFailed, MigrationError) as error:
         code = error.code if isinstance(error, CommandFailed) else Exit.CONFIG
         return fail(code, str(error))
     click.echo("\n".join(lines))
@@ -140,7 +140,7 @@ def import_(
 def plan_import(conf: Path, cib: str | None, node: str, overrides: dict[str, str], target: Path) -> ImportPlan:
     """Read the files of Corosync and Pacemaker, and derive quorate's from them.
 
-    `overrides` holds top-level keys of quorate.toml. Raises CommandFailed, CannotImport.
+    `overrides` holds top-level keys of quorate.toml. Raises CommandFailed, MigrationError.
     """
     root = old_cluster.read_conf(conf)
     source = old_cluster.find_cib(from_process("quorate", []), cib)
@@ -148,35 +148,46 @@ def plan_import(conf: Path, cib: str | None, node: str, overrides: dict[str, str
         element.get("id", ""): element.get("uname", "")
         for element in source.cib.configuration.iterfind("nodes/node[@uname]")
     }
-    known = KnownMembers(names=names, resolve=old_cluster.resolve, source=str(conf))
+    known_members = KnownMembers(names=names, resolve=old_cluster.resolve, source=str(conf))
     cluster = next(
-        (p.get("value", "") for p in source.cib.configuration.iter("nvpair") if p.get("name") == "cluster-name"), ""
+        (
+            pair.get("value", "")
+            for pair in source.cib.configuration.iter("nvpair")
+            if pair.get("name") == "cluster-name"
+        ),
+        "",
     )
-    node_name = node or _own_name(root, known)
-    conversion = convert(root, known, node=node_name, cluster=cluster, extra_keys=overrides, target=str(target))
+    node_name = node or _local_node_name(root, known_members)
+    conversion = convert(root, known_members, node=node_name, cluster=cluster, extra_keys=overrides, target=str(target))
     engine = conversion.settings.engine
     if engine == "corosync":
         errors = [problem for problem in check_corosync_conf(conf, conversion) if problem.severity == "error"]
         if errors:
-            raise CannotImport(say("migration.corosync-unfit", problem=errors[0].said))
-    first = first_cib(
+            raise MigrationError(say("migration.corosync-unfit", problem=errors[0].said))
+    initial_cib = build_first_cib(
         source.cib, conversion.members, cluster=conversion.settings.cluster, version=__version__, engine=engine
     )
     key = None if engine == "corosync" else steps.key_text(root, conversion.settings.cluster)
     now = int(time.time())
-    notes = [*conversion.differences, *differences(source.cib, conversion.members, now), *_missing_agents(source.cib)]
-    return ImportPlan(source=source, conversion=conversion, first=first, key=key, conf=conf, notes=tuple(notes))
+    notes = [
+        *conversion.differences,
+        *configuration_differences(source.cib, conversion.members, now),
+        *_missing_agents(source.cib),
+    ]
+    return ImportPlan(
+        source=source, conversion=conversion, initial_cib=initial_cib, key_text=key, conf_path=conf, notes=tuple(notes)
+    )
 
 
-def check_corosync_conf(conf: Path, conversion: Imported) -> list[corosync_conf.ConfProblem]:
+def check_corosync_conf(conf: Path, conversion: ImportedSettings) -> list[corosync_conf.ConfProblem]:
     return corosync_conf.check(conf.read_text("utf-8", errors="replace"), conversion.settings, str(conf))
 
 
-def _own_name(root: corosync_conf.Section, known: KnownMembers) -> str:
+def _local_node_name(root: corosync_conf.Section, known_members: KnownMembers) -> str:
     """Return the name of the local node, identified by the host name or else by a local address."""
     from quorate.model.migration.members import members_of
 
-    members, _ = members_of(root, known)
+    members, _ = members_of(root, known_members)
     hostname = os.uname().nodename
     for name in (hostname, hostname.partition(".")[0]):
         if any(member.name == name for member in members):
@@ -188,7 +199,7 @@ def _own_name(root: corosync_conf.Section, known: KnownMembers) -> str:
 
 def _missing_agents(cib: Cib) -> Iterator[Difference]:
     """Yield one note for each agent that is not installed on this machine."""
-    missing: dict[str, list[str]] = {}
+    users_by_agent: dict[str, list[str]] = {}
     for primitive in cib.configuration.iterfind("resources//primitive"):
         standard, provider, kind = (primitive.get(name, "") for name in ("class", "provider", "type"))
         if not ((standard == "ocf" and provider) or (standard == "stonith" and kind.startswith("fence_"))):
@@ -196,12 +207,12 @@ def _missing_agents(cib: Cib) -> Iterator[Difference]:
             continue
         if agents.path_of(os.environ, standard, provider, kind) is None:
             name = f"{standard}:{provider}:{kind}" if provider else f"{standard}:{kind}"
-            missing.setdefault(name, []).append(primitive.get("id", ""))
-    for name, users in missing.items():
-        yield Difference(place=name, what=say("migration.agent-missing", resources=tuple(users)))
+            users_by_agent.setdefault(name, []).append(primitive.get("id", ""))
+    for name, users in users_by_agent.items():
+        yield Difference(place=name, consequence=say("migration.agent-missing", resources=tuple(users)))
 
 
-def told(plan: ImportPlan) -> Iterator[str]:
+def format_summary(plan: ImportPlan) -> Iterator[str]:
     """Yield the lines that say what was read, what will differ, and what must be fixed."""
     settings = plan.conversion.settings
     names = " ".join(node.name for node in settings.nodes)
@@ -211,7 +222,7 @@ def told(plan: ImportPlan) -> Iterator[str]:
         if primitive.get("class") != "stonith"
     )
     yield f"Cluster {settings.cluster}: nodes {names}; links: {len(settings.links)}; services: {services}. This is {settings.node}."
-    yield f"Read: {plan.conf}, {plan.source.name}."
+    yield f"Read: {plan.conf_path}, {plan.source.name}."
     if plan.notes:
         yield "\nDifferent here:"
         yield from (f"  {note}" for note in plan.notes)
@@ -222,42 +233,42 @@ def told(plan: ImportPlan) -> Iterator[str]:
 
 
 def _configuration_problems(plan: ImportPlan) -> Iterator[str]:
-    errors, _, _ = findings(plan.first.serialize(), time.time())
+    errors, _, _ = verify_cib(plan.initial_cib.serialize(), time.time())
     yield from errors
-    facts = Facts(settings=plan.conversion.settings, cib=plan.first, now=int(time.time()), tried=None)
+    facts = Facts(settings=plan.conversion.settings, cib=plan.initial_cib, now=int(time.time()), fencing_attempts=None)
     for finding in examine(facts).findings:
         if finding.severity >= Severity.UNSAFE:
-            yield f"{in_words(finding.what)}; {in_words(finding.remedy)} ({finding.code})"
+            yield f"{in_words(finding.problem)}; {in_words(finding.remedy)} ({finding.code})"
 
 
-def shown(plan: ImportPlan, target: Path) -> Sequence[str]:
+def format_dry_run(plan: ImportPlan, target: Path) -> Sequence[str]:
     """Return the lines of a dry run: what would be written, and all steps."""
     settings = plan.conversion.settings
     return [
         f"\n{target} would be:",
         *(f"  {line}".rstrip() for line in plan.conversion.text.splitlines()),
-        f"\n{settings.key_file} would be {'made of the key that Corosync has' if plan.key else 'missing: Corosync has none'}.",
+        f"\n{settings.key_file} would be {'made of the key that Corosync has' if plan.key_text else 'missing: Corosync has none'}.",
         f"{settings.state_dir}/cib would have the configuration of {plan.source.name}, in maintenance mode.",
         *_format_steps(plan),
         "\nNothing was changed.",
     ]
 
 
-def write(plan: ImportPlan, target: Path, forced: bool) -> Sequence[str]:
+def write_files(plan: ImportPlan, target: Path, force: bool) -> Sequence[str]:
     """Write the imported files, and return the lines to print. Raises CommandFailed, in which case nothing was written."""
     settings = plan.conversion.settings
     steps.check_writable(settings, target)
-    conflicts = list(steps.find_conflicts(settings, target, plan.conversion.text, plan.key))
-    if conflicts and not forced:
+    conflicts = list(steps.find_conflicts(settings, target, plan.conversion.text, plan.key_text))
+    if conflicts and not force:
         raise CommandFailed(Exit.EXISTS, f"{'; '.join(conflicts)}: --force replaces that (and keeps it as *.old)")
     try:
-        steps.write_state(settings, plan.source.cib, plan.first)
-        steps.write_settings(settings, target, plan.conversion.text, plan.key)
+        steps.write_state(settings, plan.source.cib, plan.initial_cib)
+        steps.write_settings(settings, target, plan.conversion.text, plan.key_text)
     except OSError as error:
         raise CommandFailed(
             Exit.CANTCREAT, f"{error.filename or target} cannot be written ({error.strerror}); revert it with --undo"
         ) from None
-    key = f", {settings.key_file}" if plan.key else ""
+    key = f", {settings.key_file}" if plan.key_text else ""
     return [
         f"\nWritten: {target}{key}, {settings.state_dir}/cib. Nothing was started or stopped.",
         *_format_steps(plan),
@@ -266,7 +277,7 @@ def write(plan: ImportPlan, target: Path, forced: bool) -> Sequence[str]:
 
 def _format_steps(plan: ImportPlan) -> Iterator[str]:
     rows = [("quorate import", "on every node: its files")]
-    if plan.key is None and plan.conversion.settings.engine == "heartbeat":
+    if plan.key_text is None and plan.conversion.settings.engine == "heartbeat":
         rows.append(("quorate keygen", f"on one node; copy {plan.conversion.settings.key_file} to the others"))
     rows += [(f"quorate import {name}", text) for name, text in STEPS.items() if name != "files"]
     yield "\nThe steps, in this order; each step of the import is reverted by the same command with --undo:"

@@ -11,7 +11,7 @@ from pathlib import Path
 import click
 
 from quorate.base.locations import config_path
-from quorate.model.files.toml import toml_text
+from quorate.model.files.toml import quote_toml_string
 from quorate.model.settings import BAUD_RATES, SerialLink, Settings, SettingsError, UdpLink
 from quorate.model.words import in_words
 from quorate.tools.failure import Exit, fail
@@ -20,7 +20,7 @@ from quorate.tools.node_files import write_atomically
 from quorate.tools.setup import corosync
 from quorate.tools.setup.check import examine_address
 
-EXAMPLE = "quorate init --cluster web --node n1=10.0.0.1 --node n2=10.0.0.2"
+USAGE_EXAMPLE = "quorate init --cluster web --node n1=10.0.0.1 --node n2=10.0.0.2"
 
 
 @click.command()
@@ -87,13 +87,13 @@ def init(
 
     With --engine corosync, it also writes Corosync's file and key."""
     if not cluster or not nodes:
-        return fail(Exit.USAGE, f"name the cluster and each node with its address, as in: {EXAMPLE}")
+        return fail(Exit.USAGE, f"name the cluster and each node with its address, as in: {USAGE_EXAMPLE}")
     target = config_path(config)
     if target.exists() and not force:
         return fail(Exit.EXISTS, f"{target} exists; use --force to replace it, or --config to write another")
     try:
         members = [_parse_node(text) for text in nodes]
-        cables = [_parse_serial(text) for text in serials]
+        serial_links = [_parse_serial(text) for text in serials]
     except ValueError as error:
         return fail(Exit.USAGE, str(error))
     names = [name for name, _ in members]
@@ -105,26 +105,26 @@ def init(
             Exit.USAGE,
             f"this machine's name, {this}, is not one of the nodes; say which one it is with --this " + "|".join(names),
         )
-    places = {"key_file": key_file, "state_dir": state_dir, "run_dir": run_dir}
+    path_options = {"key_file": key_file, "state_dir": state_dir, "run_dir": run_dir}
     text = format_initial_config(
         cluster=cluster,
-        this=this,
+        local_node=this,
         members=members,
-        cables=cables,
+        serial_links=serial_links,
         port=port,
         token_ms=token_ms,
         baud=int(baud),
-        paths={name: value for name, value in places.items() if value},
+        paths={name: value for name, value in path_options.items() if value},
         engine=engine,
     )
     try:
         settings = Settings.parse(text, str(target))
     except SettingsError as error:
-        for settings_error in error.mistakes:
+        for settings_error in error.problems:
             click.echo(f"error: {settings_error.key}: {in_words(settings_error.advice)}", err=True)
         return Exit.CONFIG
     if engine == "corosync":
-        code = corosync.write(settings, Path(corosync_conf) if corosync_conf else None, force)
+        code = corosync.write_corosync_files(settings, Path(corosync_conf) if corosync_conf else None, force)
         if code:
             return code
     try:
@@ -166,9 +166,9 @@ def _next_steps(settings: Settings) -> Iterator[str]:
 def format_initial_config(
     *,
     cluster: str,
-    this: str,
+    local_node: str,
     members: Sequence[tuple[str, Sequence[str]]],
-    cables: Sequence[dict[str, str]],
+    serial_links: Sequence[dict[str, str]],
     port: int,
     token_ms: int,
     baud: int,
@@ -180,17 +180,17 @@ def format_initial_config(
     Node ids (1, 2, ...) are written explicitly, so that changing an address does not change any id.
     """
     lines = [
-        f"cluster = {toml_text(cluster)}",
-        f"node = {toml_text(this)}  # the only line that differs from node to node",
+        f"cluster = {quote_toml_string(cluster)}",
+        f"node = {quote_toml_string(local_node)}  # the only line that differs from node to node",
     ]
-    lines += [f"{name} = {toml_text(value)}" for name, value in paths.items()]
+    lines += [f"{name} = {quote_toml_string(value)}" for name, value in paths.items()]
     if engine != "heartbeat":
-        lines.append(f"engine = {toml_text(engine)}")
+        lines.append(f"engine = {quote_toml_string(engine)}")
     lines.append(f"token_ms = {token_ms}")
     if len(members) == 2:
         lines += ["", "[quorum]", "two_node = true  # one of two may go on alone once the other is fenced"]
     for number, (name, _) in enumerate(members, start=1):
-        lines += ["", "[[nodes]]", f"name = {toml_text(name)}", f"id = {number}"]
+        lines += ["", "[[nodes]]", f"name = {quote_toml_string(name)}", f"id = {number}"]
     for network in range(max((len(addresses) for _, addresses in members), default=0)):
         table = {name: addresses[network] for name, addresses in members if network < len(addresses)}
         lines += [
@@ -201,14 +201,14 @@ def format_initial_config(
             f"port = {port}",
             f"addresses = {_format_inline_table(table)}",
         ]
-    for number, cable in enumerate(cables):
+    for number, serial_link in enumerate(serial_links):
         lines += [
             "",
             "[[links]]",
             f'name = "ser{number}"',
             'kind = "serial"',
             f"baud = {baud}",
-            f"devices = {_format_inline_table(cable)}",
+            f"devices = {_format_inline_table(serial_link)}",
         ]
     return "\n".join(lines) + "\n"
 
@@ -221,11 +221,15 @@ def _parse_node(text: str) -> tuple[str, list[str]]:
 
 
 def _parse_serial(text: str) -> dict[str, str]:
-    ends = dict(part.strip().split("=", 1) for part in text.split(",") if "=" in part)
-    if len(ends) != 2:
+    devices = dict(part.strip().split("=", 1) for part in text.split(",") if "=" in part)
+    if len(devices) != 2:
         raise ValueError(f"--serial {text}: write NODE=DEVICE,NODE=DEVICE with the two ends of the cable")
-    return ends
+    return devices
 
 
 def _format_inline_table(table: dict[str, str]) -> str:
-    return "{ " + ", ".join(f"{toml_text(key)} = {toml_text(value)}" for key, value in table.items()) + " }"
+    return (
+        "{ "
+        + ", ".join(f"{quote_toml_string(key)} = {quote_toml_string(value)}" for key, value in table.items())
+        + " }"
+    )

@@ -39,7 +39,7 @@ def invite(nodes: tuple[str, ...], minutes: int, port: int, config: str | None) 
         text = decode_file(path.read_bytes(), str(path))
         return run_invitation(settings, text, nodes, minutes, port)
     except SettingsError as error:
-        for setting_error in error.mistakes:
+        for setting_error in error.problems:
             click.echo(f"error: {setting_error}", err=True)
         return Exit.CONFIG
     except authkey.AuthKeyError as error:

@@ -24,7 +24,7 @@ from quorate.base.locations import config_path
 from quorate.model.messages import enrolment
 from quorate.model.settings import Settings, SettingsError
 from quorate.tools.clock_skew import CLOCK_SKEW_MS_MAX, format_duration
-from quorate.tools.enrolment.channel import TIMEOUT_SECONDS, EnrolmentChannel, OtherVersion, TalkBroken
+from quorate.tools.enrolment.channel import TIMEOUT_SECONDS, ChannelError, EnrolmentChannel, VersionMismatchError
 from quorate.tools.enrolment.keys import engine_files, installed_fingerprints, key_path
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.installation.layout import start_command
@@ -38,35 +38,39 @@ class JoinPlan(msgspec.Struct, frozen=True, kw_only=True):
 
     settings: Settings
     text: str  # The text of the new quorate.toml.
-    former: Settings | None = None  # The settings that are replaced, if they belong to another cluster.
+    replaced_settings: Settings | None = msgspec.field(
+        default=None, name="former"
+    )  # The settings that are replaced, if they belong to another cluster.
 
 
-class Wishes(msgspec.Struct, frozen=True, kw_only=True):
+class JoinOptions(msgspec.Struct, frozen=True, kw_only=True):
     """The options of `quorate join`."""
 
     target: Path  # The path of the quorate.toml to write.
     node: str = ""
     # Overrides for key_file, state_dir and run_dir; otherwise they are as on the inviting node.
-    places: Mapping[str, str]
+    path_overrides: Mapping[str, str]
     force: bool = False
 
 
-def plan_join(offer: enrolment.Configuration, options: Wishes, is_local: Callable[[str], bool], uname: str) -> JoinPlan:
+def plan_join(
+    offer: enrolment.Configuration, options: JoinOptions, is_local: Callable[[str], bool], hostname: str
+) -> JoinPlan:
     """Validate the offered configuration and plan what to write. Raises CommandFailed with the reason if it cannot be
     used.
     """
     try:
         source = Settings.parse(offer.text, "quorate.toml of the other node")
-        node = options.node or _local_node_name(source, offer.invited, is_local, uname)
+        node = options.node or _local_node_name(source, offer.invited, is_local, hostname)
         if source.id_of(node) is None:
             names = ", ".join(member.name for member in source.nodes)
             raise CommandFailed(Exit.NOSUCH, f"{node} is not a node of cluster {source.cluster}, which has {names}")
-        text = enrolment.text_for(offer.text, {"node": node, **options.places})
+        text = enrolment.rewrite_for_node(offer.text, {"node": node, **options.path_overrides})
         settings = Settings.parse(text, str(options.target))
     except SettingsError as error:
         raise CommandFailed(
             Exit.CONFIG,
-            f"the other node's file cannot be used here (is quorate of the same version?): {error.mistakes[0]}",
+            f"the other node's file cannot be used here (is quorate of the same version?): {error.problems[0]}",
         ) from None
     except ValueError as error:
         raise CommandFailed(Exit.CONFIG, f"in the other node's quorate.toml {error}; correct it there") from None
@@ -76,14 +80,24 @@ def plan_join(offer: enrolment.Configuration, options: Wishes, is_local: Callabl
             raise CommandFailed(
                 Exit.CANTCREAT, f"{path} cannot be written by this user; run as root, or name another place"
             )
-    former = _existing_settings(options.target)
-    if former is not None and former.cluster != settings.cluster and is_running(former):
-        raise CommandFailed(Exit.EXISTS, f"this node runs in cluster {former.cluster}; `quorate stop` it first")
-    conflicts = list(_foreign_files(settings, options.target, former, offer.keys))
+    existing_settings = _existing_settings(options.target)
+    if (
+        existing_settings is not None
+        and existing_settings.cluster != settings.cluster
+        and is_running(existing_settings)
+    ):
+        raise CommandFailed(
+            Exit.EXISTS, f"this node runs in cluster {existing_settings.cluster}; `quorate stop` it first"
+        )
+    conflicts = list(_foreign_files(settings, options.target, existing_settings, offer.keys))
     if conflicts and not options.force:
         raise CommandFailed(Exit.EXISTS, f"{'; '.join(conflicts)}: --force replaces that (and keeps it as *.old)")
     return JoinPlan(
-        settings=settings, text=text, former=former if former and former.cluster != settings.cluster else None
+        settings=settings,
+        text=text,
+        replaced_settings=existing_settings
+        if existing_settings and existing_settings.cluster != settings.cluster
+        else None,
     )
 
 
@@ -102,18 +116,20 @@ def check_clock(offer: enrolment.Configuration, wall_ms: int) -> None:
         )
 
 
-def _local_node_name(source: Settings, invited: tuple[str, ...], is_local: Callable[[str], bool], uname: str) -> str:
+def _local_node_name(
+    source: Settings, invited_nodes: tuple[str, ...], is_local: Callable[[str], bool], hostname: str
+) -> str:
     """Return the invited node that has an address of this machine. If there are several, the host name decides."""
-    candidates = enrolment.nodes_here(source, invited, is_local)
+    candidates = enrolment.local_nodes(source, invited_nodes, is_local)
     if len(candidates) == 1:
         return candidates[0]
-    if uname in candidates:
-        return uname
-    names = "|".join(candidates or invited)
+    if hostname in candidates:
+        return hostname
+    names = "|".join(candidates or invited_nodes)
     problem = (
         f"has the addresses of {' and '.join(candidates)}"
         if candidates
-        else f"has no address of {' or '.join(invited) or 'any invited node'}"
+        else f"has no address of {' or '.join(invited_nodes) or 'any invited node'}"
     )
     raise CommandFailed(Exit.USAGE, f"this machine {problem}; say which node it is with --node {names}")
 
@@ -125,11 +141,13 @@ def _existing_settings(target: Path) -> Settings | None:
         return None
 
 
-def _foreign_files(settings: Settings, target: Path, former: Settings | None, keys: tuple[str, ...]) -> Iterator[str]:
+def _foreign_files(
+    settings: Settings, target: Path, existing_settings: Settings | None, keys: tuple[str, ...]
+) -> Iterator[str]:
     """Yield a description of each existing file that does not belong to this cluster."""
-    if former is not None and former.cluster != settings.cluster:
-        yield f"{target} belongs to cluster {former.cluster}"
-    elif former is None and os.path.lexists(target):
+    if existing_settings is not None and existing_settings.cluster != settings.cluster:
+        yield f"{target} belongs to cluster {existing_settings.cluster}"
+    elif existing_settings is None and os.path.lexists(target):
         yield f"{target} exists and is not a usable configuration"
     key_file = key_path(settings)
     if os.path.lexists(key_file) and not set(installed_fingerprints(settings)) & set(keys):
@@ -148,30 +166,30 @@ def write_files(plan: JoinPlan, key: str, target: Path) -> None:
     """
     for path, content, mode in (*engine_files(plan.settings, key), (target, plan.text.encode(), 0o644)):
         if path.is_file() and path.read_bytes() != content:
-            old = path.with_name(f"{path.name}.old")
-            old.unlink(missing_ok=True)
-            os.link(path, old)
+            backup_path = path.with_name(f"{path.name}.old")
+            backup_path.unlink(missing_ok=True)
+            os.link(path, backup_path)
         write_atomically(path, content, mode)
 
 
-class _Elsewhere(Exception):
+class _WrongSourceAddress(Exception):
     """The code is valid only for addresses other than the one that this machine connected from."""
 
     def __init__(self, refusal: enrolment.Refusal) -> None:
-        super().__init__(refusal.why)
+        super().__init__(refusal.reason)
         self.addresses = refusal.addresses
 
 
-async def fetch(
-    address: str, port: int, code: bytes, decide: Callable[[enrolment.Configuration], JoinPlan], target: Path
+async def fetch_files(
+    address: str, port: int, code: bytes, make_plan: Callable[[enrolment.Configuration], JoinPlan], target: Path
 ) -> JoinPlan:
     """Fetch and write the files, and return the plan that was executed. Raises CommandFailed.
 
     If the source address is refused, retry from another local address for which the code is valid.
     """
     try:
-        return await _connect_and_fetch(address, port, code, decide, target, "")
-    except _Elsewhere as refusal:
+        return await _connect_and_fetch(address, port, code, make_plan, target, "")
+    except _WrongSourceAddress as refusal:
         source_address = next(
             (
                 candidate
@@ -183,8 +201,8 @@ async def fetch(
         if not source_address:
             raise CommandFailed(Exit.UNAVAILABLE, str(refusal)) from None
     try:
-        return await _connect_and_fetch(address, port, code, decide, target, source_address)
-    except _Elsewhere as refusal:
+        return await _connect_and_fetch(address, port, code, make_plan, target, source_address)
+    except _WrongSourceAddress as refusal:
         raise CommandFailed(Exit.UNAVAILABLE, str(refusal)) from None
 
 
@@ -192,7 +210,7 @@ async def _connect_and_fetch(
     address: str,
     port: int,
     code: bytes,
-    decide: Callable[[enrolment.Configuration], JoinPlan],
+    make_plan: Callable[[enrolment.Configuration], JoinPlan],
     target: Path,
     source_address: str,
 ) -> JoinPlan:
@@ -210,7 +228,7 @@ async def _connect_and_fetch(
                     f"{endpoint} cannot be reached ({error.strerror or error}); is the invitation over? See `quorate invite` there",
                 ) from None
             try:
-                return await _run_exchange(EnrolmentChannel(reader, writer), endpoint, code, decide, target)
+                return await _run_exchange(EnrolmentChannel(reader, writer), endpoint, code, make_plan, target)
             finally:
                 writer.close()
     except TimeoutError:
@@ -219,7 +237,7 @@ async def _connect_and_fetch(
         raise CommandFailed(
             Exit.INSUFFICIENT_PRIV, f"what answers at {endpoint} does not know the code; nothing was written"
         ) from None
-    except TalkBroken as error:
+    except ChannelError as error:
         raise CommandFailed(Exit.PROTOCOL, f"{endpoint}: {error}; nothing was written") from None
 
 
@@ -227,7 +245,7 @@ async def _run_exchange(
     channel: EnrolmentChannel,
     endpoint: str,
     code: bytes,
-    decide: Callable[[enrolment.Configuration], JoinPlan],
+    make_plan: Callable[[enrolment.Configuration], JoinPlan],
     target: Path,
 ) -> JoinPlan:
     """Run the joining side of the protocol: authenticate, check the offer, receive the key and write the files."""
@@ -235,45 +253,45 @@ async def _run_exchange(
         await channel.join(code)
         await channel.send(enrolment.Proof())
         offer = await channel.receive(enrolment.Configuration)
-    except OtherVersion:
+    except VersionMismatchError:
         raise
-    except TalkBroken:
+    except ChannelError:
         raise CommandFailed(
             Exit.INSUFFICIENT_PRIV,
             f"{endpoint} has not accepted the code; type the line again as `quorate invite` shows it there",
         ) from None
     if isinstance(offer, enrolment.Refusal):
-        raise _Elsewhere(offer)
+        raise _WrongSourceAddress(offer)
     try:
-        plan = decide(offer)
+        plan = make_plan(offer)
     except CommandFailed as failure:
-        await _tell(channel, _refusal(failure.message))
+        await _try_send(channel, _refusal(failure.message))
         raise
     await channel.send(enrolment.Choice(node=plan.settings.node))
     key = await channel.receive(enrolment.Key)
     if isinstance(key, enrolment.Refusal):
-        raise CommandFailed(Exit.NOSUCH, key.why)
+        raise CommandFailed(Exit.NOSUCH, key.reason)
     try:
         write_files(plan, key.text, target)
     except ValueError as error:
-        await _tell(channel, _refusal(str(error)))
+        await _try_send(channel, _refusal(str(error)))
         raise CommandFailed(Exit.PROTOCOL, f"{endpoint}: {error}; nothing was written") from None
     except OSError as error:
         problem = f"{error.filename2 or error.filename or target} cannot be written ({error.strerror})"
-        await _tell(channel, _refusal(problem))
+        await _try_send(channel, _refusal(problem))
         raise CommandFailed(Exit.CANTCREAT, f"{problem}; fix that, and invite this node again") from None
-    await _tell(channel, enrolment.Written())
+    await _try_send(channel, enrolment.Written())
     return plan
 
 
 def _refusal(reason: str) -> enrolment.Refusal:
     """Build a refusal, with the reason truncated to a size that the inviting node accepts."""
-    return enrolment.Refusal(why=reason.encode()[: enrolment.REQUEST_BYTES_MAX // 2].decode(errors="ignore"))
+    return enrolment.Refusal(reason=reason.encode()[: enrolment.REQUEST_BYTES_MAX // 2].decode(errors="ignore"))
 
 
-async def _tell(channel: EnrolmentChannel, message: enrolment.Message) -> None:
+async def _try_send(channel: EnrolmentChannel, message: enrolment.Message) -> None:
     """Send a message and ignore a broken connection. The local result stands even if the peer does not learn of it."""
-    with contextlib.suppress(TalkBroken):
+    with contextlib.suppress(ChannelError):
         await channel.send(message)
 
 
@@ -321,7 +339,7 @@ def join(
     standard input. Do not give it as an argument: every user of this machine could see it."""
     path_options = {"key_file": key_file, "state_dir": state_dir, "run_dir": run_dir}
     paths = {name: os.path.abspath(value) for name, value in path_options.items() if value}
-    options = Wishes(target=config_path(config), node=node, places=paths, force=force)
+    options = JoinOptions(target=config_path(config), node=node, path_overrides=paths, force=force)
     try:
         if not address:
             raise CommandFailed(
@@ -333,15 +351,15 @@ def join(
                 err=True,
             )
         try:
-            secret = enrolment.read_code(code or _prompt_for_code())
+            secret = enrolment.parse_code(code or _prompt_for_code())
         except ValueError as error:
             raise CommandFailed(Exit.USAGE, str(error)) from None
 
-        def decide(offer: enrolment.Configuration) -> JoinPlan:
+        def make_plan(offer: enrolment.Configuration) -> JoinPlan:
             check_clock(offer, int(time.time() * 1000))
             return plan_join(offer, options, is_local, os.uname().nodename)
 
-        plan = asyncio.run(fetch(address, port, secret, decide, options.target))
+        plan = asyncio.run(fetch_files(address, port, secret, make_plan, options.target))
     except CommandFailed as failure:
         click.echo(f"error: {failure.message}", err=True)
         return failure.code
@@ -359,20 +377,18 @@ def _prompt_for_code() -> str:
 
     Raises CommandFailed if there is none.
     """
-    typed: str = (
-        click.prompt("Code", hide_input=True, err=True) if sys.stdin.isatty() else sys.stdin.readline(_LINE_MAX)
-    )
-    if not typed.strip():
+    code: str = click.prompt("Code", hide_input=True, err=True) if sys.stdin.isatty() else sys.stdin.readline(_LINE_MAX)
+    if not code.strip():
         raise CommandFailed(
             Exit.USAGE,
             "there is no code on standard input; type the one that `quorate invite` (or `crm cluster invite`) shows on the other node",
         )
-    return typed
+    return code
 
 
 def _next_steps(plan: JoinPlan) -> Iterator[str]:
-    state = plan.settings.state_dir
-    if plan.former is not None and os.path.isdir(state) and os.listdir(state):
-        yield f"mv {state} {state}.old      what this node knew in cluster {plan.former.cluster} must not come along"
+    state_dir = plan.settings.state_dir
+    if plan.replaced_settings is not None and os.path.isdir(state_dir) and os.listdir(state_dir):
+        yield f"mv {state_dir} {state_dir}.old      what this node knew in cluster {plan.replaced_settings.cluster} must not come along"
     yield "quorate check       what this machine still lacks"
     yield start_command()

@@ -18,8 +18,8 @@ from quorate.model.reports import ExitCode
 
 from .wrapper import config_option
 
-_ANSWER_SECONDS = 10
-_FRAME_MAX = 1 << 20
+_TIMEOUT_SECONDS = 10
+_FRAME_BYTES_MAX = 1 << 20
 
 
 class _NoAnswer(Exception):
@@ -38,7 +38,7 @@ def key(what: str, config: str | None) -> int:
         return ExitCode.CONFIG
     request = engine_control.KeysReload() if what == "reload" else engine_control.KeysAsked()
     try:
-        answer = _ask(paths.engine_socket, request)
+        answer = _send_request(paths.engine_socket, request)
     except _NoAnswer as error:
         click.echo(str(error), err=True)
         return ExitCode.ERROR
@@ -57,39 +57,43 @@ def format_status(status: engine_control.KeyStatus) -> list[str]:
     """Return the lines that describe the state of the keys, and the next step of a key rotation. An epoch is a key's
     generation number.
     """
-    newest = status.accepts[0]
-    lines = [f"this node sends with epoch {status.sends} and accepts {' and '.join(map(str, status.accepts))}"]
+    newest_epoch = status.accepted_epochs[0]
+    lines = [
+        f"this node sends with epoch {status.sending_epoch} and accepts {' and '.join(map(str, status.accepted_epochs))}"
+    ]
     for peer in status.peers:
-        if not peer.is_heard:
+        if not peer.is_up:
             lines.append(f"{peer.peer} is not heard: it needs the same key file before it can come back")
-        elif peer.holds != newest:
-            lines.append(f"{peer.peer} sends with epoch {peer.sends}; epoch {newest} has not been seen on it")
+        elif peer.newest_epoch != newest_epoch:
+            lines.append(
+                f"{peer.peer} sends with epoch {peer.sending_epoch}; epoch {newest_epoch} has not been seen on it"
+            )
         else:
-            lines.append(f"{peer.peer} sends with epoch {peer.sends or peer.holds}")
-    reachable_peers = [peer for peer in status.peers if peer.is_heard]
-    if len(status.accepts) == 1:
+            lines.append(f"{peer.peer} sends with epoch {peer.sending_epoch or peer.newest_epoch}")
+    reachable_peers = [peer for peer in status.peers if peer.is_up]
+    if len(status.accepted_epochs) == 1:
         return lines
-    if status.leaving:
-        retiring = " and ".join(map(str, status.leaving))
+    if status.retiring_epochs:
+        retiring_epochs = " and ".join(map(str, status.retiring_epochs))
         lines.append(
-            f"epoch {retiring} is refused as soon as nobody that is heard sends with it: `quorate key reload` where it is used"
+            f"epoch {retiring_epochs} is refused as soon as nobody that is heard sends with it: `quorate key reload` where it is used"
         )
         return lines
-    if any(peer.holds != newest for peer in reachable_peers):
+    if any(peer.newest_epoch != newest_epoch for peer in reachable_peers):
         lines.append("next: copy the key file to those nodes and run `quorate key reload` there")
-    elif status.sends != newest:
+    elif status.sending_epoch != newest_epoch:
         lines.append("next: wait a moment; then, or if a node stays offline, `quorate keygen --finish`")
-    elif any(peer.sends != newest for peer in reachable_peers):
+    elif any(peer.sending_epoch != newest_epoch for peer in reachable_peers):
         lines.append("next: wait a moment; where it stays so, copy the key file there and run `quorate key reload`")
     else:
         lines.append("next: `quorate keygen --finish`, copy the file to every node, `quorate key reload` on each")
     return lines
 
 
-def _ask(path: Path, request: engine_control.ControlRequest) -> engine_control.ControlAnswer:
+def _send_request(path: Path, request: engine_control.ControlRequest) -> engine_control.ControlAnswer:
     """Send a request to the engine's socket and return the answer. Raises _NoAnswer."""
     try:
-        answer = exchange(path, engine_control.encode(request), max_bytes=_FRAME_MAX, seconds=_ANSWER_SECONDS)
+        answer = exchange(path, engine_control.encode(request), max_bytes=_FRAME_BYTES_MAX, seconds=_TIMEOUT_SECONDS)
         if answer is not None:
             return engine_control.decode_answer(answer)
     except NotRunning as error:

@@ -42,7 +42,7 @@ def keygen(path: str | None, force: bool, rotate: bool, finish: bool) -> int:
                 "one), the same for all nodes; change it while it runs with `corosync-cfgtool -R`",
             )
     except SettingsError as error:
-        for settings_error in error.mistakes:
+        for settings_error in error.problems:
             click.echo(f"error: {settings_error}", err=True)
         return fail(Exit.CONFIG, "so the place of the key is not known: correct that, or name the key file as PATH")
     if rotate or finish:
@@ -101,14 +101,14 @@ def _change_key(target: Path, finish: bool) -> int:
 
 def _write_keys(target: Path, keys: Sequence[authkey.AuthKey], success_message: str) -> int:
     try:
-        write_atomically(target, authkey.render(keys), mode=0o600)
+        write_atomically(target, authkey.format_key_file(keys), mode=0o600)
     except OSError as error:
         return fail(Exit.CANTCREAT, f"{target} cannot be written ({error.strerror}); run as root or name another place")
     click.echo(success_message)
     return Exit.OK
 
 
-def _reason_to_keep_old_key(target: Path, newest: int) -> str:
+def _reason_to_keep_old_key(target: Path, newest_epoch: int) -> str:
     """Return why the older key cannot be removed yet, or "" if it can.
 
     Nodes that lack the newer key still need the file with both keys. Nothing is checked if this node is not running or
@@ -123,14 +123,14 @@ def _reason_to_keep_old_key(target: Path, newest: int) -> str:
     status = running_status(settings)
     if status is None or not status.key_epoch:
         return ""
-    if status.key_epoch != newest:
-        return f"the engine has epoch {status.key_epoch} and not {newest}: run `quorate key reload` here, then wait for the others"
-    up = {node.name for node in status.nodes if node.in_view}
-    lagging_nodes = [name for name in status.keys_behind if name in up]
+    if status.key_epoch != newest_epoch:
+        return f"the engine has epoch {status.key_epoch} and not {newest_epoch}: run `quorate key reload` here, then wait for the others"
+    online_nodes = {node.name for node in status.nodes if node.in_view}
+    lagging_nodes = [name for name in status.keys_behind if name in online_nodes]
     if not lagging_nodes:
         return ""
     return (
-        f"{' '.join(lagging_nodes)} does not use epoch {newest} yet, and needs this file with both keys: copy it there and run "
+        f"{' '.join(lagging_nodes)} does not use epoch {newest_epoch} yet, and needs this file with both keys: copy it there and run "
         "`quorate key reload` there (`quorate key status` shows when all have it)"
     )
 
@@ -153,7 +153,7 @@ def _key_path() -> Path:
 
 def _next_epoch(target: Path) -> int:
     try:
-        newest = authkey.parse(target.read_text("ascii", "replace"), str(target))[0].epoch
+        newest_epoch = authkey.parse(target.read_text("ascii", "replace"), str(target))[0].epoch
     except (OSError, authkey.AuthKeyError):
         return 1
-    return authkey.next_epoch(newest)
+    return authkey.next_epoch(newest_epoch)

@@ -60,7 +60,7 @@ def _members(configuration: etree._Element) -> list[etree._Element]:
     return [node for node in configuration.findall("nodes/node") if node.get("type", "member") == "member"]
 
 
-def rehearsed(tree: etree._Element, nodes: Sequence[str], real_agents: bool) -> str:
+def adapt_for_lab(tree: etree._Element, nodes: Sequence[str], real_agents: bool) -> str:
     """Return the configuration as XML for the lab, with the lab's node ids and fence agent and, unless `real_agents`,
     dummy services.
     """
@@ -84,23 +84,23 @@ def _use_lab_fence_agent(primitive: etree._Element, nodes: Sequence[str]) -> Non
     agent are dropped.
     """
     primitive.set("type", FENCE_AGENT)
-    kept = {
+    parameters = {
         pair.get("name", ""): pair.get("value", "")
         for pair in primitive.findall("instance_attributes/nvpair")
         if pair.get("name") in _KEPT_FENCE_PARAMETERS
     }
     # It maps to plugs of the real device. In the lab, a plug is named after its node.
-    if "pcmk_host_map" in kept:
+    if "pcmk_host_map" in parameters:
         hosts = [
             entry.partition(":")[0].strip()
-            for entry in kept.pop("pcmk_host_map").replace(",", ";").split(";")
+            for entry in parameters.pop("pcmk_host_map").replace(",", ";").split(";")
             if entry.strip()
         ]
-        kept.setdefault("pcmk_host_list", " ".join(hosts))
-    if "pcmk_host_list" not in kept:
-        kept["pcmk_host_list"] = " ".join(nodes)
-        kept.pop("pcmk_host_check", None)
-    _replace_parameters(primitive, kept)
+        parameters.setdefault("pcmk_host_list", " ".join(hosts))
+    if "pcmk_host_list" not in parameters:
+        parameters["pcmk_host_list"] = " ".join(nodes)
+        parameters.pop("pcmk_host_check", None)
+    _replace_parameters(primitive, parameters)
 
 
 def _use_dummy_agent(primitive: etree._Element) -> None:
@@ -119,32 +119,34 @@ def _use_dummy_agent(primitive: etree._Element) -> None:
 def _replace_parameters(primitive: etree._Element, values: dict[str, str]) -> None:
     if "template" in primitive.attrib:
         del primitive.attrib["template"]
-    for old in primitive.findall("instance_attributes"):
-        primitive.remove(old)
+    for old_set in primitive.findall("instance_attributes"):
+        primitive.remove(old_set)
     if values:
-        owner = f"{primitive.get('id')}-laboratory"
-        new = etree.fromstring(f'<instance_attributes id="{owner}">{nvpairs(owner, values)}</instance_attributes>')
-        primitive.insert(0, new)
+        set_id = f"{primitive.get('id')}-laboratory"
+        new_set = etree.fromstring(
+            f'<instance_attributes id="{set_id}">{nvpairs(set_id, values)}</instance_attributes>'
+        )
+        primitive.insert(0, new_set)
 
 
 NAME_DEFAULT = "lab"
 T = TypeVar("T")
 # Options that several subcommands share.
-engines = click.option(
+engine_option = click.option(
     "--engine",
     type=click.Choice(sorted(demonstration.STACKS, reverse=True)),
     default="heartbeat",
     show_default=True,
     help="The group layer: the built-in one, or Corosync if it is installed.",
 )
-named = click.option("--name", default=NAME_DEFAULT, show_default=True, help="The name of the test cluster.")
+name_option = click.option("--name", default=NAME_DEFAULT, show_default=True, help="The name of the test cluster.")
 # --name for commands that act on an existing lab.
-chosen = click.option(
+existing_name_option = click.option(
     "--name", default=NAME_DEFAULT, help=f"The test cluster. Default: {NAME_DEFAULT}, else the only one that is up."
 )
 
 
-class _AsRoot(click.Command):
+class _RootCommand(click.Command):
     """A command that runs as root, in a user namespace if necessary. Showing its help needs no privileges."""
 
     def invoke(self, ctx: click.Context) -> object:
@@ -152,11 +154,11 @@ class _AsRoot(click.Command):
         return super().invoke(ctx)
 
 
-class _Laboratories(click.Group):
-    command_class = _AsRoot
+class _LabGroup(click.Group):
+    command_class = _RootCommand
 
 
-@click.group(cls=_Laboratories)
+@click.group(cls=_LabGroup)
 def lab() -> None:
     """Run test clusters on this machine, to try a configuration and to rehearse failures.
 
@@ -166,7 +168,7 @@ def lab() -> None:
 
 
 @lab.command()
-@named
+@name_option
 @click.option(
     "--nodes", help="The names of the nodes, separated by commas. Default: the nodes of the CIB, else n1,n2,n3."
 )
@@ -180,7 +182,7 @@ def lab() -> None:
     is_flag=True,
     help="Run the real services of --cib, and let all services change the files of this machine.",
 )
-@engines
+@engine_option
 def up(name: str, nodes: str | None, cib: Path | None, real_agents: bool, engine: str) -> None:
     """Start a test cluster. With --cib it uses your own configuration, otherwise it has only a fence device.
 
@@ -194,7 +196,7 @@ def up(name: str, nodes: str | None, cib: Path | None, real_agents: bool, engine
     fail_on_problem(needs() or stack.missing())
 
     def start() -> None:
-        text = None if configuration is None else rehearsed(configuration, names, real_agents)
+        text = None if configuration is None else adapt_for_lab(configuration, names, real_agents)
         plan = dataclasses.replace(
             stack.plan(names, two_node=len(names) == 2, as_real=True), is_guarded=not real_agents
         )
@@ -222,12 +224,15 @@ def up(name: str, nodes: str | None, cib: Path | None, real_agents: bool, engine
 def _print_next_steps(name: str, plan: Plan) -> None:
     addresses = ", ".join(f"{node} is {plan.address(node)}" for node in plan.nodes)
     click.echo(f"The laboratory {name} is up: {addresses}, and {FLOATING} is free for a service. Look around with:")
-    option, first = "" if name == NAME_DEFAULT else f" --name {name}", plan.nodes[0]
+    option, first_node = "" if name == NAME_DEFAULT else f" --name {name}", plan.nodes[0]
     hints = (
-        (f"enter{option} {first}", "a shell on the node: crm status, crm configure edit, ..."),
-        (f"enter{option} {first} curl {FLOATING}", "asks a web server at that address, which only the nodes reach"),
-        (f"cut{option} {first}", "its network cables; heal: plugged in again"),
-        (f"off{option} {first}", "its power is cut; on: it boots"),
+        (f"enter{option} {first_node}", "a shell on the node: crm status, crm configure edit, ..."),
+        (
+            f"enter{option} {first_node} curl {FLOATING}",
+            "asks a web server at that address, which only the nodes reach",
+        ),
+        (f"cut{option} {first_node}", "its network cables; heal: plugged in again"),
+        (f"off{option} {first_node}", "its power is cut; on: it boots"),
         (f"down{option}", "ends the laboratory"),
     )
     width = max(len(arguments) for arguments, _ in hints)
@@ -239,25 +244,25 @@ def _print_next_steps(name: str, plan: Plan) -> None:
 def list_() -> None:
     """List the running test clusters and their nodes."""
     fail_on_problem(needs())
-    up = left_up()
-    for name in up:
+    running_labs = left_up()
+    for name in running_labs:
         laboratory = _call_or_fail(lambda name=name: Laboratory.named(name))  # type: ignore[misc]
         states = laboratory.order("state")["nodes"]
         click.echo(
             f"{name}: " + ", ".join(f"{node} {_format_state(state, laboratory.plan)}" for node, state in states.items())
         )
         laboratory.leave()
-    if not up:
+    if not running_labs:
         click.echo(f"No laboratory is up: start one with `{typed()} lab up`", err=True)
 
 
 def _format_state(state: dict[str, Any], plan: Plan) -> str:
-    cut = " and ".join(plan.networks[number] for number in state["cut"])
-    return ("on" if state["on"] else "off") + (f" (unplugged: {cut})" if cut else "")
+    unplugged_networks = " and ".join(plan.networks[number] for number in state["cut"])
+    return ("on" if state["on"] else "off") + (f" (unplugged: {unplugged_networks})" if unplugged_networks else "")
 
 
 @lab.command(context_settings={"ignore_unknown_options": True, "allow_interspersed_args": False})
-@chosen
+@existing_name_option
 @click.argument("node")
 @click.argument("command", nargs=-1, type=click.UNPROCESSED)
 def enter(name: str, node: str, command: tuple[str, ...]) -> None:
@@ -279,7 +284,7 @@ def _add_node_command(name: str, help: str, message: str, operation: Callable[[L
     """Register a subcommand that applies `operation` to each given node and prints `message` for it."""
 
     @lab.command(name, help=help)
-    @chosen
+    @existing_name_option
     @click.argument("nodes", metavar="NODE...", nargs=-1, required=True)
     def command(name: str, nodes: tuple[str, ...]) -> None:
         laboratory = _open_laboratory(name, *nodes)
@@ -313,7 +318,7 @@ _add_node_command(
 
 
 @lab.command()
-@named
+@name_option
 def down(name: str) -> None:
     """Stop a test cluster and delete everything that belongs to it."""
     _open_laboratory(name).close()
@@ -322,13 +327,13 @@ def down(name: str) -> None:
 
 def _open_laboratory(name: str, *nodes: str) -> Laboratory:
     fail_on_problem(needs())
-    up = left_up()
-    if nodes and name == NAME_DEFAULT and len(up) == 1:
-        name = up[0]  # It is the only one that can be meant.
+    running_labs = left_up()
+    if nodes and name == NAME_DEFAULT and len(running_labs) == 1:
+        name = running_labs[0]  # It is the only one that can be meant.
     laboratory = _call_or_fail(lambda: Laboratory.named(name))
-    if unknown := next((node for node in nodes if node not in laboratory.plan.nodes), None):
+    if unknown_node := next((node for node in nodes if node not in laboratory.plan.nodes), None):
         raise click.UsageError(
-            f"there is no node {unknown} in the laboratory {name}, but {', '.join(laboratory.plan.nodes)}"
+            f"there is no node {unknown_node} in the laboratory {name}, but {', '.join(laboratory.plan.nodes)}"
         )
     return laboratory
 

@@ -14,15 +14,15 @@ from pathlib import Path
 import click
 import msgspec
 
-from quorate.core.doctor import cost_of_leaving
+from quorate.core.doctor import impact_of_leaving
 from quorate.model.cib import Cib
-from quorate.model.cib.node_names import mentions
+from quorate.model.cib.node_names import node_references
 from quorate.model.messages import peer_requests
 from quorate.model.messages.peer_requests import SeeOut
 from quorate.model.settings import changes as change
 from quorate.model.untrusted import decode_msgpack
 from quorate.model.words import in_words
-from quorate.tools.changes.cluster import ChangedCluster
+from quorate.tools.changes.cluster import SettingsClient
 from quorate.tools.changes.fitness import environment_of
 from quorate.tools.changes.proposal import ChangeOptions, ask_confirmation, change_command, propose
 from quorate.tools.failure import CommandFailed, Exit
@@ -35,7 +35,7 @@ _LEFT_SUFFIX = ".left"  # appended to the names of quorate.toml and the key file
 @click.command()
 @click.option("--forget", is_flag=True, help="Required: it confirms that the node leaves for good.")
 @change_command
-def leave(cluster: ChangedCluster, wishes: ChangeOptions, forget: bool) -> int:
+def leave(cluster: SettingsClient, wishes: ChangeOptions, forget: bool) -> int:
     """Remove this node from the cluster for good.
 
     Its services move to other nodes, quorate stops here, and the other nodes delete this node from their list."""
@@ -44,51 +44,51 @@ def leave(cluster: ChangedCluster, wishes: ChangeOptions, forget: bool) -> int:
         raise CommandFailed(
             Exit.USAGE, "`quorate stop` leaves until the next start; `quorate leave --forget` leaves for good"
         )
-    agreed = change.remove_node(cluster.agreed, local_node)
-    others = [name for name in cluster.online_nodes if name != local_node]
-    if not others:
+    new_settings = change.remove_node(cluster.agreed, local_node)
+    other_nodes = [name for name in cluster.online_nodes if name != local_node]
+    if not other_nodes:
         raise CommandFailed(
             Exit.TEMPFAIL, f"no other node is up that could take {local_node} out of the list; start one first"
         )
-    propose(cluster, msgspec.structs.replace(wishes, dry_run=True), agreed)
+    propose(cluster, msgspec.structs.replace(wishes, dry_run=True), new_settings)
     _check_impact(cluster, local_node, wishes.force)
     if wishes.dry_run or not ask_confirmation(wishes, f"Does {local_node} leave the cluster for good?"):
         return Exit.OK
-    click.echo(f"{others[0]} empties and stops {local_node}, and takes it out of the list ...")
-    _request_removal(cluster, SeeOut(node=local_node, force=wishes.force), others[0])
+    click.echo(f"{other_nodes[0]} empties and stops {local_node}, and takes it out of the list ...")
+    _request_removal(cluster, SeeOut(node=local_node, force=wishes.force), other_nodes[0])
     for path in (cluster.path, Path(cluster.settings.key_file)):
         if path.exists():
             os.replace(path, path.with_name(path.name + _LEFT_SUFFIX))
     click.echo(
-        f"{local_node} has left. `quorate node list` on {others[0]} shows who stays. "
+        f"{local_node} has left. `quorate node list` on {other_nodes[0]} shows who stays. "
         f"{cluster.path} is {cluster.path.name}{_LEFT_SUFFIX} here."
     )
     return Exit.OK
 
 
-def _check_impact(cluster: ChangedCluster, local_node: str, forced: bool) -> None:
+def _check_impact(cluster: SettingsClient, local_node: str, force: bool) -> None:
     """Warn about the impact of this node leaving. Raises CommandFailed if it would affect services and --force is not
     given.
     """
     status = cluster.status()
     cib = Cib.parse(status.cib or b"")
-    cost = cost_of_leaving(cib, status, cluster.settings, [local_node], int(time.time()))
-    if cost.services and not forced:
+    cost = impact_of_leaving(cib, status, cluster.settings, [local_node], int(time.time()))
+    if cost.services and not force:
         raise CommandFailed(Exit.UNSAFE, f"{in_words(cost.message)}; nothing was done; --force leaves all the same")
     if cost.services:
         click.echo(f"warning: {in_words(cost.message)}", err=True)
-    for mention in mentions(cib, local_node):
-        if mention.is_meant:
+    for mention in node_references(cib, local_node):
+        if mention.is_certain:
             click.echo(f"warning: {in_words(mention.what)} {mention.id} still names {local_node}", err=True)
 
 
-def _request_removal(cluster: ChangedCluster, request: SeeOut, peer: str) -> None:
+def _request_removal(cluster: SettingsClient, request: SeeOut, peer: str) -> None:
     """Ask `peer` to remove this node, and wait until the cluster stack has stopped here.
 
     Raises CommandFailed with the peer's objection, if it has one.
     """
     try:
-        outcome = ask_peers(environment_of(cluster.settings), request, (peer,), seconds=LEAVE_TIMEOUT_S)
+        outcome = ask_peers(environment_of(cluster.settings), request, (peer,), timeout_seconds=LEAVE_TIMEOUT_S)
     except CommandFailed as failure:
         if failure.code in (Exit.INSUFFICIENT_PRIV, Exit.UNAVAILABLE):
             raise

@@ -8,7 +8,7 @@ import click
 
 from quorate.model.settings import SerialLink
 from quorate.model.settings import changes as change
-from quorate.tools.changes.cluster import ChangedCluster, known_settings, link_endpoint, show_table
+from quorate.tools.changes.cluster import SettingsClient, link_endpoint, load_settings_and_status, show_table
 from quorate.tools.changes.proposal import ChangeOptions, change_command, propose, run_reporting_errors
 from quorate.tools.failure import Exit
 from quorate.tools.staging import config_option
@@ -32,15 +32,15 @@ def list_links(as_json: bool, config: str | None) -> int:
 
 
 def _rows(config: str | None) -> list[dict[str, object]]:
-    agreed, _ = known_settings(config)
+    cluster_settings, _ = load_settings_and_status(config)
     return [
         {
-            "link": each.name,
-            "kind": each.kind,
-            "port": "-" if isinstance(each, SerialLink) else each.port,
-            **{node.name: link_endpoint(each, node.name) for node in agreed.nodes},
+            "link": entry.name,
+            "kind": entry.kind,
+            "port": "-" if isinstance(entry, SerialLink) else entry.port,
+            **{node.name: link_endpoint(entry, node.name) for node in cluster_settings.nodes},
         }
-        for each in agreed.links
+        for entry in cluster_settings.links
     ]
 
 
@@ -48,7 +48,7 @@ def _rows(config: str | None) -> list[dict[str, object]]:
 @click.argument("name")
 @click.argument("ends", metavar="NODE=ADDRESS... [port=NUMBER ...]", nargs=-1, required=True)
 @change_command
-def add_link(cluster: ChangedCluster, wishes: ChangeOptions, name: str, ends: Sequence[str]) -> int:
+def add_link(cluster: SettingsClient, wishes: ChangeOptions, name: str, ends: Sequence[str]) -> int:
     """Add the link NAME.
 
     Give an address (or a serial device) for each node. You can also set port=, kind=, group=, ttl= and baud=."""
@@ -60,7 +60,7 @@ def add_link(cluster: ChangedCluster, wishes: ChangeOptions, name: str, ends: Se
 @click.argument("name")
 @click.argument("ends", metavar="NODE=ADDRESS... [port=NUMBER ...]", nargs=-1, required=True)
 @change_command
-def change_link(cluster: ChangedCluster, wishes: ChangeOptions, name: str, ends: Sequence[str]) -> int:
+def change_link(cluster: SettingsClient, wishes: ChangeOptions, name: str, ends: Sequence[str]) -> int:
     """Change the addresses or the port of the link NAME."""
     propose(cluster, wishes, change.change_link(cluster.agreed, name, *_parse_link_args(ends)))
     return Exit.OK
@@ -69,7 +69,7 @@ def change_link(cluster: ChangedCluster, wishes: ChangeOptions, name: str, ends:
 @link.command("remove")
 @click.argument("name")
 @change_command
-def remove_link(cluster: ChangedCluster, wishes: ChangeOptions, name: str) -> int:
+def remove_link(cluster: SettingsClient, wishes: ChangeOptions, name: str) -> int:
     """Remove the link NAME."""
     propose(cluster, wishes, change.remove_link(cluster.agreed, name))
     return Exit.OK

@@ -13,7 +13,7 @@ from typing import NoReturn
 
 import click
 
-from .wrapper import carry_out
+from .wrapper import run_and_exit
 
 # name -> (module, attribute, one line of help)
 SUBCOMMANDS: dict[str, tuple[str, str, str]] = {
@@ -208,9 +208,9 @@ def quorate() -> None:
 
 def main(arguments: Sequence[str] | None = None) -> NoReturn:
     """Entry point of the console script."""
-    words = sys.argv[1:] if arguments is None else arguments
+    args = sys.argv[1:] if arguments is None else arguments
     # `quorate claim` keeps the umask: it creates no file, and the command that it runs inherits the umask.
-    carry_out(quorate, arguments, keeps_umask="claim" in words[:1])
+    run_and_exit(quorate, arguments, keeps_umask="claim" in args[:1])
 
 
 if __name__ == "__main__":

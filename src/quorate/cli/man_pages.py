@@ -23,11 +23,13 @@ from quorate.tools.shell import levels
 
 from .main import SUBCOMMANDS
 
-SECTION = 8
-_USAGE_LINE = lazy_pattern(r"^\s+-(\w)(?:, --([\w-]+))?(?:[ =]([A-Z]+|<[^>]+>))?(?:\s{2,}|\t| (?=select))(\S.*)$")
-_IN_BRACKETS = lazy_pattern(r"\[-(\w+)[\] ]")
-_LONG_LINE = lazy_pattern(r"^\s+--([\w-]+)(?:[ =]([A-Z]+))?\s{2,}(\S.*)$")
-HELP = CommandOption(names=("?", "help"), text="Show help options", group="Help Options")
+MAN_SECTION = 8
+_SHORT_OPTION_LINE = lazy_pattern(
+    r"^\s+-(\w)(?:, --([\w-]+))?(?:[ =]([A-Z]+|<[^>]+>))?(?:\s{2,}|\t| (?=select))(\S.*)$"
+)
+_BRACKETED_FLAGS = lazy_pattern(r"\[-(\w+)[\] ]")
+_LONG_OPTION_LINE = lazy_pattern(r"^\s+--([\w-]+)(?:[ =]([A-Z]+))?\s{2,}(\S.*)$")
+HELP_OPTION = CommandOption(names=("?", "help"), help_text="Show help options", group="Help Options")
 ENVIRONMENT = (
     ("CIB_file", "a file with a configuration to work on instead of the cluster"),
     ("CIB_shadow", "name of a shadow configuration to work on"),
@@ -42,8 +44,8 @@ class Page(msgspec.Struct, frozen=True, kw_only=True):
     summary: str
     usage: str
     options: tuple[CommandOption, ...]
-    words: dict[str, str]  # first-level subcommands: name -> summary
-    behind: dict[str, dict[str, str]]  # second-level subcommands: first-level name -> name -> summary
+    subcommands: dict[str, str]  # first-level subcommands: name -> summary
+    nested_subcommands: dict[str, dict[str, str]]  # second-level subcommands: first-level name -> name -> summary
     details: tuple[tuple[str, str], ...] = ()  # paragraphs of the COMMANDS section, as (heading, text)
     notes: str = ""
 
@@ -59,14 +61,14 @@ def _page(name: str) -> Page:
     module = command_module(name)
     table = getattr(module, "TABLE", None)
     if isinstance(table, OptionTable):
-        shown = tuple(option for option in table.options if not option.hidden)
+        visible_options = tuple(option for option in table.options if not option.hidden)
         return Page(
             name=name,
             summary=table.summary,
             usage=table.usage,
-            options=(*shown, HELP),
-            words={},
-            behind={},
+            options=(*visible_options, HELP_OPTION),
+            subcommands={},
+            nested_subcommands={},
             notes=table.notes,
         )
     return Page(
@@ -74,39 +76,39 @@ def _page(name: str) -> Page:
         summary="What the group layer knows, in Corosync's words",
         usage="[options]",
         options=tuple(_usage_options(module.USAGE)),
-        words={},
-        behind={},
+        subcommands={},
+        nested_subcommands={},
     )
 
 
 def _usage_options(text: str) -> Iterator[CommandOption]:
     for line in text.splitlines():
-        if match := _USAGE_LINE.match(line):
+        if match := _SHORT_OPTION_LINE.match(line):
             names = tuple(name for name in (match[1], match[2]) if name)
-            yield CommandOption(names=names, text=match[4], value=(match[3] or "").strip("<>"))
-        elif match := _LONG_LINE.match(line):
-            yield CommandOption(names=(match[1],), text=match[3], value=match[2] or "")
-    described_flags = {match[1] for line in text.splitlines() if (match := _USAGE_LINE.match(line))}
-    for flag in dict.fromkeys("".join(_IN_BRACKETS.findall(text))):
+            yield CommandOption(names=names, help_text=match[4], metavar=(match[3] or "").strip("<>"))
+        elif match := _LONG_OPTION_LINE.match(line):
+            yield CommandOption(names=(match[1],), help_text=match[3], metavar=match[2] or "")
+    described_flags = {match[1] for line in text.splitlines() if (match := _SHORT_OPTION_LINE.match(line))}
+    for flag in dict.fromkeys("".join(_BRACKETED_FLAGS.findall(text))):
         if flag not in described_flags:
-            yield CommandOption(names=(flag,), text=f"See the usage, -{flag}")
+            yield CommandOption(names=(flag,), help_text=f"See the usage, -{flag}")
 
 
 def _crm_page() -> Page:
     from quorate.tools.shell.main import USAGE
 
-    root = levels.level(levels.ROOT)
-    subcommands = {name: levels.level(name).summary for name in levels.top_levels()}
+    root = levels.load_level(levels.ROOT)
+    subcommands = {name: levels.load_level(name).summary for name in levels.top_levels()}
     subcommands |= {command.name: command.summary for command in root.commands if not command.hidden}
     nested_subcommands, details = {}, []
     for name in levels.top_levels():
-        level = levels.level(name)
-        shown = [command for command in level.commands if not command.hidden]
+        level = levels.load_level(name)
+        visible_commands = [command for command in level.commands if not command.hidden]
         nested_subcommands[name] = {
-            alias: command.summary for command in shown for alias in (command.name, *command.aliases)
+            alias: command.summary for command in visible_commands for alias in (command.name, *command.aliases)
         }
-        nested_subcommands[name] |= {below: levels.level(below).summary for below in level.sublevels}
-        for command in shown:
+        nested_subcommands[name] |= {sublevel: levels.load_level(sublevel).summary for sublevel in level.sublevels}
+        for command in visible_commands:
             example = f" Example: crm {command.example}" if command.example else ""
             details.append((f"{name} {command.name} {command.usage}".rstrip(), f"{command.summary}.{example}"))
     return Page(
@@ -114,8 +116,8 @@ def _crm_page() -> Page:
         summary="The shell of the cluster",
         usage="[OPTION ...] [LEVEL ...] [COMMAND [ARGUMENT ...]]",
         options=tuple(_usage_options(USAGE)),
-        words=subcommands,
-        behind=nested_subcommands,
+        subcommands=subcommands,
+        nested_subcommands=nested_subcommands,
         details=tuple(details),
     )
 
@@ -124,29 +126,29 @@ def _quorate_page() -> Page:
     commands = SUBCOMMANDS
     subcommands = {name: text for name, (_, _, text) in commands.items()}
     nested_subcommands = {
-        name: below
+        name: children
         for name, (module, attribute, _) in commands.items()
-        if (below := _subcommands_of(module, attribute))
+        if (children := _subcommands_of(module, attribute))
     }
     details = [
         detail
         for name, text in subcommands.items()
         for detail in (
             (name, text),
-            *((f"{name} {below}", help) for below, help in nested_subcommands.get(name, {}).items()),
+            *((f"{name} {children}", help) for children, help in nested_subcommands.get(name, {}).items()),
         )
     ]
     options = (
-        CommandOption(names=("h", "help"), text="Show help options"),
-        CommandOption(names=("V", "version"), text="Display the version"),
+        CommandOption(names=("h", "help"), help_text="Show help options"),
+        CommandOption(names=("V", "version"), help_text="Display the version"),
     )
     return Page(
         name="quorate",
         summary="Run and administer a high-availability cluster",
         usage="[OPTION ...] COMMAND [ARGUMENT ...]",
         options=options,
-        words=subcommands,
-        behind=nested_subcommands,
+        subcommands=subcommands,
+        nested_subcommands=nested_subcommands,
         details=tuple(details),
     )
 
@@ -158,11 +160,11 @@ def _subcommands_of(module: str, attribute: str) -> dict[str, str]:
 
 
 def format_man_page(page: Page) -> str:
-    first, _, rest = page.summary.partition("\n")
+    first_line, _, rest = page.summary.partition("\n")
     lines = [
-        f'.TH {_escape_roff(page.name).upper()} {SECTION} "" quorate "Cluster administration"',
+        f'.TH {_escape_roff(page.name).upper()} {MAN_SECTION} "" quorate "Cluster administration"',
         ".SH NAME",
-        f"{_escape_roff(page.name)} \\- {_escape_roff(first)}",
+        f"{_escape_roff(page.name)} \\- {_escape_roff(first_line)}",
         ".SH SYNOPSIS",
         f".B {_escape_roff(page.name)}",
         _escape_roff(page.usage),
@@ -171,8 +173,8 @@ def format_man_page(page: Page) -> str:
         lines += [".SH DESCRIPTION", _escape_roff(" ".join(rest.split()))]
     if page.details:
         lines.append(".SH COMMANDS")
-        for head, text in page.details:
-            lines += [".TP", f".B {_escape_roff(head)}", _escape_roff(text)]
+        for heading, text in page.details:
+            lines += [".TP", f".B {_escape_roff(heading)}", _escape_roff(text)]
     lines.append(".SH OPTIONS")
     group = ""
     for option in page.options:
@@ -182,7 +184,7 @@ def format_man_page(page: Page) -> str:
         lines += [
             ".TP",
             f".B {_escape_roff(', '.join(_format_spellings(option)))}",
-            _escape_roff(" ".join(option.text.split())),
+            _escape_roff(" ".join(option.help_text.split())),
         ]
     lines.append(".SH ENVIRONMENT")
     for name, text in ENVIRONMENT:
@@ -200,14 +202,14 @@ def format_man_page(page: Page) -> str:
 
 def _format_spellings(option: CommandOption) -> list[str]:
     """Return the option as in `-N NODE` and `--node=NODE`, without legacy aliases."""
-    shorts = [f"-{n}" + (f" {option.value}" if option.value else "") for n in option.names if len(n) == 1][:1]
-    longs = [f"--{n}" + (f"={option.value}" if option.value else "") for n in option.names if len(n) > 1][:1]
+    shorts = [f"-{n}" + (f" {option.metavar}" if option.metavar else "") for n in option.names if len(n) == 1][:1]
+    longs = [f"--{n}" + (f"={option.metavar}" if option.metavar else "") for n in option.names if len(n) > 1][:1]
     return [*shorts, *longs]
 
 
 def _escape_roff(text: str) -> str:
-    plain = text.replace("\\", "\\e").replace("-", "\\-")
-    return f"\\&{plain}" if plain.startswith((".", "'")) else plain
+    escaped = text.replace("\\", "\\e").replace("-", "\\-")
+    return f"\\&{escaped}" if escaped.startswith((".", "'")) else escaped
 
 
 def _flags(page: Page) -> list[str]:
@@ -228,7 +230,7 @@ def format_bash_completion(page: Page) -> str:
         f'        -*) COMPREPLY=($(compgen -W "{" ".join(_flags(page))}" -- "$cur")); return ;;',
         "    esac",
     ]
-    if page.words:
+    if page.subcommands:
         lines += [
             "    local i=1 first=",
             "    while [ $i -lt $COMP_CWORD ]; do",
@@ -236,9 +238,9 @@ def format_bash_completion(page: Page) -> str:
             "        i=$((i + 1))",
             "    done",
             "    case $first in",
-            f'        "") COMPREPLY=($(compgen -W "{" ".join(page.words)}" -- "$cur")) ;;',
+            f'        "") COMPREPLY=($(compgen -W "{" ".join(page.subcommands)}" -- "$cur")) ;;',
         ]
-        for name, subcommands in page.behind.items():
+        for name, subcommands in page.nested_subcommands.items():
             lines.append(
                 f'        {name}) [ $COMP_CWORD -eq $((i + 1)) ] && COMPREPLY=($(compgen -W "{" ".join(subcommands)}" -- "$cur")) ;;'
             )
@@ -249,21 +251,21 @@ def format_bash_completion(page: Page) -> str:
 
 def format_zsh_completion(page: Page) -> str:
     lines = [f"#compdef {page.name}", ""]
-    if page.words:
+    if page.subcommands:
         lines += [
             "local -a words_here",
             "if (( CURRENT == 2 )); then",
-            f"    words_here=({_format_zsh_commands(page.words)})",
+            f"    words_here=({_format_zsh_commands(page.subcommands)})",
             "    _describe -t commands command words_here",
             "fi",
         ]
-    for number, (name, subcommands) in enumerate(page.behind.items()):
+    for number, (name, subcommands) in enumerate(page.nested_subcommands.items()):
         lines += [
             f"{'if' if number == 0 else 'elif'} [[ $words[2] == {name} ]] && (( CURRENT == 3 )); then",
             f"    words_here=({_format_zsh_commands(subcommands)})",
             "    _describe -t commands command words_here",
         ]
-    if page.behind:
+    if page.nested_subcommands:
         lines.append("fi")
     specs = [_zsh_option(option, name) for option in page.options for name in _names(option)]
     lines.append("_arguments \\\n    " + " \\\n    ".join([*specs, "'*:file:_files'"]))
@@ -275,9 +277,9 @@ def _format_zsh_commands(summaries: dict[str, str]) -> str:
 
 
 def _zsh_option(option: CommandOption, name: str) -> str:
-    flag = f"--{name}{'=' if option.value else ''}" if len(name) > 1 else f"-{name}"
-    value = f":{_strip_special_chars(option.value)}:" if option.value else ""
-    text = " ".join(option.text.split())
+    flag = f"--{name}{'=' if option.metavar else ''}" if len(name) > 1 else f"-{name}"
+    value = f":{_strip_special_chars(option.metavar)}:" if option.metavar else ""
+    text = " ".join(option.help_text.split())
     return f"'{flag}[{_strip_special_chars(text).replace('[', '(').replace(']', ')')}]{value}'"
 
 
@@ -287,26 +289,26 @@ def _strip_special_chars(text: str) -> str:
 
 def format_fish_completion(page: Page) -> str:
     lines = [f"# Completion of {page.name} for fish"]
-    for name, text in page.words.items():
+    for name, text in page.subcommands.items():
         lines.append(f"complete -c {page.name} -n __fish_use_subcommand -f -a {name} -d '{_strip_special_chars(text)}'")
-    for first, subcommands in page.behind.items():
+    for parent, subcommands in page.nested_subcommands.items():
         for name, text in subcommands.items():
-            seen = f"'__fish_seen_subcommand_from {first}'"
-            lines.append(f"complete -c {page.name} -n {seen} -f -a {name} -d '{_strip_special_chars(text)}'")
+            condition = f"'__fish_seen_subcommand_from {parent}'"
+            lines.append(f"complete -c {page.name} -n {condition} -f -a {name} -d '{_strip_special_chars(text)}'")
     for option in page.options:
         names = [f"-l {n}" if len(n) > 1 else f"-s {n}" for n in _names(option)]
-        text = _strip_special_chars(" ".join(option.text.split()))
+        text = _strip_special_chars(" ".join(option.help_text.split()))
         lines.append(
-            f"complete -c {page.name} {' '.join(names)}{' -r' if option.value and not option.optional else ''} -d '{text}'"
+            f"complete -c {page.name} {' '.join(names)}{' -r' if option.metavar and not option.optional else ''} -d '{text}'"
         )
     return "\n".join(lines) + "\n"
 
 
-def files() -> dict[str, str]:
+def generate_files() -> dict[str, str]:
     """Return the contents of all generated files, by path relative to `share`."""
     contents: dict[str, str] = {}
     for page in pages():
-        contents[f"man/man{SECTION}/{page.name}.{SECTION}"] = format_man_page(page)
+        contents[f"man/man{MAN_SECTION}/{page.name}.{MAN_SECTION}"] = format_man_page(page)
         contents[f"bash-completion/completions/{page.name}"] = format_bash_completion(page)
         contents[f"zsh/site-functions/_{page.name}"] = format_zsh_completion(page)
         contents[f"fish/vendor_completions.d/{page.name}.fish"] = format_fish_completion(page)
@@ -314,7 +316,7 @@ def files() -> dict[str, str]:
 
 
 def main(directory: str) -> None:
-    for path, text in files().items():
+    for path, text in generate_files().items():
         target = Path(directory) / path
         target.parent.mkdir(parents=True, exist_ok=True)
         target.write_text(text)

@@ -12,14 +12,14 @@ from collections.abc import Iterator
 import click
 
 from quorate.model.cib import Cib
-from quorate.model.cib.node_names import mentions
+from quorate.model.cib.node_names import node_references
 from quorate.model.fencing.advice import unfenceable_nodes
 from quorate.model.settings import Settings, decode_file
 from quorate.model.settings import changes as change
 from quorate.model.settings.agreed import Agreed
 from quorate.model.settings.text import update_text
 from quorate.model.words import in_words
-from quorate.tools.changes.cluster import ChangedCluster, known_settings, link_endpoint, show_table
+from quorate.tools.changes.cluster import SettingsClient, link_endpoint, load_settings_and_status, show_table
 from quorate.tools.changes.proposal import (
     ChangeOptions,
     ask_confirmation,
@@ -30,7 +30,7 @@ from quorate.tools.changes.proposal import (
 )
 from quorate.tools.enrolment.invite import run_invitation
 from quorate.tools.failure import CommandFailed, Exit
-from quorate.tools.overview import node_state
+from quorate.tools.overview import format_node_state
 from quorate.tools.staging import config_option
 
 _INVITATION_MINUTES = 10
@@ -53,17 +53,17 @@ def list_nodes(as_json: bool, config: str | None) -> int:
 
 
 def _rows(config: str | None) -> list[dict[str, object]]:
-    agreed, status = known_settings(config)
-    states = {} if status is None else {member.name: node_state(member) for member in status.nodes}
+    cluster_settings, status = load_settings_and_status(config)
+    states = {} if status is None else {member.name: format_node_state(member) for member in status.nodes}
     return [
         {
             "node": member.name,
             "id": member.id,
             "votes": member.votes,
             "state": states.get(member.name, "not known" if status is None else "absent"),
-            **{link.name: link_endpoint(link, member.name) for link in agreed.links},
+            **{link.name: link_endpoint(link, member.name) for link in cluster_settings.links},
         }
-        for member in agreed.nodes
+        for member in cluster_settings.nodes
     ]
 
 
@@ -73,44 +73,44 @@ def _rows(config: str | None) -> list[dict[str, object]]:
 @click.option("--votes", type=int, default=1, show_default=True, help="How many votes the node has.")
 @_invite_option
 @change_command
-def add(cluster: ChangedCluster, wishes: ChangeOptions, name: str, addresses: str, votes: int, invite: bool) -> int:
+def add(cluster: SettingsClient, wishes: ChangeOptions, name: str, addresses: str, votes: int, invite: bool) -> int:
     """Add the node NAME.
 
     Give its address on each link. The command prints what to type on the new node."""
-    agreed = change.add_node(cluster.agreed, name, addresses.split(","), votes)
-    if propose(cluster, wishes, agreed, warnings=_fencing_warnings(cluster, agreed, name)):
-        _invite_node(cluster, agreed, name, invite)
+    new_settings = change.add_node(cluster.agreed, name, addresses.split(","), votes)
+    if propose(cluster, wishes, new_settings, warnings=_fencing_warnings(cluster, new_settings, name)):
+        _invite_node(cluster, new_settings, name, invite)
     return Exit.OK
 
 
-def _fencing_warnings(cluster: ChangedCluster, agreed: Agreed, name: str) -> Iterator[str]:
+def _fencing_warnings(cluster: SettingsClient, new_settings: Agreed, name: str) -> Iterator[str]:
     """Yield a warning if no fence device covers the new node, with the commands that fix it."""
     cib = _cib(cluster)
     nodes = cib.section("nodes")
     assert nodes is not None
-    known = {element.get("uname") for element in nodes.iterchildren("node")}
-    if name not in known:
-        node_id = next(node.id for node in agreed.nodes if node.name == name)
+    cib_node_names = {element.get("uname") for element in nodes.iterchildren("node")}
+    if name not in cib_node_names:
+        node_id = next(node.id for node in new_settings.nodes if node.name == name)
         nodes.append(nodes.makeelement("node", {"id": str(node_id), "uname": name}))
-        cib.touch()
-    for unfenceable in unfenceable_nodes(cib, int(time.time()), has_watchdogs=agreed.watchdog_ms > 0):
+        cib.invalidate_caches()
+    for unfenceable in unfenceable_nodes(cib, int(time.time()), has_watchdogs=new_settings.watchdog_ms > 0):
         if unfenceable.node == name:
             yield (
-                f"{name} cannot be fenced yet: {in_words(unfenceable.why)}; {in_words(unfenceable.remedy)}: "
-                f"{' ; '.join(unfenceable.lines)}"
+                f"{name} cannot be fenced yet: {in_words(unfenceable.reason)}; {in_words(unfenceable.remedy)}: "
+                f"{' ; '.join(unfenceable.commands)}"
             )
 
 
-def _cib(cluster: ChangedCluster) -> Cib:
+def _cib(cluster: SettingsClient) -> Cib:
     return Cib.parse(cluster.status().cib or b"")
 
 
-def _invite_node(cluster: ChangedCluster, agreed: Agreed, name: str, invite: bool) -> None:
+def _invite_node(cluster: SettingsClient, new_settings: Agreed, name: str, invite: bool) -> None:
     """Wait for the new machine to fetch its files or, if `invite` is false, print how to invite it later."""
     if not invite:
         click.echo(f"Next: `quorate invite {name}` prints the line for the new machine.")
     else:
-        text = update_text(decode_file(cluster.path.read_bytes(), str(cluster.path)), agreed)
+        text = update_text(decode_file(cluster.path.read_bytes(), str(cluster.path)), new_settings)
         run_invitation(Settings.parse(text, str(cluster.path)), text, [name], _INVITATION_MINUTES)
 
 
@@ -119,28 +119,28 @@ def _invite_node(cluster: ChangedCluster, agreed: Agreed, name: str, invite: boo
 @click.argument("addresses", metavar="[ADDRESS[,ADDRESS...]]", required=False)
 @_invite_option
 @change_command
-def replace(cluster: ChangedCluster, wishes: ChangeOptions, name: str, addresses: str | None, invite: bool) -> int:
+def replace(cluster: SettingsClient, wishes: ChangeOptions, name: str, addresses: str | None, invite: bool) -> int:
     """Replace the machine of the node NAME with a new one that has an empty disk."""
-    agreed = cluster.agreed
-    _require_node(agreed, name)
+    new_settings = cluster.agreed
+    _require_node(new_settings, name)
     if name in cluster.online_nodes:
         raise CommandFailed(Exit.TEMPFAIL, f"{name} is up; stop it first: quorate stop --node {name}")
     cluster.check_replaceable(name, wishes.force)
     if addresses:
-        agreed = change.set_node_addresses(agreed, name, addresses.split(","))
-    if agreed.is_equivalent(cluster.agreed):
+        new_settings = change.set_node_addresses(new_settings, name, addresses.split(","))
+    if new_settings.is_equivalent(cluster.agreed):
         click.echo(f"A new machine takes the place of {name}, with its name, id and addresses.")
         click.echo("The former one must never be started again: it has the cluster's key, and this name.")
         if wishes.dry_run or not ask_confirmation(wishes, f"Invite the new {name}?"):
             return Exit.OK
-    elif not propose(cluster, wishes, agreed):
+    elif not propose(cluster, wishes, new_settings):
         return Exit.OK
-    _invite_node(cluster, agreed, name, invite)
+    _invite_node(cluster, new_settings, name, invite)
     return Exit.OK
 
 
-def _require_node(agreed: Agreed, name: str) -> None:
-    names = [node.name for node in agreed.nodes]
+def _require_node(cluster_settings: Agreed, name: str) -> None:
+    names = [node.name for node in cluster_settings.nodes]
     if name not in names:
         raise CommandFailed(Exit.NOSUCH, f"there is no node {name}; there are {', '.join(names)}")
 
@@ -149,11 +149,11 @@ def _require_node(agreed: Agreed, name: str) -> None:
 @click.argument("name")
 @click.option("--stop", is_flag=True, help="If the node runs, move its services away and stop it first.")
 @change_command
-def remove(cluster: ChangedCluster, wishes: ChangeOptions, name: str, stop: bool) -> int:
+def remove(cluster: SettingsClient, wishes: ChangeOptions, name: str, stop: bool) -> int:
     """Remove the node NAME from the cluster for good."""
-    agreed = change.remove_node(cluster.agreed, name)
+    new_settings = change.remove_node(cluster.agreed, name)
     if name == cluster.settings.node:
-        others = ", ".join(node.name for node in agreed.nodes)
+        others = ", ".join(node.name for node in new_settings.nodes)
         remedy = f"type this on one that stays ({others}), or `quorate leave --forget` here"
         raise CommandFailed(Exit.USAGE, f"{name} is this very node; {remedy}")
     is_up = name in cluster.online_nodes
@@ -161,18 +161,18 @@ def remove(cluster: ChangedCluster, wishes: ChangeOptions, name: str, stop: bool
         raise CommandFailed(Exit.TEMPFAIL, f"{name} is up; --stop empties and stops it first")
     if is_up:
         check_removable(cluster, name)
-    references = mentions(_cib(cluster), name)
-    if not propose(cluster, wishes, agreed, before=(lambda: _stop(cluster, name)) if is_up else None):
+    references = node_references(_cib(cluster), name)
+    if not propose(cluster, wishes, new_settings, before_change=(lambda: _stop(cluster, name)) if is_up else None):
         return Exit.OK
-    definite = [mention for mention in references if mention.is_meant]
-    if definite:
+    definite_references = [mention for mention in references if mention.is_certain]
+    if definite_references:
         click.echo(f"These still name {name}; `crm configure edit` shows them:")
-        for mention in definite:
+        for mention in definite_references:
             click.echo(f"  {in_words(mention.what)} {mention.id}")
     return Exit.OK
 
 
-def _stop(cluster: ChangedCluster, name: str) -> None:
+def _stop(cluster: SettingsClient, name: str) -> None:
     click.echo(f"Emptying and stopping {name} ...")
     cluster.stop(name)
 
@@ -181,30 +181,30 @@ def _stop(cluster: ChangedCluster, name: str) -> None:
 @click.argument("former", metavar="OLD")
 @click.argument("name", metavar="NEW")
 @change_command
-def rename(cluster: ChangedCluster, wishes: ChangeOptions, former: str, name: str) -> int:
+def rename(cluster: SettingsClient, wishes: ChangeOptions, former: str, name: str) -> int:
     """Rename the node OLD to NEW. The node must be stopped."""
-    agreed = change.rename_node(cluster.agreed, former, name)
+    new_settings = change.rename_node(cluster.agreed, former, name)
     if former in cluster.online_nodes:
         raise CommandFailed(Exit.TEMPFAIL, f"{former} is up; stop it first: quorate stop --node {former}")
-    uncertain = [mention for mention in mentions(_cib(cluster), former) if not mention.is_meant]
+    uncertain_references = [mention for mention in node_references(_cib(cluster), former) if not mention.is_certain]
     warnings = [
         f"{mention.id}: {in_words(mention.what)} is left as it is; see whether the node is meant"
-        for mention in uncertain
+        for mention in uncertain_references
     ]
-    warnings += _lock_owner_warnings(agreed, former, name)
-    if propose(cluster, wishes, agreed, warnings=warnings):
+    warnings += _lock_owner_warnings(new_settings, former, name)
+    if propose(cluster, wishes, new_settings, warnings=warnings):
         click.echo(
             f"{former} is {name} from its next start on; give the machine that name, too: hostnamectl set-hostname {name}"
         )
     return Exit.OK
 
 
-def _lock_owner_warnings(agreed: Agreed, former: str, name: str) -> Iterator[str]:
+def _lock_owner_warnings(new_settings: Agreed, old_name: str, name: str) -> Iterator[str]:
     """Yield a warning for each lock arbiter that knows the node by its old name.
 
     A lock service grants the lock only to the names in its own file, and the renamed node first asks for it when the
     other nodes are lost.
     """
-    for arbiter in agreed.arbiters:
+    for arbiter in new_settings.arbiters:
         if arbiter.kind == "lock":
-            yield f"arbiter {arbiter.name}: its service knows the node as {former}; add {name} to the `owners` of this client in its file"
+            yield f"arbiter {arbiter.name}: its service knows the node as {old_name}; add {name} to the `owners` of this client in its file"

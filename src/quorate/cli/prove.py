@@ -16,19 +16,19 @@ from quorate.analysis.proof import pictures
 from quorate.analysis.proof.cases import all_cases, pair_cases
 from quorate.analysis.proof.children import run_forked
 from quorate.analysis.proof.configured import guests
-from quorate.analysis.proof.inputs import Inputs, NothingToProve, read_inputs, read_other
+from quorate.analysis.proof.inputs import Inputs, NothingToProve, read_inputs, with_cib_from_file
 from quorate.analysis.proof.proof import NO_FAULT, Proof, form_cluster, prove
 from quorate.analysis.proof.remedies import Remedy, find_remedies
 from quorate.analysis.proof.runs import CaseRun, decode_run, encode_run, simulate_case
-from quorate.analysis.proof.text import differences, format_comparison, format_proof, format_row, remark
-from quorate.analysis.proof.times import Times
+from quorate.analysis.proof.text import detail_message, differences, format_comparison, format_proof, format_row
+from quorate.analysis.proof.times import ActionDurations
 from quorate.analysis.proof.verdicts import FaultOutcome, Verdict, store_effects
 from quorate.model.cib.remotes import remote_nodes
-from quorate.model.escaping import one_line
+from quorate.model.escaping import escape_one_line
 from quorate.model.settings import SettingsError
 from quorate.model.words import in_words
 
-SOUND, WARNED, UNSAFE, UNSEEN = 0, 1, 2, 3  # exit codes, the same as those of `quorate doctor`
+EXIT_SAFE, EXIT_WARNING, EXIT_UNSAFE, EXIT_INCOMPLETE = 0, 1, 2, 3  # exit codes, the same as those of `quorate doctor`
 
 
 def exit_code(inputs: Inputs, proof: Proof) -> int:
@@ -39,15 +39,20 @@ def exit_code(inputs: Inputs, proof: Proof) -> int:
     """
     verdicts = proof.verdicts
     if any(
-        verdict.word is FaultOutcome.UNSAFE
-        or (verdict.count == 1 and (verdict.is_grave or verdict.worst.unfenced or verdict.worst.astray))
+        verdict.outcome is FaultOutcome.UNSAFE
+        or (
+            verdict.fault_count == 1
+            and (verdict.is_grave or verdict.worst_run.unfenced or verdict.worst_run.wrongly_fenced)
+        )
         for verdict in verdicts
     ):
-        return UNSAFE
+        return EXIT_UNSAFE
     if inputs.not_simulated or any(verdict.problem for verdict in proof.verdicts):
-        return UNSEEN
+        return EXIT_INCOMPLETE
     return (
-        WARNED if inputs.crowded or any(verdict.word >= FaultOutcome.AT_RISK for verdict in proof.verdicts) else SOUND
+        EXIT_WARNING
+        if inputs.memory_shortages or any(verdict.outcome >= FaultOutcome.AT_RISK for verdict in proof.verdicts)
+        else EXIT_SAFE
     )
 
 
@@ -103,23 +108,23 @@ def command(
         inputs = read_inputs(config, file)
         if case is not None:
             proof, run, output = show_case(inputs, case)
-            _write_picture(picture, lambda: pictures.time_line(proof, run))
+            _write_picture(picture, lambda: pictures.draw_timeline(proof, run))
         elif old is not None:
-            return _compare(inputs, read_other(inputs, old))
+            return _compare(inputs, with_cib_from_file(inputs, old))
         else:
-            proof = prove(inputs.settings, inputs.cib, in_pairs=in_pairs, recorded=inputs.recorded)
-            fixes = {} if in_pairs else find_remedies(inputs, proof)
-            _write_picture(picture, lambda: pictures.table(proof))
+            proof = prove(inputs.settings, inputs.cib, in_pairs=in_pairs, recorded_durations=inputs.recorded_durations)
+            remedies = {} if in_pairs else find_remedies(inputs, proof)
+            _write_picture(picture, lambda: pictures.draw_table(proof))
             output = (
-                [as_json(inputs, proof, fixes, exit_code(inputs, proof))]
+                [format_json(inputs, proof, remedies, exit_code(inputs, proof))]
                 if is_json
-                else format_proof(inputs, proof, fixes, verbose=verbose)
+                else format_proof(inputs, proof, remedies, verbose=verbose)
             )
     except SettingsError as error:
-        return _report_errors(str(problem) for problem in error.mistakes)
+        return _report_errors(str(problem) for problem in error.problems)
     except NothingToProve as error:
         return _report_errors(error.args)
-    click.echo("\n".join(output) if is_json else "\n".join(map(one_line, output)))
+    click.echo("\n".join(output) if is_json else "\n".join(map(escape_one_line, output)))
     return exit_code(inputs, proof)
 
 
@@ -134,21 +139,24 @@ def _write_picture(file: str | None, render: Callable[[], bytes]) -> None:
         raise NothingToProve(f"{file}: {error.strerror}") from None
 
 
-def _compare(new: Inputs, old: Inputs) -> int:
-    proofs = [prove(inputs.settings, inputs.cib, recorded=inputs.recorded) for inputs in (old, new)]
-    click.echo("\n".join(map(one_line, format_comparison(*proofs))))
+def _compare(new_inputs: Inputs, old_inputs: Inputs) -> int:
+    proofs = [
+        prove(inputs.settings, inputs.cib, recorded_durations=inputs.recorded_durations)
+        for inputs in (old_inputs, new_inputs)
+    ]
+    click.echo("\n".join(map(escape_one_line, format_comparison(*proofs))))
     worse, _ = differences(*proofs)
-    if any(verdict.is_grave and verdict.count == 1 for verdict in worse):
-        return UNSAFE
+    if any(verdict.is_grave and verdict.fault_count == 1 for verdict in worse):
+        return EXIT_UNSAFE
     if not all(verdict.is_simulated for proof in proofs for verdict in proof.verdicts):
-        return UNSEEN
-    return WARNED if worse else SOUND
+        return EXIT_INCOMPLETE
+    return EXIT_WARNING if worse else EXIT_SAFE
 
 
 def _report_errors(messages: Iterable[str]) -> int:
     for message in messages:
-        click.echo(f"error: {one_line(message)}", err=True)
-    return UNSEEN
+        click.echo(f"error: {escape_one_line(message)}", err=True)
+    return EXIT_INCOMPLETE
 
 
 def show_case(inputs: Inputs, case: str) -> tuple[Proof, CaseRun, list[str]]:
@@ -160,43 +168,43 @@ def show_case(inputs: Inputs, case: str) -> tuple[Proof, CaseRun, list[str]]:
         inputs.cib,
         select=lambda fault: fault.id == case,
         in_pairs="-" in case,
-        recorded=inputs.recorded,
+        recorded_durations=inputs.recorded_durations,
     )
-    matching = [verdict for verdict in proof.verdicts if verdict.id == case]
-    if not matching:
+    matching_verdicts = [verdict for verdict in proof.verdicts if verdict.id == case]
+    if not matching_verdicts:
         raise NothingToProve(f"there is no fault {case!r} here; `quorate prove --json` lists them")
-    verdict = matching[0]
-    run = verdict.worst if verdict.text == NO_FAULT else _again(inputs, verdict)
-    return proof, run, [*_told(inputs, verdict, run, proof)]
+    verdict = matching_verdicts[0]
+    run = verdict.worst_run if verdict.text == NO_FAULT else _rerun_with_timeline(inputs, verdict)
+    return proof, run, [*_format_case(inputs, verdict, run, proof)]
 
 
-def _again(inputs: Inputs, verdict: Verdict) -> CaseRun:
+def _rerun_with_timeline(inputs: Inputs, verdict: Verdict) -> CaseRun:
     """Simulate the worst run of a verdict again, this time recording its timeline."""
 
     def work() -> bytes:
-        cluster, _ = form_cluster(inputs.settings, inputs.cib, inputs.recorded)
+        cluster, _ = form_cluster(inputs.settings, inputs.cib, inputs.recorded_durations)
         single_faults = all_cases(cluster)
         fault = next(
             fault
             for fault in (pair_cases(single_faults, cluster.nodes) if "-" in verdict.id else single_faults)
             if fault.id == verdict.id
         )
-        return encode_run(simulate_case(cluster, fault, verdict.worst.seed, traced=True))
+        return encode_run(simulate_case(cluster, fault, verdict.worst_run.seed, traced=True))
 
     return next(decode_run(data) for _, data in run_forked([work], 1))
 
 
-def _told(inputs: Inputs, verdict: Verdict, run: CaseRun, proof: Proof) -> Iterator[str]:
+def _format_case(inputs: Inputs, verdict: Verdict, run: CaseRun, proof: Proof) -> Iterator[str]:
     yield format_row(verdict, proof)
     digests = f"configuration {inputs.cib.config_digest()[:12]}, settings {inputs.settings.digest()[:12]}"
     yield f"{verdict.id}, seed {run.seed}, {digests}, run {run.digest:08x}"
-    width = max((len(line.who) for line in run.story), default=0)
-    for line in run.story:
-        yield f"{line.ms / 1000:+8.1f} s  {line.who:<{width}}  {line.text}"
+    width = max((len(line.source) for line in run.timeline), default=0)
+    for line in run.timeline:
+        yield f"{line.ms / 1000:+8.1f} s  {line.source:<{width}}  {line.text}"
 
 
-def as_json(inputs: Inputs, proof: Proof, remedies: dict[str, Remedy], exit_code: int) -> str:
-    times = Times(inputs.cib, inputs.recorded)
+def format_json(inputs: Inputs, proof: Proof, remedies: dict[str, Remedy], exit_code: int) -> str:
+    durations = ActionDurations(inputs.cib, inputs.recorded_durations)
     return json.dumps(
         {
             "cluster": inputs.settings.cluster,
@@ -204,41 +212,44 @@ def as_json(inputs: Inputs, proof: Proof, remedies: dict[str, Remedy], exit_code
             "remote_nodes": [*remote_nodes(inputs.cib), *guests(inputs.cib).values()],
             "exit_code": exit_code,
             "services": [
-                {"name": name, "times": "measured" if times.is_measured(name) else "assumed"} for name in proof.services
+                {"name": name, "times": "measured" if durations.is_measured(name) else "assumed"}
+                for name in proof.services
             ],
-            "faults": [_fault(verdict, proof, remedies.get(verdict.id)) for verdict in proof.verdicts],
+            "faults": [_fault_to_json(verdict, proof, remedies.get(verdict.id)) for verdict in proof.verdicts],
             "store": [
                 {
                     "fault": effect.fault.id,
-                    "lost": effect.lost,
-                    "seconds": None if effect.ms is None else round(effect.ms / 1000, 1),
+                    "lost": effect.lost_node,
+                    "seconds": None if effect.outage_ms is None else round(effect.outage_ms / 1000, 1),
                 }
                 for effect in store_effects(inputs.settings.store.nodes, proof.verdicts)
             ],
             "promises": msgspec.to_builtins(inputs.promises),
             "not_simulated": list(inputs.not_simulated),
-            "too_full": [node.to_dict() for node in inputs.crowded],
-            "powerless_devices": [{"devices": list(broken.devices), "why": broken.text} for broken in inputs.powerless],
+            "too_full": [node.to_dict() for node in inputs.memory_shortages],
+            "powerless_devices": [
+                {"devices": list(broken.devices), "why": broken.text} for broken in inputs.broken_devices
+            ],
         },
         indent=2,
     )
 
 
-def _fault(verdict: Verdict, proof: Proof, remedy: Remedy | None) -> dict[str, Any]:
+def _fault_to_json(verdict: Verdict, proof: Proof, remedy: Remedy | None) -> dict[str, Any]:
     return {
         "id": verdict.id,
         "fault": verdict.text,
         "kind": verdict.kind,
-        "faults_at_once": verdict.count,
-        "verdict": verdict.word.name.lower().replace("_", "-") if verdict.is_simulated else "not-played",
-        "seconds": round(verdict.seconds, 1),
+        "faults_at_once": verdict.fault_count,
+        "verdict": verdict.outcome.name.lower().replace("_", "-") if verdict.is_simulated else "not-played",
+        "seconds": round(verdict.outage_seconds, 1),
         "services": list(verdict.services),
-        "outages": {name: round(ms / 1000, 1) for name, ms in verdict.worst.away_ms.items()},
-        "fenced": sorted(verdict.worst.fenced),
-        "self_fenced": list(verdict.worst.struck),
-        "runs": verdict.runs,
-        "runs_so": verdict.times,
-        "why": in_words(remark(verdict, proof)),
+        "outages": {name: round(ms / 1000, 1) for name, ms in verdict.worst_run.outage_ms.items()},
+        "fenced": sorted(verdict.worst_run.fenced),
+        "self_fenced": list(verdict.worst_run.self_fenced),
+        "runs": verdict.run_count,
+        "runs_so": verdict.outcome_count,
+        "why": in_words(detail_message(verdict, proof)),
         "remedy": list(remedy.lines) if remedy is not None else [],
         "problem": verdict.problem,
     }

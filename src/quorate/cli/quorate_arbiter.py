@@ -23,24 +23,24 @@ from quorate.host.arbiters import tls
 from quorate.model.reports import ExitCode
 from quorate.model.settings import Mistake, SettingsError
 
-from .wrapper import carry_out, load_or_exit
+from .wrapper import load_or_exit, run_and_exit
 
-CERTIFICATE_DAYS = 30
+EXPIRY_WARNING_DAYS = 30
 VALID_DAYS = 3650  # the validity of the certificate that `init` creates
 
 
-def load(path: Path) -> ArbiterConfig:
+def load_config(path: Path) -> ArbiterConfig:
     """Read the lock service's configuration file. Raises `SettingsError`."""
     try:
         with open(path, "rb") as file:
             data = file.read(config.FILE_BYTES_MAX + 1)
     except FileNotFoundError:
-        what, remedy = "there is no such file", "make one with `quorate-arbiter init`"
+        problem, remedy = "there is no such file", "make one with `quorate-arbiter init`"
     except OSError as error:
-        what, remedy = f"cannot be read ({error.strerror})", "correct its permissions or its path"
+        problem, remedy = f"cannot be read ({error.strerror})", "correct its permissions or its path"
     else:
         return config.parse(data, str(path))
-    raise SettingsError([Mistake(source=str(path), line=0, key="", what=what, remedy=remedy)])
+    raise SettingsError([Mistake(source=str(path), line=0, key="", what=problem, remedy=remedy)])
 
 
 @click.group(context_settings={"help_option_names": ["-h", "--help"]})
@@ -49,7 +49,7 @@ def arbiter() -> None:
     """The lock service of quorate clusters; it runs on a machine outside the cluster."""
 
 
-_config = click.option(
+_config_option = click.option(
     "--config",
     "-c",
     "path",
@@ -62,10 +62,10 @@ _config = click.option(
 
 
 @arbiter.command()
-@_config
+@_config_option
 def run(path: Path) -> int:
     """Serve until stopped by a signal."""
-    configuration = load_or_exit(load, path)
+    configuration = load_or_exit(load_config, path)
     from quorate.arbiter_servers.lock_service import server
     from quorate.arbiter_servers.lock_service.store import StoreError
 
@@ -79,10 +79,10 @@ def run(path: Path) -> int:
 
 
 @arbiter.command()
-@_config
+@_config_option
 def check(path: Path) -> int:
     """Explain what is wrong with the configuration file on this machine."""
-    configuration = load_or_exit(load, path)
+    configuration = load_or_exit(load_config, path)
     errors = list(_errors(configuration))
     warnings = [] if errors else list(_warnings(configuration))
     for text in errors:
@@ -92,10 +92,10 @@ def check(path: Path) -> int:
     if errors:
         return ExitCode.CONFIG
     listen = configuration.listen
-    plain = f", plain on port {configuration.plain.port}" if configuration.plain else ""
+    plain_note = f", plain on port {configuration.plain.port}" if configuration.plain else ""
     click.echo(
         f"{path}: {len(configuration.clients)} client(s), {'https' if listen.certificate else 'http'} on "
-        f"{listen.address} port {listen.port}{plain}, store {configuration.store}"
+        f"{listen.address} port {listen.port}{plain_note}, store {configuration.store}"
     )
     click.echo("fine" if not warnings else f"usable, with {len(warnings)} warning(s)")
     return 0
@@ -131,7 +131,7 @@ def _errors(configuration: ArbiterConfig) -> Iterator[str]:
 def _warnings(configuration: ArbiterConfig) -> Iterator[str]:
     listen = configuration.listen
     if listen.certificate and not tls.validity_problem(listen.certificate):
-        problem = tls.validity_problem(listen.certificate, soon_days=CERTIFICATE_DAYS)
+        problem = tls.validity_problem(listen.certificate, soon_days=EXPIRY_WARNING_DAYS)
         if problem:
             yield f"listen: {problem}"
     if listen.insecure and not listen.certificate:
@@ -183,7 +183,7 @@ def init(path: Path, client: str, address: str, state_dir: str, names: tuple[str
         click.echo(f"error: {path}: exists already; remove it first or give another name", err=True)
         return ExitCode.EXISTS
     token = access.new_token()
-    text = config.example(
+    text = config.format_example(
         {
             "token_sha256": access.token_hash(token),
             "client": client,
@@ -195,8 +195,8 @@ def init(path: Path, client: str, address: str, state_dir: str, names: tuple[str
     try:
         configuration = config.parse(text.encode(), str(path))
     except SettingsError as error:
-        for mistake in error.mistakes:
-            click.echo(f"error: {mistake}", err=True)
+        for problem in error.problems:
+            click.echo(f"error: {problem}", err=True)
         return ExitCode.USAGE
     from quorate.arbiter_servers.lock_service.sqlite_store import SqliteStore
     from quorate.arbiter_servers.lock_service.store import StoreError
@@ -217,7 +217,7 @@ def init(path: Path, client: str, address: str, state_dir: str, names: tuple[str
     return 0
 
 
-def _ensure_certificate(listen: config.Listen, names: tuple[str, ...]) -> str:
+def _ensure_certificate(listen: config.ListenConfig, names: tuple[str, ...]) -> str:
     """Create a self-signed certificate unless one exists, and return a message that says what to do next."""
     if Path(listen.certificate).exists() or Path(listen.key).exists():
         return f"It uses {listen.certificate}, which was there; next: `quorate-arbiter check`."
@@ -241,10 +241,10 @@ def write_certificate(certificate: Path, key: Path, names: Sequence[str]) -> Non
 
     `names` are the host names and addresses at which clients reach the service. Raises `OSError` and `ValueError`.
     """
-    from quorate.host.web.certificate import make  # the running service needs no X.509 library
+    from quorate.host.web.certificate import create_certificate  # the running service needs no X.509 library
 
-    pair = make(
-        "quorate-arbiter", VALID_DAYS, clock.wall(), names=names, signs_others=True
+    pair = create_certificate(
+        "quorate-arbiter", VALID_DAYS, clock.wall(), names=names, is_authority=True
     )  # clients also use it as their certificate authority
     atomic_file.create(key, pair.key.encode(), 0o600)
     atomic_file.create(certificate, pair.certificate.encode(), 0o644)
@@ -253,17 +253,17 @@ def write_certificate(certificate: Path, key: Path, names: Sequence[str]) -> Non
 @arbiter.command()
 def token() -> int:
     """Make a token for a client, and the line for the configuration file."""
-    made = access.new_token()
+    secret = access.new_token()
     click.echo(f"The token, for the client's token_file (mode 0600) on {socket.gethostname()} or elsewhere:", err=True)
-    click.echo(made)
+    click.echo(secret)
     click.echo("In the service's configuration, under [[clients]]:", err=True)
-    click.echo(f'token_sha256 = "{access.token_hash(made)}"')
+    click.echo(f'token_sha256 = "{access.token_hash(secret)}"')
     return 0
 
 
 def main(arguments: Sequence[str] | None = None) -> NoReturn:
     """Entry point of the console script."""
-    carry_out(arbiter, arguments)
+    run_and_exit(arbiter, arguments)
 
 
 if __name__ == "__main__":

@@ -20,16 +20,16 @@ from quorate.arbiter_servers.witness import config
 from quorate.arbiter_servers.witness.config import WitnessConfig
 from quorate.host import confinement
 from quorate.host.arbiters import tls
-from quorate.model.escaping import one_line
+from quorate.model.escaping import escape_one_line
 from quorate.model.files.toml import FILE_BYTES_MAX
 from quorate.model.reports import ExitCode
 from quorate.model.settings import Mistake, SettingsError
 from quorate.model.untrusted import decode_json
 
-from .wrapper import carry_out, load_or_exit
+from .wrapper import load_or_exit, run_and_exit
 
 
-def load(path: Path) -> WitnessConfig:
+def load_config(path: Path) -> WitnessConfig:
     """Read the witness's configuration file. Raises `SettingsError`."""
     try:
         with open(path, "rb") as file:
@@ -50,7 +50,7 @@ def witness() -> None:
     """The third-party witness of quorate clusters: it gives its grant to one partition and controls the fence devices."""
 
 
-_config = click.option(
+_config_option = click.option(
     "--config",
     "-c",
     "path",
@@ -63,17 +63,17 @@ _config = click.option(
 
 
 @witness.command()
-@_config
+@_config_option
 def run(path: Path) -> int:
     """Serve until stopped by a signal."""
-    configuration = load_or_exit(load, path)
+    configuration = load_or_exit(load_config, path)
     from quorate.arbiter_servers.lock_service.store import StoreError
     from quorate.arbiter_servers.witness import server
-    from quorate.arbiter_servers.witness.power import Switchboard
+    from quorate.arbiter_servers.witness.power import ForkedAgentRunner
 
     try:
-        switchboard = Switchboard(configuration) if confinement.is_wanted() else None
-        return asyncio.run(server.serve(configuration, switchboard=switchboard))
+        forked_runner = ForkedAgentRunner(configuration) if confinement.is_wanted() else None
+        return asyncio.run(server.serve(configuration, forked_runner=forked_runner))
     except (StoreError, tls.TlsError) as error:
         click.echo(f"error: {error}", err=True)
     except OSError as error:
@@ -85,10 +85,10 @@ def run(path: Path) -> int:
 
 
 @witness.command()
-@_config
+@_config_option
 def check(path: Path) -> int:
     """Explain what is wrong with the configuration file on this machine."""
-    configuration = load_or_exit(load, path)
+    configuration = load_or_exit(load_config, path)
     errors = list(_errors(configuration))
     for text in errors:
         click.echo(f"error: {path}: {text}", err=True)
@@ -96,8 +96,8 @@ def check(path: Path) -> int:
         return ExitCode.CONFIG
     for text in _warnings(configuration):
         click.echo(f"warning: {path}: {text}")
-    nodes = sum(len(cluster.nodes) for cluster in configuration.clusters)
-    click.echo(f"{path}: {len(configuration.clusters)} cluster(s), {nodes} nodes: can be used")
+    node_count = sum(len(cluster.nodes) for cluster in configuration.clusters)
+    click.echo(f"{path}: {len(configuration.clusters)} cluster(s), {node_count} nodes: can be used")
     return 0
 
 
@@ -115,7 +115,7 @@ def _errors(configuration: WitnessConfig) -> Iterator[str]:
         yield f"listen.address: {configuration.listen.address}: {error.strerror}; choose one that `ip address` shows"
     for cluster in configuration.clusters:
         for node in cluster.nodes:
-            for agent, text in power.problems(node).items():
+            for agent, text in power.find_device_problems(node).items():
                 yield f"cluster {cluster.name}, node {node.name}, {agent}: {text}"
 
 
@@ -145,12 +145,12 @@ def token() -> int:
 
 
 @witness.command()
-@_config
+@_config_option
 def show(path: Path) -> int:
     """Show the grants and power cuts, the newest last."""
     from quorate.arbiter_servers.witness import record
 
-    configuration = load_or_exit(load, path)
+    configuration = load_or_exit(load_config, path)
     try:
         lines = record.last_lines(Path(configuration.state_dir))
     except FileNotFoundError:
@@ -164,15 +164,15 @@ def show(path: Path) -> int:
             entry = decode_json(line)
             timestamp = time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(entry.pop("at")))
             head = f"{timestamp} {entry.pop('cluster')} {entry.pop('what')}"
-            click.echo(one_line(f"{head} " + " ".join(f"{key}={value}" for key, value in entry.items())))
+            click.echo(escape_one_line(f"{head} " + " ".join(f"{key}={value}" for key, value in entry.items())))
         except (ValueError, KeyError, AttributeError, TypeError):
-            click.echo(one_line(line))
+            click.echo(escape_one_line(line))
     return 0
 
 
 def main(arguments: Sequence[str] | None = None) -> NoReturn:
     """Entry point of the console script."""
-    carry_out(witness, arguments)
+    run_and_exit(witness, arguments)
 
 
 if __name__ == "__main__":

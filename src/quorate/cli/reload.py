@@ -24,7 +24,7 @@ from .wrapper import config_option
 
 _POLL_SECONDS = 0.1
 _STEP_TIMEOUT_NS = 300 * SECOND  # no step of a reload takes this long
-_OLD = (
+_TOO_OLD_MESSAGE = (
     "The quorate that runs here cannot be replaced while it runs: it is older than `quorate reload`. Upgrade this node with maintenance "
     "once (docs/upgrade.md)"
 )
@@ -51,24 +51,26 @@ def reload(config: str | None, timeout_s: int, force: bool) -> int:
 
     path = places.config_path(config).absolute()
     try:
-        run = places.places(node_settings(path)).run
-        running = reloading.read_status(run)
-        supervisor_pid = _supervisor_pid(run)
-        if last_exit.waiting_supervisor(run):
+        run_dir = places.places(node_settings(path)).run
+        reload_status = reloading.read_status(run_dir)
+        supervisor_pid = _supervisor_pid(run_dir)
+        if last_exit.waiting_supervisor_pid(run_dir):
             raise ReloadFailed(
                 "quorate waits for a heartbeat link on this node, and runs nothing; restart it: systemctl restart quorate"
             )
-        if running is None or running.process != supervisor_pid:
+        if reload_status is None or reload_status.pid != supervisor_pid:
             raise ReloadFailed(
-                _OLD if supervisor_pid else "quorate does not run on this node; start it: systemctl start quorate"
+                _TOO_OLD_MESSAGE
+                if supervisor_pid
+                else "quorate does not run on this node; start it: systemctl start quorate"
             )
-        checked_settings = trial.examine(path, running.format)
+        checked_settings = trial.check_can_take_over(path, reload_status.format)
         reload_lock = ReloadLock(
             places.places(checked_settings), checked_settings, lambda text: click.echo(text, err=True)
         )
         reload_lock.claim() if force else reload_lock.acquire(timeout_s)
         try:
-            problems = _request_reload(run, running.process)
+            problems = _request_reload(run_dir, reload_status.pid)
             reload_lock.wait_for_probes()
         finally:
             reload_lock.release()
@@ -83,41 +85,43 @@ def reload(config: str | None, timeout_s: int, force: bool) -> int:
         return ExitCode.ERROR
     for problem in problems:
         click.echo(f"Not done: {problem}", err=True)
-    click.echo(_format_outcome(checked_settings.node, running.version))
+    click.echo(_format_outcome(checked_settings.node, reload_status.version))
     return ExitCode.ERROR if problems else 0
 
 
-def _format_outcome(node: str, before: str) -> str:
+def _format_outcome(node: str, old_version: str) -> str:
     """Return the message that says which version runs after a reload. Two builds may have the same version number."""
     return f"{node} runs version {__version__}" + (
-        ", as before, from the build that is installed now" if before == __version__ else f" (before: {before})"
+        ", as before, from the build that is installed now"
+        if old_version == __version__
+        else f" (before: {old_version})"
     )
 
 
-def _request_reload(run: Path, pid: int) -> tuple[str, ...]:
+def _request_reload(run_dir: Path, pid: int) -> tuple[str, ...]:
     """Ask the supervisor to reload, and wait for it to finish. Return the steps that were not done, with the reasons.
 
     Raises ReloadFailed if nothing was done or the outcome is unknown.
     """
     from quorate.supervisor import reloading
 
-    request = os.urandom(8).hex()
+    request_id = os.urandom(8).hex()
     try:
-        reloading.request_reload(run, reloading.ReloadRequest(request, sys.executable, takes_sockets=True))
+        reloading.request_reload(run_dir, reloading.ReloadRequest(request_id, sys.executable, inherits_sockets=True))
     except OSError as error:
         remedy = "run as root" if isinstance(error, PermissionError) else "nothing has changed; free some space there"
-        raise ReloadFailed(f"{run}: cannot be written: {error.strerror}; {remedy}") from None
-    step, since, has_begun = "", clock.now(), False
-    while clock.now() < since + _STEP_TIMEOUT_NS:
-        status = reloading.read_status(run)
-        if status is not None and status.request == request:
+        raise ReloadFailed(f"{run_dir}: cannot be written: {error.strerror}; {remedy}") from None
+    step, step_started_at, has_begun = "", clock.now(), False
+    while clock.now() < step_started_at + _STEP_TIMEOUT_NS:
+        status = reloading.read_status(run_dir)
+        if status is not None and status.request_id == request_id:
             has_begun = has_begun or status.has_begun
-            if status.is_over and has_begun:
+            if status.is_finished and has_begun:
                 return status.problems
-            if status.is_over:
+            if status.is_finished:
                 raise ReloadFailed(f"This node is not reloaded, and nothing has changed: {'; '.join(status.problems)}")
             if status.step != step:
-                step, since = status.step, clock.now()
+                step, step_started_at = status.step, clock.now()
         if not _is_running(pid):
             raise ReloadFailed("quorate has exited on this node meanwhile: see its log")
         time.sleep(_POLL_SECONDS)
@@ -130,10 +134,10 @@ def _is_running(pid: int) -> bool:
     return os.path.exists(f"/proc/{pid}")
 
 
-def _supervisor_pid(run: Path) -> int:
+def _supervisor_pid(run_dir: Path) -> int:
     """Return the PID of the supervisor, of any version, that holds this run directory, or 0 if there is none."""
     try:
-        pid = int((run / "supervisor.lock").read_text(errors="replace"))
+        pid = int((run_dir / "supervisor.lock").read_text(errors="replace"))
     except (OSError, ValueError):
         return 0
     return pid if _is_running(pid) else 0

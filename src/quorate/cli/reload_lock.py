@@ -19,25 +19,25 @@ from quorate.host.manager_client import ask
 from quorate.host.sockets.exchange import NotRunning
 from quorate.model import settings
 from quorate.model.cib import Cib
-from quorate.model.cib.handovers import ATTRIBUTE
+from quorate.model.cib.handovers import RELOAD_ATTRIBUTE
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.model.words import in_words
 from quorate.supervisor import reloading
 
-STEADY_NS = (
+ENGINE_UPTIME_MIN_NS = (
     61 * SECOND
     # nodes of older versions consider an engine faulty if it exits more often than this (core/manager/engine_restarts)
 )
 _RETRY_SECONDS = 1.0
-_ANSWER_SECONDS = 30
-_IDLE_MS = 5_000
+_TIMEOUT_SECONDS = 30
+_IDLE_WAIT_MS = 5_000
 _MANAGER_RESTART_NS = 60 * SECOND  # how long to wait for a restarting manager
 
 
 def _release_command(node: str) -> str:
     """Return the shell command that deletes a node's reload claim."""
-    return f"attrd_updater -D -p -n '{ATTRIBUTE}' -N {node}"
+    return f"attrd_updater -D -p -n '{RELOAD_ATTRIBUTE}' -N {node}"
 
 
 class ReloadLock:
@@ -56,9 +56,9 @@ class ReloadLock:
 
         Raises TimeoutError with the reason for waiting.
         """
-        until = clock.now() + timeout_s * SECOND
+        deadline = clock.now() + timeout_s * SECOND
         while objection := self._objection() or self._try_claim():
-            if clock.now() > until:
+            if clock.now() > deadline:
                 raise TimeoutError(f"There was no good moment within {timeout_s} s: {objection}")
             if objection != self._last_objection:
                 self._last_objection = objection
@@ -72,15 +72,15 @@ class ReloadLock:
 
     def wait_for_probes(self) -> None:
         """Wait until the cluster has probed this node's resources, as it does after every manager start."""
-        until = clock.now() + _MANAGER_RESTART_NS
-        while self._busy_reason() and clock.now() < until:
+        deadline = clock.now() + _MANAGER_RESTART_NS
+        while self._busy_reason() and clock.now() < deadline:
             time.sleep(_RETRY_SECONDS)
 
     def release(self) -> None:
         """Delete this node's claim. If that keeps failing, report the command that deletes it manually."""
-        until = clock.now() + _MANAGER_RESTART_NS
+        deadline = clock.now() + _MANAGER_RESTART_NS
         while not self._set_claim(None):
-            if clock.now() > until:
+            if clock.now() > deadline:
                 self._report(
                     f"The other nodes cannot be reloaded before this is done: {_release_command(self._settings.node)}"
                 )
@@ -90,7 +90,7 @@ class ReloadLock:
     def _try_claim(self) -> str:
         """Set the claim, and keep it only if no other member has one. Return the reason for failure, or "" on success."""
         self.claim()
-        reply = self._ask(protocol.AttributeQuery(serial=1, name=ATTRIBUTE, node=""))
+        reply = self._send_request(protocol.AttributeQuery(serial=1, name=RELOAD_ATTRIBUTE, node=""))
         if not isinstance(reply, protocol.AttributeReply):
             return "the manager of this node does not answer"
         names = [
@@ -99,30 +99,30 @@ class ReloadLock:
         if names == [self._settings.node]:
             return ""
         self._set_claim(None)
-        others = [name for name in names if name != self._settings.node]
-        if not others:
+        other_claimants = [name for name in names if name != self._settings.node]
+        if not other_claimants:
             return "this node is not in the cluster"
-        return f"{' '.join(others)} is being reloaded. If that was interrupted, type: {'; '.join(map(_release_command, others))}"
+        return f"{' '.join(other_claimants)} is being reloaded. If that was interrupted, type: {'; '.join(map(_release_command, other_claimants))}"
 
     def _objection(self) -> str:
         """Return the reason why this node should not be reloaded now, or "" if there is none."""
-        status = self._ask(protocol.StatusQuery(serial=1))
+        status = self._send_request(protocol.StatusQuery(serial=1))
         if not isinstance(status, protocol.StatusReply) or status.cib is None:
             return "this node is not in the cluster yet"
         reload_status, old_nodes = (
             reloading.read_status(self._paths.run),
-            [node.name for node in status.nodes if node.manager and not node.knows_handovers],
+            [node.name for node in status.nodes if node.manager and not node.supports_handovers],
         )
         if (
             old_nodes
             and reload_status is not None
-            and reload_status.engine_at
-            and clock.now() < reload_status.engine_at + STEADY_NS
+            and reload_status.engine_replaced_at
+            and clock.now() < reload_status.engine_replaced_at + ENGINE_UPTIME_MIN_NS
         ):
             return (
                 "the engine of this node was started again a moment ago, "
                 f"and {' '.join(old_nodes)} runs an older version, which takes an engine "
-                f"for faulty if it does not run for {STEADY_NS // SECOND} s"
+                f"for faulty if it does not run for {ENGINE_UPTIME_MIN_NS // SECOND} s"
             )
         return (
             in_words(objection_to_reload(Cib.parse(status.cib), status, self._settings, clock.wall()))
@@ -131,21 +131,23 @@ class ReloadLock:
 
     def _busy_reason(self) -> str:
         """Return a reason for waiting if the cluster does not become idle within `_IDLE_WAIT_MS`, and "" if it does."""
-        idle = self._ask(protocol.WaitIdle(serial=1, timeout_ms=_IDLE_MS))
+        reply = self._send_request(protocol.WaitIdle(serial=1, timeout_ms=_IDLE_WAIT_MS))
         return (
             ""
-            if isinstance(idle, protocol.Reply) and idle.rc == 0
+            if isinstance(reply, protocol.Reply) and reply.rc == 0
             else "the cluster is busy starting, stopping or fencing something"
         )
 
     def _set_claim(self, value: str | None) -> bool:
         """Set the claim attribute, or delete it if `value` is None. Return whether that succeeded."""
         request = f"reload-{os.urandom(8).hex()}"
-        reply = self._ask(protocol.AttributeSet(serial=1, request=request, name=ATTRIBUTE, value=value, private=True))
+        reply = self._send_request(
+            protocol.AttributeSet(serial=1, request=request, name=RELOAD_ATTRIBUTE, value=value, private=True)
+        )
         return isinstance(reply, protocol.Reply) and reply.rc == 0
 
-    def _ask(self, request: protocol.Request) -> protocol.Answer | None:
+    def _send_request(self, request: protocol.Request) -> protocol.Answer | None:
         try:
-            return ask(self._paths.manager_socket, request, _ANSWER_SECONDS)
+            return ask(self._paths.manager_socket, request, _TIMEOUT_SECONDS)
         except NotRunning:
             return None

@@ -114,9 +114,9 @@ def run_command(player: Player, argv: Sequence[str]) -> tuple[int, str]:
         out=output,
         err=output,
         user="root",
-        wall=lambda: wall,
+        wall_clock=lambda: wall,
         wire=ReplayConnection(player),
-        asks_agents=False,
+        may_run_agents=False,
     )
     return pacemaker_commands.execute(call), output.getvalue()
 
@@ -124,13 +124,13 @@ def run_command(player: Player, argv: Sequence[str]) -> tuple[int, str]:
 def _is_active_option(argument: str) -> bool:
     """Return whether the argument is an option, possibly abbreviated, that runs agents on this machine or waits."""
     name = argument[2:].partition("=")[0] if argument.startswith("--") else ""
-    return bool(name) and any(long.startswith(name) for long in pacemaker_commands.LONG_RUNNING)
+    return bool(name) and any(option.startswith(name) for option in pacemaker_commands.LONG_RUNNING_OPTIONS)
 
 
-def _knowledge_lines(player: Player, steps: Sequence[ReplayedEvent]) -> Iterator[str]:
+def _format_node_state(player: Player, steps: Sequence[ReplayedEvent]) -> Iterator[str]:
     """Yield lines that describe what the manager knew at this moment. `steps` are the most recent events."""
-    wire = ReplayConnection(player)
-    reply = wire.ask(protocol.StatusQuery(serial=wire.next_serial(), cib=False), protocol.StatusReply)
+    connection = ReplayConnection(player)
+    reply = connection.ask(protocol.StatusQuery(serial=connection.next_serial(), cib=False), protocol.StatusReply)
     yield from overview.format_status(reply).splitlines()
     yield from ("", *_format_denied_permissions(player.manager.situation))
     yield from _format_pending_fencings(reply.fences)
@@ -171,7 +171,7 @@ def _format_recent_log(player: Player, steps: Sequence[ReplayedEvent]) -> Iterat
                 yield f"  {format_time_of_day(step.wall_ns)} {effect.severity}: {format_report(effect.code, effect.fields)}"
 
 
-STATE_DEFAULT = "/var/lib/quorate"
+STATE_DIR_DEFAULT = "/var/lib/quorate"
 SILENT_NS = 30 * SECOND  # a recording that ends this long before the requested moment gets a warning
 _STEPS_KEPT = 2_000
 
@@ -182,64 +182,74 @@ def local_recording_dir(environ: Mapping[str, str]) -> Path:
         settings = raw_settings(config_file(environ))
     except (OSError, ValueError):  # the command must also work on a broken node
         settings = {}
-    return Path(str(settings.get("state_dir") or STATE_DEFAULT)) / DIRECTORY
+    return Path(str(settings.get("state_dir") or STATE_DIR_DEFAULT)) / DIRECTORY
 
 
-def lines(path: Path, at: str | None, only: str | None, command: str | None) -> Iterator[str]:
+def format_replay(path: Path, at: str | None, only_node: str | None, command: str | None) -> Iterator[str]:
     """Yield the lines of the command's output. Raises CommandFailed."""
     recordings = find_recordings(path)
-    if only is not None and only not in recordings.films:
+    if only_node is not None and only_node not in recordings.segments_by_node:
         raise CommandFailed(
-            Exit.NOSUCH, f"there is no recording of {only}; there are: {', '.join(sorted(recordings.films))}"
+            Exit.NOSUCH,
+            f"there is no recording of {only_node}; there are: {', '.join(sorted(recordings.segments_by_node))}",
         )
     yield from (f"Left out: {problem}" for problem in recordings.problems)
-    reference, at_ns = _resolve_time(recordings, at, only)
-    start_ns = min(segments[0].opening.wall_ns for segments in recordings.films.values())
+    reference, at_ns = _resolve_time(recordings, at, only_node)
+    start_ns = min(segments[0].opening.wall_ns for segments in recordings.segments_by_node.values())
     if at_ns < start_ns:
         raise CommandFailed(
             Exit.NOSUCH,
             f"the recording begins at {terminal.format_date_time(start_ns)}, after {terminal.format_date_time(at_ns)}",
         )
     yield f"{terminal.format_date_time(at_ns)} by the clock of {reference}"
-    replayed: list[bool] = []
-    for node, segment, moment_ns in _segments_at(recordings, reference, at_ns, only):
+    replay_results: list[bool] = []
+    for node, segment, moment_ns in _segments_at(recordings, reference, at_ns, only_node):
         yield ""
         if segment is None:
             yield f"== {node}: nothing is recorded of that time"
         else:
-            replayed.append(
-                (yield from _format_node(segment, moment_ns, command, is_last=segment is recordings.films[node][-1]))
+            replay_results.append(
+                (
+                    yield from _format_node(
+                        segment, moment_ns, command, is_last=segment is recordings.segments_by_node[node][-1]
+                    )
+                )
             )
-    if not any(replayed):
-        raise CommandFailed(Exit.DATAERR if replayed else Exit.NOSUCH, "no recording of that time can be replayed")
+    if not any(replay_results):
+        raise CommandFailed(
+            Exit.DATAERR if replay_results else Exit.NOSUCH, "no recording of that time can be replayed"
+        )
 
 
-def _resolve_time(recordings: FoundRecordings, at: str | None, only: str | None) -> tuple[str, int]:
+def _resolve_time(recordings: FoundRecordings, at: str | None, only_node: str | None) -> tuple[str, int]:
     """Return the reference node and the moment to show, by that node's clock.
 
     Clocks may differ, so the reference is the first node whose recording covers that time.
     """
-    last = {node: sources.ends_ns(segments[-1]) for node, segments in sorted(recordings.films.items())}
-    latest = only or max(last, key=lambda node: last[node])
+    end_times_ns = {
+        node: sources.end_time_ns(segments[-1]) for node, segments in sorted(recordings.segments_by_node.items())
+    }
+    latest_node = only_node or max(end_times_ns, key=lambda node: end_times_ns[node])
     if at is None:
-        return latest, last[latest]
-    at_ns = terminal.parse_time_ns(at, last[latest])
+        return latest_node, end_times_ns[latest_node]
+    at_ns = terminal.parse_time_ns(at, end_times_ns[latest_node])
     covering_nodes = (
         node
-        for node in last
-        if only in (None, node) and recordings.films[node][0].opening.wall_ns <= at_ns <= last[node] + SECOND
+        for node in end_times_ns
+        if only_node in (None, node)
+        and recordings.segments_by_node[node][0].opening.wall_ns <= at_ns <= end_times_ns[node] + SECOND
     )
-    return next(covering_nodes, latest), at_ns
+    return next(covering_nodes, latest_node), at_ns
 
 
 def _segments_at(
-    recordings: FoundRecordings, reference: str, at_ns: int, only: str | None
+    recordings: FoundRecordings, reference: str, at_ns: int, only_node: str | None
 ) -> Iterator[tuple[str, RecordingSegment | None, int]]:
     """Yield each node with its segment that covers a moment, and with that moment by the node's own clock."""
-    first = sources.segment_at(recordings.films[reference], at_ns)
-    reference_messages = sources.messages(first) if first is not None else {}
-    for node, segments in sorted(recordings.films.items()):
-        if only is not None and node != only:
+    reference_segment = sources.segment_at(recordings.segments_by_node[reference], at_ns)
+    reference_messages = sources.delivery_times(reference_segment) if reference_segment is not None else {}
+    for node, segments in sorted(recordings.segments_by_node.items()):
+        if only_node is not None and node != only_node:
             continue
         moment_ns = at_ns if node == reference else at_ns + sources.clock_offset_ns(reference_messages, segments, at_ns)
         yield node, sources.segment_at(segments, moment_ns), moment_ns
@@ -266,10 +276,10 @@ def _format_node(
     if player.is_between_views:
         yield "! the membership is changing: the node has not agreed on a state with the others yet, so quorum and DC are not final"
     if command is None:
-        yield from _knowledge_lines(player, list(steps))
+        yield from _format_node_state(player, list(steps))
     else:
         yield from run_command(player, _split_command(command))[1].rstrip("\n").split("\n")
-    return player.events > 0 or not player.problem
+    return player.event_count > 0 or not player.problem
 
 
 def _split_command(command: str) -> list[str]:
@@ -284,9 +294,11 @@ def _split_command(command: str) -> list[str]:
 
 def format_exactness(player: Player) -> str:
     """Return a line that says whether the replay had the same effects as the recorded run."""
-    if player.differing:
-        return f"NOT EXACT: {player.differing} of {player.events} events have other effects than they had then"
-    return f"exact, each of {player.events} events has the effects that it had then"
+    if player.differing_count:
+        return (
+            f"NOT EXACT: {player.differing_count} of {player.event_count} events have other effects than they had then"
+        )
+    return f"exact, each of {player.event_count} events has the effects that it had then"
 
 
 @click.command(context_settings={"help_option_names": ["-h", "--help"]})
@@ -300,4 +312,6 @@ def replay(recording: str | None, at: str | None, node: str | None, command: str
     """Show what each node knew at a moment, what it could do, and why.
 
     RECORDING is a report (an archive or a directory), or a directory with recordings. The default is the recording of this node."""
-    print_lines(lines(Path(recording) if recording is not None else local_recording_dir(os.environ), at, node, command))
+    print_lines(
+        format_replay(Path(recording) if recording is not None else local_recording_dir(os.environ), at, node, command)
+    )

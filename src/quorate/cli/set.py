@@ -7,9 +7,9 @@ from collections.abc import Sequence
 import click
 
 from quorate.model.settings import changes as change
-from quorate.model.settings.options import SETTABLE
+from quorate.model.settings.options import SETTABLE_KEY_NAMES
 from quorate.model.settings.raw import ChangeError
-from quorate.tools.changes.cluster import ChangedCluster
+from quorate.tools.changes.cluster import SettingsClient
 from quorate.tools.changes.proposal import ChangeOptions, change_command, propose
 from quorate.tools.failure import Exit
 
@@ -27,9 +27,9 @@ def parse_pairs(args: Sequence[str]) -> dict[str, str]:
     return pairs
 
 
-@click.command("set", help=f"Set {', '.join(SETTABLE)}, votes.NODE, or an option of [quorum] on all nodes.")
+@click.command("set", help=f"Set {', '.join(SETTABLE_KEY_NAMES)}, votes.NODE, or an option of [quorum] on all nodes.")
 @click.argument("values", metavar="NAME=VALUE...", nargs=-1, required=True)
 @change_command
-def set_options(cluster: ChangedCluster, wishes: ChangeOptions, values: Sequence[str]) -> int:
-    propose(cluster, wishes, change.options_set(cluster.agreed, parse_pairs(values)))
+def set_options(cluster: SettingsClient, wishes: ChangeOptions, values: Sequence[str]) -> int:
+    propose(cluster, wishes, change.set_options(cluster.agreed, parse_pairs(values)))
     return Exit.OK

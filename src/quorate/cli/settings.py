@@ -12,7 +12,7 @@ import msgspec
 from quorate.model.settings.agreed import differences
 from quorate.model.settings.text import format_shared_part
 from quorate.model.words import in_words
-from quorate.tools.changes.cluster import ChangedCluster
+from quorate.tools.changes.cluster import SettingsClient
 from quorate.tools.changes.proposal import (
     ChangeOptions,
     ask_confirmation,
@@ -41,9 +41,9 @@ def show(config: str | None) -> int:
 
 
 def _show(config: str | None) -> int:
-    agreed = ChangedCluster(config).agreed
-    click.echo(f"# agreed by all nodes, change number {agreed.epoch}")
-    click.echo(format_shared_part(agreed), nl=False)
+    cluster_settings = SettingsClient(config).agreed
+    click.echo(f"# agreed by all nodes, change number {cluster_settings.epoch}")
+    click.echo(format_shared_part(cluster_settings), nl=False)
     return Exit.OK
 
 
@@ -56,33 +56,33 @@ def diff(config: str | None) -> int:
 
 def _diff(config: str | None) -> int:
     """Print how each node's quorate.toml differs from the agreed settings, and return the exit code."""
-    cluster = ChangedCluster(config)
+    cluster = SettingsClient(config)
     answers = cluster.query_fitness(cluster.agreed)
-    differ = False
+    has_differences = False
     for name, report in answers.by_node.items():
         changes = (
             ("it cannot be used",)
             if report.file is None
             else ()
             if report.is_behind
-            else differences(cluster.agreed.bare, report.file)
+            else differences(cluster.agreed.without_bookkeeping, report.file)
         )
-        differ |= bool(changes)
+        has_differences |= bool(changes)
         for text in changes:
             click.echo(f"{name}: {in_words(text)}")
     for name, problem in answers.problems.items():
         click.echo(f"warning: {name}: {problem}", err=True)
-    if differ:
+    if has_differences:
         click.echo(
             "`quorate settings adopt NODE` makes a file the cluster's; `quorate settings discard` rewrites the files."
         )
-    return Exit.ERROR if differ else Exit.OK
+    return Exit.ERROR if has_differences else Exit.OK
 
 
 @settings.command()
 @click.argument("node", required=False)
 @change_command
-def adopt(cluster: ChangedCluster, wishes: ChangeOptions, node: str | None) -> int:
+def adopt(cluster: SettingsClient, wishes: ChangeOptions, node: str | None) -> int:
     """Use the quorate.toml of NODE (default: this node) as the settings of all nodes."""
     name = node or cluster.settings.node
     answers = cluster.query_fitness(cluster.agreed)
@@ -92,11 +92,11 @@ def adopt(cluster: ChangedCluster, wishes: ChangeOptions, node: str | None) -> i
     file = report.file
     if file is None:
         raise CommandFailed(Exit.CONFIG, "\n".join(f"{name}: {objection}" for objection in report.objections))
-    present = cluster.agreed
+    current_settings = cluster.agreed
     propose(
         cluster,
         wishes,
-        msgspec.structs.replace(file, epoch=present.epoch, identity=present.identity),
+        msgspec.structs.replace(file, epoch=current_settings.epoch, identity=current_settings.identity),
         ignore_files=True,
     )
     return Exit.OK
@@ -104,7 +104,7 @@ def adopt(cluster: ChangedCluster, wishes: ChangeOptions, node: str | None) -> i
 
 @settings.command()
 @change_command
-def discard(cluster: ChangedCluster, options: ChangeOptions) -> int:
+def discard(cluster: SettingsClient, options: ChangeOptions) -> int:
     """Write the shared settings into quorate.toml on all online nodes. The old file is kept as *.old."""
     code = _diff(str(cluster.path))
     if code == Exit.OK:

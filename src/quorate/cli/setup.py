@@ -18,14 +18,14 @@ from quorate.tools.failure import Exit, fail
 from quorate.tools.installation import prefix
 from quorate.tools.installation.accounts import create_account, missing_accounts
 from quorate.tools.installation.layout import (
-    MARK,
+    GENERATED_HEADER,
+    LOCAL_UNIT_DIR,
     OWN_COMMANDS,
-    UNITS,
-    UNITS_OF_PACKAGES,
+    PACKAGE_UNIT_DIRS,
     Symlink,
     Unit,
-    inside,
     links,
+    path_in_root,
     units,
 )
 from quorate.tools.node_files import write_atomically
@@ -36,70 +36,70 @@ from quorate.tools.node_files import write_atomically
 class SetupResult(msgspec.Struct):
     """The paths that were handled, by outcome. In a dry run, the outcome that they would have."""
 
-    changed: list[Path] = msgspec.field(default_factory=list)
-    kept: int = 0  # the number of paths that were already correct
-    foreign: list[Path] = msgspec.field(default_factory=list)  # paths that are taken by another program's file
+    changed_paths: list[Path] = msgspec.field(default_factory=list)
+    unchanged_count: int = 0  # the number of paths that were already correct
+    conflicts: list[Path] = msgspec.field(default_factory=list)  # paths that are taken by another program's file
 
 
-class SetupWork(msgspec.Struct, frozen=True):
+class Installer(msgspec.Struct, frozen=True):
     """Installs and removes links and units below `root`. With `dry_run`, it only reports what it would do."""
 
     root: Path = Path("/")
-    dry: bool = False
+    dry_run: bool = False
 
     def install(self, links: Iterable[Symlink], units: Iterable[Unit]) -> SetupResult:
         result = SetupResult()
         for link in links:
-            path = inside(self.root, link.place)
+            path = path_in_root(self.root, link.path)
             if _is_link_to(path, link.target):
-                result.kept += 1
+                result.unchanged_count += 1
             elif os.path.lexists(path) and not (path.is_symlink() and not path.exists()):
-                result.foreign.append(link.place)
+                result.conflicts.append(link.path)
             else:  # the path is free, or is a dangling link
-                result.changed.append(link.place)
+                result.changed_paths.append(link.path)
                 self._link(path, link.target)
         for unit in units:
             self._install_unit(unit, result)
         return result
 
     def _link(self, path: Path, target: Path) -> None:
-        if not self.dry:
+        if not self.dry_run:
             path.parent.mkdir(parents=True, exist_ok=True)
             path.unlink(missing_ok=True)
             path.symlink_to(target)
 
     def _install_unit(self, unit: Unit, result: SetupResult) -> None:
-        path = inside(self.root, unit.place)
+        path = path_in_root(self.root, unit.path)
         if (
             path.exists()
-            and (present := path.read_text(errors="replace")) != unit.text
-            and not present.startswith(MARK)
+            and (existing_text := path.read_text(errors="replace")) != unit.text
+            and not existing_text.startswith(GENERATED_HEADER)
         ):
-            result.foreign.append(unit.place)
-        elif path.exists() and present == unit.text:
-            result.kept += 1
-        elif not path.exists() and (packaged := self._packaged_unit_path(unit)) is not None:
-            result.foreign.append(packaged)
+            result.conflicts.append(unit.path)
+        elif path.exists() and existing_text == unit.text:
+            result.unchanged_count += 1
+        elif not path.exists() and (packaged_path := self._packaged_unit_path(unit)) is not None:
+            result.conflicts.append(packaged_path)
         else:
-            result.changed.append(unit.place)
-            if not self.dry:
+            result.changed_paths.append(unit.path)
+            if not self.dry_run:
                 write_atomically(path, unit.text, 0o644)
 
     def _packaged_unit_path(self, unit: Unit) -> Path | None:
         """Return the path of a packaged unit of the same name, if there is one."""
-        paths = (directory / unit.place.name for directory in UNITS_OF_PACKAGES)
-        return next((path for path in paths if inside(self.root, path).exists()), None)
+        paths = (directory / unit.path.name for directory in PACKAGE_UNIT_DIRS)
+        return next((path for path in paths if path_in_root(self.root, path).exists()), None)
 
     def remove(self, links: Iterable[Symlink], units: Iterable[Unit]) -> SetupResult:
         result = SetupResult()
         for path, is_own in (
-            *((link.place, _is_link_to(inside(self.root, link.place), link.target)) for link in links),
-            *((unit.place, _is_written_by_setup(inside(self.root, unit.place))) for unit in units),
+            *((link.path, _is_link_to(path_in_root(self.root, link.path), link.target)) for link in links),
+            *((unit.path, _is_written_by_setup(path_in_root(self.root, unit.path))) for unit in units),
         ):
             if is_own:
-                result.changed.append(path)
-                if not self.dry:
-                    inside(self.root, path).unlink()
+                result.changed_paths.append(path)
+                if not self.dry_run:
+                    path_in_root(self.root, path).unlink()
         return result
 
 
@@ -111,12 +111,12 @@ def _is_link_to(path: Path, target: Path) -> bool:
 
 
 def _is_written_by_setup(path: Path) -> bool:
-    return path.exists() and path.read_text(errors="replace").startswith(MARK)
+    return path.exists() and path.read_text(errors="replace").startswith(GENERATED_HEADER)
 
 
-_HOMES = ("/home/", "/root/")
+_HOME_PREFIXES = ("/home/", "/root/")
 RPM_DATABASES = ("var/lib/rpm", "usr/lib/sysimage/rpm")
-READ_ONLY = (
+READ_ONLY_MESSAGE = (
     "/usr is read-only on this machine, and nothing was changed; call this while the system builds its next image or snapshot, "
     "on SUSE with: transactional-update run {program} setup"
 )
@@ -140,21 +140,22 @@ def setup(dry_run: bool, remove: bool, quiet: bool, root: Path) -> int:
     You need it after an installation with pip, pipx or uv. It starts nothing, and does not change files of other programs."""
     try:
         install_prefix = prefix()
-        if not remove and not (prefix_in_root := inside(root, install_prefix)).joinpath("share/quorate").is_dir():
+        if not remove and not (prefix_in_root := path_in_root(root, install_prefix)).joinpath("share/quorate").is_dir():
             return fail(
                 Exit.ERROR,
                 f"{prefix_in_root}: quorate is not installed there; install it first, because this only links it",
             )
         symlinks, services = links(install_prefix, root), units(install_prefix, root)
-        if remove and not dry_run and (running := _running_service(services, root)):
+        if remove and not dry_run and (running_service := _running_service(services, root)):
             return fail(
-                Exit.ERROR, f"{running} runs, and nothing was removed: stop it first, with `systemctl stop {running}`"
+                Exit.ERROR,
+                f"{running_service} runs, and nothing was removed: stop it first, with `systemctl stop {running_service}`",
             )
-        work = SetupWork(root=root.absolute(), dry=dry_run)
+        installer = Installer(root=root.absolute(), dry_run=dry_run)
         if not dry_run and _is_read_only(root, symlinks, remove):
-            return fail(Exit.ERROR, READ_ONLY.format(program=install_prefix / "bin/quorate"))
-        done = work.remove(symlinks, services) if remove else work.install(symlinks, services)
-        if any(path.parent == UNITS for path in done.changed) and not dry_run:
+            return fail(Exit.ERROR, READ_ONLY_MESSAGE.format(program=install_prefix / "bin/quorate"))
+        result = installer.remove(symlinks, services) if remove else installer.install(symlinks, services)
+        if any(path.parent == LOCAL_UNIT_DIR for path in result.changed_paths) and not dry_run:
             _reload_systemd(root)
         accounts_to_create = [] if remove else missing_accounts(root)
     except PermissionError as error:
@@ -171,9 +172,9 @@ def setup(dry_run: bool, remove: bool, quiet: bool, root: Path) -> int:
         elif not quiet:
             click.echo(f"{'would make' if dry_run else 'made'} in {account.file}: {account.name}")
     if not quiet:
-        _tell(done, install_prefix, dry_run, remove)
-    _print_conflicts(done, install_prefix, root)
-    if not remove and services and str(install_prefix).startswith(_HOMES):
+        _print_changes(result, install_prefix, dry_run, remove)
+    _print_conflicts(result, install_prefix, root)
+    if not remove and services and str(install_prefix).startswith(_HOME_PREFIXES):
         click.echo(
             f"warning: {install_prefix} is in a home directory, where the lock service and the witness cannot read it, because they run as "
             "users of their own; for them, install into /opt (pipx: PIPX_HOME=/opt/pipx; uv: UV_TOOL_DIR=/opt/uv)",
@@ -187,19 +188,19 @@ def _is_read_only(root: Path, symlinks: list[Symlink], remove: bool) -> bool:
     usr = root.absolute() / "usr"
     if not usr.is_dir() or not os.statvfs(usr).f_flag & os.ST_RDONLY:
         return False
-    plan = SetupWork(root=root.absolute(), dry=True)
-    result = plan.remove(symlinks, []) if remove else plan.install(symlinks, [])
-    return any(path.is_relative_to("/usr") for path in result.changed)
+    installer = Installer(root=root.absolute(), dry_run=True)
+    result = installer.remove(symlinks, []) if remove else installer.install(symlinks, [])
+    return any(path.is_relative_to("/usr") for path in result.changed_paths)
 
 
-def _tell(result: SetupResult, install_prefix: Path, dry_run: bool, remove: bool) -> None:
+def _print_changes(result: SetupResult, install_prefix: Path, dry_run: bool, remove: bool) -> None:
     verb = ("would remove" if remove else "would make") if dry_run else ("removed" if remove else "made")
     by_directory: dict[Path, list[str]] = {}
-    for path in result.changed:
+    for path in result.changed_paths:
         by_directory.setdefault(path.parent, []).append(path.name)
     for directory, names in by_directory.items():
         click.echo(f"{verb} in {directory}: {' '.join(names)}")
-    if not result.changed:
+    if not result.changed_paths:
         click.echo("nothing to remove" if remove else f"everything of {install_prefix} is in place")
     elif not remove and not dry_run:
         click.echo(
@@ -209,10 +210,10 @@ def _tell(result: SetupResult, install_prefix: Path, dry_run: bool, remove: bool
 
 def _print_conflicts(result: SetupResult, install_prefix: Path, root: Path) -> None:
     """Report other programs' files that occupy quorate's paths, grouped by package if dpkg or rpm knows it."""
-    owners: dict[str, list[str]] = {}
-    for path, owner in _owners(result.foreign, root).items():
-        owners.setdefault(owner, []).append(path.name)
-    for owner, names in owners.items():
+    names_by_owner: dict[str, list[str]] = {}
+    for path, owner in _owners(result.conflicts, root).items():
+        names_by_owner.setdefault(owner, []).append(path.name)
+    for owner, names in names_by_owner.items():
         click.echo(
             f"note: {owner} has {' '.join(names)}. They stay as they are; quorate's own are in {install_prefix}, and take these places "
             "at the next `quorate setup` after the others are gone",
@@ -259,13 +260,13 @@ def _running_service(services: Iterable[Unit], root: Path) -> str:
     """Return the name of one of the services that is running, or ""."""
     if root != Path("/") or not os.path.isdir("/run/systemd/system"):
         return ""
-    names = {unit.place.stem for unit in services} or set(OWN_COMMANDS)
-    active = (
-        n
-        for n in sorted(names)
-        if subprocess.run(["systemctl", "is-active", "--quiet", n], check=False).returncode == 0
+    names = {unit.path.stem for unit in services} or set(OWN_COMMANDS)
+    active_names = (
+        name
+        for name in sorted(names)
+        if subprocess.run(["systemctl", "is-active", "--quiet", name], check=False).returncode == 0
     )
-    return next(active, "")
+    return next(active_names, "")
 
 
 def _reload_systemd(root: Path) -> None:

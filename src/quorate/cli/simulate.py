@@ -26,11 +26,11 @@ def simulate(arguments: tuple[str, ...]) -> None:
     # This saves a tenth of the run time: a simulated cluster has many objects, and few of them are in reference cycles.
     gc.set_threshold(50_000, 20, 50)
     if DAILY in arguments:
-        from quorate.analysis.shell import crm
+        from quorate.analysis.shell import run_crm
         from quorate.simulation.campaigns.daily import campaign as daily
         from quorate.simulation.campaigns.daily.mutants import BUGS
 
-        raise SystemExit(daily.main([argument for argument in arguments if argument != DAILY], crm, BUGS))
+        raise SystemExit(daily.main([argument for argument in arguments if argument != DAILY], run_crm, BUGS))
     if LIFE in arguments:
         from quorate.simulation.campaigns.life import campaign as life
 

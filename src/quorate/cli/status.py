@@ -11,23 +11,23 @@ from quorate.model.messages import protocol
 from quorate.tools.failure import CommandFailed
 from quorate.tools.invocation import from_process
 from quorate.tools.overview import format_json, format_status, query_status
-from quorate.tools.terminal import ALARM, GREEN, RED, YELLOW, paint, rule
+from quorate.tools.terminal import ALARM, GREEN, RED, YELLOW, colourize, make_colour_rule
 
 COLOURS = (
-    rule(r"^!! .*", ALARM),
-    rule(r"^Quorum: +(NO,.*)", ALARM),
-    rule(r"^(?:DC|Rights): +(none)$", ALARM),
-    rule(r"^Links: +(.*); see", RED),
-    rule(r"^ +\d+  \S+ +(absent|up, manager absent)  votes", RED),
-    rule(r"^ +\d+  \S+ +(member, joining)  votes", YELLOW),
-    rule(r"^ +\d+  \S+ +(member)  votes", GREEN),
-    rule(r"  (DOWN)$", ALARM),  # in the output of `quorate links`
-    rule(r"  (up)$", GREEN),
+    make_colour_rule(r"^!! .*", ALARM),
+    make_colour_rule(r"^Quorum: +(NO,.*)", ALARM),
+    make_colour_rule(r"^(?:DC|Rights): +(none)$", ALARM),
+    make_colour_rule(r"^Links: +(.*); see", RED),
+    make_colour_rule(r"^ +\d+  \S+ +(absent|up, manager absent)  votes", RED),
+    make_colour_rule(r"^ +\d+  \S+ +(member, joining)  votes", YELLOW),
+    make_colour_rule(r"^ +\d+  \S+ +(member)  votes", GREEN),
+    make_colour_rule(r"  (DOWN)$", ALARM),  # in the output of `quorate links`
+    make_colour_rule(r"  (up)$", GREEN),
 )
 
 
 def colorize(text: str) -> str:
-    return paint(text, COLOURS) if from_process("quorate", []).wants_colours else text
+    return colourize(text, COLOURS) if from_process("quorate", []).uses_colour else text
 
 
 def fetch_status(*, cib: bool = False) -> protocol.StatusReply:

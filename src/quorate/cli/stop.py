@@ -45,10 +45,10 @@ def stop(config: str | None, node: str | None, timeout_s: int, force: bool) -> i
     try:
         node_settings = places.load_settings(places.config_path(config))
         paths = places.places(node_settings)
-        remote = node is not None and node != node_settings.node
-        if not remote and (supervisor := last_exit.waiting_supervisor(paths.run)):
-            os.kill(supervisor, signal.SIGTERM)
-            return 0 if wait_until_left(paths.run, timeout_s) else ExitCode.TIMEOUT
+        is_other_node = node is not None and node != node_settings.node
+        if not is_other_node and (supervisor_pid := last_exit.waiting_supervisor_pid(paths.run)):
+            os.kill(supervisor_pid, signal.SIGTERM)
+            return 0 if wait_for_supervisor_exit(paths.run, timeout_s) else ExitCode.TIMEOUT
         if not confirm_stop(paths.manager_socket, node_settings, node or node_settings.node, force, timeout_s):
             click.echo("nothing was done; to stop all the same: quorate stop --force", err=True)
             return ExitCode.UNSAFE
@@ -62,48 +62,56 @@ def stop(config: str | None, node: str | None, timeout_s: int, force: bool) -> i
     if isinstance(reply, protocol.Reply) and reply.rc != 0:
         click.echo(reply.message, err=True)
         return reply.rc
-    if wait_until_gone(paths.manager_socket, str(node), timeout_s) if remote else wait_until_left(paths.run, timeout_s):
+    if (
+        wait_for_other_node_to_leave(paths.manager_socket, str(node), timeout_s)
+        if is_other_node
+        else wait_for_supervisor_exit(paths.run, timeout_s)
+    ):
         return 0
     click.echo(f"the node has not left within {timeout_s} s; see its log, or `crm_mon -1` on another node", err=True)
     return ExitCode.TIMEOUT
 
 
-def confirm_stop(path: Path, node_settings: settings.Settings, leaving: str, forced: bool, timeout_s: int) -> bool:
+def confirm_stop(
+    manager_socket: Path, node_settings: settings.Settings, node: str, force: bool, timeout_s: int
+) -> bool:
     """Return whether to stop `node`: either no quorum or service would be lost, or the user confirms or forces the
     stop.
 
     Raises NotRunning.
     """
-    from quorate.core.doctor import cost_of_leaving
+    from quorate.core.doctor import impact_of_leaving
     from quorate.model.cib import Cib
 
-    status = ask(path, protocol.StatusQuery(serial=1), timeout_s)
+    status = ask(manager_socket, protocol.StatusQuery(serial=1), timeout_s)
     if not isinstance(status, protocol.StatusReply) or status.cib is None:
         return True  # the manager is exiting, or has nothing to lose yet
     cib = Cib.parse(status.cib)
-    cost = cost_of_leaving(cib, status, node_settings, [leaving], clock.wall())
+    cost = impact_of_leaving(cib, status, node_settings, [node], clock.wall())
     if cost.arbiters:
-        from .arbiters import faults
+        from .arbiters import find_problems
 
-        cost = cost_of_leaving(cib, status, node_settings, [leaving], clock.wall(), silent=faults(node_settings))
+        cost = impact_of_leaving(
+            cib, status, node_settings, [node], clock.wall(), silent_arbiters=find_problems(node_settings)
+        )
     if cost.is_harmless:
         if cost.arbiters:
             click.echo(f"note: {in_words(cost.message)}", err=True)
         return True
-    if not forced and sys.stdin.isatty():
+    if not force and sys.stdin.isatty():
         return click.confirm(f"{in_words(cost.message)}; go on", err=True)
     click.echo(f"warning: {in_words(cost.message)}", err=True)
-    return forced
+    return force
 
 
-def wait_until_gone(path: Path, node: str, timeout_s: int) -> bool:
+def wait_for_other_node_to_leave(manager_socket: Path, node: str, timeout_s: int) -> bool:
     """Wait until another node has left the membership, as the local node sees it. Keep waiting if the local manager
     restarts.
     """
-    until = clock.now() + timeout_s * SECOND
-    while clock.now() < until:
+    deadline = clock.now() + timeout_s * SECOND
+    while clock.now() < deadline:
         try:
-            status = ask(path, protocol.StatusQuery(serial=1, cib=False), timeout_s)
+            status = ask(manager_socket, protocol.StatusQuery(serial=1, cib=False), timeout_s)
         except NotRunning:
             status = None
         if isinstance(status, protocol.StatusReply) and not any(
@@ -114,12 +122,12 @@ def wait_until_gone(path: Path, node: str, timeout_s: int) -> bool:
     return False
 
 
-def wait_until_left(run: Path, timeout_s: int) -> bool:
+def wait_for_supervisor_exit(run_dir: Path, timeout_s: int) -> bool:
     """Wait until no supervisor holds the lock on the run directory. Return False on timeout."""
-    until = clock.now() + timeout_s * SECOND
-    while clock.now() < until:
+    deadline = clock.now() + timeout_s * SECOND
+    while clock.now() < deadline:
         try:
-            descriptor = os.open(run / "supervisor.lock", os.O_RDWR | os.O_CLOEXEC)
+            descriptor = os.open(run_dir / "supervisor.lock", os.O_RDWR | os.O_CLOEXEC)
         except FileNotFoundError:
             return True
         try:

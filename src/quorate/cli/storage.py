@@ -16,14 +16,14 @@ from quorate.model.storage_sets import Share
 from quorate.tools.backends import open_backend
 from quorate.tools.commands import resources
 from quorate.tools.failure import CommandFailed, Exit
-from quorate.tools.monitor.storage_sets import Cache, Path, SetLocation, SetState, states
+from quorate.tools.monitor.storage_sets import CacheMode, SetLocation, SetState, VolumePath, storage_set_states
 from quorate.tools.staging import echo
 from quorate.tools.storage import arguments
-from quorate.tools.storage.create import create as create_set
+from quorate.tools.storage.create import create_set as create_set
 from quorate.tools.storage.give_back import give_back as give_sets_back
 
 from . import storage_changes
-from .storage_changes import HELP, current_invocation, told
+from .storage_changes import HELP_SETTINGS, current_invocation, reports_failures
 
 if TYPE_CHECKING:
     _Choice = click.Choice[str]
@@ -35,10 +35,10 @@ else:
 
 
 _CACHE_DESCRIPTIONS = {
-    Cache.NONE: "no write cache: an answer means that the data is on the disks",
-    Cache.WRITE_BACK: "write cache on (write-back): an answer means that both controllers have the data in {}",
-    Cache.WRITE_THROUGH: "write cache OFF (write-through): an answer means that the data is on the disks",
-    Cache.UNKNOWN: "write cache {}: not known whether it is on",
+    CacheMode.NONE: "no write cache: an answer means that the data is on the disks",
+    CacheMode.WRITE_BACK: "write cache on (write-back): an answer means that both controllers have the data in {}",
+    CacheMode.WRITE_THROUGH: "write cache OFF (write-through): an answer means that the data is on the disks",
+    CacheMode.UNKNOWN: "write cache {}: not known whether it is on",
 }
 
 
@@ -52,26 +52,28 @@ def format_status(set_states: Sequence[SetState]) -> list[str]:
 def _format_set(state: SetState, width: int) -> list[str]:
     """Return the status lines of one set. `width` is the width of the name column."""
     indent = " " * (width + 2)
-    details = [f"{volume}: {_format_paths(paths, volume in state.unsure)}" for volume, paths in state.paths.items()]
+    details = [
+        f"{volume}: {_format_paths(paths, volume in state.uncertain_volumes)}" for volume, paths in state.paths.items()
+    ]
     details += [f"{share.name}: {_format_share(share, state)}" for share in state.storage_set.shares]
     details += [f"port {port}: {_format_links(links)}" for port, links in state.ports.items()]
     details.append(_CACHE_DESCRIPTIONS[state.cache].format(state.storage_set.journal))
-    details += [f"! {state.worry}"] if state.worry else []
-    if state.whereabouts is SetLocation.AWAY:
+    details += [f"! {state.degraded_reason}"] if state.degraded_reason else []
+    if state.location is SetLocation.AWAY:
         details.append(f"give it back: quorate storage give-back {state.storage_set.name}")
     return [f"{state.storage_set.name:<{width}}  {state.location_text}", *(f"{indent}{line}" for line in details)]
 
 
 def _format_share(share: Share, state: SetState) -> str:
-    missing = state.unserved[share.name]
-    if missing:
-        return f"no client reaches the files, because {missing[0]} does not run; see why: quorate explain {missing[0]}"
-    if share.name in state.unsure:
+    stopped_resources = state.missing_resources[share.name]
+    if stopped_resources:
+        return f"no client reaches the files, because {stopped_resources[0]} does not run; see why: quorate explain {stopped_resources[0]}"
+    if share.name in state.uncertain_volumes:
         return "not known whether clients reach the files"
     return f"clients ({share.clients or 'all'}) reach the files in {share.directory}"
 
 
-def _format_paths(paths: Sequence[Path], is_unsure: bool) -> str:
+def _format_paths(paths: Sequence[VolumePath], is_unsure: bool) -> str:
     """Describe the controllers through which clients reach an iSCSI volume."""
     if is_unsure:
         return "not known whether clients reach it"
@@ -80,8 +82,8 @@ def _format_paths(paths: Sequence[Path], is_unsure: bool) -> str:
     return "clients reach it by " + " and ".join(_format_path(path) for path in paths)
 
 
-def _format_path(path: Path) -> str:
-    remark = path.worry or ("best" if path.is_best else "")
+def _format_path(path: VolumePath) -> str:
+    remark = path.degraded_reason or ("best" if path.is_direct else "")
     return f"{path.node} ({remark})" if remark else path.node
 
 
@@ -90,8 +92,8 @@ def _format_links(links: Mapping[str, bool | None]) -> str:
     return ", ".join(f"{labels[link]} on {node}" for node, link in links.items())
 
 
-def _path_as_json(path: Path) -> dict[str, object]:
-    return {"node": path.node, "best": path.is_best, "worry": path.worry or None}
+def _path_as_json(path: VolumePath) -> dict[str, object]:
+    return {"node": path.node, "best": path.is_direct, "worry": path.degraded_reason or None}
 
 
 def status_as_json(set_states: Sequence[SetState]) -> dict[str, object]:
@@ -101,22 +103,22 @@ def status_as_json(set_states: Sequence[SetState]) -> dict[str, object]:
             {
                 "set": state.storage_set.name,
                 "resource": state.storage_set.resource,
-                "state": state.whereabouts.value,
+                "state": state.location.value,
                 "node": state.node or None,
                 "home": state.storage_set.home or None,
                 "said": state.location_text,
                 "disks": list(state.storage_set.disks),
                 "journal": state.storage_set.journal or None,
                 "cache": state.cache.value,
-                "worry": state.worry or None,
+                "worry": state.degraded_reason or None,
                 "ports": {port: dict(links) for port, links in state.ports.items()},
-                "unsure": sorted(state.unsure),
+                "unsure": sorted(state.uncertain_volumes),
                 "volumes": {name: [_path_as_json(path) for path in paths] for name, paths in state.paths.items()},
                 "files": {
                     share.name: {
                         "directory": share.directory,
                         "clients": share.clients,
-                        "missing": list(state.unserved[share.name]),
+                        "missing": list(state.missing_resources[share.name]),
                     }
                     for share in state.storage_set.shares
                 },
@@ -133,10 +135,10 @@ class _ExportChoice(_Choice):
     """
 
     def convert(self, value: str, param: click.Parameter | None, ctx: click.Context | None) -> str:
-        return value if value == arguments.Export.DRBD.value else super().convert(value, param, ctx)
+        return value if value == arguments.ExportProtocol.DRBD.value else super().convert(value, param, ctx)
 
 
-@click.group(context_settings=HELP)
+@click.group(context_settings=HELP_SETTINGS)
 def storage() -> None:
     """Create, show, change and give back the RAID sets of two controllers that share disks."""
 
@@ -145,7 +147,7 @@ for subcommand in storage_changes.COMMANDS:
     storage.add_command(subcommand)
 
 
-@storage.command(context_settings=HELP)
+@storage.command(context_settings=HELP_SETTINGS)
 @click.argument("name", metavar="SET")
 @click.option(
     "--disks",
@@ -190,7 +192,7 @@ for subcommand in storage_changes.COMMANDS:
 )
 @click.option("--dry-run", is_flag=True, help="Only show what would change.")
 @click.option("-y", "--yes", is_flag=True, help="Do not ask.")
-@told
+@reports_failures
 def create(
     name: str,
     disks: tuple[str, ...],
@@ -209,11 +211,11 @@ def create(
     """Add the storage set SET, with its volumes and exports, to the configuration.
 
     The command shows what would change and what the cluster would do. Then it asks you. It writes nothing on the disks."""
-    export_type = arguments.Export(export)
+    export_type = arguments.ExportProtocol(export)
     if not home:
-        raise arguments.refusal("a set needs a home, the controller where it belongs: --home CONTROLLER")
+        raise arguments.refusal_error("a set needs a home, the controller where it belongs: --home CONTROLLER")
     virtual_ip = arguments.parse_address(address, export_type)
-    if export_type is arguments.Export.DRBD:
+    if export_type is arguments.ExportProtocol.DRBD:
         warning = "moves of such a set were never tested while somebody writes to it; test them before you rely on it"
         click.echo(f"warning: --export drbd is no longer offered: {warning}", err=True)
     request = arguments.SetRequest(
@@ -232,15 +234,15 @@ def create(
     return create_set(current_invocation(), request, dry_run=dry_run, yes=yes)
 
 
-@storage.command(context_settings=HELP)
+@storage.command(context_settings=HELP_SETTINGS)
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
-@told
+@reports_failures
 def status(as_json: bool) -> int:
     """Show each set: where it runs, its home controller, its ports, its exports and its write cache."""
     call = current_invocation()
     backend = open_backend(call)
     try:
-        set_states = states(resources.load_working_set(backend, call.now()))
+        set_states = storage_set_states(resources.load_working_set(backend, call.now()))
     finally:
         backend.close()
     if as_json:
@@ -250,7 +252,7 @@ def status(as_json: bool) -> int:
     return Exit.OK
 
 
-@storage.command("give-back", context_settings=HELP)
+@storage.command("give-back", context_settings=HELP_SETTINGS)
 @click.argument("name", metavar="SET", required=False)
 @click.option(
     "--all",
@@ -259,7 +261,7 @@ def status(as_json: bool) -> int:
     help="Give back all sets that do not run on their home controller, one after the other.",
 )
 @click.option("--dry-run", is_flag=True, help="Only check, and show what would change.")
-@told
+@reports_failures
 def give_back(name: str | None, everything: bool, dry_run: bool) -> int:
     """Move SET back to its home controller.
 

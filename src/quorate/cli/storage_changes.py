@@ -15,17 +15,17 @@ from typing import ParamSpec
 
 import click
 
-from quorate.model.storage_sets import storage_of, strict_name
+from quorate.model.storage_sets import iscsi_name, storage_of
 from quorate.tools.backends import Backend, open_backend
 from quorate.tools.failure import CommandFailed
-from quorate.tools.history.difference import difference
+from quorate.tools.history.difference import format_difference
 from quorate.tools.history.restore import preview_actions
 from quorate.tools.invocation import Invocation, from_process
 from quorate.tools.monitor.storage_sets import SetState
 from quorate.tools.shell.session import Session
 from quorate.tools.staging import echo, show_change
 from quorate.tools.storage import access, disks, layout, renaming, volumes
-from quorate.tools.storage.arguments import parse_volumes, refusal
+from quorate.tools.storage.arguments import parse_volumes, refusal_error
 from quorate.tools.storage.create import check_names
 from quorate.tools.storage.devices import Devices
 from quorate.tools.storage.removal import remove_resources, with_dependents
@@ -34,17 +34,17 @@ from quorate.tools.storage.steps import find_set_state, require_local_set, run_s
 # Shared by all `quorate storage` commands: how they are invoked, and how they report failures.
 
 
-HELP = {"help_option_names": ["-h", "--help"]}
+HELP_SETTINGS = {"help_option_names": ["-h", "--help"]}
 _P = ParamSpec("_P")
 
 
-def told(command: Callable[_P, int]) -> Callable[_P, int]:
+def reports_failures(command: Callable[_P, int]) -> Callable[_P, int]:
     """Decorate a command so that it prints a CommandFailed to stderr, one `error:` line per reason, and returns the
     exit code.
     """
 
     @functools.wraps(command)
-    def run(*args: _P.args, **kwargs: _P.kwargs) -> int:
+    def wrapper(*args: _P.args, **kwargs: _P.kwargs) -> int:
         try:
             return int(command(*args, **kwargs))
         except CommandFailed as failure:
@@ -52,15 +52,15 @@ def told(command: Callable[_P, int]) -> Callable[_P, int]:
                 click.echo(f"error: {reason}", err=True)
             return failure.code
 
-    return run
+    return wrapper
 
 
 def current_invocation() -> Invocation:
     return from_process("quorate", sys.argv[1:])
 
 
-_DRY_RUN = click.option("--dry-run", is_flag=True, help="Only show what would be done.")
-_YES = click.option("-y", "--yes", is_flag=True, help="Do not ask.")
+_dry_run_option = click.option("--dry-run", is_flag=True, help="Only show what would be done.")
+_yes_option = click.option("-y", "--yes", is_flag=True, help="Do not ask.")
 
 
 @contextmanager
@@ -78,13 +78,13 @@ def _local_set_state(call: Invocation, name: str) -> SetState:
         return require_local_set(backend, name, call.now())
 
 
-@click.command(context_settings=HELP)
+@click.command(context_settings=HELP_SETTINGS)
 @click.argument("name", metavar="SET")
 @click.argument("old", metavar="OLD-DISK")
 @click.argument("new", metavar="NEW-DISK")
-@_DRY_RUN
-@_YES
-@told
+@_dry_run_option
+@_yes_option
+@reports_failures
 def replace(name: str, old: str, new: str, dry_run: bool, yes: bool) -> int:
     """Replace OLD-DISK with NEW-DISK.
 
@@ -95,12 +95,12 @@ def replace(name: str, old: str, new: str, dry_run: bool, yes: bool) -> int:
     return run_steps(steps, final_notes, dry_run=dry_run, yes=yes)
 
 
-@click.command(context_settings=HELP)
+@click.command(context_settings=HELP_SETTINGS)
 @click.argument("name", metavar="SET")
 @click.argument("new", metavar="DISK")
-@_DRY_RUN
-@_YES
-@told
+@_dry_run_option
+@_yes_option
+@reports_failures
 def spare(name: str, new: str, dry_run: bool, yes: bool) -> int:
     """Add DISK to SET as a spare, which takes the place of a disk that fails."""
     call = current_invocation()
@@ -108,12 +108,12 @@ def spare(name: str, new: str, dry_run: bool, yes: bool) -> int:
     return run_steps(steps, final_notes, dry_run=dry_run, yes=yes)
 
 
-@click.command(context_settings=HELP)
+@click.command(context_settings=HELP_SETTINGS)
 @click.argument("name", metavar="SET")
 @click.argument("new", metavar="[DISK...]", nargs=-1)
-@_DRY_RUN
-@_YES
-@told
+@_dry_run_option
+@_yes_option
+@reports_failures
 def grow(name: str, new: tuple[str, ...], dry_run: bool, yes: bool) -> int:
     """Make SET larger by one or more disks.
 
@@ -133,13 +133,13 @@ def grow(name: str, new: tuple[str, ...], dry_run: bool, yes: bool) -> int:
     )
 
 
-@click.command(context_settings=HELP)
+@click.command(context_settings=HELP_SETTINGS)
 @click.argument("name", metavar="SET")
 @click.argument("volume", metavar="VOLUME")
 @click.argument("size", metavar="[+]SIZE")
-@_DRY_RUN
-@_YES
-@told
+@_dry_run_option
+@_yes_option
+@reports_failures
 def extend(name: str, volume: str, size: str, dry_run: bool, yes: bool) -> int:
     """Extend VOLUME to SIZE, or by +SIZE. Clients can work meanwhile."""
     call = current_invocation()
@@ -147,63 +147,66 @@ def extend(name: str, volume: str, size: str, dry_run: bool, yes: bool) -> int:
     return run_steps(steps, final_notes, dry_run=dry_run, yes=yes)
 
 
-@click.command("add-volume", context_settings=HELP)
+@click.command("add-volume", context_settings=HELP_SETTINGS)
 @click.argument("name", metavar="SET")
 @click.argument("volume", metavar="NAME[:SIZE]")
-@_DRY_RUN
-@_YES
-@told
+@_dry_run_option
+@_yes_option
+@reports_failures
 def add_volume(name: str, volume: str, dry_run: bool, yes: bool) -> int:
     """Add a volume to SET, and export it by iSCSI or NFS like the existing ones.
 
     With NFS, clients pause for a few seconds. A volume that was removed with `remove-volume` comes back with its data.
     """
     call = current_invocation()
-    state, (new,) = _local_set_state(call, name), parse_volumes([volume])
-    steps = volumes.plan_creation(state, new, Devices())
+    state, (new_volume,) = _local_set_state(call, name), parse_volumes([volume])
+    steps = volumes.plan_creation(state, new_volume, Devices())
     session = Session(call)
 
     def commit() -> None:
         if not state.storage_set.shares:
             access.copy_password(
-                call, staged, state.storage_set.volumes[0].front, f"front-{state.storage_set.name}-{new.name}"
+                call, staged, state.storage_set.volumes[0].front, f"front-{state.storage_set.name}-{new_volume.name}"
             )
         staged.commit()
 
     try:
         staged = session.staged
         check_names(
-            storage_of(staged.original.root), state.storage_set.name, [new.name], is_iscsi=not state.storage_set.shares
+            storage_of(staged.original.root),
+            state.storage_set.name,
+            [new_volume.name],
+            is_iscsi=not state.storage_set.shares,
         )
         if state.storage_set.shares:
             steps += (
-                volumes.plan_file_system(state, new, volumes.file_system_type(staged, state.storage_set.shares[-1]))
+                volumes.plan_file_system(
+                    state, new_volume, volumes.file_system_type(staged, state.storage_set.shares[-1])
+                )
                 if steps
                 else []
             )
-            volumes.stage_nfs_volume(staged, state, new)
-            final_notes = f"Clients mount it as {layout.mount_point(state.storage_set.name, new.name)}."
+            volumes.stage_nfs_volume(staged, state, new_volume)
+            final_notes = f"Clients mount it as {layout.mount_point(state.storage_set.name, new_volume.name)}."
         else:
             sibling_export = staged.cib.find_id(state.storage_set.volumes[0].front)
             assert sibling_export is not None
             nodes = [node.get("uname", "") for node in staged.configuration.iterfind("nodes/node")]
-            for line in volumes.iscsi_export_definition(state, new, sibling_export, nodes):
+            for line in volumes.iscsi_export_definition(state, new_volume, sibling_export, nodes):
                 staged.create(line)
-            final_notes = (
-                f"Clients find the volume at both controllers as {state.storage_set.name}-{strict_name(new.name)}."
-            )
-        show_change(difference(staged.original, staged.cib), preview_actions(staged.cib, call.now()))
+            final_notes = f"Clients find the volume at both controllers as {state.storage_set.name}-{iscsi_name(new_volume.name)}."
+        show_change(format_difference(staged.original, staged.cib), preview_actions(staged.cib, call.now()))
         return run_steps(steps, [final_notes], dry_run=dry_run, yes=yes, commit=commit)
     finally:
         session.close()
 
 
-@click.command("remove-volume", context_settings=HELP)
+@click.command("remove-volume", context_settings=HELP_SETTINGS)
 @click.argument("name", metavar="SET")
 @click.argument("volume", metavar="VOLUME")
-@_DRY_RUN
-@_YES
-@told
+@_dry_run_option
+@_yes_option
+@reports_failures
 def remove_volume(name: str, volume: str, dry_run: bool, yes: bool) -> int:
     """Stop exporting VOLUME to clients. Its data stays on SET."""
     call = current_invocation()
@@ -219,17 +222,17 @@ def remove_volume(name: str, volume: str, dry_run: bool, yes: bool) -> int:
         return remove_resources(call, names, final_notes, dry_run=dry_run, yes=yes, extra_change=extra_change)
     iscsi_volume = next((candidate for candidate in state.storage_set.volumes if candidate.name == volume), None)
     if iscsi_volume is None:
-        raise refusal(
+        raise refusal_error(
             f"{state.storage_set.name} exports no volume {volume}; it has {', '.join(state.storage_set.exported_names) or 'none'}"
         )
     if len(state.storage_set.volumes) == 1:
-        raise refusal(
+        raise refusal_error(
             f"{volume} is the last volume of {state.storage_set.name}: remove the set, quorate storage delete {state.storage_set.name}"
         )
     return remove_resources(call, [iscsi_volume.clone or iscsi_volume.front], final_notes, dry_run=dry_run, yes=yes)
 
 
-@click.command(context_settings=HELP)
+@click.command(context_settings=HELP_SETTINGS)
 @click.argument("name", metavar="SET")
 @click.argument("chosen", metavar="[CLIENT...]", nargs=-1)
 @click.option(
@@ -238,9 +241,9 @@ def remove_volume(name: str, volume: str, dry_run: bool, yes: bool) -> int:
     is_flag=True,
     help="For iscsi: every machine that reaches the controllers may use the volumes.",
 )
-@_DRY_RUN
-@_YES
-@told
+@_dry_run_option
+@_yes_option
+@reports_failures
 def clients(name: str, chosen: tuple[str, ...], everybody: bool, dry_run: bool, yes: bool) -> int:
     """Allow only these clients to use the volumes of SET, or show which clients are allowed.
 
@@ -257,13 +260,13 @@ def clients(name: str, chosen: tuple[str, ...], everybody: bool, dry_run: bool, 
     return access.set_allowed_clients(call, state, () if everybody else chosen, dry_run=dry_run, yes=yes)
 
 
-@click.command(context_settings=HELP)
+@click.command(context_settings=HELP_SETTINGS)
 @click.argument("name", metavar="SET")
 @click.argument("user", metavar="[USER]", required=False)
 @click.option("--none", "nobody", is_flag=True, help="Clients need no password any more.")
-@_DRY_RUN
-@_YES
-@told
+@_dry_run_option
+@_yes_option
+@reports_failures
 def password(name: str, user: str | None, nobody: bool, dry_run: bool, yes: bool) -> int:
     """Let clients log in to the iSCSI volumes of SET as USER, with a password (CHAP).
 
@@ -271,19 +274,19 @@ def password(name: str, user: str | None, nobody: bool, dry_run: bool, yes: bool
     connected stay connected. Log each of them in again soon: without the password, a client cannot reconnect.
     """
     if (not user) == (not nobody):
-        raise refusal("give the user's name, or --none for no password")
+        raise refusal_error("give the user's name, or --none for no password")
     call = current_invocation()
     with _backend(call) as backend:
         state = find_set_state(backend, name, call.now())
     return access.set_chap_credentials(call, state, user or "", dry_run=dry_run, yes=yes)
 
 
-@click.command(context_settings=HELP)
+@click.command(context_settings=HELP_SETTINGS)
 @click.argument("name", metavar="SET")
 @click.argument("new", metavar="NEW-NAME")
-@_DRY_RUN
-@_YES
-@told
+@_dry_run_option
+@_yes_option
+@reports_failures
 def rename(name: str, new: str, dry_run: bool, yes: bool) -> int:
     """Give SET another name, such as md12. Its RAID, its volume group and its resources are renamed too.
 
@@ -291,14 +294,14 @@ def rename(name: str, new: str, dry_run: bool, yes: bool) -> int:
     they know. Run this on the controller that serves SET.
     """
     call = current_invocation()
-    return renaming.rename(call, _local_set_state(call, name), new, Devices(), dry_run=dry_run, yes=yes)
+    return renaming.rename_set(call, _local_set_state(call, name), new, Devices(), dry_run=dry_run, yes=yes)
 
 
-@click.command(context_settings=HELP)
+@click.command(context_settings=HELP_SETTINGS)
 @click.argument("name", metavar="SET")
-@_DRY_RUN
-@_YES
-@told
+@_dry_run_option
+@_yes_option
+@reports_failures
 def delete(name: str, dry_run: bool, yes: bool) -> int:
     """Stop SET and remove it from the configuration. Its data stays on the disks.
 

@@ -15,23 +15,23 @@ from quorate.base.locations import config_path
 from quorate.model.settings import Settings
 from quorate.model.store import requests
 from quorate.tools.failure import CommandFailed, Exit
-from quorate.tools.monitor.formatting import plural
+from quorate.tools.monitor.formatting import format_count
 from quorate.tools.node_files import has_exited, read_settings
 from quorate.tools.staging import config_option, report_errors
 from quorate.tools.store import backups, patroni
 from quorate.tools.store.client import StoreConnection, format_refusal, reply_error
 
-_HELP = {"help_option_names": ["-h", "--help"]}
+_HELP_SETTINGS = {"help_option_names": ["-h", "--help"]}
 RELEASE_SECONDS = 15.0  # how long `leave` waits for the other node to continue alone
 ACCEPT_SECONDS = 15.0  # how long `accept-loss` waits for the decision to reach the disk
 
 
-@click.group(context_settings=_HELP)
+@click.group(context_settings=_HELP_SETTINGS)
 def store() -> None:
     """Show, save and restore the store of two nodes, or open it after the loss of a disk."""
 
 
-@store.command(context_settings=_HELP)
+@store.command(context_settings=_HELP_SETTINGS)
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 @click.option("--patroni", "for_patroni", is_flag=True, help="Print the lines that patroni.yml needs.")
 @report_errors
@@ -40,7 +40,7 @@ def status(as_json: bool, for_patroni: bool) -> int:
     if for_patroni:
         return patroni.show_config()
     with StoreConnection(os.environ) as connection:
-        state = connection.looks()
+        state = connection.query_state()
         problem = (
             format_refusal(requests.Unavailable(state.why, about=state.other, because=state.because))
             if state.why
@@ -54,8 +54,8 @@ def status(as_json: bool, for_patroni: bool) -> int:
             f"works on {state.node} and {state.other}" if state.mode == "both" else f"works on {state.node} alone"
         )
         click.echo(f"The store {'does not accept changes: ' + problem if problem else mode_text}")
-        keys = f"{plural(state.keys, 'key')}, {state.claims} of them by quorate claim"
-        click.echo(f"{keys}; {plural(state.leases, 'lease')}; revision {state.revision}")
+        keys = f"{format_count(state.keys, 'key')}, {state.claims} of them by quorate claim"
+        click.echo(f"{keys}; {format_count(state.leases, 'lease')}; revision {state.revision}")
         for path in state.kept:
             click.echo(
                 f"Values that do not count any more are in {path}. Look whether something is missing, then delete it"
@@ -63,7 +63,7 @@ def status(as_json: bool, for_patroni: bool) -> int:
         return Exit.TEMPFAIL if problem else 0
 
 
-@store.command(context_settings=_HELP)
+@store.command(context_settings=_HELP_SETTINGS)
 @click.argument("file")
 @report_errors
 def backup(file: str) -> int:
@@ -76,12 +76,12 @@ def backup(file: str) -> int:
     if file == "-":
         click.echo(data, nl=False)
         return 0
-    backups.write(Path(file), data)
-    click.echo(f"{plural(count, 'key')} saved in {file}")
+    backups.write_backup_file(Path(file), data)
+    click.echo(f"{format_count(count, 'key')} saved in {file}")
     return 0
 
 
-@store.command(context_settings=_HELP)
+@store.command(context_settings=_HELP_SETTINGS)
 @click.argument("file", type=click.Path(path_type=Path))
 @config_option
 @report_errors
@@ -90,18 +90,18 @@ def restore(file: Path, config: str | None) -> int:
 
     Other keys are deleted, except those with a lease. The previous values are saved in a file.
     """
-    values = backups.read(file)
+    values = backups.read_backup_file(file)
     state_dir = Path(read_settings(config_path(config)).state_dir)
     with StoreConnection(os.environ) as connection:
         data, _ = backups.create_backup(connection, time.time())
         previous_backup = state_dir / f"store-before-{int(time.time())}.json"
-        backups.write(previous_backup, data)
+        backups.write_backup_file(previous_backup, data)
         backups.restore(connection, values)
-    click.echo(f"{plural(len(values), 'key')} restored from {file}. The previous values are in {previous_backup}")
+    click.echo(f"{format_count(len(values), 'key')} restored from {file}. The previous values are in {previous_backup}")
     return 0
 
 
-@store.command(name="accept-loss", context_settings=_HELP)
+@store.command(name="accept-loss", context_settings=_HELP_SETTINGS)
 @click.argument("node")
 @report_errors
 def accept_loss(node: str) -> int:
@@ -115,7 +115,7 @@ def accept_loss(node: str) -> int:
         old_state = connection.ask(requests.Accept(node))
         if not isinstance(old_state, requests.StoreState):
             raise reply_error(old_state)
-        while connection.looks().generation == old_state.generation:  # wait until the decision is on the disk
+        while connection.query_state().generation == old_state.generation:  # wait until the decision is on the disk
             if time.clock_gettime(time.CLOCK_BOOTTIME) - start_time > ACCEPT_SECONDS:
                 click.echo("The decision is not on the disk of this node yet. See: quorate store status", err=True)
                 return Exit.TEMPFAIL
@@ -124,7 +124,7 @@ def accept_loss(node: str) -> int:
         return 0
 
 
-@store.command(context_settings=_HELP)
+@store.command(context_settings=_HELP_SETTINGS)
 @report_errors
 def leave() -> int:
     """Take this node out of the store, so that the other node continues alone. Do this before another node replaces
@@ -150,7 +150,7 @@ def leave() -> int:
             time.sleep(0.3)
 
 
-@store.command(context_settings=_HELP)
+@store.command(context_settings=_HELP_SETTINGS)
 @config_option
 @report_errors
 def forget(config: str | None) -> int:
@@ -171,7 +171,7 @@ def forget(config: str | None) -> int:
 # Moving the store's files aside on a stopped node.
 
 
-DIRECTORY = "store"
+STORE_DIRECTORY = "store"
 
 
 def _move_files_aside(settings: Settings) -> str:
@@ -181,8 +181,8 @@ def _move_files_aside(settings: Settings) -> str:
     """
     if not has_exited(settings):
         raise CommandFailed(Exit.UNSAFE, "quorate runs on this node. First: quorate stop")
-    directory = Path(settings.state_dir) / DIRECTORY
-    new_path = directory.with_name(f"{DIRECTORY}.forgotten-{int(time.time())}")
+    directory = Path(settings.state_dir) / STORE_DIRECTORY
+    new_path = directory.with_name(f"{STORE_DIRECTORY}.forgotten-{int(time.time())}")
     try:
         directory.rename(new_path)
     except FileNotFoundError:

@@ -40,7 +40,7 @@ def takeover(said: tuple[str, str], force: bool, config: str | None) -> int:
         serial=1,
         request=f"takeover-{os.urandom(8).hex()}",
         node=node,
-        word=decision,
+        decision=decision,
         client="quorate takeover",
         forced=force,
     )

@@ -12,12 +12,12 @@ import click
 from quorate.host.web.access import random_token, token_hash
 from quorate.model.messages import peer_requests
 from quorate.model.secrets import Secret
-from quorate.model.state.console import DAY, TOKEN_NAME, TOKENS, Scope, Token, tokens_of
+from quorate.model.state.console import DAY, TOKEN_NAME, TOKENS_RESOURCE, Scope, Token, tokens_of
 from quorate.model.untrusted import decode_msgpack
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.peer_requests import ask_peers
 
-from .console import check_user, distribute, reporting_errors
+from .console import check_user, distribute_secret, reporting_errors
 
 TOKEN_PREFIX = "qc_"
 
@@ -50,7 +50,7 @@ def create(name: str, user: str, scope: Scope, days: int) -> int:
         )
     check_user(user)
     now = time.time_ns()
-    if any(stored.name == name and stored.ends_at > now // 10**9 for stored in _tokens()):
+    if any(stored_token.name == name and stored_token.expires_at > now // 10**9 for stored_token in _fetch_tokens()):
         raise CommandFailed(
             Exit.EXISTS, f"There is a token {name} already; revoke it first: quorate token revoke {name}"
         )
@@ -61,10 +61,10 @@ def create(name: str, user: str, scope: Scope, days: int) -> int:
         scope=scope,
         sha256=token_hash(text),
         created_at=now // 10**9,
-        ends_at=now // 10**9 + days * DAY,
+        expires_at=now // 10**9 + days * DAY,
     )
     try:
-        distribute(new_token.secret(0))
+        distribute_secret(new_token.to_secret(0))
     except CommandFailed as failure:
         if not _is_stored(new_token):
             raise
@@ -82,10 +82,10 @@ def create(name: str, user: str, scope: Scope, days: int) -> int:
 def list_() -> int:
     """List the tokens: name, user, scope, and the day on which each expires."""
     now = time.time()
-    for stored in _tokens():
-        end = time.strftime("%Y-%m-%d", time.localtime(stored.ends_at))
+    for stored_token in _fetch_tokens():
+        expiry_date = time.strftime("%Y-%m-%d", time.localtime(stored_token.expires_at))
         click.echo(
-            f"{stored.name:<24} {stored.user:<16} {stored.scope:<10} {end}{'  (expired)' if stored.ends_at <= now else ''}"
+            f"{stored_token.name:<24} {stored_token.user:<16} {stored_token.scope:<10} {expiry_date}{'  (expired)' if stored_token.expires_at <= now else ''}"
         )
     return 0
 
@@ -95,17 +95,17 @@ def list_() -> int:
 @reporting_errors
 def revoke(name: str) -> int:
     """Revoke the token NAME, on all nodes."""
-    names = [stored.name for stored in _tokens()]
+    names = [stored_token.name for stored_token in _fetch_tokens()]
     if name not in names:
         raise CommandFailed(
             Exit.NOSUCH, f"There is no token {name}" + (f"; there are {', '.join(names)}" if names else "")
         )
-    distribute(Secret(resource=TOKENS, parameter=name, value=None, changed_at=0))
+    distribute_secret(Secret(resource=TOKENS_RESOURCE, parameter=name, value=None, changed_at=0))
     click.echo(f"The token {name} is revoked", err=True)
     return 0
 
 
-def _tokens() -> tuple[Token, ...]:
+def _fetch_tokens() -> tuple[Token, ...]:
     node = ask_peers(os.environ, peer_requests.AllSecrets(), ()).node
     answer = ask_peers(os.environ, peer_requests.AllSecrets(), (node,)).answers[node]
     if answer.problem:
@@ -115,6 +115,6 @@ def _tokens() -> tuple[Token, ...]:
 
 def _is_stored(new_token: Token) -> bool:
     try:
-        return any(stored.sha256 == new_token.sha256 for stored in _tokens())
+        return any(stored_token.sha256 == new_token.sha256 for stored_token in _fetch_tokens())
     except CommandFailed:
         return False

@@ -21,12 +21,12 @@ from typing import TYPE_CHECKING, Concatenate, ParamSpec
 import click
 from msgspec.structs import replace
 
-from quorate.analysis.update.cluster import UpdatedCluster
+from quorate.analysis.update.cluster import UpdateClient
 from quorate.core.update.status_text import cause_of, format_status
 from quorate.host import clock
 from quorate.model.cib import Cib
 from quorate.model.cib.remotes import remote_nodes
-from quorate.model.escaping import one_line
+from quorate.model.escaping import escape_one_line
 from quorate.model.ids import SECOND
 from quorate.model.node_names import canonical_name
 from quorate.model.settings import SettingsError
@@ -39,10 +39,10 @@ if TYPE_CHECKING:
     from quorate.analysis.update.plan import UpdatePlan
     from quorate.analysis.update.predicted import Prediction
 
-REFUSED, STOPPED, STILL_RUNNING = 1, 2, 3
+EXIT_REFUSED, EXIT_STOPPED, EXIT_STILL_RUNNING = 1, 2, 3
 POLL_SECONDS, CATCH_UP_SECONDS = 0.5, 5.0
 WINDOW_MINUTES_MIN = 10
-_HELP = {"help_option_names": ["-h", "--help"]}
+_HELP_SETTINGS = {"help_option_names": ["-h", "--help"]}
 _DEFAULTS = Options()
 _P = ParamSpec("_P")
 
@@ -76,28 +76,28 @@ def _parse_program(context: click.Context, option: click.Parameter, text: str | 
     return argv
 
 
-def _with_cluster(work: Callable[Concatenate[UpdatedCluster, _P], int]) -> Callable[_P, int]:
+def _with_cluster(command: Callable[Concatenate[UpdateClient, _P], int]) -> Callable[_P, int]:
     """Decorate a command so that it gets a cluster connection, and CommandFailed becomes a message and an exit code."""
 
-    @functools.wraps(work)
-    def run(*args: _P.args, **kwargs: _P.kwargs) -> int:
+    @functools.wraps(command)
+    def wrapper(*args: _P.args, **kwargs: _P.kwargs) -> int:
         try:
-            with closing(UpdatedCluster()) as cluster:
-                return work(cluster, *args, **kwargs)
+            with closing(UpdateClient()) as cluster:
+                return command(cluster, *args, **kwargs)
         except CommandFailed as failure:
-            click.echo(f"quorate: {one_line(failure.message)}", err=True)
-            return REFUSED if failure.code == Exit.UNSAFE else int(failure.code)
+            click.echo(f"quorate: {escape_one_line(failure.message)}", err=True)
+            return EXIT_REFUSED if failure.code == Exit.UNSAFE else int(failure.code)
 
-    return run
+    return wrapper
 
 
 def _echo(lines: Iterable[str]) -> None:
     for line in lines:
-        click.echo(one_line(line))
+        click.echo(escape_one_line(line))
 
 
 @click.group(
-    context_settings=_HELP,
+    context_settings=_HELP_SETTINGS,
     invoke_without_command=True,
     epilog="Exit codes: 0 it is done, held or planned; 1 nothing was done; 2 it has stopped; 3 it still runs.",
 )
@@ -190,23 +190,23 @@ def update(
         reboot=reboot,
         program=program,
         check=check,
-        between=between,
+        window=between,
         hold_after=hold_after or 0,
         timeout_s=timeout_s,
         watch_s=watch_s,
         may_stop=may_stop,
-        is_drilled=not without_drill,
+        checks_readiness=not without_drill,
     )
     return _run_update(options, only, only_plans=only_plans, waits=not no_wait, is_verbose=verbose, yes=yes)
 
 
-def _as_interrupt(number: int, frame: object) -> None:
+def _raise_interrupt(signal_number: int, frame: object) -> None:
     raise KeyboardInterrupt
 
 
 @_with_cluster
 def _run_update(
-    cluster: UpdatedCluster,
+    cluster: UpdateClient,
     options: Options,
     only: tuple[str, ...],
     *,
@@ -223,48 +223,48 @@ def _run_update(
         Turn(node=canonical_name(name, node_names))
         for name in [name for argument in only for name in argument.split(",")] or node_names
     )
-    run = secrets.token_hex(6)
-    for number in (signal.SIGTERM, signal.SIGHUP):
-        signal.signal(number, _as_interrupt)
+    run_id = secrets.token_hex(6)
+    for signal_number in (signal.SIGTERM, signal.SIGHUP):
+        signal.signal(signal_number, _raise_interrupt)
     signal.signal(signal.SIGPIPE, signal.SIG_IGN)  # `| head` must not leave the plan behind
-    cluster.request_change("plan", run, turns, _expand_may_stop(options, cib))
-    is_begun = False
+    cluster.request_change("plan", run_id, turns, _expand_may_stop(options, cib))
+    has_started = False
     try:
-        plan = _make_and_show_plan(cluster, run, is_verbose)
-        if plan is None or only_plans or not plan.working:
-            return REFUSED if plan is None else 0
+        plan = _make_and_show_plan(cluster, run_id, is_verbose)
+        if plan is None or only_plans or not plan.turns_with_work:
+            return EXIT_REFUSED if plan is None else 0
         if not yes and not ask_confirmation("Begin", "Nothing was installed or moved"):
-            return REFUSED
-        cluster.request_change("begin", run, plan.turns)
-        is_begun = True
+            return EXIT_REFUSED
+        cluster.request_change("begin", run_id, plan.turns)
+        has_started = True
     except (KeyboardInterrupt, click.Abort):
         click.echo("\nNothing was installed or moved", err=True)
-        return REFUSED
+        return EXIT_REFUSED
     finally:
-        if not is_begun:
-            _abandon_plan(cluster, run)
-    return _follow_run(cluster, run) if waits else _detach()
+        if not has_started:
+            _abandon_plan(cluster, run_id)
+    return _follow_run(cluster, run_id) if waits else _detach()
 
 
 def _expand_may_stop(options: Options, cib: Cib) -> Options:
     """Replace each group in `may_stop` with its primitives. Raises CommandFailed for an unknown name."""
     from quorate.analysis.drill.services import find_services
 
-    selected = find_services(cib, int(time.time()), options.may_stop) if options.may_stop else ()
-    return replace(options, may_stop=tuple(part for service in selected for part in service.parts))
+    services = find_services(cib, int(time.time()), options.may_stop) if options.may_stop else ()
+    return replace(options, may_stop=tuple(part for service in services for part in service.parts))
 
 
-def _abandon_plan(cluster: UpdatedCluster, run: str) -> None:
+def _abandon_plan(cluster: UpdateClient, run_id: str) -> None:
     try:
-        if (present := cluster.updates().run) is not None and present.id == run:
-            cluster.request_change("abandon", run)
+        if (current_run := cluster.updates().run) is not None and current_run.id == run_id:
+            cluster.request_change("abandon", run_id)
     except CommandFailed as failure:
         click.echo(
             f"quorate: the plan is left in the cluster ({failure.message}); `quorate update abandon` drops it", err=True
         )
 
 
-def _make_and_show_plan(cluster: UpdatedCluster, id: str, is_verbose: bool) -> UpdatePlan | None:
+def _make_and_show_plan(cluster: UpdateClient, run_id: str, is_verbose: bool) -> UpdatePlan | None:
     """Wait for the nodes' surveys, then make the plan and show it. Return None, after printing the reasons, if it is
     refused.
     """
@@ -272,29 +272,33 @@ def _make_and_show_plan(cluster: UpdatedCluster, id: str, is_verbose: bool) -> U
     from quorate.analysis.update.plan import make_plan, readiness_problems
 
     click.echo("Asking the nodes what they would install ...")
-    while (run := cluster.updates().run) is not None and run.id == id and run.step is UpdateStep.SURVEYING:
+    while (run := cluster.updates().run) is not None and run.id == run_id and run.step is UpdateStep.SURVEYING:
         time.sleep(POLL_SECONDS)
-    if run is None or run.id != id or run.step is not UpdateStep.PLANNED:
+    if run is None or run.id != run_id or run.step is not UpdateStep.PLANNED:
         return _refuse(
-            [in_words(cause_of(run)) if run is not None and run.id == id else "somebody has abandoned this update"]
+            [in_words(cause_of(run)) if run is not None and run.id == run_id else "somebody has abandoned this update"]
         )
     surveys = {
         node: result.survey
         for node, result in cluster.order_results().items()
-        if result.survey is not None and result.key.startswith(id)
+        if result.survey is not None and result.key.startswith(run_id)
     }
-    if silent := [turn.node for turn in run.turns if turn.node not in surveys]:
-        return _refuse([f"{' and '.join(silent)} has left the cluster meanwhile; begin again"])
+    if missing_nodes := [turn.node for turn in run.turns if turn.node not in surveys]:
+        return _refuse([f"{' and '.join(missing_nodes)} has left the cluster meanwhile; begin again"])
     status, cib = cluster.status_and_cib()
     plan = make_plan(run, surveys, status, cib, cluster.settings(), int(time.time()))
     objections = list(plan.objections)
-    if plan.working and not objections and run.options.is_drilled:
+    if plan.turns_with_work and not objections and run.options.checks_readiness:
         click.echo("Asking them whether they could start the services ...")
         problems = readiness_problems(cluster.environ, status, cib, report=click.echo)
         objections = [
             f"{problem} (`quorate drill --check`; --without-drill goes on all the same)" for problem in problems
         ]
-    _echo(text.format_plan(plan, _prediction(plan) if plan.working and not objections else None, is_verbose=is_verbose))
+    _echo(
+        text.format_plan(
+            plan, _prediction(plan) if plan.turns_with_work and not objections else None, is_verbose=is_verbose
+        )
+    )
     return _refuse(objections) if objections else plan
 
 
@@ -311,7 +315,7 @@ def _prediction(plan: UpdatePlan) -> Prediction:
 
 def _refuse(reasons: Iterable[str]) -> UpdatePlan | None:
     for reason in reasons:
-        click.echo(f"quorate: {one_line(reason)}", err=True)
+        click.echo(f"quorate: {escape_one_line(reason)}", err=True)
     click.echo("Nothing was installed or moved", err=True)
     return None
 
@@ -320,17 +324,17 @@ def _detach() -> int:
     click.echo(
         "The update goes on in the cluster. `quorate update status` shows it, and `quorate update abandon` ends it"
     )
-    return STILL_RUNNING
+    return EXIT_STILL_RUNNING
 
 
-def _follow_run(cluster: UpdatedCluster, id: str) -> int:
+def _follow_run(cluster: UpdateClient, run_id: str) -> int:
     """Print a line for each step of a run, until it ends or waits for an operator. Return the exit code.
 
     The local node leaves the cluster during its own turn, so a lost connection is expected.
     """
     from quorate.analysis.update import text
 
-    last = ""
+    last_line = ""
     try:
         while True:
             try:
@@ -346,16 +350,16 @@ def _follow_run(cluster: UpdatedCluster, id: str) -> int:
                 run = next(
                     (
                         candidate
-                        for candidate in (updates.run, *updates.earlier)
-                        if candidate is not None and candidate.id == id
+                        for candidate in (updates.run, *updates.finished_runs)
+                        if candidate is not None and candidate.id == run_id
                     ),
                     None,
                 )
                 if run is None:
                     raise CommandFailed(Exit.NOSUCH, "Somebody has abandoned the update")
                 line = in_words(format_status(run))
-            if line != last:
-                last = line
+            if line != last_line:
+                last_line = line
                 _echo([f"{time.strftime('%H:%M:%S')} {line.removeprefix('An update runs: ')}"])
             if run is not None and run.step in (*PAUSED_STEPS, UpdateStep.DONE, UpdateStep.ABANDONED):
                 _echo(text.format_turns(run))
@@ -367,25 +371,28 @@ def _follow_run(cluster: UpdatedCluster, id: str) -> int:
 
 
 def _exit_code(run: UpdateRun) -> int:
-    return {UpdateStep.DONE: 0, UpdateStep.HELD: 0, UpdateStep.STOPPED: STOPPED, UpdateStep.ABANDONED: STOPPED}.get(
-        run.step, STILL_RUNNING
-    )
+    return {
+        UpdateStep.DONE: 0,
+        UpdateStep.HELD: 0,
+        UpdateStep.STOPPED: EXIT_STOPPED,
+        UpdateStep.ABANDONED: EXIT_STOPPED,
+    }.get(run.step, EXIT_STILL_RUNNING)
 
 
-@update.command(context_settings=_HELP)
+@update.command(context_settings=_HELP_SETTINGS)
 @click.option("--wait", "waits", is_flag=True, help="Follow the run until it is over, held or stopped.")
 @click.option("--json", "is_json", is_flag=True, help="Print JSON.")
 @_with_cluster
-def status(cluster: UpdatedCluster, waits: bool, is_json: bool) -> int:
+def status(cluster: UpdateClient, waits: bool, is_json: bool) -> int:
     """Show the update that is running, or the last one."""
     from quorate.analysis.update import text
 
     if waits and is_json:
         raise click.UsageError("--wait prints lines for people; with --json ask again and again")
     updates = cluster.updates()
-    run = updates.run or next(reversed(updates.earlier), None)
+    run = updates.run or next(reversed(updates.finished_runs), None)
     if is_json:
-        click.echo(json.dumps(text.as_values(updates.run, updates.earlier), indent=2))
+        click.echo(json.dumps(text.to_json_values(updates.run, updates.finished_runs), indent=2))
     elif waits and updates.run is not None:
         return _follow_run(cluster, updates.run.id)
     else:
@@ -398,10 +405,10 @@ def status(cluster: UpdatedCluster, waits: bool, is_json: bool) -> int:
     return 0 if updates.run is None else _exit_code(updates.run)
 
 
-@update.command(context_settings=_HELP)
+@update.command(context_settings=_HELP_SETTINGS)
 @click.option("--no-wait", is_flag=True, help="Return when the run goes on.")
 @_with_cluster
-def resume(cluster: UpdatedCluster, no_wait: bool) -> int:
+def resume(cluster: UpdateClient, no_wait: bool) -> int:
     """Continue an update that is held or has stopped.
 
     A node that had a problem checks for packages again, and repeats all steps.
@@ -411,9 +418,9 @@ def resume(cluster: UpdatedCluster, no_wait: bool) -> int:
     return _detach() if no_wait or run is None else _follow_run(cluster, run.id)
 
 
-@update.command(context_settings=_HELP)
+@update.command(context_settings=_HELP_SETTINGS)
 @_with_cluster
-def abandon(cluster: UpdatedCluster) -> int:
+def abandon(cluster: UpdateClient) -> int:
     """End an update. All nodes accept services again.
 
     A node that is installing completes that, and comes back. Installed packages are not rolled back.
@@ -424,12 +431,12 @@ def abandon(cluster: UpdatedCluster) -> int:
     updates = cluster.updates()
     if updates.run is not None:
         click.echo(f"The update ends when {updates.run.node} is back; `quorate update status --wait` follows it")
-        return STILL_RUNNING
+        return EXIT_STILL_RUNNING
     click.echo("The update is abandoned")
-    last = next(reversed(updates.earlier), None)
+    last_run = next(reversed(updates.finished_runs), None)
     _echo(
-        text.format_turns(last)
-        if last is not None and last.step is UpdateStep.ABANDONED and time.time() - last.step_at < 60
+        text.format_turns(last_run)
+        if last_run is not None and last_run.step is UpdateStep.ABANDONED and time.time() - last_run.step_at < 60
         else ()
     )
     return 0
@@ -439,7 +446,7 @@ def abandon(cluster: UpdatedCluster) -> int:
 @click.argument("what", type=click.Choice(["clear", "check"]))
 @click.argument("node")
 @_with_cluster
-def look(cluster: UpdatedCluster, what: str, node: str) -> int:
+def look(cluster: UpdateClient, what: str, node: str) -> int:
     """Check whether the cluster can do without NODE (clear), or whether NODE could start the services (check).
 
     This is for the updater, which has no scheduler.
@@ -455,29 +462,29 @@ def look(cluster: UpdatedCluster, what: str, node: str) -> int:
     # a remote node has no quorate.toml and no peer RPC service
     settings = cluster.settings() if is_member else None
     if what == "clear":
-        silent = tuple(faulty_arbiters(settings)) if settings is not None else ()
+        unavailable_arbiters = tuple(faulty_arbiters(settings)) if settings is not None else ()
         # A replica on the previously updated node may still be catching up.
         may_be_catching_up = run is not None and any(turn.ended_at for turn in run.turns)
-        end = clock.now() + (options.timeout_s // 2 * SECOND if may_be_catching_up else 0)
+        deadline = clock.now() + (options.timeout_s // 2 * SECOND if may_be_catching_up else 0)
         while problem := in_words(
-            objection_to_leaving(cib, reply, settings, node, int(time.time()), options.may_stop, silent)
+            objection_to_leaving(cib, reply, settings, node, int(time.time()), options.may_stop, unavailable_arbiters)
         ):
-            if clock.now() >= end:
+            if clock.now() >= deadline:
                 break
             time.sleep(CATCH_UP_SECONDS)
             reply, cib = cluster.status_and_cib()
             if run is None or reply.updates is None or reply.updates.run is None or reply.updates.run.key != run.key:
                 break
     else:
-        unchecked: list[str] = []
-        is_drilled = settings is not None and options.is_drilled
+        unchecked_lines: list[str] = []
+        is_drilled = settings is not None and options.checks_readiness
         problem = (
-            next(readiness_problems(cluster.environ, reply, cib, node, report=unchecked.append), "")
+            next(readiness_problems(cluster.environ, reply, cib, node, report=unchecked_lines.append), "")
             if is_drilled
             else ""
         )
-        if unchecked and not problem:  # the updater uses the last lines of a failure's output as the reason
-            click.echo("\n".join(unchecked))
+        if unchecked_lines and not problem:  # the updater uses the last lines of a failure's output as the reason
+            click.echo("\n".join(unchecked_lines))
     if problem:
         raise CommandFailed(Exit.UNSAFE, problem)
     return 0

@@ -18,7 +18,7 @@ from quorate.analysis.replay.player import CheckpointError, Player
 from quorate.analysis.replay.sources import find_recordings, segment_at
 from quorate.analysis.replay.terminal import format_date_time, print_lines
 from quorate.analysis.whatif import changes
-from quorate.analysis.whatif.reenactment import NEVER, AssumedDurations, ReenactmentError, reenact
+from quorate.analysis.whatif.reenactment import FOREVER_NS, AssumedDurations, ReenactmentError, reenact
 from quorate.analysis.whatif.script import ExternalEventKind, Script, build_script
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.state import durations
@@ -27,7 +27,7 @@ from quorate.simulation.services import primitive_id
 from quorate.tools.doctor import stored
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.history.incidents.availability import Interruption, interruptions
-from quorate.tools.history.incidents.entries import EntryKind, Fact
+from quorate.tools.history.incidents.entries import Fact, FactKind
 
 from .explain import LAST, select_incident
 from .replay import local_recording_dir
@@ -36,75 +36,77 @@ from .replay import local_recording_dir
 class IncidentOutcome(msgspec.Struct, frozen=True):
     """The outcome of a real or simulated incident."""
 
-    fenced: tuple[str, ...]  # the fenced nodes, in order
-    failed: frozenset[tuple[str, str, str]]  # (operation, primitive, node) of each failed action
-    served: dict[str, str]  # primitive -> the node on which it runs after its outage; "" if none
+    fenced_nodes: tuple[str, ...]  # the fenced nodes, in order
+    failed_actions: frozenset[tuple[str, str, str]]  # (operation, primitive, node) of each failed action
+    final_nodes: dict[str, str]  # primitive -> the node on which it runs after its outage; "" if none
     # primitive -> its minimum and maximum outage in ns; None: it has not recovered
-    away: dict[str, tuple[int, int] | None]
+    outages_ns: dict[str, tuple[int, int] | None]
 
 
-def outcome(facts: Sequence[Fact], interruptions: Iterable[Interruption]) -> IncidentOutcome:
-    served: dict[str, str] = {}
+def outcome_from_facts(facts: Sequence[Fact], interruptions: Iterable[Interruption]) -> IncidentOutcome:
+    final_nodes: dict[str, str] = {}
     outages: dict[str, tuple[int, int] | None] = {}
     for interruption in interruptions:
-        served[interruption.resource] = interruption.node
-        before = outages.get(interruption.resource, (0, 0))
-        if interruption.until is None or before is None:
+        final_nodes[interruption.resource] = interruption.node
+        total_ns = outages.get(interruption.resource, (0, 0))
+        if interruption.until is None or total_ns is None:
             outages[interruption.resource] = None
         else:
             outages[interruption.resource] = (
-                before[0] + interruption.until - interruption.noticed,
-                before[1] + interruption.until - interruption.since,
+                total_ns[0] + interruption.until - interruption.noticed,
+                total_ns[1] + interruption.until - interruption.since,
             )
     return IncidentOutcome(
-        fenced=tuple(dict.fromkeys(fact.node for fact in facts if fact.kind is EntryKind.FENCED)),
-        failed=frozenset(
+        fenced_nodes=tuple(dict.fromkeys(fact.node for fact in facts if fact.kind is FactKind.FENCED)),
+        failed_actions=frozenset(
             (fact.operation, primitive_id(fact.resource), fact.node)
             for fact in facts
-            if fact.kind is EntryKind.FAILED and fact.operation != "monitor" and not fact.is_device
+            if fact.kind is FactKind.FAILED and fact.operation != "monitor" and not fact.is_device
         ),
-        served=served,
-        away=outages,
+        final_nodes=final_nodes,
+        outages_ns=outages,
     )
 
 
 def differences(real: IncidentOutcome, simulated: IncidentOutcome) -> Iterator[str]:
     """Describe the differences between the real outcome and the simulated one."""
-    if real.fenced != simulated.fenced:
-        yield f"{_names(real.fenced)} fenced, and in the simulator {_names(simulated.fenced)}"
-    for operation, resource, node in sorted(real.failed ^ simulated.failed):
+    if real.fenced_nodes != simulated.fenced_nodes:
+        yield f"{_format_subject(real.fenced_nodes)} fenced, and in the simulator {_format_subject(simulated.fenced_nodes)}"
+    for operation, resource, node in sorted(real.failed_actions ^ simulated.failed_actions):
         qualifier = (
-            "only in the simulator" if (operation, resource, node) in simulated.failed else "not in the simulator"
+            "only in the simulator"
+            if (operation, resource, node) in simulated.failed_actions
+            else "not in the simulator"
         )
         yield f"{operation} of {resource} on {node} fails {qualifier}"
-    for resource in sorted(real.served.keys() | simulated.served.keys()):
-        real_node, simulated_node = real.served.get(resource), simulated.served.get(resource)
+    for resource in sorted(real.final_nodes.keys() | simulated.final_nodes.keys()):
+        real_node, simulated_node = real.final_nodes.get(resource), simulated.final_nodes.get(resource)
         if real_node != simulated_node:
-            yield f"{resource} {_place(real_node)}, and in the simulator it {_place(simulated_node)}"
+            yield f"{resource} {_format_placement(real_node)}, and in the simulator it {_format_placement(simulated_node)}"
 
 
-def _names(nodes: Sequence[str]) -> str:
+def _format_subject(nodes: Sequence[str]) -> str:
     return f"{', '.join(nodes)} {'was' if len(nodes) == 1 else 'were'}" if nodes else "nobody was"
 
 
-def _place(node: str | None) -> str:
+def _format_placement(node: str | None) -> str:
     return "was not touched" if node is None else f"came to run on {node}" if node else "stayed down"
 
 
-def told(result: IncidentOutcome) -> tuple[str, str]:
+def format_outcome(result: IncidentOutcome) -> tuple[str, str]:
     """Return the texts for the outages and for the fenced nodes."""
-    parts = [f"{name} {_time(length)}" for name, length in result.away.items()]
-    return ", ".join(parts) or "nothing", ", then ".join(result.fenced) or "none"
+    parts = [f"{name} {_format_outage(length)}" for name, length in result.outages_ns.items()]
+    return ", ".join(parts) or "nothing", ", then ".join(result.fenced_nodes) or "none"
 
 
-def _time(length: tuple[int, int] | None) -> str:
+def _format_outage(outage_ns: tuple[int, int] | None) -> str:
     """Format an outage in whole seconds. It can be a range, because a service may have died some time before its
     monitor noticed.
     """
-    if length is None:
+    if outage_ns is None:
         return "until the end"
-    least, most = (f"{ns / SECOND:.0f}" for ns in length)
-    return f"{most} s" if least == most else f"{least} to {most} s"
+    min_seconds, max_seconds = (f"{ns / SECOND:.0f}" for ns in outage_ns)
+    return f"{max_seconds} s" if min_seconds == max_seconds else f"{min_seconds} to {max_seconds} s"
 
 
 TIMEOUT_OVERRUN_NS = SECOND  # a timed-out action is assumed to have needed at least this much longer
@@ -117,49 +119,49 @@ class Row(msgspec.Struct, frozen=True):
     outcome: IncidentOutcome
 
 
-def lines(path: Path, text: str, at: str, past_durations: Durations | None = None) -> Iterator[str]:
+def format_what_if(path: Path, change: str, at: str, past_durations: Durations | None = None) -> Iterator[str]:
     """Yield the lines of the command's output. Raises CommandFailed.
 
     `past_durations` has the durations of agent actions at other times.
     """
-    found = find_recordings(path)
-    recording_node, incident = select_incident(found, at, None, None)
-    film = segment_at(found.films[recording_node], incident.begins - 1)
-    if film is None:
+    recordings = find_recordings(path)
+    recording_node, incident = select_incident(recordings, at, None, None)
+    segment = segment_at(recordings.segments_by_node[recording_node], incident.started_at - 1)
+    if segment is None:
         raise CommandFailed(Exit.NOSUCH, f"the recording of {recording_node} begins in the middle of the incident")
     try:
-        player = Player(film)
+        player = Player(segment)
     except CheckpointError as error:
-        raise CommandFailed(Exit.DATAERR, f"{film.name} cannot be replayed: {error}") from None
-    for _ in player.steps(incident.begins - 1):
+        raise CommandFailed(Exit.DATAERR, f"{segment.name} cannot be replayed: {error}") from None
+    for _ in player.steps(incident.started_at - 1):
         pass
     if player.problem:
         raise CommandFailed(Exit.DATAERR, player.problem)
     scenario = build_script(incident, player.manager)
-    variant = changes.make_variant(text, scenario.configuration, scenario.cib)
+    variant = changes.make_variant(change, scenario.configuration, scenario.cib)
     assumed_ns = {key: _minimum_duration_ns(scenario, key, past_durations or {}) for key in scenario.timed_out_actions}
-    before = _simulate(scenario, assumed_ns)
-    if mismatches := list(differences(outcome(incident.facts, incident.interruptions), before)):
+    original_outcome = _simulate(scenario, assumed_ns)
+    if mismatches := list(differences(outcome_from_facts(incident.facts, incident.interruptions), original_outcome)):
         raise CommandFailed(
             Exit.UNSATISFIED,
-            f"the incident of {format_date_time(incident.begins)} cannot be re-enacted: {'; '.join(mismatches)}",
+            f"the incident of {format_date_time(incident.started_at)} cannot be re-enacted: {'; '.join(mismatches)}",
         )
-    yield f"The incident of {format_date_time(incident.begins)} was re-enacted in the simulator, with the outcome that it had."
+    yield f"The incident of {format_date_time(incident.started_at)} was re-enacted in the simulator, with the outcome that it had."
     yield ""
-    modified = msgspec.structs.replace(scenario, configuration=variant.configuration, cib=variant.cib)
-    rows = [Row(f"{variant.was or 'default'} (was)", before)]
-    after = _simulate(modified, assumed_ns)
-    at_worst = _simulate(modified, dict.fromkeys(assumed_ns, NEVER)) if assumed_ns else after
-    if told(after) == told(at_worst):
-        rows.append(Row(variant.value, after))
+    modified_scenario = msgspec.structs.replace(scenario, configuration=variant.configuration, cib=variant.cib)
+    rows = [Row(f"{variant.old_value or 'default'} (was)", original_outcome)]
+    best_outcome = _simulate(modified_scenario, assumed_ns)
+    worst_outcome = _simulate(modified_scenario, dict.fromkeys(assumed_ns, FOREVER_NS)) if assumed_ns else best_outcome
+    if format_outcome(best_outcome) == format_outcome(worst_outcome):
+        rows.append(Row(variant.value, best_outcome))
     else:
-        rows += [Row(f"{variant.value}, at best", after), Row(f"{variant.value}, at worst", at_worst)]
-    yield from _table(variant.option, rows)
+        rows += [Row(f"{variant.value}, at best", best_outcome), Row(f"{variant.value}, at worst", worst_outcome)]
+    yield from _format_table(variant.option, rows)
     for node, resource, operation in assumed_ns:
-        took = assumed_ns[node, resource, operation] / SECOND
-        yield f"{operation} of {resource} on {node} was cut off by its timeout. At best it needs {took:.0f} s, at worst it never ends."
-    for event in scenario.deeds:
-        if event.what is ExternalEventKind.LOST:
+        seconds = assumed_ns[node, resource, operation] / SECOND
+        yield f"{operation} of {resource} on {node} was cut off by its timeout. At best it needs {seconds:.0f} s, at worst it never ends."
+    for event in scenario.external_events:
+        if event.kind is ExternalEventKind.LOST:
             yield f"It is assumed that {event.node} had lost its power. A node that is only cut off goes on serving until it is fenced."
 
 
@@ -168,8 +170,8 @@ def _minimum_duration_ns(scenario: Script, key: tuple[str, str, str], past_durat
     exceeds its timeout.
     """
     _, resource, operation = key
-    past_ns = past_durations.get(durations.key(resource, operation), ActionStats()).longest_ms * MILLISECOND
-    return max(max(result.took for result in scenario.results[key]) + TIMEOUT_OVERRUN_NS, past_ns)
+    past_ns = past_durations.get(durations.action_key(resource, operation), ActionStats()).longest_ms * MILLISECOND
+    return max(max(result.duration_ns for result in scenario.results[key]) + TIMEOUT_OVERRUN_NS, past_ns)
 
 
 def _simulate(scenario: Script, assumed_ns: AssumedDurations) -> IncidentOutcome:
@@ -177,11 +179,11 @@ def _simulate(scenario: Script, assumed_ns: AssumedDurations) -> IncidentOutcome
         facts = reenact(scenario, assumed_ns)
     except ReenactmentError as error:
         raise CommandFailed(Exit.UNSATISFIED, f"the incident cannot be re-enacted: {error}") from None
-    return outcome(facts, interruptions(facts))
+    return outcome_from_facts(facts, interruptions(facts))
 
 
-def _table(option: str, rows: list[Row]) -> Iterator[str]:
-    cells = [(option, "not served", "fenced"), *((row.value, *told(row.outcome)) for row in rows)]
+def _format_table(option: str, rows: list[Row]) -> Iterator[str]:
+    cells = [(option, "not served", "fenced"), *((row.value, *format_outcome(row.outcome)) for row in rows)]
     widths = [max(len(row[column]) for row in cells) for column in range(3)]
     for row in cells:
         yield "  ".join(cell.ljust(width) for cell, width in zip(row, widths, strict=True)).rstrip()
@@ -200,4 +202,6 @@ def what_if(change: str, incident: str, recording: str | None) -> None:
     what happened, there is no answer.
     """
     path = local_recording_dir(os.environ) if recording is None else Path(recording)
-    print_lines(lines(path, change, incident, stored.read_durations(path.parent) if recording is None else None))
+    print_lines(
+        format_what_if(path, change, incident, stored.read_durations(path.parent) if recording is None else None)
+    )

@@ -43,7 +43,9 @@ class TextStream:
         return getattr(self._stream, name)
 
 
-def carry_out(command: click.Command, arguments: Sequence[str] | None = None, *, keeps_umask: bool = False) -> NoReturn:
+def run_and_exit(
+    command: click.Command, arguments: Sequence[str] | None = None, *, keeps_umask: bool = False
+) -> NoReturn:
     """Run `command` with `arguments` (by default those of this process) and exit. If it returns an integer, that is the
     exit code.
 
@@ -63,8 +65,8 @@ def _run(command: click.Command, arguments: Sequence[str] | None) -> NoReturn:
         result = command.main(args=None if arguments is None else list(arguments), standalone_mode=False)
     except click.UsageError as error:
         error.show()
-        if told := format_invisible_warning(sys.argv[1:] if arguments is None else arguments):
-            click.echo(told, err=True)
+        if warning := format_invisible_warning(sys.argv[1:] if arguments is None else arguments):
+            click.echo(warning, err=True)
         sys.exit(EXIT_USAGE)
     except click.ClickException as error:
         error.show()
@@ -82,6 +84,6 @@ def load_or_exit(load: Callable[[Path], _Settings], path: Path) -> _Settings:
     try:
         return load(path)
     except SettingsError as error:
-        for problem in error.mistakes:
+        for problem in error.problems:
             click.echo(f"error: {problem}", err=True)
         sys.exit(EXIT_CONFIG)

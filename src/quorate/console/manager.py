@@ -15,7 +15,7 @@ import msgspec
 from quorate.model.messages.protocol import StatusReply
 from quorate.model.sentences import say
 from quorate.model.settings import Settings
-from quorate.tools.masks import Masks
+from quorate.tools.masks import SecretMasker
 
 from .actions.changes import StagedStore
 from .cluster import ANSWERS_BY_LINK, Principal, Refused
@@ -72,7 +72,7 @@ class LiveCluster:
 
     async def why(self, principal: Principal, resource: str) -> Why:
         explanation = await self._viewer.read(
-            principal, ("why", resource), lambda snapshot: explain_placement(snapshot, resource), is_long=True
+            principal, ("why", resource), lambda snapshot: explain_placement(snapshot, resource), runs_scheduler=True
         )
         if explanation is None:
             raise Refused(404, "nosuch", say("reasons.no-resource", resource=resource), rc=105)
@@ -97,7 +97,7 @@ class LiveCluster:
     async def configuration(self, principal: Principal) -> bytes:
         """Return the CIB as the user may see it, with secrets masked."""
         return await self._viewer.read(
-            principal, "configuration", lambda snapshot: Masks().xml(snapshot.reply.cib or b"")
+            principal, "configuration", lambda snapshot: SecretMasker().mask_xml(snapshot.reply.cib or b"")
         )
 
     async def effects(self, principal: Principal, action: ConsoleAction) -> Effects:
@@ -106,7 +106,7 @@ class LiveCluster:
     async def do(
         self, principal: Principal, action: ConsoleAction, *, etag: str = "", request: str = "", wait_s: float = 0
     ) -> Done:
-        return await self._actions.do(principal, action, etag=etag, request=request, wait_s=wait_s)
+        return await self._actions.run_action(principal, action, etag=etag, request=request, wait_s=wait_s)
 
     async def stage(self, principal: Principal, configuration: bytes) -> Change:
         return await self._actions.stage(principal, configuration)
@@ -131,7 +131,7 @@ class LiveCluster:
         event.set()
 
     async def events(self, principal: Principal) -> AsyncIterator[str]:
-        last: str | None = None
+        last_etag: str | None = None
         while True:
             change_event = self._change_event  # Any change from here on wakes the loop again.
             try:
@@ -141,8 +141,8 @@ class LiveCluster:
                 if refusal.status != 503:
                     raise
                 etag = ""
-            if etag != last:
-                last = etag
+            if etag != last_etag:
+                last_etag = etag
                 yield etag
             if etag:
                 await change_event.wait()
@@ -163,5 +163,6 @@ def _for_alert_link(time_line: TimeLine) -> TimeLine:
 
 def _timelines(snapshot: ClusterSnapshot) -> dict[str, TimeLine]:
     return {
-        case.incident.id: timeline(snapshot, case) for case in incident_records(snapshot, tuple(resources(snapshot)))
+        record.incident.id: timeline(snapshot, record)
+        for record in incident_records(snapshot, tuple(resources(snapshot)))
     }

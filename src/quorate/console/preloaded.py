@@ -14,14 +14,14 @@ from . import process as process
 from .pages import files, language
 
 # Libraries import these on first use.
-_LOADED_LATE = ("_strptime", "anyio._backends._asyncio", "uvicorn.lifespan.off")
+_LAZY_MODULES = ("_strptime", "anyio._backends._asyncio", "uvicorn.lifespan.off")
 
 
 def _load() -> None:
     files.load()
     language.load()
     ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)  # OpenSSL builds large tables for the first context.
-    for module in _LOADED_LATE:
+    for module in _LAZY_MODULES:
         with contextlib.suppress(ImportError):  # Other releases of the library may not have this module.
             importlib.import_module(module)
 

@@ -33,9 +33,9 @@ from quorate.host.log import Log
 from quorate.host.log_for_others import LogForOthers
 from quorate.host.places import Places
 from quorate.host.web import server as web
-from quorate.host.web.listed import listed_routes
+from quorate.host.web.listed import allowed_routes
 from quorate.host.web.methods import allow_header
-from quorate.host.web.names import address_of, names_of
+from quorate.host.web.names import console_names, console_url
 from quorate.model.access import table as access
 from quorate.model.access.rules import Role
 from quorate.model.cib import acl
@@ -43,10 +43,10 @@ from quorate.model.confinement import Need
 from quorate.model.ids import SECOND
 from quorate.model.sentences import say
 from quorate.model.settings import SerialLink, Settings
-from quorate.model.state.console import AUTHORITY_FILE, CERTIFICATE, USER
+from quorate.model.state.console import AUTHORITY_FILE, CERTIFICATE_FILE, USER
 
 from .access import alert_links
-from .access.entry import SessionGate, asking
+from .access.entry import SessionGate, make_sender
 from .access.entry import routes as entry_routes
 from .actions.changes import StagedStore
 from .api.routes import routes as api
@@ -63,7 +63,7 @@ CONNECTIONS_MAX = 512
 CONNECTIONS_PER_CLIENT_MAX = 64
 STAGED_FILE = "console-staged"  # In the state directory.
 RETRY_SECONDS = 1.0
-HANG_SECONDS = 60
+HANG_TIMEOUT_SECONDS = 60
 GRACE_PERIOD_NS = 15 * SECOND  # How long to retry silently before logging what the console is waiting for.
 
 T = TypeVar("T")
@@ -77,9 +77,9 @@ class Console:
         self._paths = paths
         self._log = log
         self._last_error = ""
-        rpc = asking(ManagerConnection(paths.console_socket, lambda: None))
-        self.entry = SessionGate(rpc, settings.node, is_plain=settings.console.is_plain)
-        self.names = names_of(settings)
+        rpc = make_sender(ManagerConnection(paths.console_socket, lambda: None))
+        self.gate = SessionGate(rpc, settings.node, is_plain=settings.console.is_plain_http)
+        self.host_names = console_names(settings)
 
     def log_file_error(self, text: str) -> None:
         """Log a problem with a file."""
@@ -87,12 +87,15 @@ class Console:
 
     def application(self, routes: list[BaseRoute]) -> Guard:
         """Return the application, wrapped in the guard. `routes` are those that require a login."""
-        login_routes = listed_routes(
-            access.CONSOLE, Role.AUTHENTICATED, entry_routes(self.entry, self._paths.console / AUTHORITY_FILE)
+        login_routes = allowed_routes(
+            access.CONSOLE, Role.AUTHENTICATED, entry_routes(self.gate, self._paths.console / AUTHORITY_FILE)
         )
         handlers = {Refused: _on_refused, HTTPException: _on_http_error, Exception: self._on_internal_error}
         return Guard(
-            Starlette(routes=[*login_routes, *routes], exception_handlers=handlers), self.entry, self.names, clock.now
+            Starlette(routes=[*login_routes, *routes], exception_handlers=handlers),
+            self.gate,
+            self.host_names,
+            clock.now,
         )
 
     async def _on_internal_error(self, request: Request, error: Exception) -> Response:
@@ -112,25 +115,27 @@ class Console:
         """
         asyncio.get_running_loop().add_reader(logs.fileno(), logs.take, self._log)
         await asyncio.gather(
-            self._serve_pages(sockets.get(PAGES), pages), self._serve_metrics(sockets.get(METRICS), metrics), live()
+            self._serve_pages(sockets.get(PAGES), pages),
+            self._serve_metrics(sockets.get(METRICS), metrics),
+            keep_alive(),
         )
 
-    async def _serve_pages(self, listening: socket.socket | None, pages: Guard) -> None:
-        if listening is None:
+    async def _serve_pages(self, bound_socket: socket.socket | None, pages: Guard) -> None:
+        if bound_socket is None:
             return
-        path = str(self._paths.console / CERTIFICATE)
+        path = str(self._paths.console / CERTIFICATE_FILE)
         context = (
-            None
-            if self.entry.is_plain
-            else await self._retry(lambda: tls.server_context(path, path, checks_time=False))
+            None if self.gate.is_plain else await self._retry(lambda: tls.server_context(path, path, checks_time=False))
         )
-        self._log.write("notice", "started", {"process": f"The console at {self.base}", "version": __version__})
-        listener = web.let_in(listening, CONNECTIONS_MAX, CONNECTIONS_PER_CLIENT_MAX)
+        self._log.write("notice", "started", {"process": f"The console at {self.base_url}", "version": __version__})
+        listener = web.let_in(bound_socket, CONNECTIONS_MAX, CONNECTIONS_PER_CLIENT_MAX)
         await web.make_server(pages, context, (path, path), self._log_start_error, checks_time=False).serve([listener])
 
-    async def _serve_metrics(self, listening: socket.socket | None, metrics: Starlette) -> None:
-        if listening is not None:
-            await web.make_server(metrics).serve([web.let_in(listening, CONNECTIONS_MAX, CONNECTIONS_PER_CLIENT_MAX)])
+    async def _serve_metrics(self, bound_socket: socket.socket | None, metrics: Starlette) -> None:
+        if bound_socket is not None:
+            await web.make_server(metrics).serve(
+                [web.let_in(bound_socket, CONNECTIONS_MAX, CONNECTIONS_PER_CLIENT_MAX)]
+            )
 
     async def _retry(self, attempt: Callable[[], T]) -> T:
         """Call `attempt` until it succeeds. After a grace period, log the reason for the failure once."""
@@ -149,26 +154,26 @@ class Console:
             self._log.write("error", "cannot-start", {"error": f"the console: {text}"})
 
     @property
-    def base(self) -> str:
+    def base_url(self) -> str:
         """The base URL for links to this console."""
         assert self._settings.console.listen is not None
-        return address_of(self._settings, self.names[0])
+        return console_url(self._settings, self.host_names[0])
 
 
 def _peer_console_urls(settings: Settings) -> dict[str, str]:
     """Return the URLs of the other nodes' consoles, assuming that they listen as this one does."""
-    table = settings.console
-    if table.listen is None or not ipaddress.ip_address(table.listen[0]).is_unspecified:
+    console_settings = settings.console
+    if console_settings.listen is None or not ipaddress.ip_address(console_settings.listen[0]).is_unspecified:
         return {}
     addresses = next((link.addresses for link in settings.links if not isinstance(link, SerialLink)), {})
-    return {name: address_of(settings, address) for name, address in addresses.items() if name != settings.node}
+    return {name: console_url(settings, address) for name, address in addresses.items() if name != settings.node}
 
 
-async def live() -> None:
+async def keep_alive() -> None:
     """Keep resetting an alarm. If the console hangs, SIGALRM kills it and the supervisor restarts it."""
     while True:
-        signal.alarm(HANG_SECONDS)
-        await asyncio.sleep(HANG_SECONDS / 6)
+        signal.alarm(HANG_TIMEOUT_SECONDS)
+        await asyncio.sleep(HANG_TIMEOUT_SECONDS / 6)
 
 
 async def _on_refused(request: Request, error: Exception) -> Response:
@@ -225,7 +230,7 @@ def run(settings: Settings, logs: LogForOthers, sockets: Mapping[str, socket.soc
     console = Console(settings, paths, log)
     workers = Workers()
     store = StagedStore(paths.state / STAGED_FILE, console.log_file_error)
-    routes, metrics = parts(console.entry, settings, paths, _peer_console_urls(settings), store, workers)
+    routes, metrics = build_routes(console.gate, settings, paths, _peer_console_urls(settings), store, workers)
     pages = console.application(routes)
     asyncio.run(_warm_up(pages))
     try:
@@ -235,14 +240,14 @@ def run(settings: Settings, logs: LogForOthers, sockets: Mapping[str, socket.soc
         while True:  # Wait until the settings change. A restart would fail in the same way.
             signal.pause()
     needs = [Need("run", str(paths.run)), Need("run", str(paths.console)), Need("read", str(places.config_path(None)))]
-    unprivileged.confine("console", [*needs, Need("state", str(paths.state), store.file)], log)
-    workers.begin()
+    unprivileged.confine("console", [*needs, Need("state", str(paths.state), store.descriptor)], log)
+    workers.start()
     asyncio.run(console.serve(sockets, pages, Starlette(routes=metrics), logs))
     return 0
 
 
-def parts(
-    entry: SessionGate,
+def build_routes(
+    gate: SessionGate,
     settings: Settings,
     paths: Places,
     consoles: dict[str, str],
@@ -255,20 +260,20 @@ def parts(
     """
     cluster = LiveCluster(paths.console_socket, consoles=consoles, settings=settings, store=store, workers=workers)
     metrics_routes = metrics(cluster, settings)
-    alert_routes = alert_links.routes(entry, cluster, paths.console_socket)
-    routes = [*alert_routes, *map(_for_root, metrics_routes), *api(cluster), *pages(cluster)]
-    return listed_routes(access.CONSOLE, Role.AUTHENTICATED, routes), listed_routes(
+    alert_routes = alert_links.routes(gate, cluster, paths.console_socket)
+    routes = [*alert_routes, *map(_restrict_to_root, metrics_routes), *api(cluster), *pages(cluster)]
+    return allowed_routes(access.CONSOLE, Role.AUTHENTICATED, routes), allowed_routes(
         access.METRICS, Role.OTHER, metrics_routes
     )
 
 
-def _for_root(route: BaseRoute) -> BaseRoute:
+def _restrict_to_root(route: BaseRoute) -> BaseRoute:
     """Restrict a metrics route to root and hacluster, because metrics show the whole cluster regardless of ACLs."""
     assert isinstance(route, Route)
     endpoint = route.endpoint
 
     async def root_only_endpoint(request: Request) -> Response:
-        if request.state.visitor.user not in acl.UNRESTRICTED:
+        if request.state.visitor.user not in acl.UNRESTRICTED_USERS:
             text = "The metrics show the whole cluster, so only root and hacluster see them here."
             raise Refused(403, "insufficient-priv", text, rc=4)
         return cast(Response, await endpoint(request))

@@ -72,7 +72,7 @@ class Attributes(ManagerPart):
         self._delayed[key] = update
         return [fx.SetTimer(name=TIMER + key, at=now + delay_ms * MILLISECOND)]
 
-    def release(self, update: entries.AttributeUpdate) -> Sequence[fx.Effect]:
+    def submit_preceding(self, update: entries.AttributeUpdate) -> Sequence[fx.Effect]:
         """Submit the delayed updates that must precede `update`, which is about to be logged without a delay.
 
         These are the update for the same name or, if `update` is a pattern, those for all names that it may match.
@@ -84,8 +84,8 @@ class Attributes(ManagerPart):
         )
         effects: list[fx.Effect] = []
         for key in keys:
-            logged = self.on_timer(TIMER + key)
-            effects += [fx.CancelTimer(name=TIMER + key), *logged] if logged else []
+            log_effects = self.on_timer(TIMER + key)
+            effects += [fx.CancelTimer(name=TIMER + key), *log_effects] if log_effects else []
         return effects
 
     def on_applied(self, update: entries.AttributeUpdate) -> None:
@@ -117,9 +117,9 @@ class Attributes(ManagerPart):
 
     def flush(self) -> Sequence[fx.Effect]:
         """Submit all delayed updates now (for attrd_updater --refresh, and before this node leaves)."""
-        waiting, self._delayed = self._delayed, {}
+        delayed_updates, self._delayed = self._delayed, {}
         effects: list[fx.Effect] = []
-        for key, update in waiting.items():
+        for key, update in delayed_updates.items():
             effects += [fx.CancelTimer(name=TIMER + key), self._submit(update)]
         return effects
 

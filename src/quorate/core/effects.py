@@ -23,7 +23,7 @@ from quorate.model.engine import group
 from quorate.model.messages import protocol, remote
 from quorate.model.promises import FeederTerms
 from quorate.model.settings.agreed import Agreed
-from quorate.model.state.history import Reaches, format_reaches_comment
+from quorate.model.state.history import Lineages, format_lineages_comment
 
 if TYPE_CHECKING:
     from quorate.model.cib import Cib
@@ -67,13 +67,13 @@ class SaveState(msgspec.Struct, frozen=True, kw_only=True):
     promised: int
     position: entries.Position
     cib: Cib  # the driver serializes it before it returns, so the machine may go on changing it
-    lineages: Reaches = ()  # the lineages in this configuration's history
+    lineages: Lineages = ()  # the lineages in this configuration's history
     # the encoded `entries.Change` that caused it, without its XML; b"" if it came from another node
     change: bytes = b""
 
     def document(self) -> bytes:
         """Return the bytes to store: the configuration, and the lineages that must be restored with it."""
-        return self.cib.serialize() + format_reaches_comment(self.lineages)
+        return self.cib.serialize() + format_lineages_comment(self.lineages)
 
 
 class AppendJournal(msgspec.Struct, frozen=True, kw_only=True):
@@ -137,7 +137,9 @@ class SaveSettings(msgspec.Struct, frozen=True, kw_only=True):
     """
 
     agreed: Agreed
-    passed: Agreed | None = None  # a local edit that is now obsolete, for `ManagerConfiguration.passed`
+    obsolete_edit: Agreed | None = msgspec.field(
+        default=None, name="passed"
+    )  # a local edit that is now obsolete, for `ManagerConfiguration.obsolete_edit`
 
 
 class SwitchEngine(msgspec.Struct, frozen=True, kw_only=True):
@@ -150,9 +152,9 @@ class SwitchEngine(msgspec.Struct, frozen=True, kw_only=True):
     engine: str
     at: int  # when to switch, in BOOTTIME ns
     meet_by: int = 0  # until then, no view that lacks one of the nodes is reported
-    # The old and the new engine, for `ManagerConfiguration.between` at the next start. This is written to disk first;
+    # The old and the new engine, for `ManagerConfiguration.engine_change` at the next start. This is written to disk first;
     # if that fails, the engine is not switched.
-    between: tuple[str, ...] = ()
+    engine_change: tuple[str, ...] = msgspec.field(default=(), name="between")
 
 
 class RunAgent(msgspec.Struct, frozen=True, kw_only=True):
@@ -199,7 +201,7 @@ class LoadMetadata(msgspec.Struct, frozen=True, kw_only=True):
     agent: str  # class[:provider]:type
 
 
-class KeepAlert(msgspec.Struct, frozen=True, kw_only=True):
+class JournalAlert(msgspec.Struct, frozen=True, kw_only=True):
     """Append a record to the alert journal, before any later effect is executed.
 
     There is no answer. The records are returned in `Started.alert_records`.
@@ -275,7 +277,7 @@ class AskArbiter(msgspec.Struct, frozen=True, kw_only=True):
     question: Question
 
 
-class TellFeeder(msgspec.Struct, frozen=True, kw_only=True):
+class SetFeederTerms(msgspec.Struct, frozen=True, kw_only=True):
     """Send these terms to the feeder, the process that feeds the watchdog.
 
     From now on, the driver checks each start against them (`core/promises/feeding.start_refusal`).
@@ -317,7 +319,7 @@ Effect = Union[
     RunFenceAgent,
     KillAgent,
     LoadMetadata,
-    KeepAlert,
+    JournalAlert,
     RunAlert,
     CallRemote,
     ToRemote,
@@ -325,7 +327,7 @@ Effect = Union[
     RunScheduler,
     Answer,
     AskArbiter,
-    TellFeeder,
+    SetFeederTerms,
     StopNode,
 ]
 
@@ -352,13 +354,16 @@ class Effects(list[Effect]):
         return effects
 
 
-def agent_reports(errors: str, *, failed: bool, **about: str) -> list[Report]:
+def agent_reports(errors: str, *, failed: bool, **agent_fields: str) -> list[Report]:
     """Return one report for each line of an agent's error output. `agent_fields` identifies the agent in the
     "agent-says" message.
     """
     severity = "warning" if failed else "info"
-    return [Report(severity=severity, code="agent-says", fields={**about, "text": line}) for line in log_lines(errors)]
+    return [
+        Report(severity=severity, code="agent-says", fields={**agent_fields, "text": line})
+        for line in log_lines(errors)
+    ]
 
 
 # Everything that the manager's machines emit. `AgentExited` comes from a connection to a remote node.
-Output = Effect | ev.Inner | ev.AgentExited
+Output = Effect | ev.InternalEvent | ev.AgentExited

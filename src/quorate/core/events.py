@@ -49,7 +49,7 @@ class Started(msgspec.Struct, frozen=True, kw_only=True):
     stored: StoredState
     wall: int  # the current wall-clock time, in seconds
     facts: bytes = b""  # what `SaveFacts` stored during this boot; empty if nothing
-    alert_records: tuple[alerts.Record, ...] = ()  # what `KeepAlert` stored, in order
+    alert_records: tuple[alerts.Record, ...] = ()  # what `JournalAlert` stored, in order
     zone: Zone = UTC
 
 
@@ -101,9 +101,13 @@ class AgentExited(msgspec.Struct, frozen=True, kw_only=True):
     started_at: int = 0  # wall-clock seconds
     execution_ms: int = 0
     # descriptions of processes that a successful stop left behind and that were then killed
-    ended: tuple[str, ...] = ()
-    left: tuple[str, ...] = ()  # descriptions of such processes that are still running
-    system_stops: bool = False  # the machine is shutting down, which may have stopped the service
+    killed_leftovers: tuple[str, ...] = msgspec.field(default=(), name="ended")
+    running_leftovers: tuple[str, ...] = msgspec.field(
+        default=(), name="left"
+    )  # descriptions of such processes that are still running
+    is_system_shutdown: bool = msgspec.field(
+        default=False, name="system_stops"
+    )  # the machine is shutting down, which may have stopped the service
     is_polled: bool = False  # the service runs, and only a monitor would tell this node of its exit
     # the reason as a localized message, if it comes from quorate and not the agent
     said: Sentence | None = None
@@ -111,7 +115,7 @@ class AgentExited(msgspec.Struct, frozen=True, kw_only=True):
     is_recovering: bool = False  # the service's own supervisor is restarting it
 
 
-class ServiceNews(msgspec.Struct, frozen=True, kw_only=True):
+class ServiceStopHint(msgspec.Struct, frozen=True, kw_only=True):
     """The kernel or systemd reports that a service on this node may have stopped.
 
     Its processes have exited, its unit is no longer active, or an address or a mount is gone. This justifies running
@@ -133,7 +137,7 @@ class AgentSlow(msgspec.Struct, frozen=True, kw_only=True):
     """
 
     key: str
-    look: WaitSample  # what its processes were doing
+    sample: WaitSample = msgspec.field(name="look")  # what its processes were doing
 
 
 class AlertExited(msgspec.Struct, frozen=True, kw_only=True):
@@ -182,6 +186,7 @@ class ClientGone(msgspec.Struct, frozen=True, kw_only=True):
 
 class ArbiterAnswered(msgspec.Struct, frozen=True, kw_only=True):
     """An arbiter (an external tie-breaker) has answered an `AskArbiter`, or has stayed silent."""
+
     answer: ArbiterAnswer
 
 
@@ -197,7 +202,7 @@ class FileRead(msgspec.Struct, frozen=True, kw_only=True):
     file: Agreed
 
 
-class StopAsked(msgspec.Struct, frozen=True, kw_only=True):
+class StopRequested(msgspec.Struct, frozen=True, kw_only=True):
     """SIGTERM was received: move the services away and leave cleanly. A second SIGTERM stops at once and leaves the
     services running.
     """
@@ -321,7 +326,7 @@ class SituationChanged(msgspec.Struct, frozen=True, kw_only=True):
     after: Situation
 
 
-class LetGo(msgspec.Struct, frozen=True):
+class LeaveGranted(msgspec.Struct, frozen=True):
     """The DC's permission for this node to leave is committed. Events still in the internal queue are no longer
     handled.
     """
@@ -350,7 +355,7 @@ Event = Union[
     TimerFired,
     Saved,
     AgentExited,
-    ServiceNews,
+    ServiceStopHint,
     AgentSlow,
     AlertExited,
     MetadataLoaded,
@@ -358,9 +363,19 @@ Event = Union[
     Asked,
     ClientGone,
     ArbiterAnswered,
-    StopAsked,
+    StopRequested,
 ]
 Outer = Union[Event, FeederReported, FileRead, RemoteHeard, RemoteLost]  # what a driver sends to the manager
-Inner = Union[Applied, Committed, EntryLost, Situation]  # what arises inside the manager
+InternalEvent = Union[Applied, Committed, EntryLost, Situation]  # what arises inside the manager
 # what a part of the manager can receive; engine events arrive without their `FromEngine` wrapper
-Routed = Union[Outer, Inner, group.EngineEvent, HeartbeatRefused, SituationChanged, LetGo, Drained, AnswersDue, Handled]
+Routed = Union[
+    Outer,
+    InternalEvent,
+    group.EngineEvent,
+    HeartbeatRefused,
+    SituationChanged,
+    LeaveGranted,
+    Drained,
+    AnswersDue,
+    Handled,
+]

@@ -49,30 +49,32 @@ def service_pids(processes: Sequence[ServiceProcess], own_programs: Collection[s
     `own_programs` are the names of the agent and of the files in the resource's parameters. A process is classified the
     same way as its parent.
     """
-    living = {process.pid: process for process in processes if not process.has_exited}
-    exited = [process for process in processes if process.has_exited]
-    roots = [process for process in living.values() if process.parent not in living and not process.was_left]
-    mains = _own_mains([root for root in roots if root.is_main], own_programs, has_main_exited=bool(exited))
-    orphans = [root for root in roots if not root.is_main and _is_orphan_of(root, (*exited, *mains))]
-    own = {root.pid for root in (*mains, *orphans, *(root for root in roots if root.is_member))}
-    return frozenset(pid for pid in living if _root_pid(pid, living) in own)
+    live_by_pid = {process.pid: process for process in processes if not process.has_exited}
+    exited_processes = [process for process in processes if process.has_exited]
+    roots = [process for process in live_by_pid.values() if process.parent not in live_by_pid and not process.was_left]
+    mains = _service_mains(
+        [root for root in roots if root.is_main], own_programs, has_main_exited=bool(exited_processes)
+    )
+    orphans = [root for root in roots if not root.is_main and _is_orphan_of(root, (*exited_processes, *mains))]
+    service_root_pids = {root.pid for root in (*mains, *orphans, *(root for root in roots if root.is_member))}
+    return frozenset(pid for pid in live_by_pid if _root_pid(pid, live_by_pid) in service_root_pids)
 
 
-def _own_mains(
+def _service_mains(
     mains: Sequence[ServiceProcess], own_programs: Collection[str], *, has_main_exited: bool
 ) -> list[ServiceProcess]:
     """Return the live main processes that are the service itself rather than helpers."""
-    named = [main for main in mains if main.program in own_programs and not _is_interpreter(main)]
-    evident = [
+    named_mains = [main for main in mains if main.program in own_programs and not _is_interpreter(main)]
+    certain_mains = [
         main
         for main in mains
-        if not main.has_pid_file and (main in named or (main.has_crashed_child and not _is_shared(main)))
+        if not main.has_pid_file and (main in named_mains or (main.has_crashed_child and not _is_shared(main)))
     ]
-    if evident or has_main_exited:
-        return evident
+    if certain_mains or has_main_exited:
+        return certain_mains
     # The agent has lost track of the service, or has not waited for its exit.
-    identified = [main for main in mains if (main in named or main.has_own_pid_file) and not _is_shared(main)]
-    return identified or [main for main in mains if not (main.has_pid_file or _is_shared(main))]
+    likely_mains = [main for main in mains if (main in named_mains or main.has_own_pid_file) and not _is_shared(main)]
+    return likely_mains or [main for main in mains if not (main.has_pid_file or _is_shared(main))]
 
 
 def _is_orphan_of(orphan: ServiceProcess, mains: Sequence[ServiceProcess]) -> bool:
@@ -91,9 +93,9 @@ def _is_interpreter(process: ServiceProcess) -> bool:
     return _INTERPRETER.fullmatch(process.program) is not None
 
 
-def _root_pid(pid: int, living: Mapping[int, ServiceProcess]) -> int:
-    for _ in living:  # bounded, because a reused PID can make the parents a cycle
-        if living[pid].parent not in living:
+def _root_pid(pid: int, live_by_pid: Mapping[int, ServiceProcess]) -> int:
+    for _ in live_by_pid:  # bounded, because a reused PID can make the parents a cycle
+        if live_by_pid[pid].parent not in live_by_pid:
             break
-        pid = living[pid].parent
+        pid = live_by_pid[pid].parent
     return pid

@@ -190,13 +190,13 @@ class LockTable:
             lock.name: msgspec.structs.replace(lock, expires_at=now + lock.lease_ms * NS_PER_MS if lock.lease_ms else 0)
             for lock in locks
         }
-        longest = max((lock.lease_ms for lock in self._locks.values()), default=0)
+        longest_lease_ms = max((lock.lease_ms for lock in self._locks.values()), default=0)
         self._now = now
         self.last_token = max([last_token, *(lock.token for lock in self._locks.values())])
-        self.settled_at = now + max(longest, settle_ms) * NS_PER_MS
+        self.settled_at = now + max(longest_lease_ms, settle_ms) * NS_PER_MS
         self._may_be_outdated = settle_ms > 0
         self.locks_max = locks_max
-        self._before: dict[str, Lock] = {}  # the previous state of each lock that has changed
+        self._previous_states: dict[str, Lock] = {}  # the previous state of each lock that has changed
 
     def context_at(self, now: int) -> LockContext:
         """Advance the table's clock to `now`, never backwards, and return the context for a decision."""
@@ -218,12 +218,12 @@ class LockTable:
 
     def put(self, lock: Lock) -> bool:
         """Store a lock's new state. Return False if the table has no room for it."""
-        before = self.lock(lock.name)
-        if lock == before:
+        previous = self.lock(lock.name)
+        if lock == previous:
             return True
-        if not before.owner and len(self._locks) >= self.locks_max and not self._evict_free_lock():
+        if not previous.owner and len(self._locks) >= self.locks_max and not self._evict_free_lock():
             return False
-        self._before.setdefault(lock.name, before)
+        self._previous_states.setdefault(lock.name, previous)
         self._locks[lock.name] = lock
         self.last_token = max(self.last_token, lock.token)
         return True
@@ -237,19 +237,19 @@ class LockTable:
             return False
         for lock in self._locks.values():
             if not lock.is_leased(self._now) and not lock.epoch and not lock.lineage:
-                self._before.setdefault(lock.name, lock)
+                self._previous_states.setdefault(lock.name, lock)
                 del self._locks[lock.name]
                 return True
         return False
 
     def take_changes(self) -> list[Lock]:
         """Return the previous state of each lock that has changed since the last call, for use with `undo`."""
-        changed, self._before = self._before, {}
-        return list(changed.values())
+        previous_states, self._previous_states = self._previous_states, {}
+        return list(previous_states.values())
 
-    def undo(self, before: Iterable[Lock]) -> None:
+    def undo(self, previous_states: Iterable[Lock]) -> None:
         """Restore the previous states after a failed write to disk. Tokens that were issued are not reused."""
-        for lock in before:
+        for lock in previous_states:
             if lock.owner:
                 self._locks[lock.name] = lock
             else:

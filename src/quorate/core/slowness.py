@@ -11,7 +11,7 @@ from collections.abc import Iterator, Sequence
 
 import msgspec
 
-from quorate.model.agents.waits import Named, ProcessSample, Socket, WaitSample
+from quorate.model.agents.waits import NamedProcess, ProcessSample, Socket, WaitSample
 from quorate.model.cib import Cib
 from quorate.model.cib.meta import find_meta
 from quorate.model.sentences import Field, Said, Sentence, say
@@ -83,9 +83,9 @@ def _without_idle_wait(process: ProcessSample) -> ProcessSample:
     if process.active_threads or (is_server and process.threads > 1):
         process = msgspec.structs.replace(process, sleeps_s=0)
     if process.active_threads and is_server:
-        listening = tuple(socket for socket in process.sockets if socket.state == "listening")
+        listening_sockets = tuple(socket for socket in process.sockets if socket.state == "listening")
         call = "" if process.call in (*_WAIT_CALLS, "read") else process.call
-        process = msgspec.structs.replace(process, sockets=listening, ends=(), call=call)
+        process = msgspec.structs.replace(process, sockets=listening_sockets, awaited_pids=(), call=call)
     return process
 
 
@@ -98,10 +98,10 @@ class _WaitAnalyzer:
         self._causes: dict[int, WaitCause | None] = {}
 
     def operation_cause(self) -> WaitCause | None:
-        first = self._by_pid.get(self._sample.first)
-        if first is None:
+        main_process = self._by_pid.get(self._sample.main_pid)
+        if main_process is None:
             return None
-        wait_cause = self._follow(first, 0) or self._short_lived_cause()
+        wait_cause = self._follow_waits(main_process, 0) or self._short_lived_cause()
         if wait_cause is None or wait_cause.code in (
             "sleeps",
             "repeats",
@@ -109,8 +109,8 @@ class _WaitAnalyzer:
             service_cause = self._service_cause()
             if wait_cause is None or service_cause is not None and service_cause.subject != wait_cause.subject:
                 return wait_cause if service_cause is None else service_cause.as_cause_of(wait_cause)
-            if self._sample.full:
-                return wait_cause.with_full_file_systems(self._sample.full)
+            if self._sample.full_file_systems:
+                return wait_cause.with_full_file_systems(self._sample.full_file_systems)
         return wait_cause
 
     def _service_cause(self) -> WaitCause | None:
@@ -122,7 +122,7 @@ class _WaitAnalyzer:
         ]
         return _common_cause([candidate for candidate in causes if candidate.code != "sleeps"])
 
-    def _follow(self, process: ProcessSample, depth: int) -> WaitCause | None:
+    def _follow_waits(self, process: ProcessSample, depth: int) -> WaitCause | None:
         """Return the process's own cause, or else that of the processes it waits for."""
         if process.pid not in self._causes and depth <= _CHAIN_DEPTH_MAX:
             self._causes[process.pid] = None  # Stops the recursion if processes wait for each other.
@@ -133,18 +133,22 @@ class _WaitAnalyzer:
         """Return the cause for a process that waits for other processes."""
         if process.sockets:
             return self._server_cause(process, depth)
-        awaited = list(self._awaited_processes(process))
-        causes = [cause for other in awaited if (cause := self._follow(other, depth)) is not None]
+        awaited_processes = list(self._awaited_processes(process))
+        causes = [cause for other in awaited_processes if (cause := self._follow_waits(other, depth)) is not None]
         if any(candidate.code == "sleeps" for candidate in causes) and any(
-            self._is_unexplained(candidate, depth) for candidate in awaited
+            self._is_unexplained(candidate, depth) for candidate in awaited_processes
         ):
             return None  # The sleeping process may only be a timeout for the other one.
-        return _common_cause(causes) if causes or len(awaited) != 1 else _idle_peer_cause(process, awaited[0])
+        return (
+            _common_cause(causes)
+            if causes or len(awaited_processes) != 1
+            else _idle_peer_cause(process, awaited_processes[0])
+        )
 
     def _is_unexplained(self, process: ProcessSample, depth: int) -> bool:
         """Return whether the process waits for something unknown and is not a server that the agent has started."""
         is_server = process.part == "service" or any(socket.state == "listening" for socket in process.sockets)
-        return not is_server and self._follow(process, depth) is None
+        return not is_server and self._follow_waits(process, depth) is None
 
     def _direct_cause(self, process: ProcessSample) -> WaitCause | None:
         """Return the cause that follows from this process alone, without looking at others."""
@@ -178,8 +182,8 @@ class _WaitAnalyzer:
 
     def _awaited_processes(self, process: ProcessSample) -> Iterator[ProcessSample]:
         """Yield the processes that this one waits for: those in its `ends`, or else its children."""
-        if process.ends:
-            yield from (self._by_pid[pid] for pid in process.ends if pid in self._by_pid)
+        if process.awaited_pids:
+            yield from (self._by_pid[pid] for pid in process.awaited_pids if pid in self._by_pid)
         elif process.call in (*_WAIT_CALLS, *_SPAWN_CALLS):
             yield from (
                 child for child in self._sample.processes if child.parent == process.pid and "-" not in child.states
@@ -187,8 +191,10 @@ class _WaitAnalyzer:
 
     def _server_cause(self, process: ProcessSample, depth: int) -> WaitCause | None:
         """Return the cause for a process that waits for a server, on this machine or on another."""
-        servers = [self._by_pid[end] for socket in _peer_sockets(process) for end in socket.ends if end in self._by_pid]
-        causes = [wait_cause for server in servers if (wait_cause := self._follow(server, depth)) is not None]
+        servers = [
+            self._by_pid[end] for socket in _peer_sockets(process) for end in socket.peer_pids if end in self._by_pid
+        ]
+        causes = [wait_cause for server in servers if (wait_cause := self._follow_waits(server, depth)) is not None]
         # A sleeping server may be the idle parent of workers that share its socket.
         if len(causes) < len(servers):
             causes = [wait_cause for wait_cause in causes if wait_cause.code != "sleeps"]
@@ -202,42 +208,59 @@ class _WaitAnalyzer:
         """Return the cause for an agent that runs one short program after another, none of which lasts for the whole
         window.
         """
-        first = self._by_pid[self._sample.first]
-        sample_count = len(first.states)  # A process that was first found as a socket's peer has fewer samples.
+        main_process = self._by_pid[self._sample.main_pid]
+        sample_count = len(main_process.states)  # A process that was first found as a socket's peer has fewer samples.
         processes = [
             process
             for process in self._sample.processes
             if process.part == "operation" and len(process.states) == sample_count
         ]
-        window = max(1, self._sample.window_ms)
-        ran, waited = sum(process.ran_ms for process in processes), sum(process.waited_ms for process in processes)
-        if all(any(process.states[number] == "R" for process in processes) for number in range(sample_count)):
-            percent = min(100, round(100 * ran / window))
+        window_ms = max(1, self._sample.window_ms)
+        ran_ms, waited_ms = (
+            sum(process.ran_ms for process in processes),
+            sum(process.waited_ms for process in processes),
+        )
+        if all(
+            any(process.states[sample_index] == "R" for process in processes) for sample_index in range(sample_count)
+        ):
+            percent = min(100, round(100 * ran_ms / window_ms))
             return WaitCause.of(
-                "busy" if percent >= BUSY_PERCENT or percent >= waited * 100 / window else "no-processor",
-                first,
+                "busy" if percent >= BUSY_PERCENT or percent >= waited_ms * 100 / window_ms else "no-processor",
+                main_process,
                 "",
                 percent=percent,
             )
-        disks = [process for process in processes if "D" in process.states and process.place is not None]
+        disk_waiters = [process for process in processes if "D" in process.states and process.file_system is not None]
         if (
-            sum(any(process.states[number] == "D" for process in disks) for number in range(sample_count))
+            sum(
+                any(process.states[sample_index] == "D" for process in disk_waiters)
+                for sample_index in range(sample_count)
+            )
             >= sample_count - 1
         ):
             return _common_cause(
-                [wait_cause for process in disks if (wait_cause := _storage_cause(process, self._sample)) is not None]
+                [
+                    wait_cause
+                    for process in disk_waiters
+                    if (wait_cause := _storage_cause(process, self._sample)) is not None
+                ]
             )
-        pauses = [
+        sleepers = [
             process
             for process in processes
-            if 0 < process.sleeps_s < window / 1000 or process.sleeps_s and "-" in process.states
+            if 0 < process.sleeps_s < window_ms / 1000 or process.sleeps_s and "-" in process.states
         ]
         if (
-            2 * sum(any(process.states[number] == "S" for process in pauses) for number in range(sample_count))
+            2
+            * sum(
+                any(process.states[sample_index] == "S" for process in sleepers) for sample_index in range(sample_count)
+            )
             >= sample_count
         ):
-            retrying_process = pauses[0] if "-" not in pauses[0].states else self._by_pid.get(pauses[0].parent, first)
-            return WaitCause.of("repeats", retrying_process, time=f"{min(process.sleeps_s for process in pauses):g}s")
+            retrying_process = (
+                sleepers[0] if "-" not in sleepers[0].states else self._by_pid.get(sleepers[0].parent, main_process)
+            )
+            return WaitCause.of("repeats", retrying_process, time=f"{min(process.sleeps_s for process in sleepers):g}s")
         return None
 
 
@@ -250,12 +273,12 @@ def _idle_peer_cause(process: ProcessSample, awaited: ProcessSample) -> WaitCaus
     """Return the cause for a process that waits for another one that is itself idle."""
     if awaited.states.strip("S"):
         return None
-    if process.call not in _WAIT_CALLS and process.ends:
+    if process.call not in _WAIT_CALLS and process.awaited_pids:
         return WaitCause.of("output", process, str(awaited.pid), of=_format_process(awaited.name, awaited.pid))
     return WaitCause.of("serves", awaited) if any(socket.state == "listening" for socket in awaited.sockets) else None
 
 
-def _format_named_process(process: Named) -> Said:
+def _format_named_process(process: NamedProcess) -> Said:
     return _format_process(process.name, process.pid) if process.name else say("slowness.nameless", pid=process.pid)
 
 
@@ -292,7 +315,7 @@ def _storage_cause(process: ProcessSample, sample: WaitSample) -> WaitCause | No
         return _mount_cause(process)
     if process.call == "sync":
         return WaitCause.of("sync", process, "sync")
-    if process.place is None:
+    if process.file_system is None:
         return (
             WaitCause.of("page", process)
             if not process.call and _is_in_kernel_function(process, *_PAGE_FAULT)
@@ -327,7 +350,7 @@ def _mount_cause(process: ProcessSample) -> WaitCause | None:
 
 
 def _file_system_cause(process: ProcessSample) -> WaitCause | None:
-    mount = process.place
+    mount = process.file_system
     if mount is None:
         return None
     if mount.type.startswith("fuse") and mount.type != "fuseblk" or mount.type in _NETWORK_FILE_SYSTEMS:
@@ -344,8 +367,8 @@ def _file_system_cause(process: ProcessSample) -> WaitCause | None:
 
 
 def _device_cause(process: ProcessSample, sample: WaitSample) -> WaitCause | None:
-    assert process.place is not None
-    device = sample.devices.get(process.place.device)
+    assert process.file_system is not None
+    device = sample.devices.get(process.file_system.device)
     if device is None or _is_in_kernel_function(
         process, "fuse_", "nfs", "rpc_"
     ):  # The path led to another file system.
@@ -378,7 +401,7 @@ _DNS_PORTS = (":53", ":853")
 def remote_peer_cause(process: ProcessSample) -> WaitCause | None:
     """Return the network cause for a process whose sockets have no local process at the other end."""
     sockets = _peer_sockets(process)
-    return None if any(socket.ends for socket in sockets) else _network_cause(process, ())
+    return None if any(socket.peer_pids for socket in sockets) else _network_cause(process, ())
 
 
 def _network_cause(process: ProcessSample, servers: Sequence[ProcessSample]) -> WaitCause | None:
@@ -390,10 +413,14 @@ def _network_cause(process: ProcessSample, servers: Sequence[ProcessSample]) -> 
     if dns_sockets and len(dns_sockets) == len(sockets):
         peers = _format_peers(dns_sockets)
         return WaitCause.of("name-server", process, peers, peer=peers)
-    connecting = [socket for socket in sockets if socket.state == "connecting" and socket.peer]
-    if connecting:
-        peers = _format_peers(connecting)
-        return WaitCause.of("no-connection", process, peers, peer=peers) if len(connecting) == len(sockets) else None
+    connecting_sockets = [socket for socket in sockets if socket.state == "connecting" and socket.peer]
+    if connecting_sockets:
+        peers = _format_peers(connecting_sockets)
+        return (
+            WaitCause.of("no-connection", process, peers, peer=peers)
+            if len(connecting_sockets) == len(sockets)
+            else None
+        )
     if len({(socket.kind, socket.peer) for socket in sockets}) != 1:
         return None
     return _open_socket_cause(process, sockets[0], servers)
@@ -408,7 +435,7 @@ def _open_socket_cause(process: ProcessSample, socket: Socket, servers: Sequence
         peer: Said = _format_process(servers[0].name, servers[0].pid) if len(servers) == 1 else socket.peer
         if not peer:
             return None
-        if socket.kind == "tcp" and socket.unsent and socket.repeats:
+        if socket.kind == "tcp" and socket.unsent and socket.retransmissions:
             return WaitCause.of("not-confirmed", process, socket.peer, peer=peer)
         code = "takes-nothing" if process.call in _SEND_CALLS else "no-answer"
         return WaitCause.of(code, process, socket.peer, peer=peer)
@@ -417,12 +444,12 @@ def _open_socket_cause(process: ProcessSample, socket: Socket, servers: Sequence
 
 def _peer_sockets(process: ProcessSample) -> list[Socket]:
     """Return the sockets that connect the process to others, excluding connections to itself."""
-    others = [
+    sockets = [
         socket
         for socket in process.sockets
-        if socket.kind != "other" and socket.state != "listening" and socket.ends != (process.pid,)
+        if socket.kind != "other" and socket.state != "listening" and socket.peer_pids != (process.pid,)
     ]
-    return [socket for socket in others if socket.kind != "unix" or socket.peer or socket.ends]
+    return [socket for socket in sockets if socket.kind != "unix" or socket.peer or socket.peer_pids]
 
 
 def _format_peers(sockets: Sequence[Socket]) -> str:
@@ -435,7 +462,7 @@ def _format_peers(sockets: Sequence[Socket]) -> str:
 # this one cannot.
 
 ANSWERED_MS = 5_000  # The service must have answered a client within this time.
-OPTION, TELL = "on-slow", "tell"
+ON_SLOW_OPTION, REPORT_ONLY = "on-slow", "tell"
 _SLOW_CODES = frozenset(
     {
         "no-processor",
@@ -451,21 +478,25 @@ _SLOW_CODES = frozenset(
         "name-server",
     }
 )
-_STOPPED_STORAGE = frozenset({"disk-silent", "disk-suspended", "file-system-frozen", "file-system", "server-of-files"})
+_STALLED_STORAGE_CODES = frozenset(
+    {"disk-silent", "disk-suspended", "file-system-frozen", "file-system", "server-of-files"}
+)
 
 
 def is_merely_slow(sample: WaitSample, wait_cause: WaitCause) -> bool:
     """Return whether the service is slow but working, given the cause of its monitor's wait."""
     if wait_cause.code not in _SLOW_CODES or not 0 <= sample.answered_ms <= ANSWERED_MS:
         return False
-    waiting = [
+    storage_causes = [
         _storage_cause(process, sample)
         for process in sample.processes
         if process.states.strip("-") and set(process.states) <= {"D", "-"}
     ]
-    return not any(storage_cause is not None and storage_cause.code in _STOPPED_STORAGE for storage_cause in waiting)
+    return not any(
+        storage_cause is not None and storage_cause.code in _STALLED_STORAGE_CODES for storage_cause in storage_causes
+    )
 
 
 def is_report_only(cib: Cib, resource: str) -> bool:
     """Return whether the resource has `on-slow=tell`, set on itself, its template, a parent or the resource defaults."""
-    return find_meta(cib, resource, OPTION) == TELL
+    return find_meta(cib, resource, ON_SLOW_OPTION) == REPORT_ONLY

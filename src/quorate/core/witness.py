@@ -51,12 +51,12 @@ class ContestResult(msgspec.Struct, frozen=True, kw_only=True):
 class Permission(msgspec.Struct, frozen=True, kw_only=True):
     """The answer to a request to power off a node."""
 
-    may: bool
-    done: bool = False
+    is_allowed: bool
+    is_already_off: bool = False
     why: Said = ""  # One sentence.
 
 
-class _Node(msgspec.Struct):
+class _NodeReport(msgspec.Struct):
     """A node's last report, and the time at which it arrived."""
 
     state: NodeState
@@ -67,20 +67,22 @@ class _Node(msgspec.Struct):
 
 class _Contest(msgspec.Struct):
     opened_at: int
-    sides: dict[str, Side]  # The partitions that have asked, by their DC.
+    partitions: dict[str, Partition]  # The partitions that have asked, by their DC.
     winner: str = ""
     decided_at: int = 0
 
 
 class _Grant(msgspec.Struct, frozen=True, kw_only=True):
-    side: Side
+    partition: Partition
     until: int
 
 
 class Witness:
     """The witness's state for one cluster."""
 
-    def __init__(self, nodes: tuple[str, ...], *, settle_ns: int, silent_ns: int, cuts: bool = True) -> None:
+    def __init__(
+        self, nodes: tuple[str, ...], *, settle_ns: int, silent_ns: int, powers_off_losers: bool = True
+    ) -> None:
         """Start with no knowledge of the nodes.
 
         Reports older than `silent_ns` are stale. With `powers_off_losers`, losing nodes are powered off without a
@@ -89,23 +91,27 @@ class Witness:
         self.nodes = nodes
         self._settle_ns = settle_ns
         self._silent_ns = silent_ns
-        self._cuts = cuts
-        self._reports: dict[str, _Node] = {}
+        self._powers_off_losers = powers_off_losers
+        self._reports: dict[str, _NodeReport] = {}
         self._contest: _Contest | None = None
         self._grant: _Grant | None = None
-        self._cut: dict[str, tuple[str, int]] = {}  # By node: the boot that is confirmed off, and the time.
-        self._cutting: set[str] = set()  # Nodes whose power-off is in flight.
+        self._powered_off: dict[str, tuple[str, int]] = {}  # By node: the boot that is confirmed off, and the time.
+        self._powering_off: set[str] = set()  # Nodes whose power-off is in flight.
 
-    def report(self, state: NodeState, now: int) -> None:
+    def record_report(self, state: NodeState, now: int) -> None:
         """Record a node's report. `state.node` must belong to this cluster."""
-        former = self._reports.get(state.node)
-        was_member = len(state.members) > 1 or state.serves > 0
-        if former is not None and former.state.boot_id == state.boot_id and not former.state.leaving:
-            was_member = was_member or former.was_member
-        self._reports[state.node] = _Node(state, now, was_member)
+        previous_report = self._reports.get(state.node)
+        was_member = len(state.members) > 1 or state.resource_count > 0
+        if (
+            previous_report is not None
+            and previous_report.state.boot_id == state.boot_id
+            and not previous_report.state.leaving
+        ):
+            was_member = was_member or previous_report.was_member
+        self._reports[state.node] = _NodeReport(state, now, was_member)
         for name in {state.node, *state.members}:
             # It is alive, so it has rebooted or the fence device was wrong. Either way it is not known to be off.
-            self._cut.pop(name, None)
+            self._powered_off.pop(name, None)
 
     def fresh_states(self, now: int) -> dict[str, NodeState]:
         """Return the reports that are not stale, by node."""
@@ -119,13 +125,13 @@ class Witness:
         last_report = self._reports.get(node)
         return last_report.at if last_report else None
 
-    def enter_contest(self, side: Side, now: int) -> None:
+    def enter_contest(self, partition: Partition, now: int) -> None:
         """Register a partition that asks for the grant while nobody holds it."""
         contest = self._contest
         if contest is None or (contest.winner and now - contest.decided_at > self._settle_ns):
-            contest = self._contest = _Contest(opened_at=now, sides={})
+            contest = self._contest = _Contest(opened_at=now, partitions={})
         if not contest.winner:
-            contest.sides[side.holder] = side
+            contest.partitions[partition.holder] = partition
 
     def outcome(self, holder: str, now: int) -> ContestResult:
         """Return the contest's result for the partition led by `holder`, deciding the contest if it is due."""
@@ -136,112 +142,127 @@ class Witness:
             deadline = contest.opened_at + self._settle_ns
             if now < deadline and not self._all_have_asked(contest, now):
                 return ContestResult(wins=None, at=deadline)
-            contest.winner = rank_partitions(contest.sides.values(), self.fresh_states(now))[0].holder
+            contest.winner = rank_partitions(contest.partitions.values(), self.fresh_states(now))[0].holder
             contest.decided_at = now
         if contest.winner == holder:
             return ContestResult(wins=True)
         return ContestResult(wins=False, why=say("witness.preferred", holder=contest.winner))
 
     def _all_have_asked(self, contest: _Contest, now: int) -> bool:
-        fresh = self.fresh_states(now)
-        asking = {name for side in contest.sides.values() for name in side.members}
-        return all(rivals(side, fresh) <= asking for side in contest.sides.values())
+        fresh_reports = self.fresh_states(now)
+        asking_nodes = {name for partition in contest.partitions.values() for name in partition.members}
+        return all(rivals(partition, fresh_reports) <= asking_nodes for partition in contest.partitions.values())
 
-    def on_granted(self, side: Side, until: int, now: int) -> tuple[PowerOff, ...]:
+    def on_granted(self, partition: Partition, until: int, now: int) -> tuple[PowerOff, ...]:
         """Record that the lock has given or extended the grant. Return the nodes to power off now."""
-        self._grant = _Grant(side=side, until=until)
+        self._grant = _Grant(partition=partition, until=until)
         contest, self._contest = self._contest, None
-        if not self._cuts:
+        if not self._powers_off_losers:
             return ()
-        for name in {name for rival in (contest.sides.values() if contest else ()) for name in rival.members}:
+        for name in {name for rival in (contest.partitions.values() if contest else ()) for name in rival.members}:
             if name in self._reports:
-                self._reports[name].has_lost = name not in side.members
-        return tuple(self._losers(side, now))
+                self._reports[name].has_lost = name not in partition.members
+        return tuple(self._power_off_orders(partition, now))
 
     def on_released(self, holder: str) -> None:
-        if self._grant is not None and self._grant.side.holder == holder:
+        if self._grant is not None and self._grant.partition.holder == holder:
             self._grant = None
 
-    def _losers(self, side: Side, now: int) -> list[PowerOff]:
+    def _power_off_orders(self, partition: Partition, now: int) -> list[PowerOff]:
         orders = []
         for name in self.nodes:
             last_report = self._reports.get(name)
-            if name in side.members or last_report is None or not last_report.was_member or last_report.state.leaving:
+            if (
+                name in partition.members
+                or last_report is None
+                or not last_report.was_member
+                or last_report.state.leaving
+            ):
                 continue
-            if name in self._cutting or name in self._cut:
+            if name in self._powering_off or name in self._powered_off:
                 continue
             is_reporting = now - last_report.at <= self._silent_ns
-            if is_reporting and side.holder in last_report.state.members and not last_report.has_lost:
+            if is_reporting and partition.holder in last_report.state.members and not last_report.has_lost:
                 continue
-            self._cutting.add(name)
+            self._powering_off.add(name)
             last_status = say("witness.silent")
             if is_reporting:
-                others = tuple(other for other in last_report.state.members if other != name)
-                last_status = say("witness.is-with", nodes=others) if others else say("witness.is-alone")
-            why = say("witness.goes-on-without", holder=side.holder, members=side.members, node=name, said=last_status)
+                fellow_members = tuple(other for other in last_report.state.members if other != name)
+                last_status = (
+                    say("witness.is-with", nodes=fellow_members) if fellow_members else say("witness.is-alone")
+                )
+            why = say(
+                "witness.goes-on-without",
+                holder=partition.holder,
+                members=partition.members,
+                node=name,
+                said=last_status,
+            )
             orders.append(PowerOff(node=name, boot_id=last_report.state.boot_id, why=why))
         return orders
 
-    def may_cut(self, by: str, target: str, now: int, *, is_settled: bool) -> Permission:
+    def power_off_permission(self, requester: str, target: str, now: int, *, is_settled: bool) -> Permission:
         """Return whether the node `requester` may have the target powered off. `is_settled` means that the witness is
         past its start-up wait.
         """
-        if target == by:
-            return Permission(may=False, why=say("witness.own-power"))
-        if self.is_cut(target, now):
-            return Permission(may=True, done=True, why=say("witness.cut-already", node=target))
+        if target == requester:
+            return Permission(is_allowed=False, why=say("witness.own-power"))
+        if self.is_powered_off(target, now):
+            return Permission(is_allowed=True, is_already_off=True, why=say("witness.cut-already", node=target))
         grant = self._grant
         if grant is not None and now < grant.until:
-            if by not in grant.side.members:
-                return Permission(may=False, why=say("witness.not-of-side", holder=grant.side.holder, node=by))
-            return Permission(may=True, why=say("witness.by-holder", node=by))
+            if requester not in grant.partition.members:
+                return Permission(
+                    is_allowed=False, why=say("witness.not-of-side", holder=grant.partition.holder, node=requester)
+                )
+            return Permission(is_allowed=True, why=say("witness.by-holder", node=requester))
         if not is_settled:
-            return Permission(may=False, why=say("witness.just-started"))
-        last_report = self._reports.get(by)
+            return Permission(is_allowed=False, why=say("witness.just-started"))
+        last_report = self._reports.get(requester)
         if last_report is None or now - last_report.at > self._silent_ns:
-            return Permission(may=False, why=say("witness.side-unknown", node=by))
+            return Permission(is_allowed=False, why=say("witness.side-unknown", node=requester))
         members = last_report.state.members
         if target in members:
-            return Permission(may=True, why=say("witness.of-its-side", node=by, target=target))
+            return Permission(is_allowed=True, why=say("witness.of-its-side", node=requester, target=target))
         if 2 * len(set(members) & set(self.nodes)) > len(self.nodes):
-            return Permission(may=True, why=say("witness.by-majority", node=by))
-        return Permission(may=False, why=say("witness.no-grant", node=by))
+            return Permission(is_allowed=True, why=say("witness.by-majority", node=requester))
+        return Permission(is_allowed=False, why=say("witness.no-grant", node=requester))
 
-    def begin_cut(self, node: str) -> bool:
+    def begin_power_off(self, node: str) -> bool:
         """Record that a node's power-off begins. Return False if one is already in flight."""
-        if node in self._cutting:
+        if node in self._powering_off:
             return False
-        self._cutting.add(node)
+        self._powering_off.add(node)
         return True
 
-    def on_cut_finished(self, node: str, boot_id: str, is_off: bool, now: int) -> None:
+    def on_power_off_finished(self, node: str, boot_id: str, is_off: bool, now: int) -> None:
         """Record that a node's power-off has finished.
 
         `is_off` means that the fence device confirmed it. A failed attempt is retried at the next extension of the
         grant.
         """
-        self._cutting.discard(node)
+        self._powering_off.discard(node)
         last_report = self._reports.get(node)
         if is_off and (last_report is None or last_report.state.boot_id == boot_id or not boot_id):
-            self._cut[node] = (boot_id, now)
+            self._powered_off[node] = (boot_id, now)
             if last_report is not None:
                 last_report.was_member = False
 
-    def is_cut(self, node: str, now: int) -> bool:
+    def is_powered_off(self, node: str, now: int) -> bool:
         """Return whether the node was powered off recently and has not been heard from since, so that it need not be
         powered off again.
         """
-        _, at = self._cut.get(node, ("", 0))
-        return node in self._cut and now - at <= RECENT_POWER_OFF_NS
+        _, at = self._powered_off.get(node, ("", 0))
+        return node in self._powered_off and now - at <= RECENT_POWER_OFF_NS
 
     def boot_of(self, node: str) -> str:
         last_report = self._reports.get(node)
         return last_report.state.boot_id if last_report else ""
 
     @property
-    def side(self) -> Side | None:
+    def granted_partition(self) -> Partition | None:
         """The partition that was granted last, or None."""
-        return self._grant.side if self._grant else None
+        return self._grant.partition if self._grant else None
 
 
 # Ranking of partitions, as a pure function of the nodes' reports.
@@ -258,12 +279,12 @@ class NodeState(msgspec.Struct, frozen=True, kw_only=True):
     node: str
     boot_id: str
     members: tuple[str, ...]  # The nodes in its membership view, including itself.
-    serves: int = 0  # The number of resources that run on it.
+    resource_count: int = msgspec.field(default=0, name="serves")  # The number of resources that run on it.
     faulty_links: int = 0  # The number of heartbeat links whose local NIC has no carrier.
     leaving: bool = False  # It is shutting down cleanly and has stopped its resources.
 
 
-class Side(msgspec.Struct, frozen=True, kw_only=True):
+class Partition(msgspec.Struct, frozen=True, kw_only=True):
     """A partition. `holder` is its DC, and is one of the `members`."""
 
     holder: str
@@ -273,19 +294,26 @@ class Side(msgspec.Struct, frozen=True, kw_only=True):
 Rank = tuple[int, int, int, tuple[str, ...]]
 
 
-def rank_partitions(sides: Iterable[Side], fresh: Mapping[str, NodeState]) -> list[Side]:
+def rank_partitions(partitions: Iterable[Partition], fresh_reports: Mapping[str, NodeState]) -> list[Partition]:
     """Return the partitions, best first. `fresh_reports` has the recent reports by node."""
-    return sorted(sides, key=lambda side: _rank(side, fresh))
+    return sorted(partitions, key=lambda partition: _rank(partition, fresh_reports))
 
 
-def _rank(side: Side, fresh: Mapping[str, NodeState]) -> Rank:
+def _rank(partition: Partition, fresh_reports: Mapping[str, NodeState]) -> Rank:
     """Return the partition's sort key. The lowest is the best."""
-    states = [fresh[name] for name in side.members if name in fresh]
-    faulty = sum(state.faulty_links for state in states)
-    serves = any(state.serves for state in states)
-    return (-len(side.members), faulty, 0 if serves else 1, (side.holder, *sorted(side.members)))
+    states = [fresh_reports[name] for name in partition.members if name in fresh_reports]
+    faulty_link_count = sum(state.faulty_links for state in states)
+    runs_resources = any(state.resource_count for state in states)
+    return (
+        -len(partition.members),
+        faulty_link_count,
+        0 if runs_resources else 1,
+        (partition.holder, *sorted(partition.members)),
+    )
 
 
-def rivals(side: Side, fresh: Mapping[str, NodeState]) -> frozenset[str]:
+def rivals(partition: Partition, fresh_reports: Mapping[str, NodeState]) -> frozenset[str]:
     """Return the reporting nodes outside this partition that are not leaving, and so may want to continue too."""
-    return frozenset(name for name, state in fresh.items() if name not in side.members and not state.leaving)
+    return frozenset(
+        name for name, state in fresh_reports.items() if name not in partition.members and not state.leaving
+    )

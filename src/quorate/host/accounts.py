@@ -15,11 +15,11 @@ from quorate.base import kernel
 _BUFFER_BYTES = 64 * 1024  # For one passwd entry.
 
 
-class Gone(Exception):
+class NoSuchUser(Exception):
     """There is no such user."""
 
 
-class Silent(Exception):
+class DirectoryUnavailable(Exception):
     """The directory service cannot say whether there is such a user."""
 
 
@@ -40,9 +40,9 @@ class _Passwd(ctypes.Structure):
 def groups_of(user: str) -> tuple[str, ...]:
     """Return the names of a user's groups. Raises NoSuchUser, DirectoryUnavailable."""
     if "\0" in user:
-        raise Gone
-    _, group = _look_up_user("getpwnam_r", ctypes.c_char_p(os.fsencode(user)))
-    return tuple(name for id in os.getgrouplist(user, group) if (name := group_name(id)) is not None)
+        raise NoSuchUser
+    _, primary_gid = _look_up_user("getpwnam_r", ctypes.c_char_p(os.fsencode(user)))
+    return tuple(name for gid in os.getgrouplist(user, primary_gid) if (name := group_name(gid)) is not None)
 
 
 def name_of(uid: int) -> str:
@@ -50,9 +50,9 @@ def name_of(uid: int) -> str:
     return _look_up_user("getpwuid_r", ctypes.c_uint32(uid))[0]
 
 
-def group_name(id: int) -> str | None:
+def group_name(gid: int) -> str | None:
     try:
-        return kernel.decode_name(grp.getgrgid(id).gr_name)
+        return kernel.decode_name(grp.getgrgid(gid).gr_name)
     except KeyError:
         return None
 
@@ -66,5 +66,5 @@ def _look_up_user(function: str, key: ctypes.c_char_p | ctypes.c_uint32) -> tupl
     lookup = getattr(ctypes.CDLL(None), function)
     error_number = lookup(key, ctypes.byref(entry), buffer, ctypes.c_size_t(_BUFFER_BYTES), ctypes.byref(result))
     if not result:
-        raise Silent(os.strerror(error_number)) if error_number else Gone
+        raise DirectoryUnavailable(os.strerror(error_number)) if error_number else NoSuchUser
     return kernel.decode_name(entry.pw_name), entry.pw_gid

@@ -40,55 +40,55 @@ runpy.run_module(sys.argv.pop(1), run_name="__main__", alter_sys=True)
 """
 
 
-def pin() -> str:
+def pin_to_copy() -> str:
     """Import quorate only from a copy of the installed build from now on, also in forks and in programs started by `python.module`.
 
     If there can be no copy, the process continues on the installed files. Returns a warning for the log, or "".
     """
     if _build.pinned_copy() is not None:
         return ""
-    installed = Path(_build.installed_directory())
+    package_dir = Path(_build.installed_directory())
     try:
-        copy = _held_copy(installed, _copies_directory(installed))
+        copy = _acquire_copy(package_dir, _copies_directory(package_dir))
     except OSError as error:
         if error.errno in _NOT_WRITABLE:
             return ""
         return (
-            f"{installed} cannot be copied ({error.strerror or error}), so this process runs from the installed files; "
+            f"{package_dir} cannot be copied ({error.strerror or error}), so this process runs from the installed files; "
             "after an upgrade, reload or restart it at once"
         )
-    _redirect_modules(str(installed), str(copy / "quorate"))
+    _redirect_modules(str(package_dir), str(copy / "quorate"))
     return ""
 
 
-def _copies_directory(installed: Path) -> Path:
+def _copies_directory(package_dir: Path) -> Path:
     """Return the directory for copies. It lies in a site-packages on Python's path: whoever can write there can run code here already."""
-    if installed.parent.name in ("site-packages", "dist-packages"):
-        return installed.parent / _build.COPIES
+    if package_dir.parent.name in ("site-packages", "dist-packages"):
+        return package_dir.parent / _build.COPIES
     site_packages = sysconfig.get_path("purelib")  # an editable installation, or PYTHONPATH
     if site_packages not in sys.path:
         raise NotADirectoryError(errno.ENOTDIR, "Python does not use this directory", site_packages)
     return Path(site_packages, _build.COPIES)
 
 
-def _held_copy(installed: Path, copies: Path) -> Path:
+def _acquire_copy(package_dir: Path, copies_dir: Path) -> Path:
     """Return the copy of the installed build, locked for this process. Create it if it is missing. Raises OSError."""
-    copy = copies / _build_id(installed)
+    copy = copies_dir / _build_id(package_dir)
     with contextlib.suppress(FileNotFoundError, BlockingIOError):
-        _build.hold(str(copy))
+        _build.lock_copy(str(copy))
         return copy
-    with _exclusive(copies):
+    with _lock_copies_directory(copies_dir):
         if not (copy / _build.LOCK).exists():  # otherwise another process has just created it
-            _delete_unused(copies)
-            _make_copy(installed, copy)
-        _build.hold(str(copy))
+            _delete_unused(copies_dir)
+            _make_copy(package_dir, copy)
+        _build.lock_copy(str(copy))
     return copy
 
 
-def _build_id(installed: Path) -> str:
+def _build_id(package_dir: Path) -> str:
     """Return a name that changes whenever a file of the package is written or replaced. Hashing the contents would take too long."""
-    digest = hashlib.sha256(os.fsencode(installed))
-    for name, status in _source_files(str(installed), ""):
+    digest = hashlib.sha256(os.fsencode(package_dir))
+    for name, status in _source_files(str(package_dir), ""):
         digest.update(os.fsencode(f"\0{name} {status.st_size} {status.st_mtime_ns} {status.st_ctime_ns}"))
     return digest.hexdigest()[:16]
 
@@ -109,26 +109,26 @@ def _is_ignored(name: str) -> bool:
 
 
 @contextlib.contextmanager
-def _exclusive(copies: Path) -> Iterator[None]:
+def _lock_copies_directory(copies_dir: Path) -> Iterator[None]:
     """Hold the lock that allows one process at a time to create or delete copies. Other users cannot open the lock
     file, so they cannot delay a node's start.
     """
     with contextlib.suppress(FileExistsError):
-        copies.mkdir(mode=0o755)
-        copies.chmod(0o755)
-        _copy_owner(copies.parent.stat(), copies)
-    descriptor = os.open(copies / _build.LOCK, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC | os.O_NOFOLLOW, 0o600)
+        copies_dir.mkdir(mode=0o755)
+        copies_dir.chmod(0o755)
+        _copy_owner(copies_dir.parent.stat(), copies_dir)
+    descriptor = os.open(copies_dir / _build.LOCK, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC | os.O_NOFOLLOW, 0o600)
     try:
-        _copy_owner(copies.stat(), copies / _build.LOCK)
+        _copy_owner(copies_dir.stat(), copies_dir / _build.LOCK)
         fcntl.flock(descriptor, fcntl.LOCK_EX)
         yield
     finally:
         os.close(descriptor)
 
 
-def _delete_unused(copies: Path) -> None:
+def _delete_unused(copies_dir: Path) -> None:
     """Delete the copies that no process has locked, and incomplete copies left by a crash."""
-    for copy in [path for path in copies.iterdir() if path.is_dir()]:
+    for copy in [path for path in copies_dir.iterdir() if path.is_dir()]:
         try:
             with open(copy / _build.LOCK, "rb") as lock:
                 fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
@@ -140,31 +140,31 @@ def _delete_unused(copies: Path) -> None:
         shutil.rmtree(copy)
 
 
-def _make_copy(installed: Path, copy: Path) -> None:
+def _make_copy(package_dir: Path, copy: Path) -> None:
     """Copy the package completely or not at all, even if the node is fenced meanwhile. Raises OSError."""
     if shutil.disk_usage(copy.parent).free < FREE_BYTES_MIN:
         raise OSError(errno.ENOSPC, f"less than {FREE_BYTES_MIN // 1024**2} MB are free in {copy.parent}")
-    unfinished = copy.with_name(_UNFINISHED)
+    staging_dir = copy.with_name(_UNFINISHED)
     try:
-        unfinished.mkdir(mode=0o700)
-        _copy_tree(str(installed), str(unfinished / "quorate"))
-        if _build_id(installed) != copy.name:
+        staging_dir.mkdir(mode=0o700)
+        _copy_tree(str(package_dir), str(staging_dir / "quorate"))
+        if _build_id(package_dir) != copy.name:
             raise OSError(errno.EBUSY, "its files changed meanwhile")
         for name, content, mode in (
             ("__main__.py", _MAIN.encode(), 0o644),
-            (_build.ORIGIN, os.fsencode(installed), 0o644),
+            (_build.ORIGIN, os.fsencode(package_dir), 0o644),
             (_build.LOCK, b"", 0o600),
         ):
-            (unfinished / name).write_bytes(content)
-            (unfinished / name).chmod(mode)
-        _copy_owner(copy.parent.stat(), unfinished)
-        _copy_owner(copy.parent.stat(), unfinished / _build.LOCK)
-        unfinished.chmod(0o755)
-        _sync_file_system(unfinished)
-        unfinished.rename(copy)
+            (staging_dir / name).write_bytes(content)
+            (staging_dir / name).chmod(mode)
+        _copy_owner(copy.parent.stat(), staging_dir)
+        _copy_owner(copy.parent.stat(), staging_dir / _build.LOCK)
+        staging_dir.chmod(0o755)
+        _sync_file_system(staging_dir)
+        staging_dir.rename(copy)
     except OSError:
         # any remains are deleted before the next copy is made
-        shutil.rmtree(unfinished, ignore_errors=True)
+        shutil.rmtree(staging_dir, ignore_errors=True)
         raise
 
 
@@ -199,12 +199,12 @@ def _sync_file_system(path: Path) -> None:
         os.close(descriptor)
 
 
-def _redirect_modules(installed: str, copied: str) -> None:
+def _redirect_modules(package_dir: str, copy_dir: str) -> None:
     """Point the modules that are loaded already at the copy. Python looks for a submodule in its package's `__path__`."""
     for module in list(sys.modules.values()):
         file = vars(module).get("__file__") if isinstance(module, ModuleType) else None
-        if not file or not os.path.abspath(file).startswith(f"{installed}/"):
+        if not file or not os.path.abspath(file).startswith(f"{package_dir}/"):
             continue
-        module.__file__ = copied + os.path.abspath(file).removeprefix(installed)
+        module.__file__ = copy_dir + os.path.abspath(file).removeprefix(package_dir)
         if "__path__" in vars(module):
             module.__path__[:] = [os.path.dirname(module.__file__)]

@@ -29,25 +29,25 @@ def wall() -> int:
     return int(time.time())
 
 
-def zone() -> Zone:
+def local_zone() -> Zone:
     """Return the machine's time zone, from TZ and /etc/localtime. A change of the file takes effect without a restart."""
     try:
         status = os.stat(LOCAL_FILE)
         version = (status.st_ino, status.st_mtime_ns)
     except OSError:
         version = (0, 0)
-    return _zone(os.environ.get("TZ"), version)
+    return _cached_zone(os.environ.get("TZ"), version)
 
 
 @functools.lru_cache(2)
-def _zone(variable: str | None, _version: tuple[int, int]) -> Zone:
+def _cached_zone(tz_variable: str | None, _version: tuple[int, int]) -> Zone:
     """Return the zone for a value of TZ. `_version` identifies the state of /etc/localtime and serves only as a cache
     key.
     """
-    return find_zone(variable, _read)
+    return find_zone(tz_variable, _read_bytes)
 
 
-def _read(path: str) -> bytes:
+def _read_bytes(path: str) -> bytes:
     with open(path, "rb") as file:
         return file.read()
 

@@ -37,15 +37,17 @@ from . import clock, realtime
 from .log import STANDARD_ERROR, Log
 
 TRIAL_SECONDS = 30.0
-_THREADS_NS = 5 * SECOND  # a thread that Python has joined takes a moment longer to disappear from the kernel
+_THREAD_EXIT_TIMEOUT_NS = (
+    5 * SECOND
+)  # a thread that Python has joined takes a moment longer to disappear from the kernel
 _RUN_TYPE = b":quorate_run_t:"  # the SELinux type that the run directory must have
 _TRIAL_FILE = "engine-counter.trial"
-_ANSWER_BYTES = 16 * 1024
+_TRIAL_RESULT_BYTES_MAX = 16 * 1024
 
 
 def is_wanted() -> bool:
     """Return whether `enter` will try to confine this process."""
-    return bool(confinement.active(_read_text)) and _objection() is None
+    return bool(confinement.active(_read_text)) and _reason_to_skip() is None
 
 
 def enter(role: str, needs: Iterable[Need]) -> str:
@@ -56,18 +58,18 @@ def enter(role: str, needs: Iterable[Need]) -> str:
     module = confinement.active(_read_text)
     if not module:
         return ""
-    unconfined = (
-        _objection()
+    obstacle = (
+        _reason_to_skip()
         or _wait_for_threads()
         or _run_trial(module, role, (*needs, *_common_needs()))
-        or _change(module, role)
+        or _change_label(module, role)
     )
-    if unconfined is None:
+    if obstacle is None:
         return ""
-    _record_reason(unconfined)
-    if unconfined.why not in ("need", "failed"):
+    _record_reason(obstacle)
+    if obstacle.why not in ("need", "failed"):
         return ""
-    reason = f"the policy would deny it {unconfined.need.path}" if unconfined.need else unconfined.error
+    reason = f"the policy would deny it {obstacle.need.path}" if obstacle.need else obstacle.error
     return f"{module} does not confine this process: {reason}; `quorate confinement` shows what to do"
 
 
@@ -87,7 +89,7 @@ def _common_needs() -> Iterator[Need]:
     yield Need("log", _path_of(STANDARD_ERROR), STANDARD_ERROR)
 
 
-def _objection() -> Unconfined | None:
+def _reason_to_skip() -> Unconfined | None:
     """Return the reason not to try confinement at all, or None."""
     if os.path.exists(confinement.OFF_FILE):
         return Unconfined("off")
@@ -99,15 +101,15 @@ def _objection() -> Unconfined | None:
 def _wait_for_threads() -> Unconfined | None:
     """Wait until this process has only one thread. SELinux refuses a process with several threads, and AppArmor would confine only one of
     them."""
-    until = clock.now() + _THREADS_NS
+    deadline = clock.now() + _THREAD_EXIT_TIMEOUT_NS
     while len(os.listdir("/proc/self/task")) > 1:
-        if clock.now() > until:
+        if clock.now() > deadline:
             return Unconfined("failed", error="it has several threads")
         time.sleep(0.005)
     return None
 
 
-def _change(module: str, role: str) -> Unconfined | None:
+def _change_label(module: str, role: str) -> Unconfined | None:
     """Ask the kernel to give this process the label of a role. Sources: aa_change_profile(2), setcon(3), proc_pid_attr(5)."""
     name = confinement.name_of(module, role)
     try:
@@ -117,8 +119,8 @@ def _change(module: str, role: str) -> Unconfined | None:
         else:
             user, user_role, _, *levels = _read_text(file).rstrip("\0\n").split(":")
             request = ":".join((user, user_role, name, *levels))
-        with open(os.open(file, os.O_WRONLY), "wb", buffering=0) as label:
-            label.write(request.encode())
+        with open(os.open(file, os.O_WRONLY), "wb", buffering=0) as label_file:
+            label_file.write(request.encode())
     except ValueError:
         return Unconfined("not-loaded")  # the kernel has no policy at all
     except OSError as error:
@@ -128,33 +130,35 @@ def _change(module: str, role: str) -> Unconfined | None:
     return None
 
 
-def _record_reason(unconfined: Unconfined) -> None:
+def _record_reason(reason: Unconfined) -> None:
     """Record why this process is unconfined, for the diagnostics of `quorate doctor`.
 
     The reason is kept in a memfd for the life of the process, so no writable directory is needed.
     """
     with contextlib.suppress(OSError):  # `quorate doctor` then reports the process without the reason
-        os.write(os.memfd_create(confinement.NOTE_NAME), msgspec.json.encode(unconfined))
+        os.write(os.memfd_create(confinement.NOTE_NAME), msgspec.json.encode(reason))
 
 
 def _run_trial(module: str, role: str, needs: tuple[Need, ...]) -> Unconfined | None:
     """Test the confinement in a forked child. Return the reason to stay unconfined, or None if the trial passed."""
     try:
-        ours, theirs = socket.socketpair()
-        with ours:
-            with theirs:
+        parent_socket, child_socket = socket.socketpair()
+        with parent_socket:
+            with child_socket:
                 pid = os.fork()
                 if pid == 0:
                     try:
-                        theirs.sendall(msgspec.json.encode(_trial_in_child(module, role, needs)))
+                        child_socket.sendall(msgspec.json.encode(_trial_in_child(module, role, needs)))
                     finally:
                         os._exit(0)
             poller = select.poll()
-            poller.register(ours, select.POLLIN)
+            poller.register(parent_socket, select.POLLIN)
             if not poller.poll(TRIAL_SECONDS * 1000):
                 os.kill(pid, signal.SIGKILL)  # do not wait for it: it may be stuck in disk I/O
-                return Unconfined("failed", error=f"the trial of the policy did not finish within {TRIAL_SECONDS:.0f} s")
-            answer = ours.recv(_ANSWER_BYTES)
+                return Unconfined(
+                    "failed", error=f"the trial of the policy did not finish within {TRIAL_SECONDS:.0f} s"
+                )
+            answer = parent_socket.recv(_TRIAL_RESULT_BYTES_MAX)
         os.waitpid(pid, 0)
         result: Unconfined | None = decode_json(answer, Unconfined | None)
     except (OSError, msgspec.DecodeError) as error:
@@ -168,12 +172,18 @@ def _trial_in_child(module: str, role: str, needs: tuple[Need, ...]) -> Unconfin
     Needs that are denied even without confinement are ignored, because the policy is not their cause.
     """
     realtime.name_process(confinement.TRIAL_NAME)
-    resolved = [Need(need.use, _real_path(need.path), need.descriptor) for need in needs]
-    pairs = [(need, real) for need, real in zip(needs, resolved, strict=True) if not _is_denied(need, "")]
-    if (unconfined := _change(module, role)) is not None:
-        return unconfined
-    if denied := next((real for need, real in pairs if _is_denied(need, module)), None):
-        return Unconfined("need", Need(denied.use, denied.path))
+    resolved_needs = [Need(need.use, _real_path(need.path), need.descriptor) for need in needs]
+    permitted_needs = [
+        (need, resolved_need)
+        for need, resolved_need in zip(needs, resolved_needs, strict=True)
+        if not _is_denied(need, "")
+    ]
+    if (obstacle := _change_label(module, role)) is not None:
+        return obstacle
+    if denied_need := next(
+        (resolved_need for need, resolved_need in permitted_needs if _is_denied(need, module)), None
+    ):
+        return Unconfined("need", Need(denied_need.use, denied_need.path))
     try:
         _try_threads_and_sockets(role)
     except (PermissionError, RuntimeError) as error:

@@ -31,7 +31,14 @@ from quorate.core import events
 from quorate.host import accounts, clock
 from quorate.host.log import Log
 from quorate.host.sockets import listen_for_group
-from quorate.host.sockets.credentials import GROUP, LateGroup, group_id, groups_of, is_in_group, peer_of
+from quorate.host.sockets.credentials import (
+    CLIENT_GROUP,
+    ClientGroupWatcher,
+    group_id,
+    is_in_group,
+    peer_groups,
+    peer_of,
+)
 from quorate.host.sockets.half_sent import Deadlines, MemoryBudget, user_with_most
 from quorate.model.access.rules import Role
 from quorate.model.access.table import CONNECTIONS, MANAGER
@@ -55,13 +62,13 @@ class _Caller(msgspec.Struct, frozen=True, kw_only=True):
 
 
 CallerCallback = Callable[[_Caller], None]
-Key = tuple[int, frozenset[int]]  # uid and gids
+CallerKey = tuple[int, frozenset[int]]  # uid and gids
 CACHE_TTL_NS = 10 * SECOND
 REFRESH_WAIT_SECONDS = 0.5
 CACHE_ENTRIES_MAX = 1_000
 
 
-class Callers:
+class CallerCache:
     """A cache of the user and group names of callers. Only the event loop's thread uses it.
 
     Names are looked up again after `CACHE_TTL_NS`, because a uid may have been reassigned. A caller with a stale entry
@@ -70,9 +77,9 @@ class Callers:
 
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
         self._loop = loop
-        self._cache: dict[Key, tuple[int, _Caller]] = {}  # (time of the lookup, names)
-        self._waiting: dict[Key, list[CallerCallback]] = {}
-        self._lookups_running: set[Key] = set()
+        self._cache: dict[CallerKey, tuple[int, _Caller]] = {}  # (time of the lookup, names)
+        self._waiters: dict[CallerKey, list[CallerCallback]] = {}
+        self._lookups_running: set[CallerKey] = set()
 
     def find(self, uid: int, groups: frozenset[int], callback: CallerCallback) -> None:
         """Resolve the names of a caller's user and groups.
@@ -88,7 +95,7 @@ class Callers:
         if cached is not None and clock.now() - cached[0] < CACHE_TTL_NS:
             callback(cached[1])
             return
-        self._waiting.setdefault(key, []).append(callback)
+        self._waiters.setdefault(key, []).append(callback)
         if cached is not None:
             self._loop.call_later(REFRESH_WAIT_SECONDS, self._notify_waiters, key, cached[1])
         if key not in self._lookups_running:
@@ -99,9 +106,9 @@ class Callers:
         caller: _Caller | None = None
         try:
             user = accounts.name_of(uid)
-        except accounts.Gone:
+        except accounts.NoSuchUser:
             user = str(uid)
-        except accounts.Silent:
+        except accounts.DirectoryUnavailable:
             user = ""
         if user:
             names = (accounts.group_name(id) for id in sorted(groups))
@@ -109,7 +116,7 @@ class Callers:
         with suppress(RuntimeError):  # the event loop was closed in the meantime
             self._loop.call_soon_threadsafe(self._on_lookup_done, (uid, groups), caller)
 
-    def _on_lookup_done(self, key: Key, caller: _Caller | None) -> None:
+    def _on_lookup_done(self, key: CallerKey, caller: _Caller | None) -> None:
         """Handle the result of a lookup.
 
         None means that the directory service did not answer. A cached caller then keeps its names, and any other gets
@@ -125,18 +132,18 @@ class Callers:
                 del self._cache[next(iter(self._cache))]
         self._notify_waiters(key, caller)
 
-    def _notify_waiters(self, key: Key, caller: _Caller) -> None:
-        for callback in self._waiting.pop(key, ()):
+    def _notify_waiters(self, key: CallerKey, caller: _Caller) -> None:
+        for callback in self._waiters.pop(key, ()):
             callback(caller)
 
 
 _CONNECTIONS_MAX = MANAGER.limits[CONNECTIONS].others  # root has the same number of its own
 _UNANSWERED_MAX = 64
-_ROOTS_BYTES_MAX = 2 * protocol.FRAME_BYTES_MAX
-_OTHERS_BYTES_MAX = protocol.FRAME_BYTES_MAX
+_ROOT_REQUEST_BYTES_MAX = 2 * protocol.FRAME_BYTES_MAX
+_NON_ROOT_REQUEST_BYTES_MAX = protocol.FRAME_BYTES_MAX
 _PENDING_BYTES_MAX = protocol.FRAME_BYTES_MAX + 16 * 1024 * 1024  # unread replies per connection
-_OTHERS_REPLIES_BYTES_MAX = 4 * protocol.FRAME_BYTES_MAX
-_STUCK_NS = 30 * SECOND
+_NON_ROOT_REPLY_BYTES_MAX = 4 * protocol.FRAME_BYTES_MAX
+_WRITE_STALL_TIMEOUT_NS = 30 * SECOND
 _RC_NO_PERMISSION = 4  # Pacemaker's "insufficient privileges"
 _RC_BUSY = 11
 _RC_BAD_REQUEST = 64
@@ -154,8 +161,8 @@ class IpcClient:
         self.descriptor = connection.fileno()
         self.reader = frames.FrameReader(protocol.FRAME_BYTES_MAX)
         self.writer = frames.FrameWriter(_PENDING_BYTES_MAX)
-        self.unanswered = 0
-        self.reading = True
+        self.unanswered_count = 0
+        self.is_reading = True
         self.stuck_since: int | None = None  # since when the client has read none of its pending replies
         self.is_closing = False  # disconnect once all output is written
         self._request_sizes: dict[int, list[int]] = {}  # sizes of the unanswered requests, by serial
@@ -166,11 +173,11 @@ class IpcClient:
         return self.reader.held + sum(map(sum, self._request_sizes.values()))
 
     def record_request(self, serial: int, size: int) -> None:
-        self.unanswered += 1
+        self.unanswered_count += 1
         self._request_sizes.setdefault(serial, []).append(size)
 
     def record_answer(self, serial: int) -> None:
-        self.unanswered = max(0, self.unanswered - 1)
+        self.unanswered_count = max(0, self.unanswered_count - 1)
         if sizes := self._request_sizes.get(serial):
             sizes.pop()
             if not sizes:
@@ -189,15 +196,17 @@ class IpcServer:
         self._post = post
         self._log = log
         self._clients: dict[int, IpcClient] = {}
-        self._next = 1
-        self._group = LateGroup(path, group_id(GROUP))
+        self._next_client_number = 1
+        self._group = ClientGroupWatcher(path, group_id(CLIENT_GROUP))
         self._loop = asyncio.get_running_loop()
-        self._callers = Callers(self._loop)
+        self._callers = CallerCache(self._loop)
         self._deadlines = Deadlines()
-        self._request_budget: MemoryBudget[IpcClient] = MemoryBudget(_ROOTS_BYTES_MAX, _OTHERS_BYTES_MAX)
+        self._request_budget: MemoryBudget[IpcClient] = MemoryBudget(
+            _ROOT_REQUEST_BYTES_MAX, _NON_ROOT_REQUEST_BYTES_MAX
+        )
         self._reply_budget: MemoryBudget[IpcClient] = MemoryBudget(
             _CONNECTIONS_MAX * _PENDING_BYTES_MAX,
-            _OTHERS_REPLIES_BYTES_MAX,
+            _NON_ROOT_REPLY_BYTES_MAX,
             *2 * (lambda client: client.writer.pending,),
         )
         self._path, self._listener = path, listen_for_group(path, backlog=128)
@@ -230,11 +239,11 @@ class IpcServer:
             self._log.write("warning", "client-cut", {"cause": cause, "uid": str(victim.uid)})
             self._disconnect(victim)
         if (
-            not (client.reading or client.is_closing)
-            and client.unanswered < _UNANSWERED_MAX
+            not (client.is_reading or client.is_closing)
+            and client.unanswered_count < _UNANSWERED_MAX
             and number in self._clients
         ):
-            client.reading = True
+            client.is_reading = True
             self._deadlines.heard(number, client.reader, clock.now())
             self._loop.add_reader(client.descriptor, self._on_readable, client)
 
@@ -252,7 +261,7 @@ class IpcServer:
             self._log.write("warning", "client-cut", {"cause": cause, "uid": str(client.uid)})
             self._disconnect(client)
         for client in list(self._clients.values()):
-            if client.stuck_since is not None and now - client.stuck_since > _STUCK_NS:
+            if client.stuck_since is not None and now - client.stuck_since > _WRITE_STALL_TIMEOUT_NS:
                 fields = {"cause": "it does not read its replies", "uid": str(client.uid)}
                 self._log.write("warning", "client-cut", fields)
                 self._disconnect(client)
@@ -265,33 +274,35 @@ class IpcServer:
                 return
             connection.setblocking(False)
             _, uid, gid = peer_of(connection)
-            client = IpcClient(self._next, connection, uid)
-            self._next += 1
+            client = IpcClient(self._next_client_number, connection, uid)
+            self._next_client_number += 1
             self._clients[client.number] = client
             role = (
                 Role.ROOT
                 if client.is_trusted
                 else Role.RESTRICTED
-                if is_in_group(connection, gid, self._group.id)
+                if is_in_group(connection, gid, self._group.gid)
                 else Role.OTHER
             )
             if not MANAGER.admits(role):
-                self._log.write("notice", "client-refused", {"uid": str(uid), "group": GROUP})
-                self._refuse(client, _RC_NO_PERMISSION, f"only root and the group {GROUP} may ask this cluster")
+                self._log.write("notice", "client-refused", {"uid": str(uid), "group": CLIENT_GROUP})
+                self._refuse(client, _RC_NO_PERMISSION, f"only root and the group {CLIENT_GROUP} may ask this cluster")
             elif self._reserve_connection(client):
                 self._deadlines.heard(client.number, client.reader, clock.now())
-                groups: frozenset[int] = frozenset() if client.is_trusted else frozenset({gid, *groups_of(connection)})
+                groups: frozenset[int] = (
+                    frozenset() if client.is_trusted else frozenset({gid, *peer_groups(connection)})
+                )
                 self._callers.find(uid, groups, partial(self._start_reading, client))
 
     def _reserve_connection(self, client: IpcClient) -> bool:
         """Return whether the client's connection fits within the limit. Another connection may be closed to make room."""
-        same_trust = [
+        same_trust_clients = [
             other for other in self._clients.values() if other.is_trusted == client.is_trusted and not other.is_closing
         ]
-        if len(same_trust) <= _CONNECTIONS_MAX:
+        if len(same_trust_clients) <= _CONNECTIONS_MAX:
             return True
-        user = user_with_most(same_trust, client, lambda other: 1)
-        victim = next(other for other in reversed(same_trust) if other.uid == user)  # the newest
+        top_uid = user_with_most(same_trust_clients, client, lambda other: 1)
+        victim = next(other for other in reversed(same_trust_clients) if other.uid == top_uid)  # the newest
         self._evict(victim, _RC_BUSY, f"{_CONNECTIONS_MAX} clients are connected; try again later")
         return victim is not client
 
@@ -324,8 +335,8 @@ class IpcServer:
         if client.number not in self._clients:  # disconnected while it was being answered
             return
         self._deadlines.heard(client.number, client.reader, clock.now())
-        if client.unanswered >= _UNANSWERED_MAX and client.reading:
-            client.reading = False
+        if client.unanswered_count >= _UNANSWERED_MAX and client.is_reading:
+            client.is_reading = False
             self._deadlines.gone(client.number)  # no deadline until reading resumes
             self._loop.remove_reader(client.descriptor)
 
@@ -346,7 +357,7 @@ class IpcServer:
 
     def _evict(self, client: IpcClient, rc: int, message: str) -> None:
         self._loop.remove_reader(client.descriptor)
-        client.reading = False
+        client.is_reading = False
         client.forget()
         self._refuse(client, rc, message)
 
@@ -367,11 +378,11 @@ class IpcServer:
     def _flush(self, client: IpcClient) -> None:
         pending_before = client.writer.pending
         try:
-            done = client.writer.flush(client.descriptor)
+            is_drained = client.writer.flush(client.descriptor)
         except OSError:
             self._disconnect(client)
             return
-        if done:
+        if is_drained:
             if client.stuck_since is not None:
                 client.stuck_since = None
                 self._loop.remove_writer(client.descriptor)

@@ -18,7 +18,7 @@ import msgspec
 from quorate.base import atomic_file
 from quorate.host.places import PlaceError, load_settings, places
 from quorate.model.settings import SerialLink, Settings, decode_file
-from quorate.model.settings.agreed import Agreed, NewerFormat, pack_settings, unpack_settings
+from quorate.model.settings.agreed import Agreed, NewerFormatError, pack_settings, unpack_settings
 from quorate.model.settings.options import ENGINES
 from quorate.model.settings.text import update_text
 
@@ -29,7 +29,7 @@ from quorate.model.settings.text import update_text
 BACKUP_SUFFIX = ".old"
 
 
-def update_config_file(path: Path, agreed: Agreed) -> bool:
+def update_config_file(path: Path, agreed_settings: Agreed) -> bool:
     """Update quorate.toml to match the agreed settings, and return whether it changed.
 
     Raises OSError, and SettingsError if the file is not a valid configuration.
@@ -37,7 +37,7 @@ def update_config_file(path: Path, agreed: Agreed) -> bool:
     target = path.resolve()  # keep a symlink to the file intact
     data = target.read_bytes()
     old_text = decode_file(data, str(path))
-    text = update_text(old_text, agreed)
+    text = update_text(old_text, agreed_settings)
     if text == old_text:
         return False
     copy_ownership = atomic_file.copy_permissions(target.stat())
@@ -46,24 +46,24 @@ def update_config_file(path: Path, agreed: Agreed) -> bool:
     return True
 
 
-NAME = "settings"
+AGREED_FILE = "settings"
 # Holds a local edit of quorate.toml that a later cluster-wide change has made obsolete.
-SUPERSEDED = "settings.passed"
+SUPERSEDED_FILE = "settings.passed"
 # Holds the old and the new engine, while an engine switch may not be complete on all nodes.
-ENGINE_SWITCH = "engines"
+ENGINE_SWITCH_FILE = "engines"
 
 
-def load_agreed(state: Path, name: str = NAME) -> Agreed | None:
+def load_agreed(state_dir: Path, name: str = AGREED_FILE) -> Agreed | None:
     """Return the agreed settings that this node has stored.
 
     Return None if nothing was agreed yet or the copy is damaged (the manager then rewrites it). Raises PathError.
     """
-    path = state / name
+    path = state_dir / name
     try:
         return unpack_settings(path.read_bytes())
     except FileNotFoundError:
         return None
-    except NewerFormat:
+    except NewerFormatError:
         raise PlaceError(
             f"{path}: was written by a newer release; install that again, or restore the directory"
         ) from None
@@ -71,16 +71,16 @@ def load_agreed(state: Path, name: str = NAME) -> Agreed | None:
         raise PlaceError(f"{path}: cannot be read: {error.strerror}; run as root") from None
 
 
-def store_agreed(state: Path, agreed: Agreed | None, name: str = NAME) -> None:
+def store_agreed(state_dir: Path, agreed: Agreed | None, name: str = AGREED_FILE) -> None:
     """Store the agreed settings atomically and durably. None deletes the file. Raises OSError."""
-    _write(state, name, None if agreed is None else pack_settings(agreed))
+    _write_or_delete(state_dir, name, None if agreed is None else pack_settings(agreed))
 
 
-def load_engine_switch(state: Path) -> tuple[str, ...]:
+def load_engine_switch(state_dir: Path) -> tuple[str, ...]:
     """Return the two engines between which this node is switching, or () if there is no switch or the file is damaged.
     Raises PathError.
     """
-    path = state / ENGINE_SWITCH
+    path = state_dir / ENGINE_SWITCH_FILE
     try:
         engines = tuple(path.read_text(errors="replace").split())
     except FileNotFoundError:
@@ -90,13 +90,13 @@ def load_engine_switch(state: Path) -> tuple[str, ...]:
     return engines if sorted(engines) == sorted(ENGINES) else ()
 
 
-def store_engine_switch(state: Path, engines: tuple[str, ...]) -> None:
+def store_engine_switch(state_dir: Path, engines: tuple[str, ...]) -> None:
     """Store the two engines of a switch atomically and durably. An empty tuple deletes the file. Raises OSError."""
-    _write(state, ENGINE_SWITCH, " ".join(engines).encode() + b"\n" if engines else None)
+    _write_or_delete(state_dir, ENGINE_SWITCH_FILE, " ".join(engines).encode() + b"\n" if engines else None)
 
 
-def _write(state: Path, name: str, data: bytes | None) -> None:
-    path = state / name
+def _write_or_delete(state_dir: Path, name: str, data: bytes | None) -> None:
+    path = state_dir / name
     if data is None:
         path.unlink(missing_ok=True)
         return
@@ -111,54 +111,61 @@ def node_settings(config: Path) -> Settings:
     return with_agreed(load_settings(config))
 
 
-def with_agreed(file: Settings) -> Settings:
+def with_agreed(file_settings: Settings) -> Settings:
     """Return the file's settings, overridden by the agreed ones.
 
     Raises PathError if the stored state belongs to another cluster, or this node is no longer a member.
     """
-    state = places(file).state
-    agreed = load_agreed(state)
+    state_dir = places(file_settings).state
+    agreed = load_agreed(state_dir)
     if agreed is None:
-        return file
-    if agreed.cluster != file.cluster:
+        return file_settings
+    if agreed.cluster != file_settings.cluster:
         raise PlaceError(
-            f'{state}: belongs to the cluster "{agreed.cluster}", and {file.source} names "{file.cluster}"; to join that one without what '
-            f'this node knows: mv {state} {state}.old; to stay, write cluster = "{agreed.cluster}"'
+            f'{state_dir}: belongs to the cluster "{agreed.cluster}", and {file_settings.source} names "{file_settings.cluster}"; to join that one without what '
+            f'this node knows: mv {state_dir} {state_dir}.old; to stay, write cluster = "{agreed.cluster}"'
         )
     # the node may have been renamed
-    name = file.node if file.node in agreed.names else agreed.name_of(file.node_id)
+    name = file_settings.node if file_settings.node in agreed.names else agreed.name_of(file_settings.node_id)
     if name is None:
         raise PlaceError(
-            f"{file.source}: {file.node} is not a node of {agreed.cluster} any more (there are "
+            f"{file_settings.source}: {file_settings.node} is not a node of {agreed.cluster} any more (there are "
             f"{', '.join(node.name for node in agreed.nodes)}); to join again: "
-            f"quorate node add {file.node} {_addresses(file)}, on one of them, and here mv {state} {state}.old"
+            f"quorate node add {file_settings.node} {_format_addresses(file_settings)}, on one of them, and here mv {state_dir} {state_dir}.old"
         )
     return msgspec.structs.replace(
-        agreed.with_links_of(Agreed.from_settings(file)).apply_to(file), node=name, engine=file.engine
+        agreed.with_links_of(Agreed.from_settings(file_settings)).apply_to(file_settings),
+        node=name,
+        engine=file_settings.engine,
     )
 
 
-def _addresses(file: Settings) -> str:
+def _format_addresses(file_settings: Settings) -> str:
     """Return this node's addresses in the form that `quorate node add` takes."""
-    return ",".join(link.addresses[file.node] for link in file.links if not isinstance(link, SerialLink)) or "ADDRESS"
+    return (
+        ",".join(link.addresses[file_settings.node] for link in file_settings.links if not isinstance(link, SerialLink))
+        or "ADDRESS"
+    )
 
 
-def matches_agreed(file: Settings) -> bool:
+def matches_agreed(file_settings: Settings) -> bool:
     """Return whether the file still matches the stored agreed settings, from which it was last written. Raises
     PathError.
     """
-    agreed = load_agreed(places(file).state)
-    return agreed is not None and Agreed.from_settings(file).is_equivalent(agreed)
+    agreed = load_agreed(places(file_settings).state)
+    return agreed is not None and Agreed.from_settings(file_settings).is_equivalent(agreed)
 
 
-def apply_agreed(config: Path, state: Path, agreed: Agreed) -> bool:
+def apply_agreed(config: Path, state_dir: Path, agreed: Agreed) -> bool:
     """Store the agreed settings, and update quorate.toml unless it was edited locally in the meantime.
 
     Return whether it was edited and therefore left alone. Raises the same exceptions as `update_config_file`.
     """
-    previous, file = load_agreed(state), Agreed.from_settings(load_settings(config))
-    is_edited = not file.is_equivalent(agreed) and previous is not None and not file.is_equivalent(previous)
+    previous, file_settings = load_agreed(state_dir), Agreed.from_settings(load_settings(config))
+    is_edited = (
+        not file_settings.is_equivalent(agreed) and previous is not None and not file_settings.is_equivalent(previous)
+    )
     if not is_edited:
         update_config_file(config, agreed)
-    store_agreed(state, agreed)  # store last: other processes start from both files as soon as they see this one
+    store_agreed(state_dir, agreed)  # store last: other processes start from both files as soon as they see this one
     return is_edited

@@ -22,7 +22,7 @@ def load_keys(path: Path) -> tuple[authkey.AuthKey, ...]:
     """Return all keys in the file, newest first. Raises authkey.AuthKeyError, with one sentence that gives the location
     and the remedy.
     """
-    return authkey.parse(read_private(path), str(path))
+    return authkey.parse(read_private_file(path), str(path))
 
 
 def cluster_keys(settings: Settings) -> tuple[authkey.AuthKey, ...]:
@@ -45,29 +45,29 @@ def cluster_keys(settings: Settings) -> tuple[authkey.AuthKey, ...]:
 
 def remote_key_of(settings: Settings, node: str) -> remote_key.RemoteKey:
     """Return the key of a remote or guest node. Raises authkey.AuthKeyError."""
-    return remote_key.derive(cluster_keys(settings), settings.cluster, node)
+    return remote_key.derive_remote_key(cluster_keys(settings), settings.cluster, node)
 
 
-def read_private(path: Path, missing: Said = "") -> str:
+def read_private_file(path: Path, remedy_if_missing: Said = "") -> str:
     """Return the text of a file that no other user may read. `remedy_if_missing` is shown if the file does not exist.
 
     Raises authkey.AuthKeyError.
     """
     location = str(path)
     try:
-        handle = os.open(path, os.O_RDONLY | os.O_CLOEXEC | os.O_NONBLOCK)
+        fd = os.open(path, os.O_RDONLY | os.O_CLOEXEC | os.O_NONBLOCK)
     except FileNotFoundError:
         raise authkey.AuthKeyError(
-            location, with_remedy(say("keys.no-file"), missing or say("keys.make-or-fetch"))
+            location, with_remedy(say("keys.no-file"), remedy_if_missing or say("keys.make-or-fetch"))
         ) from None
     except OSError as error:
         problem = say("keys.unreadable", error=error.strerror or "")
         raise authkey.AuthKeyError(location, with_remedy(problem, say("keys.let-root-read"))) from None
     try:
-        _check_permissions(path, os.fstat(handle))
-        data = os.read(handle, authkey.FILE_BYTES_MAX + 1)
+        _check_permissions(path, os.fstat(fd))
+        data = os.read(fd, authkey.FILE_BYTES_MAX + 1)
     finally:
-        os.close(handle)
+        os.close(fd)
     if len(data) > authkey.FILE_BYTES_MAX or not data.isascii():
         raise authkey.AuthKeyError(location, with_remedy(say("keys.no-key-file"), say("keys.make-or-copy")))
     return data.decode("ascii")

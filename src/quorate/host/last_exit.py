@@ -16,27 +16,27 @@ from quorate.base.locations import LAST_EXIT_FILE
 _WAITING_PREFIX = "it waits for a heartbeat link: "
 
 
-def record(run: Path, reason: str) -> None:
+def record(run_dir: Path, reason: str) -> None:
     """Store the reason. The caller has already logged it, so a missing or full directory is ignored."""
     with contextlib.suppress(OSError):
-        atomic_file.write(run / LAST_EXIT_FILE, reason.encode(errors="replace"), 0o644, durable=False)
+        atomic_file.write(run_dir / LAST_EXIT_FILE, reason.encode(errors="replace"), 0o644, durable=False)
 
 
-def record_wait(run: Path, problem: str) -> None:
+def record_wait(run_dir: Path, problem: str) -> None:
     """Store why the supervisor (the node's parent process) is waiting for its first heartbeat link
     (supervisor/first_link.py).
     """
-    record(run, _WAITING_PREFIX + problem)
+    record(run_dir, _WAITING_PREFIX + problem)
 
 
-def waiting_supervisor(run: Path) -> int:
+def waiting_supervisor_pid(run_dir: Path) -> int:
     """Return the supervisor's PID if it is waiting for its first link, and 0 otherwise. In that state there is no
     manager to ask.
     """
     try:
-        if not (run / LAST_EXIT_FILE).read_text(errors="replace").startswith(_WAITING_PREFIX):
+        if not (run_dir / LAST_EXIT_FILE).read_text(errors="replace").startswith(_WAITING_PREFIX):
             return 0
-        with open(run / "supervisor.lock") as lock:
+        with open(run_dir / "supervisor.lock") as lock:
             try:
                 fcntl.flock(lock, fcntl.LOCK_SH | fcntl.LOCK_NB)
             except BlockingIOError:
@@ -46,11 +46,11 @@ def waiting_supervisor(run: Path) -> int:
     return 0  # the supervisor was killed while it waited
 
 
-def clear(run: Path) -> None:
+def clear(run_dir: Path) -> None:
     """Remove the reason, if there is one."""
     with contextlib.suppress(OSError):  # a read-only directory must not keep the node from starting or stopping
-        (run / LAST_EXIT_FILE).unlink()
+        (run_dir / LAST_EXIT_FILE).unlink()
 
 
-def is_recorded(run: Path) -> bool:
-    return (run / LAST_EXIT_FILE).exists()
+def is_recorded(run_dir: Path) -> bool:
+    return (run_dir / LAST_EXIT_FILE).exists()

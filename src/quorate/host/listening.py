@@ -20,9 +20,9 @@ from quorate.base import atomic_file
 
 # the names of the listeners: the web console, metrics, answers to alerts, and the etcd API
 PAGES, METRICS, ANSWERS, ETCD = "pages", "metrics", "answers", "etcd"
-NAME = "console-socket"  # the file in the run directory that holds the ID of the console's socket
+SOCKET_ID_FILE = "console-socket"  # the file in the run directory that holds the ID of the console's socket
 BACKLOG = 512
-_DISCARD = 9  # RFC 863
+_DISCARD_PORT = 9  # RFC 863
 _UNCONNECTED = "07"  # TCP_CLOSE, net/tcp_states.h
 
 
@@ -43,7 +43,7 @@ def bound(address: str, port: int) -> socket.socket:
     return listener
 
 
-def guard(address: str, port: int) -> socket.socket:
+def open_guard_socket(address: str, port: int) -> socket.socket:
     """Return a guard socket, which reserves a UDP port for this user's programs.
 
     They can bind the port too after calling `allow_port_sharing`, while other users find it taken. The guard receives
@@ -51,21 +51,21 @@ def guard(address: str, port: int) -> socket.socket:
     """
     sock = socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET, socket.SOCK_DGRAM)
     try:
-        share(sock)
+        allow_port_sharing(sock)
         sock.bind((address, port))
-        sock.connect((address, _DISCARD))
+        sock.connect((address, _DISCARD_PORT))
     except OSError:
         sock.close()
         raise
     return sock
 
 
-def share(sock: socket.socket) -> None:
+def allow_port_sharing(sock: socket.socket) -> None:
     """Allow the socket to be bound to the same port as a guard."""
     sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEPORT, 1)
 
 
-def is_divided(sock: socket.socket) -> bool:
+def has_other_receiver(sock: socket.socket) -> bool:
     """Return whether another socket also receives on this socket's port, in which case each gets only part of the
     traffic.
     """
@@ -79,19 +79,19 @@ def is_divided(sock: socket.socket) -> bool:
     return len({row[9] for row in rows if row[1:4:2] == [local_address, _UNCONNECTED]}) > 1
 
 
-def write_socket_id(run: Path) -> None:
+def write_socket_id(run_dir: Path) -> None:
     """Store a new random ID for the console's socket, which was just bound. Raises OSError."""
-    atomic_file.write(run / NAME, secrets.token_hex(16).encode(), 0o666, durable=False, is_masked=True)
+    atomic_file.write(run_dir / SOCKET_ID_FILE, secrets.token_hex(16).encode(), 0o666, durable=False, is_masked=True)
 
 
-def remove_socket_id(run: Path) -> None:
+def remove_socket_id(run_dir: Path) -> None:
     """Remove the ID of the console's socket, which is no longer bound."""
-    (run / NAME).unlink(missing_ok=True)
+    (run_dir / SOCKET_ID_FILE).unlink(missing_ok=True)
 
 
-def place_of(run: Path) -> str:
+def read_socket_id(run_dir: Path) -> str:
     """Return the ID of the console's socket, or "" if it is not bound."""
     try:
-        return (run / NAME).read_text("ascii", "replace")
+        return (run_dir / SOCKET_ID_FILE).read_text("ascii", "replace")
     except OSError:
         return ""

@@ -53,8 +53,8 @@ class Log:
         self._path = path
         self._threshold = _PRIORITY[threshold]
         self._descriptor = STANDARD_ERROR
-        self._dropped = 0
-        self._journal = not path and is_read_by_journal()
+        self._dropped_lines = 0
+        self._is_journal = not path and is_read_by_journal()
         self.reopen()
 
     def reopen(self) -> None:
@@ -62,9 +62,9 @@ class Log:
         if not self._path:
             return
         try:
-            self.use(open_file(self._path, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, 0o640))
+            self.set_descriptor(open_file(self._path, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, 0o640))
         except OSError as error:
-            self.use(STANDARD_ERROR)
+            self.set_descriptor(STANDARD_ERROR)
             self.write("error", "log-file", {"file": self._path, "error": str(error.strerror)})
 
     @property
@@ -72,7 +72,7 @@ class Log:
         """The descriptor of the log file; None for standard error."""
         return None if self._descriptor == STANDARD_ERROR else self._descriptor
 
-    def use(self, descriptor: int) -> None:
+    def set_descriptor(self, descriptor: int) -> None:
         """Write to this descriptor from now on, and close the previous file."""
         previous, self._descriptor = self._descriptor, descriptor
         if previous not in (STANDARD_ERROR, descriptor):
@@ -83,19 +83,21 @@ class Log:
         if priority > self._threshold:
             return
         text = mask_urls(format_report(code, fields))
-        if self._journal:
+        if self._is_journal:
             line = f"<{priority}>{self._source} {code}: {text}\n"
         else:
             line = f"{timestamp()} {self._source} {severity} {code}: {text}\n"
         data = line.encode(errors="replace")
         if len(data) > _LINE_BYTES_MAX:
             data = data[: _LINE_BYTES_MAX - 5] + b" ...\n"
-        if self._dropped and self._put(f"{self._source} log-full: {self._dropped} lines were left out\n".encode()):
-            self._dropped = 0
-        if not self._put(data):
-            self._dropped += 1
+        if self._dropped_lines and self._try_write(
+            f"{self._source} log-full: {self._dropped_lines} lines were left out\n".encode()
+        ):
+            self._dropped_lines = 0
+        if not self._try_write(data):
+            self._dropped_lines += 1
 
-    def _put(self, data: bytes) -> bool:
+    def _try_write(self, data: bytes) -> bool:
         """Write a line without blocking, and return whether that succeeded."""
         for descriptor in dict.fromkeys(
             (self._descriptor, STANDARD_ERROR)

@@ -43,13 +43,13 @@ async def ask_async(path: Path, request: protocol.Request) -> protocol.Answer | 
         return None
 
 
-async def ask_raw(path: Path, request: protocol.Request, longest: int = protocol.FRAME_BYTES_MAX) -> bytes:
+async def ask_raw(path: Path, request: protocol.Request, max_bytes: int = protocol.FRAME_BYTES_MAX) -> bytes:
     """Send a request and return the answer undecoded, for callers that only forward it to another process.
 
     The caller sets the time limit. Raises as `frames.read` does.
     """
     async with answers_to(path, request) as reader:
-        return await frames.read(reader, longest)
+        return await frames.read(reader, max_bytes)
 
 
 async def next_answer(reader: StreamReader) -> protocol.Answer:

@@ -13,25 +13,24 @@ import signal
 import threading
 import time
 
-LOOK_SECONDS = 10.0
-GROWTH = 2 * 1024 * 1024  # growth in bytes since the last trim that makes another trim worthwhile
-LARGE = 1024 * 1024  # size in bytes of a document after which a trim is worthwhile
+CHECK_INTERVAL_SECONDS = 10.0
+GROWTH_BYTES = 2 * 1024 * 1024  # growth in bytes since the last trim that makes another trim worthwhile
+LARGE_BYTES = 1024 * 1024  # size in bytes of a document after which a trim is worthwhile
 _M_MMAP_THRESHOLD = -3
 
 
-def keep_no_large_blocks() -> None:
-    """Make each block of at least `LARGE_BYTES` return to the kernel when it is freed, in this process and its forks.
-    """
-    if mallopt := _function("mallopt"):
-        mallopt(_M_MMAP_THRESHOLD, LARGE)
+def set_mmap_threshold() -> None:
+    """Make each block of at least `LARGE_BYTES` return to the kernel when it is freed, in this process and its forks."""
+    if mallopt := _libc_function("mallopt"):
+        mallopt(_M_MMAP_THRESHOLD, LARGE_BYTES)
 
 
-def give_back() -> None:
+def trim_heap() -> None:
     """Return all free pages to the kernel.
 
     This takes a few milliseconds per hundred megabytes. Other threads continue unless they allocate memory.
     """
-    if trim := _function("malloc_trim"):
+    if trim := _libc_function("malloc_trim"):
         trim(0)
 
 
@@ -44,20 +43,20 @@ def _trim_periodically() -> None:
     signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals())  # signals are for the main thread
     size = free = 0  # as of the last trim
     while True:
-        time.sleep(LOOK_SECONDS)
-        if _own_bytes() > size + GROWTH or _free_bytes() > free + GROWTH:
-            give_back()
-            size, free = _own_bytes(), _free_bytes()
+        time.sleep(CHECK_INTERVAL_SECONDS)
+        if _anonymous_bytes() > size + GROWTH_BYTES or _free_bytes() > free + GROWTH_BYTES:
+            trim_heap()
+            size, free = _anonymous_bytes(), _free_bytes()
 
 
-def _own_bytes() -> int:
+def _anonymous_bytes() -> int:
     """Return the resident memory of this process, excluding file-backed pages."""
     with open("/proc/self/statm", errors="replace") as file:
         _, resident, file_backed, *_ = map(int, file.read().split())
     return (resident - file_backed) * os.sysconf("SC_PAGE_SIZE")
 
 
-class _Counts(ctypes.Structure):
+class _Mallinfo2(ctypes.Structure):
     """struct mallinfo2 of the C library."""
 
     _fields_ = [
@@ -81,11 +80,11 @@ def _free_bytes() -> int:
     """Return the bytes that were freed and not reused, including pages already released. Return 0 if the C library
     cannot tell.
     """
-    if not (mallinfo2 := _function("mallinfo2")):
+    if not (mallinfo2 := _libc_function("mallinfo2")):
         return 0
-    mallinfo2.restype = _Counts
+    mallinfo2.restype = _Mallinfo2
     return int(mallinfo2().fordblks)
 
 
-def _function(name: str) -> ctypes._NamedFuncPointer | None:
+def _libc_function(name: str) -> ctypes._NamedFuncPointer | None:
     return getattr(ctypes.CDLL(None), name, None)

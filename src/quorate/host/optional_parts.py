@@ -58,7 +58,7 @@ class Guards:
 
     def __init__(self, loop: Loop) -> None:
         self._loop = loop
-        self._guards = {part: Guard(part, self._forward) for part in PARTS}
+        self._guards = {part: Guard(part, self._forward_fault) for part in PARTS}
         self.on_fault: OnFault | None = None
 
     def __getitem__(self, part: OptionalPart) -> Guard:
@@ -67,7 +67,7 @@ class Guards:
     def list_disabled(self) -> list[OptionalPart]:
         return [part for part, guard in self._guards.items() if guard.is_disabled]
 
-    def _forward(self, part: OptionalPart, error: str, frames: list[str]) -> None:
+    def _forward_fault(self, part: OptionalPart, error: str, frames: list[str]) -> None:
         def report() -> None:
             assert self.on_fault is not None
             self.on_fault(part, error, frames)
@@ -118,10 +118,10 @@ def guarded(default: Any) -> Callable[[Callable[Concatenate[_S, _P], _T]], Calla
 
     def decorate(method: Callable[Concatenate[_S, _P], _T]) -> Callable[Concatenate[_S, _P], _T]:
         @functools.wraps(method)
-        def enter(self: _S, /, *arguments: _P.args, **keywords: _P.kwargs) -> _T:
+        def wrapper(self: _S, /, *arguments: _P.args, **keywords: _P.kwargs) -> _T:
             result: _T = self.guard.call(default, method, self, *arguments, **keywords)
             return result
 
-        return enter
+        return wrapper
 
     return decorate

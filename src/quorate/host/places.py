@@ -71,7 +71,7 @@ class Places(msgspec.Struct, frozen=True, kw_only=True):
         return self.run / "feeder.state"
 
     @property
-    def courier_socket(self) -> Path:
+    def peer_rpc_socket(self) -> Path:
         """The socket of the peer RPC service."""
         return self.run / "courier.sock"
 
@@ -86,7 +86,7 @@ class Places(msgspec.Struct, frozen=True, kw_only=True):
         return self.console / "m.sock"
 
     @property
-    def door_socket(self) -> Path:
+    def console_login_socket(self) -> Path:
         """The peer RPC service's socket for `quorate console open`."""
         return self.run / "door.sock"
 
@@ -95,7 +95,7 @@ class Places(msgspec.Struct, frozen=True, kw_only=True):
         return self.state / "secrets"
 
     @property
-    def counter(self) -> Path:
+    def view_counter(self) -> Path:
         """The file in which the engine stores its view counter."""
         return self.state / "engine-counter"
 
@@ -119,7 +119,7 @@ def load_settings(path: Path) -> Settings:
     return Settings.parse_bytes(data, str(path))
 
 
-def change_mark(path: Path) -> tuple[int, int]:
+def file_version(path: Path) -> tuple[int, int]:
     """Return a value that changes when the file is written or replaced, or zeros if it does not exist."""
     try:
         status = path.stat()
@@ -134,30 +134,32 @@ def make_places(paths: Places) -> None:
     The run directory is open to all, because its sockets check their clients. The state directory is private. The owner
     and mode of an existing directory are corrected, unless other software may use it too.
     """
-    for directory, mode, key in ((paths.run, 0o755, "run_dir"), (paths.state, 0o750, "state_dir")):
+    for directory, mode, setting_name in ((paths.run, 0o755, "run_dir"), (paths.state, 0o750, "state_dir")):
         try:
-            if directory == paths.run or _is_ours(directory):
+            if directory == paths.run or _is_dedicated_directory(directory):
                 directories.own(directory, mode)
         except OSError as error:
-            raise PlaceError(f"{directory}: cannot be created: {error.strerror}; choose another {key}") from None
+            raise PlaceError(
+                f"{directory}: cannot be created: {error.strerror}; choose another {setting_name}"
+            ) from None
         if not os.access(directory, os.W_OK | os.X_OK):
-            raise PlaceError(f"{directory}: cannot be written; run as root or choose another {key}")
-    longest = len(os.fsencode(paths.worker_socket))
-    if longest > _SOCKET_PATH_MAX:
-        excess = longest - _SOCKET_PATH_MAX
+            raise PlaceError(f"{directory}: cannot be written; run as root or choose another {setting_name}")
+    longest_path_bytes = len(os.fsencode(paths.worker_socket))
+    if longest_path_bytes > _SOCKET_PATH_MAX:
+        excess = longest_path_bytes - _SOCKET_PATH_MAX
         raise PlaceError(f"{paths.run}: the path is too long for sockets by {excess} bytes; shorten run_dir")
 
 
-def _is_ours(state: Path) -> bool:
+def _is_dedicated_directory(state_dir: Path) -> bool:
     """Return whether the state directory holds no subdirectories of other software. `state_dir = "/data"` may name a
     shared disk.
 
     Raises OSError.
     """
     return (
-        "quorate" in state.name
-        or not state.exists()
-        or all(entry.name in _STATE_SUBDIRECTORIES for entry in state.iterdir() if entry.is_dir())
+        "quorate" in state_dir.name
+        or not state_dir.exists()
+        or all(entry.name in _STATE_SUBDIRECTORIES for entry in state_dir.iterdir() if entry.is_dir())
     )
 
 

@@ -27,24 +27,24 @@ from . import memory
 # that the function touches are locked.
 
 
-_CURRENT, _FUTURE, _ON_FAULT = 1, 2, 4  # man 2 mlock
-_DONT_NEED = 4  # man 2 madvise
-_GAP = "---p"  # some linkers leave this gap between a library's code and data; it cannot be locked
-_LARGE = ("_rust.abi3.so", "libcrypto.so", "libssl.so")
+_MCL_CURRENT, _MCL_FUTURE, _MCL_ONFAULT = 1, 2, 4  # man 2 mlock
+_MADV_DONTNEED = 4  # man 2 madvise
+_GAP_PERMISSIONS = "---p"  # some linkers leave this gap between a library's code and data; it cannot be locked
+_LARGE_LIBRARIES = ("_rust.abi3.so", "libcrypto.so", "libssl.so")
 
 
-def _lock_memory(rehearse: Callable[[], None] | None = None) -> list[str]:
+def _lock_memory(warm_up: Callable[[], None] | None = None) -> list[str]:
     """Lock this process's memory. Return a message for each step that was refused."""
     libc = ctypes.CDLL(None, use_errno=True)
-    if rehearse is not None and _lock_what_is_used(libc, rehearse):
+    if warm_up is not None and _lock_used_pages(libc, warm_up):
         return []
-    if libc.mlockall(_CURRENT | _FUTURE) == 0:
+    if libc.mlockall(_MCL_CURRENT | _MCL_FUTURE) == 0:
         return []
     reason = os.strerror(ctypes.get_errno())
     return [f"locking memory was refused ({reason}): allow CAP_IPC_LOCK or raise RLIMIT_MEMLOCK"]
 
 
-def _lock_what_is_used(libc: ctypes.CDLL, rehearse: Callable[[], None]) -> bool:
+def _lock_used_pages(libc: ctypes.CDLL, warm_up: Callable[[], None]) -> bool:
     """Lock pages when they are first touched, run `warm_up`, and lock all mapped files but the large libraries
     completely. Return whether that worked.
     """
@@ -53,20 +53,20 @@ def _lock_what_is_used(libc: ctypes.CDLL, rehearse: Callable[[], None]) -> bool:
     for begin, size, permissions, path in _mapped_files():
         # code pages equal the file, so they can be dropped and read again
         if _is_large(path) and permissions == "r-xp":
-            libc.madvise(begin, size, _DONT_NEED)
-    if libc.mlockall(_CURRENT | _FUTURE | _ON_FAULT):
+            libc.madvise(begin, size, _MADV_DONTNEED)
+    if libc.mlockall(_MCL_CURRENT | _MCL_FUTURE | _MCL_ONFAULT):
         return False
-    rehearse()
+    warm_up()
     ranges = [
         (begin, size)
         for begin, size, permissions, path in _mapped_files()
-        if not _is_large(path) and permissions != _GAP
+        if not _is_large(path) and permissions != _GAP_PERMISSIONS
     ]
     return not any([libc.mlock(begin, size) for begin, size in ranges])
 
 
 def _is_large(path: str) -> bool:
-    return os.path.basename(path).startswith(_LARGE)
+    return os.path.basename(path).startswith(_LARGE_LIBRARIES)
 
 
 def _mapped_files() -> Iterator[tuple[int, int, str, str]]:
@@ -79,14 +79,14 @@ def _mapped_files() -> Iterator[tuple[int, int, str, str]]:
 
 
 PRIORITY = 50
-_NICE = -20
-_NICE_FIRST = -10
+_NICE_FALLBACK = -20
+_NICE_RAISED = -10
 _PR_SET_PDEATHSIG, _PR_SET_NAME = 1, 15
 _REBOOT_RESTART, _REBOOT_POWER_OFF = 0x01234567, 0x4321FEDC
 _SCHED_RESET_ON_FORK = 0x40000000
 
 
-def become_realtime(priority: int = PRIORITY, rehearse: Callable[[], None] | None = None) -> list[str]:
+def become_realtime(priority: int = PRIORITY, warm_up: Callable[[], None] | None = None) -> list[str]:
     """Switch to round-robin real-time scheduling (or else nice -20), lock the memory, and disable garbage collection.
 
     `warm_up` exercises the parts of the large libraries that must be locked. Return a message for each step that was
@@ -98,22 +98,22 @@ def become_realtime(priority: int = PRIORITY, rehearse: Callable[[], None] | Non
     except OSError as error:
         remedy = f"allow CAP_SYS_NICE or RLIMIT_RTPRIO {priority}"
         refusals.append(f"real-time scheduling was refused ({error.strerror}): {remedy}")
-        refusals += _set_nice(_NICE)
+        refusals += _set_nice(_NICE_FALLBACK)
     freeze_collector()
-    memory.give_back()  # do this first, because locked pages cannot be released
-    refusals += _lock_memory(rehearse)
+    memory.trim_heap()  # do this first, because locked pages cannot be released
+    refusals += _lock_memory(warm_up)
     return refusals
 
 
-def go_first() -> list[str]:
+def raise_priority() -> list[str]:
     """Give this thread priority over ordinary programs. What it starts has normal priority again. Return a message if
     that was refused.
     """
     try:
         os.sched_setscheduler(0, os.SCHED_OTHER | _SCHED_RESET_ON_FORK, os.sched_param(0))
-        os.setpriority(os.PRIO_PROCESS, 0, _NICE_FIRST)
+        os.setpriority(os.PRIO_PROCESS, 0, _NICE_RAISED)
     except OSError as error:
-        return [f"nice {_NICE_FIRST} was refused ({error.strerror}): under load, decisions may take long"]
+        return [f"nice {_NICE_RAISED} was refused ({error.strerror}): under load, decisions may take long"]
     return []
 
 
@@ -126,22 +126,22 @@ def freeze_collector() -> None:
     gc.disable()
 
 
-def end_with_parent(expected_parent: int, how: signal.Signals = signal.SIGKILL) -> None:
+def end_with_parent(expected_parent: int, death_signal: signal.Signals = signal.SIGKILL) -> None:
     """Make this process die when its parent, the supervisor, does, so that no process of a node runs unsupervised."""
     libc = ctypes.CDLL(None, use_errno=True)
-    libc.prctl(_PR_SET_PDEATHSIG, int(how), 0, 0, 0)
+    libc.prctl(_PR_SET_PDEATHSIG, int(death_signal), 0, 0, 0)
     if os.getppid() != expected_parent:
-        os.kill(os.getpid(), how)
+        os.kill(os.getpid(), death_signal)
 
 
-def end_pid_namespace(off: bool) -> str:
+def end_pid_namespace(power_off: bool) -> str:
     """Terminate the PID namespace in which this node runs. Return the cause if that was refused.
 
     Inside a PID namespace, reboot(2) kills the namespace's PID 1 and thus all its processes, while the host keeps
     running (man 2 reboot). Never call this outside such a namespace.
     """
     libc = ctypes.CDLL(None, use_errno=True)
-    libc.reboot(_REBOOT_POWER_OFF if off else _REBOOT_RESTART)
+    libc.reboot(_REBOOT_POWER_OFF if power_off else _REBOOT_RESTART)
     return os.strerror(ctypes.get_errno())
 
 
@@ -163,15 +163,15 @@ def with_ordinary_oom_score() -> Iterator[None]:
 
     Without permission to change the score, they inherit it.
     """
-    own = Path("/proc/self/oom_score_adj").read_text(errors="replace").strip()
-    if own == "0":
+    current_score = Path("/proc/self/oom_score_adj").read_text(errors="replace").strip()
+    if current_score == "0":
         yield
         return
     set_oom_score(0)
     try:
         yield
     finally:
-        set_oom_score(int(own))
+        set_oom_score(int(current_score))
 
 
 def name_process(name: str, *arguments: str) -> None:

@@ -20,35 +20,35 @@ from typing import TypeVar
 
 from quorate.base import atomic_file, directories
 
-NAME = ".reserve"  # no resource can have this name, so it cannot collide with a directory of secrets
-SIZES = (16 * 1024,) * 32 + (
+RESERVE_DIRECTORY = ".reserve"  # no resource can have this name, so it cannot collide with a directory of secrets
+SPARE_FILE_SIZES = (16 * 1024,) * 32 + (
     256 * 1024,
-# most files need one page; the file with the manager's restart state grows with the number of resources
+    # most files need one page; the file with the manager's restart state grows with the number of resources
 ) * 4
-NO_ROOM = (errno.ENOSPC, errno.EDQUOT)
-_TAKEN = "taken-"
+NO_SPACE_ERRNOS = (errno.ENOSPC, errno.EDQUOT)
+_CLAIMED_PREFIX = "taken-"
 _AT_FDCWD, _RENAME_EXCHANGE = -100, 2
 _LIBC = ctypes.CDLL(None, use_errno=True)
 
 Result = TypeVar("Result")
 
 
-def fill(run: Path) -> None:
+def fill(run_dir: Path) -> None:
     """Create the spare files that are missing or too small, unless that would take the last free space. It never raises."""
-    directory = run / NAME
+    directory = run_dir / RESERVE_DIRECTORY
     with contextlib.suppress(OSError):  # the manager's check of the run directory reports the cause
-        filesystem = os.statvfs(run)
+        filesystem = os.statvfs(run_dir)
         if (
             filesystem.f_blocks
-            and filesystem.f_bavail * filesystem.f_frsize < 2 * sum(SIZES)
+            and filesystem.f_bavail * filesystem.f_frsize < 2 * sum(SPARE_FILE_SIZES)
             or filesystem.f_files
-            and filesystem.f_favail < 2 * len(SIZES)
+            and filesystem.f_favail < 2 * len(SPARE_FILE_SIZES)
         ):
             return
         directories.own(directory, 0o700)
-        present = {path.name: size for size, path in _spare_files(directory)}
-        for number, size in enumerate(SIZES):
-            if present.get(str(number), 0) < size:
+        existing_sizes = {path.name: size for size, path in _spare_files(directory)}
+        for number, size in enumerate(SPARE_FILE_SIZES):
+            if existing_sizes.get(str(number), 0) < size:
                 atomic_file.write(directory / str(number), bytes(size), 0o600, durable=False)
 
 
@@ -63,7 +63,7 @@ def write(path: Path, data: bytes, mode: int, *, recycles: bool = False, run: Pa
     try:
         atomic_file.write(path, data, mode, durable=False)
     except OSError as error:
-        if error.errno not in NO_ROOM:
+        if error.errno not in NO_SPACE_ERRNOS:
             raise
         if not _write_into_spare_file(_spare_files_for(path_in_run), path, data, mode, recycles):
             with_room(path_in_run, lambda: atomic_file.write(path, data, mode, durable=False))
@@ -77,35 +77,35 @@ def with_room(path: Path, create: Callable[[], Result]) -> Result:
         try:
             return create()
         except OSError as error:
-            spare_files = _spare_files_for(path) if error.errno in NO_ROOM else []
+            spare_files = _spare_files_for(path) if error.errno in NO_SPACE_ERRNOS else []
             if not spare_files:
                 raise
             spare_files[0][1].unlink(missing_ok=True)
 
 
 def _write_into_spare_file(
-    spare_files: list[tuple[int, Path]], path: Path, data: bytes, mode: int, recycles: bool
+    spare_files: list[tuple[int, Path]], path: Path, data: bytes, mode: int, recycle: bool
 ) -> bool:
     """Put the data into the smallest spare file that holds it, and rename that. Return False if there is none."""
-    for size, spare in spare_files:
+    for size, spare_path in spare_files:
         if size < len(data):
             continue
-        claimed = spare.with_name(f"{_TAKEN}{threading.get_native_id()}")
+        claimed_path = spare_path.with_name(f"{_CLAIMED_PREFIX}{threading.get_native_id()}")
         try:
-            spare.rename(claimed)
+            spare_path.rename(claimed_path)
         except FileNotFoundError:
             continue  # another process was faster
         try:
-            with open(claimed, "r+b") as file:
+            with open(claimed_path, "r+b") as file:
                 file.write(data)
                 file.truncate()
                 os.fchmod(file.fileno(), mode)
-            if recycles and _exchange(claimed, path):
-                claimed.rename(spare)
+            if recycle and _exchange(claimed_path, path):
+                claimed_path.rename(spare_path)
             else:
-                claimed.rename(path)
+                claimed_path.rename(path)
         finally:
-            claimed.unlink(missing_ok=True)
+            claimed_path.unlink(missing_ok=True)
         return True
     return False
 
@@ -119,7 +119,7 @@ def _exchange(first: Path, second: Path) -> bool:
 
 def _spare_files_for(path: Path) -> list[tuple[int, Path]]:
     """Return the spare files for a path that is in the run directory or up to two levels below it."""
-    return next((files for parent in path.parents[:3] if (files := _spare_files(parent / NAME))), [])
+    return next((files for parent in path.parents[:3] if (files := _spare_files(parent / RESERVE_DIRECTORY))), [])
 
 
 def _spare_files(directory: Path) -> list[tuple[int, Path]]:

@@ -31,7 +31,7 @@ from quorate.model.sentences import say, with_remedy
 from quorate.model.words import SaidError
 
 DIRECTORY = "secrets"
-_SIGN, _GONE, _NEW = ".sign", ".gone", ".new"
+_DIGEST_SUFFIX, _TOMBSTONE_SUFFIX, _NEW_SUFFIX = ".sign", ".gone", ".new"
 
 
 class SecretError(SaidError):
@@ -50,10 +50,10 @@ class SecretStore:
         try:
             with open(path, encoding="utf-8") as file:
                 value = file.read(VALUE_BYTES_MAX + 1)
-            stored_digest = path.with_name(parameter + _SIGN).read_text(encoding="ascii").strip()
+            stored_digest = path.with_name(parameter + _DIGEST_SUFFIX).read_text(encoding="ascii").strip()
         except FileNotFoundError as error:
-            missing = say("secrets.missing", parameter=parameter, resource=resource, file=str(error.filename))
-            raise SecretError(with_remedy(missing, say("secrets.set-or-bring"))) from None
+            problem = say("secrets.missing", parameter=parameter, resource=resource, file=str(error.filename))
+            raise SecretError(with_remedy(problem, say("secrets.set-or-bring"))) from None
         except (OSError, UnicodeError) as error:
             raise SecretError(say("secrets.unread", parameter=parameter, resource=resource, error=str(error))) from None
         if digest(value) != stored_digest:
@@ -74,41 +74,46 @@ class SecretStore:
         """Store the secrets with versions above the local ones, and return them with those versions. Raises
         SecretError.
         """
-        stored = []
+        stored_secrets = []
         with self._lock:
             for secret in secrets:
                 self._check(secret)
                 version = next_version([self._version(secret)], secret.changed_at)
-                stored.append(msgspec.structs.replace(secret, changed_at=version))
-                self._store_if_newer(stored[-1])
-        return tuple(stored)
+                stored_secrets.append(msgspec.structs.replace(secret, changed_at=version))
+                self._store_if_newer(stored_secrets[-1])
+        return tuple(stored_secrets)
 
-    def all(self) -> list[Secret]:
+    def all_secrets(self) -> list[Secret]:
         """Return all secrets and tombstones, sorted. Damaged ones are skipped."""
         with self._lock:
             return self._load("*")
 
-    def of(self, resource: str) -> list[Secret]:
+    def secrets_of(self, resource: str) -> list[Secret]:
         with self._lock:
             return self._load(resource)
 
     def _load(self, resource: str) -> list[Secret]:
-        loaded: list[Secret] = []
+        loaded_secrets: list[Secret] = []
         for path in sorted(self.directory.glob(f"{resource}/*")):
             resource, name = path.parent.name, path.name
             version = path.stat().st_mtime_ns
-            if name.endswith(_GONE):
-                loaded.append(
-                    Secret(resource=resource, parameter=name.removesuffix(_GONE), value=None, changed_at=version)
+            if name.endswith(_TOMBSTONE_SUFFIX):
+                loaded_secrets.append(
+                    Secret(
+                        resource=resource,
+                        parameter=name.removesuffix(_TOMBSTONE_SUFFIX),
+                        value=None,
+                        changed_at=version,
+                    )
                 )
-            elif not (name.endswith((_SIGN, _NEW)) or atomic_file.is_unfinished(name)):
+            elif not (name.endswith((_DIGEST_SUFFIX, _NEW_SUFFIX)) or atomic_file.is_unfinished(name)):
                 try:
-                    loaded.append(
+                    loaded_secrets.append(
                         Secret(resource=resource, parameter=name, value=self.get(resource, name), changed_at=version)
                     )
                 except SecretError:
                     continue  # a damaged value must not spread; `cibsecret check` reports it
-        return loaded
+        return loaded_secrets
 
     def _check_name(self, resource: str, parameter: str) -> None:
         self._check(Secret(resource=resource, parameter=parameter, value=None, changed_at=0))
@@ -116,7 +121,9 @@ class SecretStore:
     def _check(self, secret: Secret) -> None:
         if (problem := validate_secret(secret)) is not None:
             raise SecretError(problem)
-        is_reserved = secret.parameter.endswith((_SIGN, _GONE, _NEW)) or atomic_file.is_unfinished(secret.parameter)
+        is_reserved = secret.parameter.endswith(
+            (_DIGEST_SUFFIX, _TOMBSTONE_SUFFIX, _NEW_SUFFIX)
+        ) or atomic_file.is_unfinished(secret.parameter)
         if is_reserved:  # such names are used for the files of other parameters
             raise SecretError(say("configuration.secret-parameter", name=secret.parameter))
 
@@ -127,8 +134,8 @@ class SecretStore:
         """
         path = self.directory / secret.resource / secret.parameter
         try:
-            deleted = _mtime_ns(path.with_name(secret.parameter + _GONE))
-            written = _mtime_ns(path)
+            deleted_at = _mtime_ns(path.with_name(secret.parameter + _TOMBSTONE_SUFFIX))
+            written_at = _mtime_ns(path)
         except OSError as error:
             raise SecretError(
                 say("secrets.unkept", parameter=secret.parameter, resource=secret.resource, error=str(error))
@@ -136,13 +143,13 @@ class SecretStore:
         try:
             self.get(secret.resource, secret.parameter)
         except SecretError:
-            return deleted
-        return max(written, deleted)
+            return deleted_at
+        return max(written_at, deleted_at)
 
     def _store_if_newer(self, secret: Secret) -> bool:
         self._check(secret)
         path = self.directory / secret.resource / secret.parameter
-        tombstone = path.with_name(secret.parameter + _GONE)
+        tombstone = path.with_name(secret.parameter + _TOMBSTONE_SUFFIX)
         try:
             if self._version(secret) >= secret.changed_at:
                 return False
@@ -155,18 +162,20 @@ class SecretStore:
                 and _mtime_ns(tombstone) < 0
                 and sum(1 for _ in self.directory.glob("*/*")) > 2 * SECRETS_MAX
             ):
-                full = say("secrets.too-many", most=SECRETS_MAX)
-                raise SecretError(with_remedy(full, say("secrets.delete-some", directory=str(self.directory))))
+                limit_message = say("secrets.too-many", most=SECRETS_MAX)
+                raise SecretError(with_remedy(limit_message, say("secrets.delete-some", directory=str(self.directory))))
             if secret.value is None:
                 _write(tombstone, b"", secret.changed_at)
                 path.unlink(missing_ok=True)
-                path.with_name(secret.parameter + _SIGN).unlink(missing_ok=True)
+                path.with_name(secret.parameter + _DIGEST_SUFFIX).unlink(missing_ok=True)
             else:
-                path.with_name(secret.parameter + _SIGN).unlink(
+                path.with_name(secret.parameter + _DIGEST_SUFFIX).unlink(
                     missing_ok=True
                 )  # remove the digest first, so that an interrupted change fails the check
                 _write(path, secret.value.encode(), secret.changed_at)
-                _write(path.with_name(secret.parameter + _SIGN), digest(secret.value).encode(), secret.changed_at)
+                _write(
+                    path.with_name(secret.parameter + _DIGEST_SUFFIX), digest(secret.value).encode(), secret.changed_at
+                )
                 tombstone.unlink(missing_ok=True)
         except OSError as error:
             problem = say("secrets.unkept", parameter=secret.parameter, resource=secret.resource, error=str(error))

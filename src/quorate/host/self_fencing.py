@@ -29,11 +29,11 @@ LAST_LOG_SECONDS = 0.2  # how long a log message may delay self-fencing
 SYSRQ = "/proc/sysrq-trigger"
 
 
-def end_node(how: str, command: tuple[str, ...], log: Log) -> None:
+def end_node(action: str, command: tuple[str, ...], log: Log) -> None:
     """Self-fence this node. `action` is "reboot" or "off". Return only if the node is still up."""
     if command:
         try:
-            error = _run([*command, how])
+            error = _run_command([*command, action])
         except OSError as problem:
             error = str(problem.strerror)
         if not error:
@@ -41,7 +41,7 @@ def end_node(how: str, command: tuple[str, ...], log: Log) -> None:
         fields = {"command": " ".join(command), "error": error}
         at_once(lambda: log.write("critical", "self-fencing-failed", fields))
     if clock.in_own_pid_namespace():
-        refusal = realtime.end_pid_namespace(how == "off")
+        refusal = realtime.end_pid_namespace(action == "off")
         log.write("critical", "self-fencing-failed", {"command": "reboot(2)", "error": refusal})
         return
     try:
@@ -58,7 +58,7 @@ def at_once(action: Callable[[], None]) -> None:
     thread.join(LAST_LOG_SECONDS)
 
 
-def _run(command: list[str]) -> str:
+def _run_command(command: list[str]) -> str:
     """Run the self-fencing command. Return why it failed, or "" on success.
 
     On dead storage a program can hang uninterruptibly, even before it is executed. `subprocess` would wait in both

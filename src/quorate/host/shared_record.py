@@ -29,7 +29,7 @@ _READS_MAX = 3  # the writer may overtake a reader
 Value = TypeVar("Value", bound=msgspec.Struct)
 
 
-def _latest(memory: mmap.mmap) -> tuple[int, bytes]:
+def _read_latest(memory: mmap.mmap) -> tuple[int, bytes]:
     """Return the sequence number and the payload of the latest intact slot, or (0, b"") if there is none."""
     latest = (0, b"")
     for start in (0, SLOT_BYTES):
@@ -63,7 +63,7 @@ class RecordWriter:
         payload = msgspec.msgpack.encode(value)
         if _HEADER.size + len(payload) > SLOT_BYTES:
             raise ValueError(f"a shared record of {len(payload)} bytes does not fit its slot")
-        self._sequence = (self._sequence or _latest(self._memory)[0]) + 1
+        self._sequence = (self._sequence or _read_latest(self._memory)[0]) + 1
         body = _HEADER.pack(0, self._sequence, len(payload))[_CHECKSUM_BYTES:] + payload
         start = self._sequence % 2 * SLOT_BYTES
         self._memory[start : start + _CHECKSUM_BYTES + len(body)] = (
@@ -74,9 +74,9 @@ class RecordWriter:
 class RecordReader(Generic[Value]):
     """A reader's end. The file need not exist yet."""
 
-    def __init__(self, path: Path, kind: type[Value]) -> None:
+    def __init__(self, path: Path, value_type: type[Value]) -> None:
         self._path = path
-        self._decoder = msgspec.msgpack.Decoder(kind)
+        self._decoder = msgspec.msgpack.Decoder(value_type)
         self._memory: mmap.mmap | None = None
         self._sequence = 0
         self._value: Value | None = None
@@ -91,7 +91,7 @@ class RecordReader(Generic[Value]):
             except (FileNotFoundError, ValueError):
                 return None
         for _ in range(_READS_MAX):
-            sequence, payload = _latest(self._memory)
+            sequence, payload = _read_latest(self._memory)
             if sequence > self._sequence:
                 self._sequence, self._value = sequence, decoded(self._decoder, payload)
             if sequence == self._sequence:

@@ -13,9 +13,9 @@ from contextlib import contextmanager
 from . import realtime
 
 # Tells a spare to begin. The spare must be started with `WAIT_OPTION` and with this signal blocked.
-GO = signal.SIGUSR1
+START_SIGNAL = signal.SIGUSR1
 WAIT = "--wait"
-_READY = "quorate-ready"  # The name of a waiting spare in the process list.
+_READY_NAME = "quorate-ready"  # The name of a waiting spare in the process list.
 
 
 @contextmanager
@@ -23,7 +23,7 @@ def show_as_ready() -> Iterator[None]:
     """Give this process the name that marks a ready spare, for the duration of the block."""
     with open("/proc/self/comm", errors="replace") as file:
         name = file.read().strip()
-    realtime.name_process(_READY)
+    realtime.name_process(_READY_NAME)
     try:
         yield
     finally:
@@ -32,13 +32,13 @@ def show_as_ready() -> Iterator[None]:
 
 def wait_for_go() -> None:
     with show_as_ready():
-        signal.sigwait({GO})
-    signal.pthread_sigmask(signal.SIG_UNBLOCK, {GO})
+        signal.sigwait({START_SIGNAL})
+    signal.pthread_sigmask(signal.SIG_UNBLOCK, {START_SIGNAL})
 
 
 def is_ready(pid: int) -> bool:
     try:
         with open(f"/proc/{pid}/comm", errors="replace") as file:
-            return file.read().strip() == _READY
+            return file.read().strip() == _READY_NAME
     except OSError:
         return False

@@ -26,14 +26,14 @@ from types import FrameType
 from quorate.host import run_reserve
 from quorate.model.ids import MILLISECOND
 
-STAMP_EVERY_NS = 250 * MILLISECOND
+LIVENESS_INTERVAL_NS = 250 * MILLISECOND
 ARMED = 1  # The status of the watchdog feeder when the watchdog is armed.
 _MAGIC = b"quostamp"
 _LAYOUT = struct.Struct("<8sQII")
 _TIME = struct.Struct("<Q")
-_WORD = struct.Struct("<I")
-_TIME_AT, _WORD_AT = 8, 20
-_BYTES = 32
+_STATUS = struct.Struct("<I")
+_TIME_OFFSET, _STATUS_OFFSET = 8, 20
+_FILE_BYTES = 32
 
 
 class StampWriter:
@@ -42,18 +42,18 @@ class StampWriter:
     """
 
     def __init__(self, path: Path, now: int) -> None:
-        stamp = _LAYOUT.pack(_MAGIC, now, os.getpid(), 0).ljust(_BYTES, b"\0")
-        run_reserve.write(path, stamp, 0o600)  # The status reveals which nodes are members.
+        content = _LAYOUT.pack(_MAGIC, now, os.getpid(), 0).ljust(_FILE_BYTES, b"\0")
+        run_reserve.write(path, content, 0o600)  # The status reveals which nodes are members.
         with open(path, "r+b") as file:
-            self._memory = mmap.mmap(file.fileno(), _BYTES)
+            self._memory = mmap.mmap(file.fileno(), _FILE_BYTES)
 
-    def stamp(self, now: int, word: int = 0) -> None:
+    def stamp(self, now: int, status: int = 0) -> None:
         """Write the time and the status.
 
         Each number is copied as a whole, because `pack_into` first writes zeros, which a reader could see.
         """
-        self._memory[_WORD_AT : _WORD_AT + _WORD.size] = _WORD.pack(word)
-        self._memory[_TIME_AT : _TIME_AT + _TIME.size] = _TIME.pack(now)
+        self._memory[_STATUS_OFFSET : _STATUS_OFFSET + _STATUS.size] = _STATUS.pack(status)
+        self._memory[_TIME_OFFSET : _TIME_OFFSET + _TIME.size] = _TIME.pack(now)
 
 
 class StampReader:
@@ -75,15 +75,15 @@ class StampReader:
             with open(self._path, "rb") as file:
                 inode = os.fstat(file.fileno()).st_ino
                 if self._memory is None or inode != self._inode:
-                    self._memory = mmap.mmap(file.fileno(), _BYTES, access=mmap.ACCESS_READ)
+                    self._memory = mmap.mmap(file.fileno(), _FILE_BYTES, access=mmap.ACCESS_READ)
                     self._inode = inode
         except (FileNotFoundError, ValueError):
             self._memory = None
             return None
-        magic, stamped_at, pid, word = _LAYOUT.unpack_from(
+        magic, updated_at, pid, status = _LAYOUT.unpack_from(
             self._memory[:]
         )  # Unpack a copy, because `unpack` may read byte by byte.
-        return (pid, stamped_at, word) if magic == _MAGIC else None
+        return (pid, updated_at, status) if magic == _MAGIC else None
 
 
 def watchdog_stamp_of(run_dir: Path) -> Path:
@@ -100,9 +100,9 @@ def watchdog_stamp_of(run_dir: Path) -> Path:
 # `max_cpu_ns` of CPU time; after that the process counts as hung.
 
 
-_EVERY_S = 0.05
+_PROFILE_INTERVAL_S = 0.05
 # CPU time that the main thread must have used since the last signal; other threads use CPU time too.
-_SHARE_NS = MILLISECOND
+_MAIN_THREAD_CPU_MIN_NS = MILLISECOND
 
 
 class BusyHeartbeat:
@@ -114,14 +114,14 @@ class BusyHeartbeat:
         self._iteration_started_at = self._last_signal_at = time.thread_time_ns()
         self._is_on = False
 
-    def begin(self) -> None:
+    def start(self) -> None:
         if not self._is_on:
             self._is_on = True
             signal.signal(signal.SIGPROF, self._on_signal)
             signal.siginterrupt(signal.SIGPROF, False)
-            signal.setitimer(signal.ITIMER_PROF, _EVERY_S, _EVERY_S)
+            signal.setitimer(signal.ITIMER_PROF, _PROFILE_INTERVAL_S, _PROFILE_INTERVAL_S)
 
-    def end(self) -> None:
+    def stop(self) -> None:
         """Stop the timer. The handler stays installed: a last signal may still be on its way to another thread, and
         would kill the process without it.
         """
@@ -137,7 +137,7 @@ class BusyHeartbeat:
         cpu_ns = time.thread_time_ns()
         if (
             self._is_on
-            and cpu_ns - self._last_signal_at >= _SHARE_NS
+            and cpu_ns - self._last_signal_at >= _MAIN_THREAD_CPU_MIN_NS
             and cpu_ns - self._iteration_started_at <= self._max_cpu_ns
         ):
             self._report_alive()

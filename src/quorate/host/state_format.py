@@ -13,45 +13,45 @@ from quorate.base import atomic_file
 from quorate.host.places import PlaceError
 
 FORMAT = 3  # docs/upgrade.md lists the versions.
-UNBOUND = 2  # Written while the node has made no promise that a release with this format would not keep.
-NAME = "format"
+UNBOUND_FORMAT = 2  # Written while the node has made no promise that a release with this format would not keep.
+FILE_NAME = "format"
 _BYTES_MAX = 32
 
 
-def check(state: Path) -> None:
+def check_format(state_dir: Path) -> None:
     """Check the format of the state directory. Raises PathError if a newer release has written it."""
-    if _stored_format(state) > FORMAT:
+    if _stored_format(state_dir) > FORMAT:
         raise PlaceError(
-            f"{state}: was written by a newer release of quorate; install that one again. Or start this node without it: the node gets everything "
-            f"from the other nodes: mv {state} {state}.newer"
+            f"{state_dir}: was written by a newer release of quorate; install that one again. Or start this node without it: the node gets everything "
+            f"from the other nodes: mv {state_dir} {state_dir}.newer"
         )
 
 
-def mark(state: Path) -> None:
+def write_format(state_dir: Path) -> None:
     """Record that this release writes the state directory from now on. Raises PathError."""
-    if _stored_format(state) >= UNBOUND:
+    if _stored_format(state_dir) >= UNBOUND_FORMAT:
         return
     try:
-        atomic_file.write(state / NAME, f"{UNBOUND}\n".encode(), 0o644)
+        atomic_file.write(state_dir / FILE_NAME, f"{UNBOUND_FORMAT}\n".encode(), 0o644)
     except OSError as error:
-        raise PlaceError(f"{state / NAME}: cannot be written: {error.strerror}") from None
+        raise PlaceError(f"{state_dir / FILE_NAME}: cannot be written: {error.strerror}") from None
 
 
-def is_bound(state: Path) -> bool:
+def is_bound(state_dir: Path) -> bool:
     """Return whether this node has made a promise to self-fence that earlier releases would not keep."""
-    return _stored_format(state) == FORMAT
+    return _stored_format(state_dir) == FORMAT
 
 
-def bind(state: Path, *, is_bound: bool) -> None:
+def set_bound(state_dir: Path, *, is_bound: bool) -> None:
     """Make earlier releases refuse the state directory, or let them use it again. Raises OSError."""
-    if (_stored_format(state) == FORMAT) != is_bound:
-        atomic_file.write(state / NAME, f"{FORMAT if is_bound else UNBOUND}\n".encode(), 0o644)
+    if (_stored_format(state_dir) == FORMAT) != is_bound:
+        atomic_file.write(state_dir / FILE_NAME, f"{FORMAT if is_bound else UNBOUND_FORMAT}\n".encode(), 0o644)
 
 
-def _stored_format(state: Path) -> int:
+def _stored_format(state_dir: Path) -> int:
     """Return the format version of the state directory, or 0 if it dates from before versions were recorded."""
     try:
-        with open(state / NAME, "rb") as file:
+        with open(state_dir / FILE_NAME, "rb") as file:
             return int(file.read(_BYTES_MAX))
     except (OSError, ValueError):
         return 0

@@ -14,9 +14,9 @@ from pathlib import Path
 
 from quorate.model.entries import StopSignal
 
-STOPS = frozenset({signal.SIGTERM, signal.SIGINT})
+STOP_SIGNALS = frozenset({signal.SIGTERM, signal.SIGINT})
 # The fields of signalfd_siginfo that are used: signal, code, sender, value.
-_INFO = struct.Struct("=I4xiI28xi80x")
+_SIGINFO = struct.Struct("=I4xiI28xi80x")
 _SI_QUEUE = -1
 _NUMBER_BITS = 8  # A value has the signal's number in its low bits, and above them the PID, which needs at most 22.
 
@@ -27,10 +27,10 @@ class StopSignals:
     `supervisor_pid` is the process that forwards signals to this one, or 0.
     """
 
-    def __init__(self, supervisor: int = 0) -> None:
-        self._supervisor = supervisor
+    def __init__(self, supervisor_pid: int = 0) -> None:
+        self._supervisor_pid = supervisor_pid
         libc, mask = ctypes.CDLL(None, use_errno=True), ctypes.create_string_buffer(128)
-        for number in STOPS:
+        for number in STOP_SIGNALS:
             libc.sigaddset(mask, int(number))
         self._descriptor: int = libc.signalfd(-1, mask, os.O_CLOEXEC | os.O_NONBLOCK)
         if self._descriptor < 0:
@@ -42,30 +42,32 @@ class StopSignals:
     def read(self) -> list[StopSignal]:
         """Return the signals that are pending."""
         try:
-            data = os.read(self._descriptor, _INFO.size * len(STOPS))
+            data = os.read(self._descriptor, _SIGINFO.size * len(STOP_SIGNALS))
         except BlockingIOError:
             return []
-        received = []
-        for number, code, sender, value in _INFO.iter_unpack(data):
-            if sender == self._supervisor != 0:  # The supervisor of an earlier release does not say who the sender was.
+        stop_signals = []
+        for number, code, sender, value in _SIGINFO.iter_unpack(data):
+            if (
+                sender == self._supervisor_pid != 0
+            ):  # The supervisor of an earlier release does not say who the sender was.
                 sender, original = divmod(value, 1 << _NUMBER_BITS) if code == _SI_QUEUE else (0, number)
-                number = original if original in STOPS else number
-            received.append(StopSignal(name=signal.Signals(number).name, pid=sender, process=_process_name(sender)))
-        return received
+                number = original if original in STOP_SIGNALS else number
+            stop_signals.append(StopSignal(name=signal.Signals(number).name, pid=sender, process=_process_name(sender)))
+        return stop_signals
 
     def close(self) -> None:
         os.close(self._descriptor)
 
 
-def forward_to_manager(received: StopSignal, manager: int) -> None:
+def forward_to_manager(stop_signal: StopSignal, manager_pid: int) -> None:
     """Send SIGTERM to the manager, with the original signal and its sender. The sender is omitted if another program
     has reused its PID.
     """
-    sender = received.pid if _process_name(received.pid) in ("", received.process) else 0
-    value = sender << _NUMBER_BITS | signal.Signals[received.name]
-    if ctypes.CDLL(None).sigqueue(manager, int(signal.SIGTERM), ctypes.c_void_p(value)) != 0:
+    sender = stop_signal.pid if _process_name(stop_signal.pid) in ("", stop_signal.process) else 0
+    value = sender << _NUMBER_BITS | signal.Signals[stop_signal.name]
+    if ctypes.CDLL(None).sigqueue(manager_pid, int(signal.SIGTERM), ctypes.c_void_p(value)) != 0:
         os.kill(
-            manager, signal.SIGTERM
+            manager_pid, signal.SIGTERM
         )  # The manager exists until it is reaped, and this call needs no space in the signal queue.
 
 

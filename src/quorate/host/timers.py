@@ -29,26 +29,26 @@ class Timers:
     """Named timers. Setting a timer again reschedules it. Due timers are returned in time order."""
 
     def __init__(self) -> None:
-        self._at: dict[str, int] = {}
+        self._deadlines: dict[str, int] = {}
         self._heap: list[tuple[int, str]] = []
 
     def set(self, name: str, at: int) -> None:
-        if self._at.get(name) == at:
+        if self._deadlines.get(name) == at:
             return
-        self._at[name] = at
+        self._deadlines[name] = at
         heapq.heappush(self._heap, (at, name))
-        if len(self._heap) > 64 + 4 * len(self._at):  # Most heap entries are stale by now.
-            self._heap = [(at, name) for name, at in self._at.items()]
+        if len(self._heap) > 64 + 4 * len(self._deadlines):  # Most heap entries are stale by now.
+            self._heap = [(at, name) for name, at in self._deadlines.items()]
             heapq.heapify(self._heap)
 
     def cancel(self, name: str) -> None:
-        self._at.pop(name, None)
+        self._deadlines.pop(name, None)
 
     def next_at(self) -> int | None:
         heap = self._heap
         while heap:
             at, name = heap[0]
-            if self._at.get(name) == at:
+            if self._deadlines.get(name) == at:
                 return at
             heapq.heappop(heap)
         return None
@@ -59,5 +59,5 @@ class Timers:
         if at is None or at > now:
             return None
         _, name = heapq.heappop(self._heap)
-        del self._at[name]
+        del self._deadlines[name]
         return name

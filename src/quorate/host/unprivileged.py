@@ -24,7 +24,7 @@ from quorate.model.store.requests import ETCD_USER as ETCD
 
 # Fallback IDs that no distribution assigns. `nobody` is not used, because its other programs could read this process's
 # data.
-_UNNAMED = {CONSOLE: range(65_520, 65_527), ANSWERS: range(65_527, 65_533), ETCD: range(65_513, 65_520)}
+_FALLBACK_IDS = {CONSOLE: range(65_520, 65_527), ANSWERS: range(65_527, 65_533), ETCD: range(65_513, 65_520)}
 _PR_SET_NO_NEW_PRIVS = 38
 _STANDARD_ERROR = 2
 
@@ -37,23 +37,23 @@ def account(name: str) -> tuple[int, int]:
             return entry.pw_uid, entry.pw_gid
     except KeyError:
         pass
-    free = next((number for number in _UNNAMED[name] if not _has_name(number)), None)
-    if free is None:
+    free_id = next((number for number in _FALLBACK_IDS[name] if not _has_name(number)), None)
+    if free_id is None:
         raise OSError(f"there is no user {name}, and no ID is free for one; create it: useradd --system {name}")
-    return free, free
+    return free_id, free_id
 
 
 def _has_name(number: int) -> bool:
-    for find in (pwd.getpwuid, grp.getgrgid):
+    for lookup in (pwd.getpwuid, grp.getgrgid):
         try:
-            find(number)
+            lookup(number)
         except KeyError:
             continue
         return True
     return False
 
 
-def let_go(*kept: int) -> None:
+def let_go(*keep_fds: int) -> None:
     """Release the files that this process inherited from the supervisor (its parent), except the descriptors in
     `keep_fds`.
 
@@ -62,7 +62,7 @@ def let_go(*kept: int) -> None:
     """
     null_fd = os.open(os.devnull, os.O_RDWR | os.O_CLOEXEC)
     for name in os.listdir("/proc/self/fd"):
-        if int(name) > _STANDARD_ERROR and int(name) not in (null_fd, *kept):
+        if int(name) > _STANDARD_ERROR and int(name) not in (null_fd, *keep_fds):
             try:
                 os.fstat(int(name))
             except OSError:
@@ -80,15 +80,15 @@ def drop_privileges(name: str, directory: Path | None = None) -> None:
     importlib.import_module(
         "concurrent.futures.thread"
     )  # asyncio imports this lazily, and the new user may not be allowed to read its directory.
-    parent = os.getppid()
-    user, group = account(name)
+    parent_pid = os.getppid()
+    uid, gid = account(name)
     if directory is not None:
-        _share_with_group(directory, group)
+        _share_with_group(directory, gid)
     os.setgroups([])
-    os.setresgid(group, group, group)
-    os.setresuid(user, user, user)
+    os.setresgid(gid, gid, gid)
+    os.setresuid(uid, uid, uid)
     ctypes.CDLL(None).prctl(_PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0)
-    realtime.end_with_parent(parent)  # Changing the user clears the parent-death signal, so set it again.
+    realtime.end_with_parent(parent_pid)  # Changing the user clears the parent-death signal, so set it again.
 
 
 def confine(role: str, needs: Iterable[Need], log: Log) -> None:
@@ -101,9 +101,9 @@ def confine(role: str, needs: Iterable[Need], log: Log) -> None:
     memory.keep_small()
 
 
-def _share_with_group(directory: Path, group: int) -> None:
+def _share_with_group(directory: Path, gid: int) -> None:
     directories.make(directory, 0o700)
-    os.chown(directory, 0, group)
+    os.chown(directory, 0, gid)
     os.chmod(directory, 0o2750)  # With the setgid bit, files created later belong to the group too.
     for path in directory.iterdir():
-        os.chown(path, -1, group, follow_symlinks=False)
+        os.chown(path, -1, gid, follow_symlinks=False)

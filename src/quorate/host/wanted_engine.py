@@ -10,7 +10,7 @@ import msgspec
 
 from quorate.host import run_reserve
 
-NAME = "engine"
+FILE_NAME = "engine"
 
 
 class EngineRequest(msgspec.Struct, frozen=True):
@@ -22,4 +22,4 @@ class EngineRequest(msgspec.Struct, frozen=True):
 
 def request_engine(run_dir: Path, request: EngineRequest) -> None:
     """Write the request for the supervisor. Raises OSError."""
-    run_reserve.write(run_dir / NAME, msgspec.json.encode(request), 0o644)
+    run_reserve.write(run_dir / FILE_NAME, msgspec.json.encode(request), 0o644)

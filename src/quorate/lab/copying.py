@@ -25,14 +25,14 @@ _ACLS = ("system.posix_acl_access", "system.posix_acl_default")
 
 def copy_settings(source: str, target: str) -> None:
     """Copy a directory with its files and symlinks, skipping entries that vanish or are unreadable. Raises OSError."""
-    with _open_fd(source, os.O_PATH | os.O_DIRECTORY) as handle:
-        _copy(handle, source, target, _DEPTH_MAX, with_files=True)
+    with _open_fd(source, os.O_PATH | os.O_DIRECTORY) as descriptor:
+        _copy(descriptor, source, target, _DEPTH_MAX, with_files=True)
 
 
 def copy_directories(source: str, target: str, depth: int) -> None:
     """Copy a directory tree `depth` levels deep, with owners and modes but without files. Raises OSError."""
-    with _open_fd(source, os.O_PATH | os.O_DIRECTORY) as handle:
-        _copy(handle, source, target, depth, with_files=False)
+    with _open_fd(source, os.O_PATH | os.O_DIRECTORY) as descriptor:
+        _copy(descriptor, source, target, depth, with_files=False)
 
 
 @contextlib.contextmanager
@@ -44,16 +44,16 @@ def _open_fd(name: str, flags: int, directory: int | None = None) -> Iterator[in
         os.close(descriptor)
 
 
-def _copy(handle: int, source: str, target: str, depth: int, *, with_files: bool) -> None:
+def _copy(descriptor: int, source: str, target: str, depth: int, *, with_files: bool) -> None:
     """Copy the entry that `descriptor` refers to. `source` is its path, which is never opened again."""
-    status, pinned = os.fstat(handle), f"/proc/self/fd/{handle}"
+    status, fd_path = os.fstat(descriptor), f"/proc/self/fd/{descriptor}"
     mode = stat.S_IMODE(status.st_mode)
     if stat.S_ISDIR(status.st_mode):
-        names = sorted(os.listdir(pinned))
+        names = sorted(os.listdir(fd_path))
         os.mkdir(target, 0o700)
         for name in names if depth else ():
             try:
-                with _open_fd(name, os.O_PATH | os.O_NOFOLLOW, handle) as entry:
+                with _open_fd(name, os.O_PATH | os.O_NOFOLLOW, descriptor) as entry:
                     _copy(
                         entry, os.path.join(source, name), os.path.join(target, name), depth - 1, with_files=with_files
                     )
@@ -61,17 +61,17 @@ def _copy(handle: int, source: str, target: str, depth: int, *, with_files: bool
                 if error.errno not in _SKIPPED_ERRORS:
                     raise
     elif with_files and stat.S_ISREG(status.st_mode):
-        with open(pinned, "rb") as original, open(target, "xb") as copy:
+        with open(fd_path, "rb") as original, open(target, "xb") as copy:
             shutil.copyfileobj(original, copy)
         mode &= ~(stat.S_ISUID | stat.S_ISGID)
     elif with_files and stat.S_ISLNK(status.st_mode):
-        os.symlink(os.readlink("", dir_fd=handle), target)
+        os.symlink(os.readlink("", dir_fd=descriptor), target)
     else:
         return
     _set_owner(target, source, status)
     if not stat.S_ISLNK(status.st_mode):
         os.chmod(target, mode)
-        _copy_acls(pinned, target)
+        _copy_acls(fd_path, target)
         os.utime(target, ns=(status.st_atime_ns, status.st_mtime_ns))
 
 

@@ -75,13 +75,13 @@ def log_steps(text: str, since: int, wall_minus_boottime_ns: int, codes: Iterabl
 
 def first_of_each(steps: Iterable[StoryStep]) -> list[StoryStep]:
     """Keep only the first of the steps with the same text, whether several nodes logged it or one node repeated it."""
-    seen: set[str] = set()
-    kept = []
+    seen_texts: set[str] = set()
+    first_steps = []
     for step in sorted(steps):
-        if step.what not in seen:
-            seen.add(step.what)
-            kept.append(step)
-    return kept
+        if step.what not in seen_texts:
+            seen_texts.add(step.what)
+            first_steps.append(step)
+    return first_steps
 
 
 def switch_steps(events: Iterable[Mapping[str, Any]], since: int) -> list[StoryStep]:
@@ -102,8 +102,8 @@ def switch_steps(events: Iterable[Mapping[str, Any]], since: int) -> list[StoryS
 def _address_steps(holdings: Mapping[str, Iterable[Holding]], address: str, since: int) -> list[StoryStep]:
     return [
         StoryStep(holding.begin, node, f"holds {address} now")
-        for node, held in holdings.items()
-        for holding in held
+        for node, node_holdings in holdings.items()
+        for holding in node_holdings
         if holding.begin >= since
     ]
 
@@ -179,10 +179,10 @@ def strike(stack: QuorateStack, lab: Laboratory, victim: str) -> str:
     if outage is None:
         raise DemoError("the client's records show no outage")
     steps = [StoryStep(power_cut_at, "-", f"the power of {victim} is cut")]
-    logged = [
+    logged_steps = [
         step for node in survivors for step in log_steps(stack.logs(lab, node), power_cut_at, wall_minus_boottime)
     ]
-    steps += first_of_each(logged)
+    steps += first_of_each(logged_steps)
     steps += switch_steps(lab.events(), power_cut_at)
     steps += _address_steps(lab.holdings(FLOATING), FLOATING, power_cut_at)
     steps += _client_steps(outage)
@@ -191,10 +191,10 @@ def strike(stack: QuorateStack, lab: Laboratory, victim: str) -> str:
     say("")
     say(lab.run(survivors[0], ["crm_mon", "-1"]).stdout.rstrip())
     say("")
-    load, processors = os.getloadavg()[0], os.cpu_count() or 1
-    if load > BUSY_LOAD * processors:
+    load, cpu_count = os.getloadavg()[0], os.cpu_count() or 1
+    if load > BUSY_LOAD * cpu_count:
         say(
-            f"This machine is busy (load {load:.0f} on {processors} processors). That makes the outage longer than usual."
+            f"This machine is busy (load {load:.0f} on {cpu_count} processors). That makes the outage longer than usual."
         )
     return (
         f"outage: {outage.duration_ns / 1e9:.2f} s (client outside: last answer from {outage.last_good.answer}, "
@@ -208,23 +208,26 @@ def judge(lab: Laboratory, victim: str, struck: int) -> None:
 
     `struck` is the time of the power cut.
     """
-    confirmed = [
+    confirmation_times = [
         event["t"]
         for event in lab.events()
         if event["event"] == "switch-confirmed" and event["plug"] == victim and event["t"] >= struck
     ]
-    if not confirmed:
+    if not confirmation_times:
         raise DemoError(f"{victim} was not fenced")
-    takeover_times = [
-        holding.begin for held in lab.holdings(FLOATING).values() for holding in held if holding.begin >= struck
+    failover_times = [
+        holding.begin
+        for node_holdings in lab.holdings(FLOATING).values()
+        for holding in node_holdings
+        if holding.begin >= struck
     ]
-    if takeover_times and min(takeover_times) < min(confirmed):
+    if failover_times and min(failover_times) < min(confirmation_times):
         raise DemoError(
-            f"the address was taken over {(min(confirmed) - min(takeover_times)) / 1e6:.0f} ms before the fencing was confirmed"
+            f"the address was taken over {(min(confirmation_times) - min(failover_times)) / 1e6:.0f} ms before the fencing was confirmed"
         )
-    doubles = lab.double_holders(FLOATING)
-    if doubles:
-        raise DemoError(f"two nodes held {FLOATING} at once: {doubles}")
+    overlaps = lab.double_holders(FLOATING)
+    if overlaps:
+        raise DemoError(f"two nodes held {FLOATING} at once: {overlaps}")
 
 
 def explain_failure(stack: QuorateStack, lab: Laboratory) -> None:
@@ -289,7 +292,7 @@ def show(engine: str, keep: bool, console: bool = False) -> int:
         if keep and NAME in left_up():
             Laboratory.named(NAME).close()  # Left over from an earlier demonstration.
         lab = Laboratory(plan, detached=keep, name=NAME if keep else None)
-        line = strike(stack, lab, bring_up(stack, lab))
+        summary = strike(stack, lab, bring_up(stack, lab))
     except (LaboratoryError, StackError, DemoError) as error:
         if lab is not None:
             explain_failure(stack, lab)
@@ -312,5 +315,5 @@ def show(engine: str, keep: bool, console: bool = False) -> int:
             say(
                 f"The console, for this machine's browser. The link works once, within 5 minutes:\n  {console_link(stack, lab, survivor)}"
             )
-    say(line)
+    say(summary)
     return 0

@@ -75,9 +75,9 @@ class PowerSwitch:
 
         self._servers.append(await asyncio.start_unix_server(serve, path))
 
-    async def answer(self, asker: str, words: list[str]) -> str:
+    async def answer(self, requester: str, words: list[str]) -> str:
         """Execute the request `words` from the node `requester`, and return the reply."""
-        if asker in self.unreachable:
+        if requester in self.unreachable:
             await asyncio.sleep(3600)
         match words:
             case ["list"]:
@@ -85,7 +85,7 @@ class PowerSwitch:
             case ["monitor"]:
                 return "ok"
             case [("status" | "off" | "on" | "reboot") as action, plug] if plug in self._machines:
-                return await self._execute(asker, action, plug)
+                return await self._execute(requester, action, plug)
             case [_, plug]:
                 return f"error no plug {plug}; there are {' '.join(self._machines)}"
         return "error expected ACTION [PLUG]"
@@ -119,13 +119,13 @@ class PowerSwitch:
         """
         self._request_counts[plug] += 1
 
-    def boot_later(self, machine: Machine, asker: str) -> None:
+    def boot_later(self, machine: Machine, requester: str) -> None:
         """Boot the machine after the plan's boot time, unless another power request for it arrives first."""
-        task = asyncio.create_task(self._start_again(machine, asker, self._request_counts[machine.name]))
+        task = asyncio.create_task(self._power_on_after_delay(machine, requester, self._request_counts[machine.name]))
         self._restarts.add(task)
         task.add_done_callback(self._restarts.discard)
 
-    async def _start_again(self, machine: Machine, requester: str, request_number: int) -> None:
+    async def _power_on_after_delay(self, machine: Machine, requester: str, request_number: int) -> None:
         await asyncio.sleep(self._boot_s)
         if self._request_counts[machine.name] == request_number:
             await self._power_on(machine, requester)
@@ -167,10 +167,10 @@ class _NullModem:
     def start(self, loop: asyncio.AbstractEventLoop) -> None:
         self._loop = loop
         for number in (0, 1):
-            loop.add_reader(self._masters[number], self._pump, number)
+            loop.add_reader(self._masters[number], self._copy_chunk, number)
 
-    def _pump(self, number: int) -> None:
-        source, target = self._masters[number], self._masters[1 - number]
+    def _copy_chunk(self, end_index: int) -> None:
+        source, target = self._masters[end_index], self._masters[1 - end_index]
         try:
             data = os.read(source, CHUNK)
         except BlockingIOError:
@@ -181,7 +181,7 @@ class _NullModem:
             except BlockingIOError:
                 pass  # The other end is not reading, and a serial line does not buffer.
         self._loop.remove_reader(source)
-        self._loop.call_later(len(data) / BYTES_PER_SECOND, self._loop.add_reader, source, self._pump, number)
+        self._loop.call_later(len(data) / BYTES_PER_SECOND, self._loop.add_reader, source, self._copy_chunk, end_index)
 
 
 Answer = Any
@@ -205,8 +205,8 @@ class Keeper:
                 devices[plan.watchdog] = f"{directory}/{node}/watchdog"
             self.machines[node] = Machine(plan, node, directory, devices, self.on_node_ended)
         if plan.direct:
-            one, other = self.machines.values()  # Direct cables imply exactly two nodes.
-            one.faces, other.faces = other, one
+            first, second = self.machines.values()  # Direct cables imply exactly two nodes.
+            first.faces, second.faces = second, first
         self.switch = PowerSwitch(self.machines, plan.switch_delay_s, plan.boot_s, self.log)
         self.client: IsolatedProcess | None = None
         self.stopped = asyncio.Event()
@@ -388,8 +388,8 @@ class Keeper:
 
 def main() -> int:
     directory = sys.argv[1]
-    detached = "--detached" in sys.argv
-    if not detached:
+    is_detached = "--detached" in sys.argv
+    if not is_detached:
         kernel.die_with_parent(signal.SIGTERM)
     else:
         os.setsid()

@@ -35,8 +35,8 @@ _libc = ctypes.CDLL(None, use_errno=True)
 
 def _check_result(result: int, call: str) -> None:
     if result != 0:
-        number = ctypes.get_errno()
-        raise OSError(number, f"{call}: {os.strerror(number)}")
+        error_number = ctypes.get_errno()
+        raise OSError(error_number, f"{call}: {os.strerror(error_number)}")
 
 
 def unshare(flags: int) -> None:
@@ -62,8 +62,8 @@ def bind(source: str, target: str) -> None:
 
 def set_writable(path: str, writable: bool) -> None:
     """Make the mount at `path`, and all mounts below it, writable or read-only."""
-    set_, clear = (0, MOUNT_ATTR_RDONLY) if writable else (MOUNT_ATTR_RDONLY, 0)
-    attributes = (ctypes.c_uint64 * 4)(set_, clear, 0, 0)  # struct mount_attr
+    set_flags, clear_flags = (0, MOUNT_ATTR_RDONLY) if writable else (MOUNT_ATTR_RDONLY, 0)
+    attributes = (ctypes.c_uint64 * 4)(set_flags, clear_flags, 0, 0)  # struct mount_attr
     result = _libc.syscall(
         ctypes.c_long(MOUNT_SETATTR),
         ctypes.c_int(-1),
@@ -80,9 +80,9 @@ def die_with_parent(number: int = signal.SIGKILL) -> None:
 
     The signal is sent when the parent *thread* exits, so such processes must be started from a main thread.
     """
-    parent = os.getppid()
+    parent_pid = os.getppid()
     _check_result(_libc.prctl(PR_SET_PDEATHSIG, ctypes.c_ulong(number), 0, 0, 0), "prctl")
-    if os.getppid() != parent:  # The parent exited before the prctl call.
+    if os.getppid() != parent_pid:  # The parent exited before the prctl call.
         os.kill(os.getpid(), number)
 
 

@@ -64,15 +64,15 @@ def needs() -> str | None:
         return "The laboratory needs Linux (namespaces)."
     if os.geteuid() != 0:
         return "The laboratory needs root (it makes network, process and mount namespaces): run it with sudo."
-    missing = [name for name in ("ip", "nft", "nsenter") if shutil.which(name, path=PATH) is None]
-    if missing:
-        return f"The laboratory needs {', '.join(missing)}: apt-get install iproute2 nftables util-linux."
+    missing_programs = [name for name in ("ip", "nft", "nsenter") if shutil.which(name, path=PATH) is None]
+    if missing_programs:
+        return f"The laboratory needs {', '.join(missing_programs)}: apt-get install iproute2 nftables util-linux."
     return None
 
 
 def controls() -> list[str]:
     """Return the control sockets of this user's labs."""
-    return [path for path in sorted(glob.glob(f"{PLACE}/q-*/control")) if _is_own(os.path.dirname(path))]
+    return [path for path in sorted(glob.glob(f"{PLACE}/q-*/control")) if _is_private_directory(os.path.dirname(path))]
 
 
 def left_up() -> list[str]:
@@ -85,12 +85,12 @@ def make_named(name: str) -> str:
     """Create the directory of a new named lab, which reserves the name, and return its path."""
     if not name.replace("-", "").replace("_", "").isalnum() or len(name) > 32:
         raise LaboratoryError(f"A laboratory cannot be called {name!r}: use at most 32 letters, digits, - and _")
-    up = left_up()  # Also removes what a crashed lab has left behind.
+    running_labs = left_up()  # Also removes what a crashed lab has left behind.
     directory = f"{PLACE}/{NAMED}{name}"
     try:
         os.mkdir(directory, 0o700)
     except FileExistsError:
-        if name not in up:
+        if name not in running_labs:
             raise LaboratoryError(
                 f"A laboratory {name} is just being started; if not, delete {directory}, or choose another --name"
             ) from None
@@ -100,7 +100,7 @@ def make_named(name: str) -> str:
     return directory
 
 
-def _is_own(directory: str) -> bool:
+def _is_private_directory(directory: str) -> bool:
     """Return whether a directory belongs to this user and nobody else can write to it. Any user can create files next
     to it.
     """
@@ -130,7 +130,7 @@ class Laboratory:
         os.chmod(self.directory, 0o700)  # The nodes reach their disks through bind mounts.
         self._detached = detached
         self._control: socket.socket | None = None
-        self._file: Any = None
+        self._control_file: Any = None
         self._keeper: subprocess.Popen[bytes] | None = None
         # Started by `popen`. They are killed with their nodes.
         self._processes: list[subprocess.Popen[Any]] = []
@@ -148,13 +148,13 @@ class Laboratory:
     @classmethod
     def named(cls, name: str) -> Laboratory:
         """Connect to the running lab with this name."""
-        if name not in (up := left_up()):
-            known = (
-                f"there is {' and '.join(up)}: name it with --name"
-                if up
+        if name not in (running_labs := left_up()):
+            hint = (
+                f"there is {' and '.join(running_labs)}: name it with --name"
+                if running_labs
                 else f"start it with `{typed()} lab up --name {name}`"
             )
-            raise LaboratoryError(f"No laboratory {name} is up; {known}")
+            raise LaboratoryError(f"No laboratory {name} is up; {hint}")
         return cls.existing(f"{PLACE}/{NAMED}{name}")
 
     @staticmethod
@@ -207,7 +207,7 @@ class Laboratory:
                     raise LaboratoryError(f"the keeper does not answer ({error}): {log_tail}") from error
                 time.sleep(0.01)
         self._control.settimeout(PATIENCE_SECONDS)
-        self._file = self._control.makefile("rwb")
+        self._control_file = self._control.makefile("rwb")
 
     def keeper_log(self) -> str:
         with open(f"{self.directory}/keeper.log") as file:
@@ -232,7 +232,7 @@ class Laboratory:
         except LaboratoryError:
             pass  # The keeper has already exited. The code below removes the rest.
         try:
-            self._file.close()
+            self._control_file.close()
         except OSError:
             pass  # The close command could not be written.
         self._control.close()
@@ -254,16 +254,16 @@ class Laboratory:
     def leave(self) -> None:
         """Disconnect from a lab and leave it running."""
         if self._control is not None:
-            self._file.close()
+            self._control_file.close()
             self._control.close()
             self._control = None
 
     def order(self, op: str, **fields: Any) -> Any:
         """Send a command to the keeper and return its result."""
         try:
-            self._file.write(json.dumps({"op": op, **fields}).encode() + b"\n")
-            self._file.flush()
-            line = self._file.readline()
+            self._control_file.write(json.dumps({"op": op, **fields}).encode() + b"\n")
+            self._control_file.flush()
+            line = self._control_file.readline()
         except OSError as error:
             raise LaboratoryError(f"the keeper is gone: {error}: {self.keeper_log()}") from error
         if not line:
@@ -381,11 +381,11 @@ class Laboratory:
         With `words`, return only the processes whose command line contains all of them. The lab's own programs are then
         excluded, because their path could match by accident.
         """
-        init = self.state(node)["pid"]
-        if not init:
+        init_pid = self.state(node)["pid"]
+        if not init_pid:
             return []
         try:
-            namespace = os.readlink(f"/proc/{init}/ns/pid")
+            namespace = os.readlink(f"/proc/{init_pid}/ns/pid")
         except (FileNotFoundError, ProcessLookupError):
             return []  # The node has self-fenced, or its watchdog has reset it.
         pids = []
@@ -462,13 +462,19 @@ class Laboratory:
         timeout = max(timeout, PATIENCE_SECONDS)
         deadline = kernel.boottime_ns() + int(timeout * 1e9)
         while True:
-            last = self.last_request()
-            is_successful = last is not None and last.answer is not None and last.began > since
-            if is_successful and last is not None and (accepted_nodes is None or last.answer in accepted_nodes):
-                return last
+            last_request = self.last_request()
+            is_successful = last_request is not None and last_request.answer is not None and last_request.began > since
+            if (
+                is_successful
+                and last_request is not None
+                and (accepted_nodes is None or last_request.answer in accepted_nodes)
+            ):
+                return last_request
             if kernel.boottime_ns() > deadline:
                 detail = (
-                    "no request was made" if last is None else f"the last one ended in {last.failure or last.answer!r}"
+                    "no request was made"
+                    if last_request is None
+                    else f"the last one ended in {last_request.failure or last_request.answer!r}"
                 )
                 raise LaboratoryError(f"no answer for the client within {timeout:.0f} s: {detail}")
             time.sleep(0.02)

@@ -120,7 +120,7 @@ class Machine:
     ) -> None:
         self.plan = plan
         self.ended = ended
-        self._watch: asyncio.Task[None] | None = None
+        self._exit_watcher: asyncio.Task[None] | None = None
         self.name = name
         self.number = plan.nodes.index(name) + 1
         self.directory = os.path.join(directory, name)
@@ -240,18 +240,18 @@ class Machine:
                     f"link set {bridge_port} master br{number}",
                     f"link set {bridge_port} {'down' if number in self.cut else 'up'}",
                 ]
-            await ip(*commands, *self._carriers(True))
+            await ip(*commands, *self._carrier_commands(True))
             await process.go(log)
             self.process = process
-            self._watch = asyncio.create_task(self._watch_end(process))
+            self._exit_watcher = asyncio.create_task(self._watch_for_exit(process))
 
-    async def _watch_end(self, process: IsolatedProcess) -> None:
+    async def _watch_for_exit(self, process: IsolatedProcess) -> None:
         await process.process.wait()
         if self.process is process:
             self.ended(self.name)
             async with self._power_lock:  # The next boot creates interfaces with the same names.
                 if self.process is process:
-                    await self._unplug()
+                    await self._delete_interfaces()
 
     def _on_watchdog_expiry(self) -> None:
         if self.runs:
@@ -270,12 +270,12 @@ class Machine:
         with contextlib.suppress(ProcessLookupError):  # the node has just self-fenced
             os.kill(self.process.pid, number)
 
-    async def _unplug(self) -> None:
+    async def _delete_interfaces(self) -> None:
         """Delete the node's interfaces. The kernel would delete them with the node, but only after a delay."""
         links = [f"link del v{self.number}-{number}" for number in range(len(self.plan.networks))]
-        await ip(*self._carriers(False), *links, may_be_gone=True)
+        await ip(*self._carrier_commands(False), *links, may_be_gone=True)
 
-    def _carriers(self, up: bool) -> list[str]:
+    def _carrier_commands(self, up: bool) -> list[str]:
         """Return the `ip` commands that raise or drop the carrier of the machine at the other end of the direct cables."""
         if self.faces is None or not self.faces.is_on:
             return []
@@ -293,7 +293,7 @@ class Machine:
                 return
             process, self.process = self.process, None
             self._is_dying = True
-            await self._unplug()  # First, so that no dying process can send a last message.
+            await self._delete_interfaces()  # First, so that no dying process can send a last message.
             await process.end()
             self._is_dying = False
 

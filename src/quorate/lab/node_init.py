@@ -35,7 +35,7 @@ def main() -> int:
     with open(sys.argv[1]) as file:
         spec = json.load(file)
     kernel.die_with_parent()
-    group = control_group.ControlGroup(spec["boot_id"])
+    cgroup = control_group.ControlGroup(spec["boot_id"])
     kernel.unshare(
         kernel.CLONE_NEWNS | kernel.CLONE_NEWUTS | kernel.CLONE_NEWIPC | kernel.CLONE_NEWNET | kernel.CLONE_NEWPID
     )
@@ -46,7 +46,7 @@ def main() -> int:
         os.close(write_end)
         signal.signal(signal.SIGTERM, lambda *_: os.kill(child, signal.SIGKILL))
         _, status = os.waitpid(child, 0)
-        group.remove()
+        cgroup.remove()
         return os.waitstatus_to_exitcode(status) & 0xFF
     kernel.die_with_parent()
     os.close(write_end)
@@ -54,11 +54,11 @@ def main() -> int:
     os.close(read_end)
     host_pid = os.readlink("/proc/self")  # /proc is still the host's, so this is the host PID.
     try:
-        if group.is_there:
-            group.enter()
+        if cgroup.is_there:
+            cgroup.enter()
             kernel.unshare(kernel.CLONE_NEWCGROUP)
         build_world(spec)
-        if group.is_there:
+        if cgroup.is_there:
             kernel.mount("cgroup2", "/sys/fs/cgroup", "cgroup2")
     except OSError as error:
         print(f"failed {error}", flush=True)
@@ -128,18 +128,18 @@ def mount_run(owners: dict[str, tuple[int, int]]) -> None:
     os.makedirs("/run/lock", mode=0o1777, exist_ok=True)
 
 
-def mount_sbin(added: dict[str, str]) -> None:
+def mount_sbin(added_programs: dict[str, str]) -> None:
     """Replace /usr/sbin with symlinks to the real programs, so that programs can be added for the nodes only."""
-    if not added:
+    if not added_programs:
         return
     os.makedirs("/run/laboratory-sbin")
     kernel.bind("/usr/sbin", "/run/laboratory-sbin")
     targets = {name: original(name) for name in os.listdir("/usr/sbin")}
     kernel.mount("tmpfs", "/usr/sbin", "tmpfs", data="mode=755")
     for name, path in targets.items():
-        if name not in added:
+        if name not in added_programs:
             os.symlink(path, f"/usr/sbin/{name}")
-    for name, path in added.items():
+    for name, path in added_programs.items():
         os.symlink(path, f"/usr/sbin/{name}")
 
 
@@ -194,9 +194,16 @@ def signal_all(number: int) -> None:
 
 def serve(spec: dict[str, Any]) -> None:
     """Start the boot commands, then reap children forever. Being killed from outside is the node's power cut."""
-    here = os.path.dirname(os.path.abspath(__file__))
+    lab_directory = os.path.dirname(os.path.abspath(__file__))
     if spec["observe"]:
-        observer = [sys.executable, "-I", "-S", f"{here}/observer.py", "/run/laboratory/observations", *spec["observe"]]
+        observer = [
+            sys.executable,
+            "-I",
+            "-S",
+            f"{lab_directory}/observer.py",
+            "/run/laboratory/observations",
+            *spec["observe"],
+        ]
         subprocess.Popen(observer, stdin=subprocess.DEVNULL)
     for number, argv in enumerate(spec["boot"]):
         with open(f"/var/log/boot-{number}.log", "ab") as log:

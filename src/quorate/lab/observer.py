@@ -64,10 +64,11 @@ class AddressReader:
         return self._buffer[:length].tobytes()
 
 
-def addresses(answer: bytes) -> set[str]:
+def addresses(raw_list: bytes) -> set[str]:
     """Parse the result of `AddressReader.look` into a set of addresses."""
     return {
-        socket.inet_ntoa(answer[at + ADDRESS_AT : at + ADDRESS_AT + 4]) for at in range(0, len(answer), IFREQ_BYTES)
+        socket.inet_ntoa(raw_list[offset + ADDRESS_AT : offset + ADDRESS_AT + 4])
+        for offset in range(0, len(raw_list), IFREQ_BYTES)
     }
 
 
@@ -82,38 +83,38 @@ def be_punctual() -> None:
 
 
 def main() -> None:
-    path, watched = sys.argv[1], sys.argv[2:]
+    path, watched_addresses = sys.argv[1], sys.argv[2:]
     be_punctual()
     file = os.open(path, os.O_WRONLY | os.O_APPEND | os.O_CREAT, 0o644)
 
-    def record(at: int, what: str, subject: str) -> None:
-        os.write(file, f"{at} {what} {subject}\n".encode())
+    def record(time_ns: int, event: str, subject: str) -> None:
+        os.write(file, f"{time_ns} {event} {subject}\n".encode())
 
-    events = socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, socket.NETLINK_ROUTE)
-    events.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 1 << 20)
-    events.bind((0, RTMGRP_IPV4_IFADDR))
+    netlink = socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, socket.NETLINK_ROUTE)
+    netlink.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 1 << 20)
+    netlink.bind((0, RTMGRP_IPV4_IFADDR))
     poller = select.poll()
-    poller.register(events, select.POLLIN)
+    poller.register(netlink, select.POLLIN)
     reader = AddressReader()
     record(now(), "boot", "-")
-    held: set[str] = set()
+    held_addresses: set[str] = set()
     previous_raw = b""
-    last = now()
+    last_poll_at = now()
     while True:
-        at = now()
-        if at - last > 5 * STEP_MS * 1_000_000:
-            record(at, "gap", str(at - last))
-        last = at
+        polled_at = now()
+        if polled_at - last_poll_at > 5 * STEP_MS * 1_000_000:
+            record(polled_at, "gap", str(polled_at - last_poll_at))
+        last_poll_at = polled_at
         raw = reader.look()
         if raw != previous_raw:
             previous_raw, current = raw, addresses(raw)
-            for address in watched:
-                if (address in current) != (address in held):
-                    record(at, "seen" if address in current else "gone", address)
-            held = current.intersection(watched)
+            for address in watched_addresses:
+                if (address in current) != (address in held_addresses):
+                    record(polled_at, "seen" if address in current else "gone", address)
+            held_addresses = current.intersection(watched_addresses)
         if poller.poll(STEP_MS):
-            for kind, address in messages(events.recv(65536)):
-                if address in watched:
+            for kind, address in messages(netlink.recv(65536)):
+                if address in watched_addresses:
                     record(now(), "up" if kind == RTM_NEWADDR else "down", address)
 
 

@@ -34,7 +34,7 @@ OWNED = (
 )  # The directories that a new node starts with.
 # Each file, with the usermod option that extends it.
 RANGES = {"/etc/subuid": "--add-subuids", "/etc/subgid": "--add-subgids"}
-_FIRST_ID, _IDS = 100_000, 65_536  # As useradd allocates them.
+_FIRST_ID, _RANGE_SIZE = 100_000, 65_536  # As useradd allocates them.
 AS_ROOT = "Type the same as root (sudo)."
 
 
@@ -46,7 +46,7 @@ def enter(controls: Iterable[str]) -> str | None:
     """
     if os.geteuid() == 0:
         return None
-    if problem := _problem():
+    if problem := _namespace_problem():
         return problem
     os.environ[OWNERS] = json.dumps(dict(_directory_owners()))
     keeper_pid = next(filter(None, map(_keeper_pid, controls)), 0)
@@ -67,7 +67,7 @@ def _directory_owners() -> Iterator[tuple[str, tuple[int, int]]]:
                 yield path, (info.st_uid, info.st_gid)
 
 
-def _problem() -> str | None:
+def _namespace_problem() -> str | None:
     """Return why this user cannot create the user namespace, or None if they can."""
     if shutil.which("unshare") is None or shutil.which("newuidmap") is None:
         return f"Without root, the laboratory needs the commands unshare and newuidmap: apt-get install util-linux uidmap. {AS_ROOT}"
@@ -82,8 +82,8 @@ def _problem() -> str | None:
             os.killpg(probe.pid, signal.SIGKILL)
         output.seek(0)
         last_line = output.read().strip().splitlines()[-1:] or [f"exit code {code}"]
-    if code and (missing := _missing_range_message()):
-        return missing
+    if code and (range_message := _missing_range_message()):
+        return range_message
     if code:
         return f"The laboratory needs root, or a system that lets users have namespaces. This one does not ({last_line[0]}). {AS_ROOT}"
     return None
@@ -97,21 +97,21 @@ def _missing_range_message() -> str | None:
         name = pwd.getpwuid(os.getuid()).pw_name
     except KeyError:
         return None
-    rows = {file: _rows(file) for file in RANGES}
-    lacking = [
+    rows = {file: _read_ranges(file) for file in RANGES}
+    files_without_range = [
         file for file, entries in rows.items() if not any(owner in (name, str(os.getuid())) for owner, _, _ in entries)
     ]
-    if not lacking:
+    if not files_without_range:
         return None
-    first = max((_FIRST_ID, *(int(begin) + int(count) for entries in rows.values() for _, begin, count in entries)))
-    options = " ".join(f"{RANGES[file]} {first}-{first + _IDS - 1}" for file in lacking)
+    first_id = max((_FIRST_ID, *(int(begin) + int(count) for entries in rows.values() for _, begin, count in entries)))
+    options = " ".join(f"{RANGES[file]} {first_id}-{first_id + _RANGE_SIZE - 1}" for file in files_without_range)
     return (
-        f"Without root, the laboratory needs subordinate ids, and {name} has none in {' and '.join(lacking)}: "
+        f"Without root, the laboratory needs subordinate ids, and {name} has none in {' and '.join(files_without_range)}: "
         f"sudo usermod {options} {shlex.quote(name)}. Or: {AS_ROOT[0].lower()}{AS_ROOT[1:]}"
     )
 
 
-def _rows(file: str) -> list[list[str]]:
+def _read_ranges(file: str) -> list[list[str]]:
     try:
         with open(file, errors="replace") as lines:
             rows = [line.strip().split(":") for line in lines]

@@ -23,11 +23,11 @@ CONNECTIONS_MAX = 64
 _OWN_NETNS = "/proc/self/ns/net"
 
 
-def inside(process: int) -> socket.socket:
+def inside(pid: int) -> socket.socket:
     """Return a new socket in the network namespace of the process `pid`."""
     own_netns = os.open(_OWN_NETNS, os.O_RDONLY | os.O_CLOEXEC)
     try:
-        kernel.setns(f"/proc/{process}/ns/net")
+        kernel.setns(f"/proc/{pid}/ns/net")
         return socket.socket(socket.AF_INET, socket.SOCK_STREAM | socket.SOCK_NONBLOCK)
     finally:
         kernel.setns(f"/proc/self/fd/{own_netns}")
@@ -70,25 +70,25 @@ class Relay:
 
 def bind(port: int) -> socket.socket:
     """Return a socket bound to `port` on 127.0.0.1, or to a free port if that one is taken."""
-    listening = socket.socket()
-    listening.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+    listener = socket.socket()
+    listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
     try:
-        listening.bind(("127.0.0.1", port))
+        listener.bind(("127.0.0.1", port))
     except OSError:
-        listening.bind(("127.0.0.1", 0))
-    return listening
+        listener.bind(("127.0.0.1", 0))
+    return listener
 
 
-async def serve(directory: str, wanted: dict[str, int]) -> None:
+async def serve(directory: str, preferred_ports: dict[str, int]) -> None:
     """Relay connections until the lab's supervisor exits. `preferred_ports` has the port to try for each node."""
     lab = Laboratory.existing(directory)
     lab_exited = asyncio.Event()
-    keeper = os.pidfd_open(lab.order("state")["keeper"])
-    asyncio.get_running_loop().add_reader(keeper, lab_exited.set)
-    listeners = {node: bind(port) for node, port in wanted.items()}
-    for node, listening in listeners.items():
-        await asyncio.start_server(Relay(lab, node).connected, sock=listening)
-    print(*(f"{node}={listening.getsockname()[1]}" for node, listening in listeners.items()), flush=True)
+    keeper_pidfd = os.pidfd_open(lab.order("state")["keeper"])
+    asyncio.get_running_loop().add_reader(keeper_pidfd, lab_exited.set)
+    listeners = {node: bind(port) for node, port in preferred_ports.items()}
+    for node, listener in listeners.items():
+        await asyncio.start_server(Relay(lab, node).connected, sock=listener)
+    print(*(f"{node}={listener.getsockname()[1]}" for node, listener in listeners.items()), flush=True)
     await lab_exited.wait()
 
 

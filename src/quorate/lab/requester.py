@@ -81,8 +81,8 @@ class Requester:
     def _advance(self, attempt: Attempt) -> None:
         try:
             if not attempt.sent:
-                if number := attempt.socket.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR):
-                    self._finish_attempt(attempt, "-", errno.errorcode.get(number, str(number)))
+                if error_number := attempt.socket.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR):
+                    self._finish_attempt(attempt, "-", errno.errorcode.get(error_number, str(error_number)))
                     return
                 attempt.socket.send(self._request)
                 attempt.sent = True
@@ -103,10 +103,10 @@ class Requester:
         else:
             self._finish_attempt(attempt, "-", head.split(b"\r\n")[0].decode(errors="replace") or "cut short")
 
-    def _finish_attempt(self, attempt: Attempt, verdict: str, text: str) -> None:
+    def _finish_attempt(self, attempt: Attempt, status: str, text: str) -> None:
         del self._attempts[attempt.socket.fileno()]
         attempt.socket.close()
-        os.write(self._file, f"{attempt.began} {kernel.boottime_ns()} {verdict}|{text}\n".encode())
+        os.write(self._file, f"{attempt.began} {kernel.boottime_ns()} {status}|{text}\n".encode())
 
 
 def main() -> int:

@@ -11,7 +11,7 @@ import time
 
 DEVICE, FILE = "/dev/log", "/var/log/syslog"
 BYTES_MAX = 8_192
-_HEAD = re.compile(
+_SYSLOG_PREFIX = re.compile(
     r"(?:<\d{1,3}>)?(?:[A-Z][a-z]{2} [ \d]\d \d\d:\d\d:\d\d )?"
 )  # The priority and timestamp that syslog(3) prepends.
 
@@ -24,7 +24,7 @@ def main() -> None:
         log_socket.bind(DEVICE)
         os.chmod(DEVICE, 0o666)
         while True:
-            text = _HEAD.sub("", log_socket.recv(BYTES_MAX).decode(errors="replace").strip("\0\n"), count=1)
+            text = _SYSLOG_PREFIX.sub("", log_socket.recv(BYTES_MAX).decode(errors="replace").strip("\0\n"), count=1)
             line = " ".join(text.splitlines())
             file.write(f"{time.strftime('%b %e %H:%M:%S')} {os.uname().nodename} {line}\n")
 

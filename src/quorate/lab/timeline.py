@@ -63,9 +63,9 @@ def longest_outage(requests: Sequence[Request], since: int, until: int | None = 
 
     Return None if there is no such gap, because no request succeeded before it or none after.
     """
-    successful = [request for request in requests if request.answer is not None]
+    successful_requests = [request for request in requests if request.answer is not None]
     longest: Outage | None = None
-    for before, after in zip(successful, successful[1:], strict=False):
+    for before, after in zip(successful_requests, successful_requests[1:], strict=False):
         if after.ended < since or (until is not None and before.ended > until):
             continue
         outage = Outage(last_good=before, first_good=after)
@@ -77,19 +77,19 @@ def longest_outage(requests: Sequence[Request], since: int, until: int | None = 
 def holdings(node: str, observations: str, address: str, power_offs: Iterable[int]) -> list[Holding]:
     """Return the periods in which `node` held `address`. A confirmed power-off ends a period that no event has ended."""
     # (time, whether the address is held from then on)
-    marks: list[tuple[int, bool]] = [(at, False) for at in power_offs]
+    transitions: list[tuple[int, bool]] = [(at, False) for at in power_offs]
     for line in observations.splitlines():
         parts = line.split()
         if len(parts) != 3:
             continue
         time, event, subject = parts
         if event == "boot":
-            marks.append((int(time), False))
+            transitions.append((int(time), False))
         elif subject == address and event in ("up", "seen", "down", "gone"):
-            marks.append((int(time), event in ("up", "seen")))
+            transitions.append((int(time), event in ("up", "seen")))
     periods: list[Holding] = []
     begin: int | None = None
-    for at, is_held in sorted(marks):
+    for at, is_held in sorted(transitions):
         if is_held and begin is None:
             begin = at
         elif not is_held and begin is not None:
@@ -100,12 +100,12 @@ def holdings(node: str, observations: str, address: str, power_offs: Iterable[in
     return periods
 
 
-def overlaps(held: Mapping[str, Sequence[Holding]]) -> list[tuple[Holding, Holding]]:
+def overlaps(holdings_by_node: Mapping[str, Sequence[Holding]]) -> list[tuple[Holding, Holding]]:
     """Return the pairs of periods of different nodes that overlap."""
-    ordered = sorted(holding for periods in held.values() for holding in periods)
+    sorted_holdings = sorted(holding for periods in holdings_by_node.values() for holding in periods)
     pairs = []
-    for number, first in enumerate(ordered):
-        for second in ordered[number + 1 :]:
+    for number, first in enumerate(sorted_holdings):
+        for second in sorted_holdings[number + 1 :]:
             if first.end is not None and second.begin >= first.end:
                 break
             if first.node != second.node:

@@ -20,7 +20,7 @@ NOTE_NAME = "quorate-unconfined"  # The name of the in-memory file in which a pr
 SELINUX_ENFORCE = "/sys/fs/selinux/enforce"
 _APPARMOR_ENABLED = "/sys/module/apparmor/parameters/enabled"
 
-Use = Literal["read", "code", "log", "device", "run", "state", "store"]
+PathUse = Literal["read", "code", "log", "device", "run", "state", "store"]
 
 
 class Need(msgspec.Struct, frozen=True):
@@ -30,7 +30,7 @@ class Need(msgspec.Struct, frozen=True):
     a directory of the lock service or the witness.
     """
 
-    use: Use
+    use: PathUse
     path: str
     descriptor: int | None = None  # The descriptor, if the path is already open.
 
@@ -43,13 +43,13 @@ class Unconfined(msgspec.Struct, frozen=True):
     error: str = ""  # The system's error message.
 
 
-def active(read: Callable[[str], str]) -> str:
-    """Return the security module that this kernel uses, or "" for none. `read` returns the text of a file, or "" if it
+def active(read_file: Callable[[str], str]) -> str:
+    """Return the security module that this kernel uses, or "" for none. `read_file` returns the text of a file, or "" if it
     is missing.
     """
-    if read(SELINUX_ENFORCE):
+    if read_file(SELINUX_ENFORCE):
         return SELINUX
-    return APPARMOR if read(_APPARMOR_ENABLED).strip() == "Y" else ""
+    return APPARMOR if read_file(_APPARMOR_ENABLED).strip() == "Y" else ""
 
 
 def name_of(module: str, role: str) -> str:
@@ -61,5 +61,5 @@ def label_files(module: str, pid: int | str) -> tuple[str, ...]:
     """Return the files that may hold a process's label; the first that exists counts. AppArmor has had its own file
     since Linux 5.8.
     """
-    shared = f"/proc/{pid}/attr/current"
-    return (f"/proc/{pid}/attr/apparmor/current", shared) if module == APPARMOR else (shared,)
+    generic_file = f"/proc/{pid}/attr/current"
+    return (f"/proc/{pid}/attr/apparmor/current", generic_file) if module == APPARMOR else (generic_file,)

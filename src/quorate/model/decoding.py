@@ -20,7 +20,7 @@ import msgspec
 DEPTH_MAX = 64  # The nesting limit for JSON. quorate's own messages have fewer than 20 levels.
 _T_co = TypeVar("_T_co", covariant=True)
 # TypeError is raised for a msgpack key that cannot be hashed.
-_FAULTS = (ValueError, RecursionError, OverflowError, TypeError)
+_OTHER_DECODE_ERRORS = (ValueError, RecursionError, OverflowError, TypeError)
 _NOT_BRACKETS = bytes(set(range(256)) - set(b"[]{}"))
 
 
@@ -43,7 +43,7 @@ def decoded(decoder: Decoder[_T_co], data: bytes | bytearray | memoryview | str)
         return decoder.decode(encoded)
     except msgspec.DecodeError:
         raise
-    except _FAULTS as error:
+    except _OTHER_DECODE_ERRORS as error:
         raise msgspec.DecodeError(str(error)) from None
 
 
@@ -51,6 +51,6 @@ def _check_json_depth(data: bytes) -> None:
     if data.count(b"[") + data.count(b"{") <= DEPTH_MAX:
         return
     outside_strings = b"".join(data.replace(b"\\\\", b"").replace(b'\\"', b"").split(b'"')[::2])
-    steps = (1 if bracket in b"[{" else -1 for bracket in outside_strings.translate(None, _NOT_BRACKETS))
-    if any(depth > DEPTH_MAX for depth in itertools.accumulate(steps)):
+    depth_changes = (1 if bracket in b"[{" else -1 for bracket in outside_strings.translate(None, _NOT_BRACKETS))
+    if any(depth > DEPTH_MAX for depth in itertools.accumulate(depth_changes)):
         raise msgspec.DecodeError(f"the value is nested more than {DEPTH_MAX} levels deep")

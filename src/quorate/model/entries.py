@@ -204,14 +204,14 @@ def localized_field(message: Said) -> Sentence | msgspec.UnsetType:
     return message if isinstance(message, Sentence) else msgspec.UNSET
 
 
-_IN_A_SECTION = frozenset({"create", "modify", "replace", "delete", "delete-all"})
+_SECTION_SCOPED_KINDS = frozenset({"create", "modify", "replace", "delete", "delete-all"})
 
 
 def is_of_status(kind: str, section: str | None, xpath: str | None) -> bool:
     """Return whether a CIB operation can change only the status section. An XPath overrides the section, and other
     kinds ignore it.
     """
-    return section == "status" and xpath is None and kind in _IN_A_SECTION
+    return section == "status" and xpath is None and kind in _SECTION_SCOPED_KINDS
 
 
 class Change(msgspec.Struct, frozen=True, kw_only=True, tag="change"):
@@ -244,8 +244,8 @@ class Change(msgspec.Struct, frozen=True, kw_only=True, tag="change"):
         The journal holds such requests. The others are patch sets, which name a version; XPaths, which may test the
         status; and whole documents, which contain a status.
         """
-        whole = self.kind == "replace" and self.section in (None, "all", "cib")
-        return self.kind != "patch" and self.xpath is None and not whole
+        replaces_whole_cib = self.kind == "replace" and self.section in (None, "all", "cib")
+        return self.kind != "patch" and self.xpath is None and not replaces_whole_cib
 
 
 class AttributeUpdate(msgspec.Struct, frozen=True, kw_only=True, tag="attribute"):
@@ -614,7 +614,7 @@ ENTRY_TYPES = (
     PromisesStored,
     LineageOpened,
 )
-_VIEW_BOUND = (
+_VIEW_BOUND_TYPES = (
     ActionRequest,
     ActionCancel,
     FenceRequest,
@@ -661,7 +661,7 @@ def is_view_bound(entry: Entry) -> bool:
 
     This includes forced changes: one that was requested with quorum must not create a fork in the next view.
     """
-    return isinstance(entry, _VIEW_BOUND) or (isinstance(entry, Change) and entry.forced)
+    return isinstance(entry, _VIEW_BOUND_TYPES) or (isinstance(entry, Change) and entry.forced)
 
 
 class Envelope(msgspec.Struct, frozen=True, array_like=True):

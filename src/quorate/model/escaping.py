@@ -19,17 +19,17 @@ _CONTROL = "\x00-\x08\x0b-\x1f\x7f-\x9f"  # The control characters except tab an
 _DIRECTIONAL = "\u061c\u200e\u200f\u202a-\u202e\u2066-\u2069"  # Source: Unicode Standard Annex 9, "Directional Formatting Characters"
 _SEPARATORS = "\u2028\u2029"  # The line and paragraph separators.
 # Non-characters, from bytes that were not UTF-8. A terminal may take those for control characters.
-_BROKEN = "\ud800-\udfff\ufffe\uffff"
-UNSEEN = re.compile(f"[{_CONTROL}{_DIRECTIONAL}{_SEPARATORS}{_BROKEN}]")
-_IN_A_LINE = re.compile(f"[\n{_CONTROL}{_DIRECTIONAL}{_SEPARATORS}{_BROKEN}]")
+_NON_CHARACTERS = "\ud800-\udfff\ufffe\uffff"
+UNSAFE_CHARACTERS = re.compile(f"[{_CONTROL}{_DIRECTIONAL}{_SEPARATORS}{_NON_CHARACTERS}]")
+_UNSAFE_IN_LINE = re.compile(f"[\n{_CONTROL}{_DIRECTIONAL}{_SEPARATORS}{_NON_CHARACTERS}]")
 # Also matches the colour codes that quorate's own commands use, so that they can be kept.
-_AT_TERMINAL = re.compile(rf"\x1b\[(?:0|1|3[1-6]|1;31)m|{UNSEEN.pattern}")
-_NAMED = {"\n": "\\n", "\r": "\\r"}
+_UNSAFE_OR_COLOUR = re.compile(rf"\x1b\[(?:0|1|3[1-6]|1;31)m|{UNSAFE_CHARACTERS.pattern}")
+_NAMED_ESCAPES = {"\n": "\\n", "\r": "\\r"}
 
 
-def one_line(text: str) -> str:
+def escape_one_line(text: str) -> str:
     """Escape a value that must stay on one line, or a whole line."""
-    return text if text.isprintable() else _IN_A_LINE.sub(_backslash_escape, text)
+    return text if text.isprintable() else _UNSAFE_IN_LINE.sub(_backslash_escape, text)
 
 
 def escape_lines(text: str) -> str:
@@ -37,28 +37,30 @@ def escape_lines(text: str) -> str:
 
     Each value in it must have passed through `escape_one_line`, or be unable to contain a line feed.
     """
-    return UNSEEN.sub(_backslash_escape, text)
+    return UNSAFE_CHARACTERS.sub(_backslash_escape, text)
 
 
 def escape_for_terminal(text: str) -> str:
     """Escape any output just before it goes to a terminal. Colours are kept. XML gets character references, so it stays
     the same document.
     """
-    return _AT_TERMINAL.sub(_character_reference if text.startswith("<") else _backslash_escape, text)
+    return _UNSAFE_OR_COLOUR.sub(_character_reference if text.startswith("<") else _backslash_escape, text)
 
 
 def escape_xml(text: str) -> str:
     """Replace unsafe characters in an XML document with character references, so that a parser still gets the original
     text.
     """
-    return UNSEEN.sub(_character_reference, text)
+    return UNSAFE_CHARACTERS.sub(_character_reference, text)
 
 
 def _backslash_escape(match: re.Match[str]) -> str:
     character = match[0]
     if len(character) > 1:
         return character
-    return _NAMED.get(character) or (f"\\x{ord(character):02x}" if ord(character) < 256 else f"\\u{ord(character):04x}")
+    return _NAMED_ESCAPES.get(character) or (
+        f"\\x{ord(character):02x}" if ord(character) < 256 else f"\\u{ord(character):04x}"
+    )
 
 
 def _character_reference(match: re.Match[str]) -> str:
@@ -95,27 +97,27 @@ def set_output_encoding(*streams: TextIO | None) -> None:
 _SPACES = "\u00a0\u1680\u2000-\u200a\u202f\u205f\u3000"
 _LINE_ENDS = "\u2028\u2029"
 _ZERO_WIDTH = "\u00ad\u180e\u200b-\u200f\u202a-\u202e\u2060-\u2064\u2066-\u2069\ufeff"
-_RUN = f"[{_SPACES}{_LINE_ENDS}{_ZERO_WIDTH}]++"
-_MISREAD = lazy_pattern(rf"(?<![^\x00-\x7f]){_RUN}|{_RUN}(?![^\x00-\x7f])")
-_MEANINGS = (
+_INVISIBLE_RUN = f"[{_SPACES}{_LINE_ENDS}{_ZERO_WIDTH}]++"
+_UNINTENDED_INVISIBLES = lazy_pattern(rf"(?<![^\x00-\x7f]){_INVISIBLE_RUN}|{_INVISIBLE_RUN}(?![^\x00-\x7f])")
+_REPLACEMENTS = (
     (lazy_pattern(f"[{_SPACES}]"), " "),
     (lazy_pattern(f"[{_LINE_ENDS}]"), "\n"),
     (lazy_pattern(f"[{_ZERO_WIDTH}]"), ""),
 )
 
 
-def visible(text: str) -> str:
+def replace_invisible(text: str) -> str:
     """Return the text with invisible characters replaced by what was meant."""
-    return text if text.isascii() else _MISREAD.sub(_replacement, text)
+    return text if text.isascii() else _UNINTENDED_INVISIBLES.sub(_replacement, text)
 
 
 def invisible_names(text: str) -> tuple[str, ...]:
-    """Return the distinct names of the characters that `visible` would change, such as ("no-break space (U+00A0)",)."""
+    """Return the distinct names of the characters that `replace_invisible` would change, such as ("no-break space (U+00A0)",)."""
     if text.isascii():
         return ()
     import unicodedata
 
-    characters = dict.fromkeys(character for run in _MISREAD.findall(text) for character in run)
+    characters = dict.fromkeys(character for run in _UNINTENDED_INVISIBLES.findall(text) for character in run)
     return tuple(f"{unicodedata.name(invisible).lower()} (U+{ord(invisible):04X})" for invisible in characters)
 
 
@@ -127,6 +129,6 @@ def format_invisible_warning(arguments: Iterable[str]) -> str:
 
 def _replacement(match: re.Match[str]) -> str:
     run = match[0]
-    for characters, meaning in _MEANINGS:
-        run = characters.sub(meaning, run)
+    for characters, replacement in _REPLACEMENTS:
+        run = characters.sub(replacement, run)
     return run

@@ -43,10 +43,12 @@ class Action(msgspec.Struct, frozen=True, kw_only=True):
     resource_type: str | None = None
     # The content of the XML's <attributes>: the agent's parameters by plain name, and the CRM_meta_* values.
     attributes: dict[str, str] = {}
-    downed: tuple[str, ...] = ()  # The nodes that are down once this action is done (fencing).
+    downed_nodes: tuple[str, ...] = msgspec.field(
+        default=(), name="downed"
+    )  # The nodes that are down once this action is done (fencing).
     priority: int = 0
     # The transition key of the same operation, if it was requested earlier and is still in flight.
-    under_way: str = ""
+    in_flight_key: str = msgspec.field(default="", name="under_way")
     reason: Said = ""  # Why a node is fenced, for display. It is not in the XML.
 
 
@@ -144,41 +146,41 @@ def _add_action(parent: etree._Element, action: Action, with_details: bool) -> N
             etree.SubElement(attributes, "param", {"name": name, "value": action.attributes[name]})
         else:
             attributes.set(name, action.attributes[name])
-    if action.downed:
+    if action.downed_nodes:
         downed = etree.SubElement(element, "downed")
-        for node in action.downed:
+        for node in action.downed_nodes:
             etree.SubElement(downed, "node", {"id": node})
 
 
 def to_bytes(graph: Graph) -> bytes:
-    return b"".join(to_pieces(graph))
+    return b"".join(iter_xml_chunks(graph))
 
 
 # A streaming writer. A cold start of a large cluster has a hundred thousand actions. Writing them as text, one synapse
 # at a time, avoids holding a second tree or the whole text in memory. The output equals that of `to_element`,
 # pretty-printed.
 
-_SPECIAL = lazy_pattern(r"[^ !#-%'-;=?-\x7f]")  # The characters that must be escaped in an attribute value.
+_NEEDS_ESCAPE = lazy_pattern(r"[^ !#-%'-;=?-\x7f]")  # The characters that must be escaped in an attribute value.
 
 
 def _escape(match: re.Match[str]) -> str:
     character = match[0]
-    named = {"&": "&amp;", "<": "&lt;", ">": "&gt;", '"': "&quot;"}.get(character)
-    return named if named is not None else f"&#{ord(character)};"
+    entity = {"&": "&amp;", "<": "&lt;", ">": "&gt;", '"': "&quot;"}.get(character)
+    return entity if entity is not None else f"&#{ord(character)};"
 
 
 def _escape_value(value: str) -> str:
-    return _SPECIAL.sub(_escape, value) if _SPECIAL.search(value) is not None else value
+    return _NEEDS_ESCAPE.sub(_escape, value) if _NEEDS_ESCAPE.search(value) is not None else value
 
 
-def to_pieces(graph: Graph) -> Iterator[bytes]:
+def iter_xml_chunks(graph: Graph) -> Iterator[bytes]:
     """Yield the XML as ASCII, in pieces of about one synapse each."""
     head = etree.tostring(to_element(msgspec.structs.replace(graph, synapses=()))).decode()
     if not graph.synapses:
         yield head.encode() + b"\n"
         return
     yield head.removesuffix("/>").encode() + b">\n"
-    starts = {action.id: _start_tag(action) for synapse in graph.synapses for action in synapse.actions}
+    start_tags = {action.id: _start_tag(action) for synapse in graph.synapses for action in synapse.actions}
     for synapse in graph.synapses:
         priority = f' priority="{synapse.priority}"' if synapse.priority else ""
         rows = [
@@ -187,10 +189,10 @@ def to_pieces(graph: Graph) -> Iterator[bytes]:
             else f'  <synapse id="{synapse.id}"{priority}>\n    <action_set/>\n'
         ]
         for action in synapse.actions:
-            _append_action(rows, starts[action.id], action)
+            _append_action(rows, start_tags[action.id], action)
         if synapse.actions:
             rows.append("    </action_set>\n")
-        input_tags = [starts[number] for number in synapse.inputs if number in starts]
+        input_tags = [start_tags[number] for number in synapse.inputs if number in start_tags]
         if input_tags:
             rows.append("    <inputs>\n")
             rows += [f"      <trigger>\n        {start}/>\n      </trigger>\n" for start in input_tags]
@@ -218,19 +220,19 @@ def _start_tag(action: Action) -> str:
     return text
 
 
-def _append_action(rows: list[str], start: str, action: Action) -> None:
-    rows.append(f"      {start}>\n")
+def _append_action(rows: list[str], start_tag: str, action: Action) -> None:
+    rows.append(f"      {start_tag}>\n")
     if action.kind is not ActionKind.PSEUDO and action.resource is not None and action.resource_class is not None:
-        long = f' long-id="{_escape_value(action.resource_long)}"' if action.resource_long is not None else ""
+        long_id = f' long-id="{_escape_value(action.resource_long)}"' if action.resource_long is not None else ""
         provider = (
             f' provider="{_escape_value(action.resource_provider)}"' if action.resource_provider is not None else ""
         )
         rows.append(
-            f'        <primitive id="{_escape_value(action.resource)}"{long} class="{_escape_value(action.resource_class)}"'
+            f'        <primitive id="{_escape_value(action.resource)}"{long_id} class="{_escape_value(action.resource_class)}"'
             f'{provider} type="{_escape_value(action.resource_type or "")}"/>\n'
         )
     attributes = action.attributes
-    search = _SPECIAL.search
+    search = _NEEDS_ESCAPE.search
     rows.append("        <attributes")
     is_name = _NAME.fullmatch
     params: list[str] = []
@@ -246,8 +248,8 @@ def _append_action(rows: list[str], start: str, action: Action) -> None:
         rows += [">\n", *params, "        </attributes>\n"]
     else:
         rows.append("/>\n")
-    if action.downed:
+    if action.downed_nodes:
         rows.append("        <downed>\n")
-        rows += [f'          <node id="{_escape_value(node)}"/>\n' for node in action.downed]
+        rows += [f'          <node id="{_escape_value(node)}"/>\n' for node in action.downed_nodes]
         rows.append("        </downed>\n")
     rows.append(f"      </{action.kind.value}>\n")

@@ -16,57 +16,57 @@ from typing import NamedTuple
 import msgspec
 
 _ALWAYS_READ_ONLY = frozenset({"iso9660", "udf", "squashfs", "erofs", "cramfs", "romfs"})
-_BROKEN = frozenset({"emergency_ro", "shutdown"})
-_ESCAPED = (("\\040", " "), ("\\011", "\t"), ("\\012", "\n"), ("\\134", "\\"))
+_ERROR_OPTIONS = frozenset({"emergency_ro", "shutdown"})
+_OCTAL_ESCAPES = (("\\040", " "), ("\\011", "\t"), ("\\012", "\n"), ("\\134", "\\"))
 
 
 class Mount(msgspec.Struct, frozen=True, kw_only=True):
     """A mounted file system."""
 
-    number: str  # The kernel's mount ID, which is valid while it is mounted.
-    place: str
+    mount_id: str  # The kernel's mount ID, which is valid while it is mounted.
+    mount_point: str
     device: str  # The device numbers, as in `/sys/dev/block`. Those of btrfs and a few others are not real.
-    kind: str
+    fs_type: str
     source: str
     has_failed: bool  # An error has made its file system read-only.
-    has_own_reason: bool  # The mount was read-only before its file system was, or was mounted after that.
+    is_independently_read_only: bool  # The mount was read-only before its file system was, or was mounted after that.
 
 
-def on_disks(mountinfo: str, before: Iterable[Mount] = ()) -> Iterator[Mount]:
+def disk_mounts(mountinfo: str, previous_mounts: Iterable[Mount] = ()) -> Iterator[Mount]:
     """Yield the mounts of disks in the order in which they were mounted; a later one may hide an earlier one at the
     same mount point.
 
     `previous_mounts` is the result of the previous call.
     """
-    by_source: dict[str, list[_Line]] = {}
-    lines = list(_lines(mountinfo))
+    by_source: dict[str, list[_MountinfoLine]] = {}
+    lines = list(_parse_lines(mountinfo))
     for line in lines:
         by_source.setdefault(line.source, []).append(line)
-    previous = {mount.number: mount for mount in before}
-    own_reason_ids = _with_own_reason(lines, previous)
-    failed = {source for source, mounts in by_source.items() if _has_failed(mounts, own_reason_ids)}
+    previous_by_id = {mount.mount_id: mount for mount in previous_mounts}
+    independent_ids = _independently_read_only_ids(lines, previous_by_id)
+    failed_sources = {source for source, mounts in by_source.items() if _has_failed(mounts, independent_ids)}
     for line in lines:
         yield Mount(
-            number=line.number,
-            place=_unescape(line.fields[4]),
+            mount_id=line.mount_id,
+            mount_point=_unescape(line.fields[4]),
             device=line.fields[2],
-            kind=line.kind,
+            fs_type=line.fs_type,
             source=_unescape(line.source),
-            has_failed=line.source in failed,
-            has_own_reason=line.number in own_reason_ids,
+            has_failed=line.source in failed_sources,
+            is_independently_read_only=line.mount_id in independent_ids,
         )
 
 
-class _Line(NamedTuple):
+class _MountinfoLine(NamedTuple):
     """A line of mountinfo."""
 
     fields: list[str]  # The fields before the dash.
-    kind: str
+    fs_type: str
     source: str
     super_options: list[str]  # The options of the file system itself.
 
     @property
-    def number(self) -> str:
+    def mount_id(self) -> str:
         return self.fields[0]
 
     @property
@@ -75,50 +75,55 @@ class _Line(NamedTuple):
         return "ro" in self.fields[5].split(",")
 
 
-def _lines(mountinfo: str) -> Iterator[_Line]:
+def _parse_lines(mountinfo: str) -> Iterator[_MountinfoLine]:
     for line in mountinfo.split("\n"):  # A mount point may contain other line-ending characters.
         before, _, after = line.partition(" - ")
-        fields, last = before.split(" "), after.split(" ")
-        if len(fields) < 6 or len(last) < 3 or not last[1].startswith("/dev/"):
+        fields, fs_fields = before.split(" "), after.split(" ")
+        if len(fields) < 6 or len(fs_fields) < 3 or not fs_fields[1].startswith("/dev/"):
             continue
-        if last[0] in _ALWAYS_READ_ONLY or last[0].startswith("fuse"):
+        if fs_fields[0] in _ALWAYS_READ_ONLY or fs_fields[0].startswith("fuse"):
             continue
-        yield _Line(fields, last[0], last[1], last[2].split(","))
+        yield _MountinfoLine(fields, fs_fields[0], fs_fields[1], fs_fields[2].split(","))
 
 
-def _with_own_reason(lines: Iterable[_Line], previous: Mapping[str, Mount]) -> set[str]:
-    """Return the IDs of the mounts that are read-only for a reason of their own, and not because their file system is.
-    """
+def _independently_read_only_ids(lines: Iterable[_MountinfoLine], previous: Mapping[str, Mount]) -> set[str]:
+    """Return the IDs of the mounts that are read-only for a reason of their own, and not because their file system is."""
     sources = {mount.source for mount in previous.values()}
 
-    def has_own_reason(line: _Line) -> bool:
+    def is_independent(line: _MountinfoLine) -> bool:
         if "ro" not in line.super_options:
             return True
-        return previous[line.number].has_own_reason if line.number in previous else _unescape(line.source) in sources
+        return (
+            previous[line.mount_id].is_independently_read_only
+            if line.mount_id in previous
+            else _unescape(line.source) in sources
+        )
 
-    return {entry.number for entry in lines if entry.is_read_only and has_own_reason(entry)}
+    return {entry.mount_id for entry in lines if entry.is_read_only and is_independent(entry)}
 
 
-def _has_failed(mounts: Sequence[_Line], own_reason_ids: Container[str]) -> bool:
+def _has_failed(mounts: Sequence[_MountinfoLine], independent_ids: Container[str]) -> bool:
     """Return whether an error has broken a file system, or made it read-only.
 
     `mounts` are all mounts of one file system. `independent_ids` are those that are read-only for a reason of their
     own; in the first sample none is known. A subdirectory that is mounted read-only beside the whole file system, as
     for a container, is never taken as a sign that an administrator made the file system read-only.
     """
-    if any(not _BROKEN.isdisjoint(mount.super_options) for mount in mounts):
+    if any(not _ERROR_OPTIONS.isdisjoint(mount.super_options) for mount in mounts):
         return True
     if not any("ro" in mount.super_options for mount in mounts):
         return False
-    writable = {mount.fields[3] for mount in mounts if not mount.is_read_only}
-    read_only = {mount.fields[3] for mount in mounts if mount.is_read_only and mount.number not in own_reason_ids}
-    return bool(writable) and all(any(_is_below(part, top) for top in writable) for part in read_only)
+    writable_roots = {mount.fields[3] for mount in mounts if not mount.is_read_only}
+    read_only_roots = {
+        mount.fields[3] for mount in mounts if mount.is_read_only and mount.mount_id not in independent_ids
+    }
+    return bool(writable_roots) and all(any(_is_below(part, top) for top in writable_roots) for part in read_only_roots)
 
 
 def mount_of(mounts: list[Mount], path: str) -> Mount | None:
     """Return the mount that contains a path."""
-    candidates = [mount for mount in mounts if path == mount.place or _is_below(path, mount.place)]
-    return max(enumerate(candidates), key=lambda pair: (len(pair[1].place), pair[0]))[1] if candidates else None
+    candidates = [mount for mount in mounts if path == mount.mount_point or _is_below(path, mount.mount_point)]
+    return max(enumerate(candidates), key=lambda pair: (len(pair[1].mount_point), pair[0]))[1] if candidates else None
 
 
 def _is_below(path: str, directory: str) -> bool:
@@ -127,6 +132,6 @@ def _is_below(path: str, directory: str) -> bool:
 
 def _unescape(text: str) -> str:
     """Unescape a field of mountinfo. The kernel writes spaces and some other characters in octal."""
-    for code, character in _ESCAPED:
+    for code, character in _OCTAL_ESCAPES:
         text = text.replace(code, character)
     return text

@@ -11,11 +11,11 @@ import msgspec
 # both directions. Source: RFC 792, RFC 4443 section 4.
 
 PAYLOAD_BYTES = 24
-_HEADER = 8
+_ICMP_HEADER_BYTES = 8
 _IP_HEADER_MIN = 20
-_ICMP = 1
-_REQUEST = {4: 8, 6: 128}
-_REPLY = {4: 0, 6: 129}
+_PROTOCOL_ICMP = 1
+_ECHO_REQUEST_TYPES = {4: 8, 6: 128}
+_ECHO_REPLY_TYPES = {4: 0, 6: 129}
 
 
 class EchoReply(msgspec.Struct, frozen=True, kw_only=True):
@@ -26,10 +26,10 @@ class EchoReply(msgspec.Struct, frozen=True, kw_only=True):
 
 def echo_request(version: int, identifier: int, sequence: int, payload: bytes) -> bytes:
     """Return an echo request for IP `version` 4 or 6. The numbers are taken modulo 65,536."""
-    head = bytes((_REQUEST[version], 0))
+    head = bytes((_ECHO_REQUEST_TYPES[version], 0))
     rest = (identifier & 0xFFFF).to_bytes(2, "big") + (sequence & 0xFFFF).to_bytes(2, "big") + payload
-    check = checksum(head + b"\0\0" + rest) if version == 4 else 0
-    return head + check.to_bytes(2, "big") + rest
+    checksum_value = checksum(head + b"\0\0" + rest) if version == 4 else 0
+    return head + checksum_value.to_bytes(2, "big") + rest
 
 
 def parse_echo_reply(version: int, packet: bytes, *, has_ip_header: bool = False) -> EchoReply | None:
@@ -37,11 +37,11 @@ def parse_echo_reply(version: int, packet: bytes, *, has_ip_header: bool = False
     socket.
     """
     if has_ip_header:
-        stripped = _without_ip_header(packet)
-        if stripped is None:
+        icmp_packet = _without_ip_header(packet)
+        if icmp_packet is None:
             return None
-        packet = stripped
-    if len(packet) < _HEADER or packet[0] != _REPLY[version] or packet[1] != 0:
+        packet = icmp_packet
+    if len(packet) < _ICMP_HEADER_BYTES or packet[0] != _ECHO_REPLY_TYPES[version] or packet[1] != 0:
         return None
     if version == 4 and checksum(packet) != 0:
         return None
@@ -62,7 +62,7 @@ def checksum(data: bytes) -> int:
 
 
 def _without_ip_header(packet: bytes) -> bytes | None:
-    if len(packet) < _IP_HEADER_MIN or packet[0] >> 4 != 4 or packet[9] != _ICMP:
+    if len(packet) < _IP_HEADER_MIN or packet[0] >> 4 != 4 or packet[9] != _PROTOCOL_ICMP:
         return None
     length = (packet[0] & 0x0F) * 4
     if length < _IP_HEADER_MIN or len(packet) < length:
@@ -82,7 +82,7 @@ HOP_LIMIT = 255  # A Neighbour Discovery packet with a lower hop limit was route
 # The types of Ethernet and IPv4, and the lengths of their addresses.
 _ARP_HEAD = bytes.fromhex("0001 0800 06 04")
 _ARP_BYTES = 28
-_ETHERNET = 14
+_ETHERNET_HEADER_BYTES = 14
 _SOLICITATION, _ADVERTISEMENT = 135, 136
 _SOURCE_LINK, _TARGET_LINK = 1, 2
 _OPTIONS_MAX = 16
@@ -96,7 +96,7 @@ class AddressHolder(msgspec.Struct, frozen=True, kw_only=True):
     is_reply: bool = True  # It replied. Otherwise it sent an announcement or a request.
 
 
-def mac_text(mac: bytes) -> str:
+def format_mac(mac: bytes) -> str:
     return mac.hex(":")
 
 
@@ -108,14 +108,14 @@ def arp_request(own_mac: bytes, own_address: str, target: str) -> bytes:
 
 def parse_arp(frame: bytes) -> AddressHolder | None:
     """Return the sender's claim to an address, or None if the frame is not ARP for Ethernet and IPv4, or is a probe."""
-    if len(frame) < _ETHERNET + _ARP_BYTES or int.from_bytes(frame[12:14], "big") != ETHERTYPE_ARP:
+    if len(frame) < _ETHERNET_HEADER_BYTES + _ARP_BYTES or int.from_bytes(frame[12:14], "big") != ETHERTYPE_ARP:
         return None
-    body = frame[_ETHERNET : _ETHERNET + _ARP_BYTES]
+    body = frame[_ETHERNET_HEADER_BYTES : _ETHERNET_HEADER_BYTES + _ARP_BYTES]
     operation = int.from_bytes(body[6:8], "big")
     mac, address = body[8:14], body[14:18]
     if body[:6] != _ARP_HEAD or operation not in (1, 2) or not any(address) or not _is_unicast(mac):
         return None
-    return AddressHolder(address=str(IPv4Address(address)), mac=mac_text(mac), is_reply=operation == 2)
+    return AddressHolder(address=str(IPv4Address(address)), mac=format_mac(mac), is_reply=operation == 2)
 
 
 def solicitation(own_mac: bytes, target: str) -> bytes:
@@ -144,7 +144,7 @@ def parse_advertisement(message: bytes, hop_limit: int) -> AddressHolder | None:
         size = message[offset + 1] * 8
         if message[offset] == _TARGET_LINK and size == 8:
             mac = message[offset + 2 : offset + 8]
-            return AddressHolder(address=str(target), mac=mac_text(mac)) if _is_unicast(mac) else None
+            return AddressHolder(address=str(target), mac=format_mac(mac)) if _is_unicast(mac) else None
         offset += size
     return None
 

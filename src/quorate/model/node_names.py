@@ -23,9 +23,9 @@ def is_same_name(first: str, second: str) -> bool:
     return first == second or first.lower() == second.lower()
 
 
-def canonical_name(name: str, known: Iterable[str]) -> str:
+def canonical_name(name: str, known_names: Iterable[str]) -> str:
     """Return the name as it is spelled among the known nodes, or unchanged if it is not one of them."""
-    names = tuple(known)
+    names = tuple(known_names)
     return name if name in names else next((candidate for candidate in names if is_same_name(candidate, name)), name)
 
 

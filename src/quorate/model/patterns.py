@@ -11,7 +11,7 @@ from typing import Any, AnyStr, cast
 _METHODS = ("findall", "finditer", "fullmatch", "match", "search", "split", "sub")
 
 
-class _Pattern:
+class _LazyPattern:
     """A proxy for a compiled expression. The first use fills the slots with the expression's bound methods, so later
     uses have no overhead.
     """
@@ -35,4 +35,4 @@ def lazy_pattern(text: AnyStr, flags: int = 0) -> re.Pattern[AnyStr]:
     """Return a regular expression that is compiled on first use, for module constants. A syntax error in `text` is
     raised only then.
     """
-    return cast("re.Pattern[AnyStr]", _Pattern(text, flags))
+    return cast("re.Pattern[AnyStr]", _LazyPattern(text, flags))

@@ -20,14 +20,16 @@ def summarize_promises(promises: Sequence[NodePromise]) -> tuple[Sentence, ...]:
     groups: list[tuple[Sentence, list[str]]] = []
     for entry in promises:
         description = describe_promise(entry.promise)
-        if (nodes := next((names for known, names in groups if known == description), None)) is None:
+        if (
+            nodes := next((names for group_description, names in groups if group_description == description), None)
+        ) is None:
             groups.append((description, [entry.node]))
         else:
             nodes.append(entry.node)
-    sentences = [_format_group(description, nodes, is_all=len(groups) == 1) for description, nodes in groups]
+    messages = [_format_group(description, nodes, is_all=len(groups) == 1) for description, nodes in groups]
     if any(entry.promise.off_ms for entry in promises):
-        sentences[-1] = say("promise.with-pause", promises=sentences[-1])
-    return tuple(sentences)
+        messages[-1] = say("promise.with-pause", promises=messages[-1])
+    return tuple(messages)
 
 
 def _format_group(description: Sentence, nodes: Sequence[str], *, is_all: bool) -> Sentence:

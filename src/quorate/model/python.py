@@ -37,12 +37,12 @@ def module(name: str, *arguments: str) -> list[str]:
     return [sys.executable, interpreter_options(), _build.pinned_copy() or "-m", name, *arguments]
 
 
-def command(*arguments: str) -> list[str]:
+def command_argv(*arguments: str) -> list[str]:
     """Return the command line that runs `quorate ARGUMENTS` in a new process. Lower layers reach a subcommand only this way."""
     return module(_COMMAND, *arguments)
 
 
-def installed_command(*arguments: str) -> list[str]:
+def installed_command_argv(*arguments: str) -> list[str]:
     """Return the command line that runs `quorate ARGUMENTS` from the build that is installed now."""
     return [sys.executable, interpreter_options(), "-m", _COMMAND, *arguments]
 

@@ -24,7 +24,7 @@ class Fact(msgspec.Struct, frozen=True, array_like=True):
     kind: str  # the type of fact
     name: str  # the thing that the fact is about
     value: str = ""  # "" if there is none
-    by: str = ""  # the parameter or file that refers to the thing
+    referenced_by: str = msgspec.field(default="", name="by")  # the parameter or file that refers to the thing
 
 
 class CouldStart(msgspec.Struct, frozen=True, kw_only=True, tag="could-start"):
@@ -42,7 +42,9 @@ class PrimitiveReport(msgspec.Struct, frozen=True, kw_only=True):
 
     facts: tuple[Fact, ...] = ()
     is_active: bool = False  # the primitive runs on the node
-    unseen: tuple[Said, ...] = ()  # what could not be inspected, with the reason
+    not_inspected: tuple[Said, ...] = msgspec.field(
+        default=(), name="unseen"
+    )  # what could not be inspected, with the reason
 
 
 class Readiness(msgspec.Struct, frozen=True, kw_only=True):

@@ -185,5 +185,5 @@ class Diagnostic(msgspec.Struct, frozen=True, kw_only=True):
     def said(self) -> Said:
         """Return the complete localized message: the location, the problem and the remedy."""
         location = self.place.said
-        located = say("flaws.at", place=location, problem=self.what) if location else self.what
-        return say("flaws.with-remedy", problem=located, remedy=self.remedy) if self.remedy else located
+        located_problem = say("flaws.at", place=location, problem=self.what) if location else self.what
+        return say("flaws.with-remedy", problem=located_problem, remedy=self.remedy) if self.remedy else located_problem

@@ -106,7 +106,7 @@ class Secret(msgspec.Struct, frozen=True, kw_only=True):
         return self.resource, self.parameter
 
 
-def next_version(known: Iterable[int], wall_ns: int) -> int:
+def next_version(known_versions: Iterable[int], wall_ns: int) -> int:
     """Return the version of a change that follows the `known_versions` of a secret, whatever the clock says.
 
     This is a hybrid logical clock. The wall time is only a floor: it orders changes that could not know of each other,
@@ -114,7 +114,7 @@ def next_version(known: Iterable[int], wall_ns: int) -> int:
     time, which some file systems round. The clock's fraction of a second keeps two simultaneous changes from getting
     the same version.
     """
-    return max([wall_ns, *(version + SECOND + wall_ns % SECOND for version in known)])
+    return max([wall_ns, *(version + SECOND + wall_ns % SECOND for version in known_versions)])
 
 
 def validate_secret(secret: Secret) -> Sentence | None:

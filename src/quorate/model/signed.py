@@ -24,7 +24,7 @@ def sign(value: msgspec.Struct, key: str, purpose: str) -> str:
     return f"{body}.{signature(body, key, purpose)}"
 
 
-def read(text: str, kind: type[Kind], key: str, purpose: str) -> Kind | None:
+def verify_and_decode(text: str, kind: type[Kind], key: str, purpose: str) -> Kind | None:
     """Return the value in a signed text.
 
     Return None if it was not signed with this key for this purpose, or if it comes from an incompatible release.

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from lxml import etree
 
 # OCF monitor exit codes; the second of each pair is for promoted instances
-FINE, DEGRADED = ("0", "8"), ("190", "191")
+HEALTHY_CODES, DEGRADED_CODES = ("0", "8"), ("190", "191")
 Element = etree._Element
 
 
@@ -22,8 +22,12 @@ def degraded_reason(root: Element, resource: str, node_id: str = "") -> str | No
     results = [result for state in states for result in _monitor_results(state, resource)]
     if not results:
         return None
-    last = max(results, key=_recency)
-    return "" if last.get("rc-code") in FINE else last.get("exit-reason") or f"{resource} runs, and is not whole"
+    latest_result = max(results, key=_recency)
+    return (
+        ""
+        if latest_result.get("rc-code") in HEALTHY_CODES
+        else latest_result.get("exit-reason") or f"{resource} runs, and is not whole"
+    )
 
 
 def _monitor_results(state: Element, resource: str) -> Iterator[Element]:
@@ -31,13 +35,13 @@ def _monitor_results(state: Element, resource: str) -> Iterator[Element]:
     for entry in state.iterfind("lrm/lrm_resources/lrm_resource"):
         if (entry.get("id") or "").partition(":")[0] != resource:
             continue
-        stopped = max((_recency(stop) for stop in entry if stop.get("operation") == "stop"), default=(-1, 0))
+        last_stop = max((_recency(stop) for stop in entry if stop.get("operation") == "stop"), default=(-1, 0))
         for operation in entry:
             is_recurring_monitor = operation.get("operation") == "monitor" and operation.get("interval", "0") != "0"
             if (
                 is_recurring_monitor
-                and operation.get("rc-code") in (*FINE, *DEGRADED)
-                and _recency(operation) > stopped
+                and operation.get("rc-code") in (*HEALTHY_CODES, *DEGRADED_CODES)
+                and _recency(operation) > last_stop
             ):
                 yield operation
 

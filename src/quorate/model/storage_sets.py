@@ -19,16 +19,16 @@ from collections.abc import Iterator, Mapping
 import msgspec
 from lxml import etree
 
-from .cib.nvpairs import written_parameters
-from .values import score
+from .cib.nvpairs import literal_parameters
+from .values import score_or_zero
 
 Element = etree._Element
 # agent types
-RAID, FRONT, PORT, ETHMONITOR, MIRROR = "makeRAID", "VolumeFront", "NetworkPort", "ethmonitor", "drbd"
+RAID, VOLUME_FRONT, PORT, ETHMONITOR, MIRROR = "makeRAID", "VolumeFront", "NetworkPort", "ethmonitor", "drbd"
 MOUNT, NFS_EXPORT, NFS_KEEPER, ADDRESS = "Filesystem", "exportfs", "NfsClients", "IPaddr2"
-MOVE = "cli-"  # the id prefix of constraints from `crm resource move` and `ban`
-_PROVIDERS = {RAID: "heartbeat", FRONT: "quorate", PORT: "quorate", ETHMONITOR: "heartbeat"}
-_ATTRIBUTES = {PORT: "port", ETHMONITOR: "ethmonitor"}  # the prefix of each agent's default attribute name
+MOVE_PREFIX = "cli-"  # the id prefix of constraints from `crm resource move` and `ban`
+_PROVIDERS = {RAID: "heartbeat", VOLUME_FRONT: "quorate", PORT: "quorate", ETHMONITOR: "heartbeat"}
+_PORT_ATTRIBUTE_PREFIXES = {PORT: "port", ETHMONITOR: "ethmonitor"}  # the prefix of each agent's default attribute name
 _CLONES = ("clone", "master")
 
 
@@ -54,7 +54,9 @@ class Share(msgspec.Struct, frozen=True, kw_only=True):
     group: str
     clients: str = ""  # the clients that may mount it
     addresses: tuple[str, ...] = ()  # the group's virtual IP resources, which clients connect to
-    keeper: str = ""  # the resource that carries open files and locks across a failover; "" if there is none
+    nfs_state_resource: str = (
+        ""  # the resource that carries open files and locks across a failover; "" if there is none
+    )
 
 
 class Port(msgspec.Struct, frozen=True, kw_only=True):
@@ -92,7 +94,7 @@ class Storage(msgspec.Struct, frozen=True, kw_only=True):
 
     sets: tuple[StorageSet, ...] = ()
     controllers: Mapping[str, str] = {}  # for each node, the resource that claims its disks when it is dead
-    monitored: tuple[Port, ...] = ()  # all monitored ports
+    monitored_ports: tuple[Port, ...] = ()  # all monitored ports
 
     def find_set(self, name: str) -> StorageSet | None:
         """Return the set with this name or resource id, or None."""
@@ -104,12 +106,15 @@ class Storage(msgspec.Struct, frozen=True, kw_only=True):
 def storage_of(root: Element) -> Storage:
     """Return the storage sets that the `cib` element `root` describes. The result is empty if there are none."""
     primitives = list(root.iterfind("configuration/resources//primitive"))
-    if not any(primitive.get("type") in (RAID, *_ATTRIBUTES) or primitive.get("template") for primitive in primitives):
+    if not any(
+        primitive.get("type") in (RAID, *_PORT_ATTRIBUTE_PREFIXES) or primitive.get("template")
+        for primitive in primitives
+    ):
         return Storage()
     templates = {template.get("id"): template for template in root.iterfind("configuration/resources/template")}
     with_templates = [(primitive, templates.get(primitive.get("template"))) for primitive in primitives]
     raids = [
-        (primitive.get("id", ""), written_parameters(primitive, template))
+        (primitive.get("id", ""), literal_parameters(primitive, template))
         for primitive, template in with_templates
         if is_agent(primitive, template, RAID)
     ]
@@ -118,7 +123,7 @@ def storage_of(root: Element) -> Storage:
     locations = [
         location
         for location in root.iterfind("configuration/constraints/rsc_location")
-        if not location.get("id", "").startswith(MOVE)
+        if not location.get("id", "").startswith(MOVE_PREFIX)
     ]
     return Storage(
         sets=tuple(
@@ -127,7 +132,7 @@ def storage_of(root: Element) -> Storage:
                 resource=resource,
                 disks=tuple(parameters.get("disks", "").replace(",", " ").split()),
                 journal=parameters.get("journal", ""),
-                home=_home([location for location in locations if _applies_to(location, resource)]),
+                home=_home_node([location for location in locations if _applies_to(location, resource)]),
                 ports=_required_ports([location for location in locations if _applies_to(location, resource)], ports),
                 volumes=tuple(volume for owner, volume in volumes if owner == parameters["set"]),
                 shares=tuple(_shares(root, parameters["set"])),
@@ -140,7 +145,7 @@ def storage_of(root: Element) -> Storage:
             for resource, parameters in raids
             if parameters.get("controller") and not parameters.get("set")
         },
-        monitored=tuple(ports.values()),
+        monitored_ports=tuple(ports.values()),
     )
 
 
@@ -152,8 +157,8 @@ def is_agent(primitive: Element, template: Element | None, kind: str) -> bool:
 def _find_volumes(with_templates: list[tuple[Element, Element | None]]) -> Iterator[tuple[str, Volume]]:
     """Yield each volume together with the name of its set."""
     for primitive, template in with_templates:
-        if is_agent(primitive, template, FRONT):
-            parameters = written_parameters(primitive, template)
+        if is_agent(primitive, template, VOLUME_FRONT):
+            parameters = literal_parameters(primitive, template)
             clone = next((ancestor.get("id", "") for ancestor in primitive.iterancestors(*_CLONES)), "")
             name = parameters.get("volume", "")
             yield (
@@ -175,7 +180,7 @@ def _shares(root: Element, name: str) -> Iterator[Share]:
     prefixes = (f"/dev/mapper/v{name}-", f"/dev/v{name}/")
     for group in root.iterfind("configuration/resources//group"):
         members = [
-            (primitive.get("id") or "", primitive.get("type"), written_parameters(primitive))
+            (primitive.get("id") or "", primitive.get("type"), literal_parameters(primitive))
             for primitive in group.iterchildren("primitive")
         ]
         exports = {
@@ -198,7 +203,7 @@ def _shares(root: Element, name: str) -> Iterator[Share]:
                     group=group.get("id") or "",
                     clients=clients,
                     addresses=addresses,
-                    keeper=nfs_state_resource,
+                    nfs_state_resource=nfs_state_resource,
                 )
 
 
@@ -207,9 +212,14 @@ def _ports(with_templates: list[tuple[Element, Element | None]]) -> dict[str, Po
     ports: dict[str, Port] = {}
     for primitive, template in with_templates:
         if prefix := next(
-            (default_prefix for kind, default_prefix in _ATTRIBUTES.items() if is_agent(primitive, template, kind)), ""
+            (
+                default_prefix
+                for kind, default_prefix in _PORT_ATTRIBUTE_PREFIXES.items()
+                if is_agent(primitive, template, kind)
+            ),
+            "",
         ):
-            parameters = written_parameters(primitive, template)
+            parameters = literal_parameters(primitive, template)
             interface = parameters.get("interface", "")
             attribute = parameters.get("name") or f"{prefix}-{interface}"
             ports[attribute] = Port(interface=interface, attribute=attribute, monitor=primitive.get("id", ""))
@@ -222,10 +232,10 @@ def _applies_to(location: Element, resource: str) -> bool:
     )
 
 
-def _home(locations: list[Element]) -> str:
+def _home_node(locations: list[Element]) -> str:
     """Return the node with the highest positive score, from a plain location constraint or a rule on the node name."""
     preferences = [
-        (score(location.get("score") or "0"), location.get("node") or "")
+        (score_or_zero(location.get("score") or "0"), location.get("node") or "")
         for location in locations
         if location.get("node")
     ]
@@ -235,9 +245,9 @@ def _home(locations: list[Element]) -> str:
             "#uname",
             "eq",
         ):
-            preferences.append((score(rule.get("score") or "0"), expressions[0].get("value") or ""))
-    best = max((value for value, _ in preferences), default=0)
-    return next(node for value, node in preferences if value == best) if best > 0 else ""
+            preferences.append((score_or_zero(rule.get("score") or "0"), expressions[0].get("value") or ""))
+    best_score = max((value for value, _ in preferences), default=0)
+    return next(node for value, node in preferences if value == best_score) if best_score > 0 else ""
 
 
 def _required_ports(locations: list[Element], ports: Mapping[str, Port]) -> tuple[Port, ...]:
@@ -245,7 +255,7 @@ def _required_ports(locations: list[Element], ports: Mapping[str, Port]) -> tupl
     return tuple(ports[name] for name in dict.fromkeys(names) if name in ports)
 
 
-def strict_name(text: str) -> str:
+def iscsi_name(text: str) -> str:
     """Return the text in the form allowed in an iSCSI name (RFC 3722).
 
     Initiators write names in lower case, and LIO compares target names exactly.

@@ -21,7 +21,7 @@ from .zones import UTC, LocalTime, Zone, fixed_zone, zone_of
 
 EPOCH_DAY = datetime.date(1970, 1, 1).toordinal()
 DAY = 86_400
-_FIRST, _END = (
+_MOMENT_MIN, _MOMENT_END = (
     (datetime.date(year, 1, 1).toordinal() - EPOCH_DAY) * DAY for year in (2, 9999)
 )  # leaves room for adding a zone offset
 INTERVAL_MS_MAX = 100 * 365 * DAY * 1000  # now plus this interval still fits into 64 bits of nanoseconds
@@ -151,8 +151,8 @@ def parse_zoned(text: str, now: int | None = None, zone: Zone | None = None) -> 
         return 0, UTC
     for separator in ("T", " "):
         if separator in text and not text.startswith("T"):
-            day, _, clock = text.partition(separator)
-            return _moment_on_day(day_seconds(_parse_day(day)), clock, zone)
+            day, _, time_text = text.partition(separator)
+            return _moment_on_day(day_seconds(_parse_day(day)), time_text, zone)
     if text.startswith("T") or (":" in text and now is not None):
         today = 0 if now is None else now + zone.offset(now)
         return _moment_on_day(today - today % DAY, text.removeprefix("T"), zone)
@@ -163,12 +163,12 @@ def parse_rule_time(text: str, now: LocalTime) -> LocalTime:
     """Parse a time at which a user wants rules to be evaluated. Its local time is the one in the text. Raises
     ValueError.
     """
-    moment, clock = parse_zoned(text, now)
-    return LocalTime(moment, now.zone, clock)
+    moment, text_zone = parse_zoned(text, now)
+    return LocalTime(moment, now.zone, text_zone)
 
 
-def _moment_on_day(day: int, clock: str, zone: Zone) -> tuple[int, Zone]:
-    seconds, offset = _parse_time(clock)
+def _moment_on_day(day: int, time_text: str, zone: Zone) -> tuple[int, Zone]:
+    seconds, offset = _parse_time(time_text)
     if offset is None:
         return zone.moment(day + seconds), zone
     return day + seconds - offset, fixed_zone(offset)
@@ -206,9 +206,9 @@ def add_months(day: datetime.date, months: int) -> datetime.date:
     total = day.year * 12 + day.month - 1 + months
     year, month = divmod(total, 12)
     month += 1
-    following = datetime.date(year + (month == 12), month % 12 + 1, 1)
-    last = (following - datetime.timedelta(days=1)).day
-    return datetime.date(year, month, min(day.day, last))
+    next_month_start = datetime.date(year + (month == 12), month % 12 + 1, 1)
+    days_in_month = (next_month_start - datetime.timedelta(days=1)).day
+    return datetime.date(year, month, min(day.day, days_in_month))
 
 
 def add_duration(moment: int, span: Duration) -> int:
@@ -231,7 +231,7 @@ def add_duration(moment: int, span: Duration) -> int:
         + span.minutes * 60
         + span.seconds
     )
-    if not _FIRST <= result < _END:
+    if not _MOMENT_MIN <= result < _MOMENT_END:
         raise SaidError(say("values.beyond-calendar"))
     return result
 
@@ -314,7 +314,7 @@ def clamp_to_calendar(moment: float) -> float:
     """Clamp a moment to the range of the calendar. External data may hold values outside it, which cannot be shown as
     dates.
     """
-    return max(_FIRST, min(_END, moment))
+    return max(_MOMENT_MIN, min(_MOMENT_END, moment))
 
 
 def format_utc_moment(moment: int) -> str:

@@ -18,8 +18,8 @@ from quorate.model.sentences import Said
 from quorate.model.untrusted import decode_attribute
 
 RESULT_ATTRIBUTE: Final = "quorate-update"  # the node attribute that holds the `OrderResult`
-STEP: Final = "update:"  # the id prefix of the changes that an update makes
-EARLIER_MAX = 12  # How many finished runs are kept.
+CHANGE_ID_PREFIX: Final = "update:"  # the id prefix of the changes that an update makes
+FINISHED_RUNS_MAX = 12  # How many finished runs are kept.
 STOPS_MAX = 5  # How many stop reasons are kept per run.
 LISTED_MAX = 300  # packages listed in one result
 TEXT_MAX = 600  # characters of a problem or a note
@@ -38,7 +38,7 @@ class UpdateStep(enum.Enum):
     FETCHING = "fetching"  # each node downloads
     WAITING = "waiting"  # Waiting for the time window, and for the cluster to be idle.
     CLEARING = "clearing"  # the node asks whether the cluster can do without it
-    EMPTYING = "emptying"  # services move off the node
+    DRAINING = "emptying"  # services move off the node
     INSTALLING = "installing"  # the node leaves, installs, reboots, and joins
     CHECKING = "checking"  # The node checks whether it could start the services.
     RETURNING = "returning"
@@ -53,7 +53,7 @@ class UpdateStep(enum.Enum):
 ALL_NODE_STEPS = (UpdateStep.SURVEYING, UpdateStep.FETCHING)
 PER_NODE_STEPS = (
     UpdateStep.CLEARING,
-    UpdateStep.EMPTYING,
+    UpdateStep.DRAINING,
     UpdateStep.INSTALLING,
     UpdateStep.CHECKING,
     UpdateStep.RETURNING,
@@ -68,12 +68,16 @@ class Options(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     reboot: Reboot = "when-needed"
     program: tuple[str, ...] = ()  # a command to run instead of the package manager
     check: tuple[str, ...] = ()  # The user's command that checks a node after its update.
-    between: tuple[int, int] | None = None  # the time window in minutes of the day, by the DC's clock
+    window: tuple[int, int] | None = msgspec.field(
+        default=None, name="between"
+    )  # the time window in minutes of the day, by the DC's clock
     hold_after: int = 0
     timeout_s: int = 1800  # for each step
     watch_s: int = 30
     may_stop: tuple[str, ...] = ()  # primitives that need no other node to run on
-    is_drilled: bool = True  # compare the nodes as `quorate drill --check` does
+    checks_readiness: bool = msgspec.field(
+        default=True, name="is_drilled"
+    )  # compare the nodes as `quorate drill --check` does
 
 
 class Turn(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -98,7 +102,7 @@ class UpdateRun(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """One run of an update."""
 
     id: str
-    by: str
+    requested_by: str = msgspec.field(name="by")
     began_at: int
     turns: tuple[Turn, ...]
     options: Options = msgspec.field(default_factory=Options)
@@ -106,17 +110,23 @@ class UpdateRun(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     order: int = 0  # increases with each step, and identifies the order that the nodes execute in it
     step_at: int = 0
     node: str = ""  # the node whose turn it is
-    emptied: str = ""  # the node that accepts no services
+    drained_node: str = msgspec.field(default="", name="emptied")  # the node that accepts no services
     # The boot ids of all nodes when the turn began. For the node whose turn it is, this is the boot id that its order
     # refers to.
-    boots: dict[str, str] = {}
-    serving: tuple[str, ...] = ()  # the primitives that were running when the turn began
-    doubt: Said = ""  # why the run must stop as soon as the node is back
-    is_agreed: bool = False  # an operator has approved the plan
+    boot_ids: dict[str, str] = msgspec.field(default={}, name="boots")
+    running_primitives: tuple[str, ...] = msgspec.field(
+        default=(), name="serving"
+    )  # the primitives that were running when the turn began
+    pending_stop_reason: Said = msgspec.field(
+        default="", name="doubt"
+    )  # why the run must stop as soon as the node is back
+    is_approved: bool = msgspec.field(default=False, name="is_agreed")  # an operator has approved the plan
     is_fetched: bool = False
     is_ending: bool = False  # the run was abandoned while a node was offline
     has_begun: bool = False  # a node was completed since the start or the last `resume`
-    stops: tuple[Said, ...] = ()  # the reasons for which the run stopped; the last is the current one
+    stop_reasons: tuple[Said, ...] = msgspec.field(
+        default=(), name="stops"
+    )  # the reasons for which the run stopped; the last is the current one
 
     @property
     def key(self) -> str:
@@ -124,7 +134,7 @@ class UpdateRun(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
         return f"{self.id}/{self.order}"
 
     @property
-    def left(self) -> tuple[Turn, ...]:
+    def remaining_turns(self) -> tuple[Turn, ...]:
         return tuple(turn for turn in self.turns if not turn.is_done)
 
     @property
@@ -153,7 +163,7 @@ class Updates(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     request: str = ""  # the id of that change in the log
     run: UpdateRun | None = None
     rebooting: Rebooting | None = None
-    earlier: tuple[UpdateRun, ...] = ()  # finished runs, oldest first
+    finished_runs: tuple[UpdateRun, ...] = msgspec.field(default=(), name="earlier")  # finished runs, oldest first
 
     @property
     def text(self) -> str:
@@ -165,7 +175,7 @@ class Package(msgspec.Struct, frozen=True, array_like=True):
 
     name: str
     version: str
-    former: str = ""
+    installed_version: str = msgspec.field(default="", name="former")
 
 
 class Survey(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -223,7 +233,7 @@ def parse_order_result(text: str | None) -> OrderResult | None:
 
 def _truncate_survey(survey: Survey) -> Survey:
     packages = (
-        Package(*(text[:_NAME_MAX] for text in (package.name, package.version, package.former)))
+        Package(*(text[:_NAME_MAX] for text in (package.name, package.version, package.installed_version)))
         for package in survey.packages[:LISTED_MAX]
     )
     return Survey(
@@ -237,10 +247,10 @@ def _truncate_survey(survey: Survey) -> Survey:
 
 def has_work(survey: Survey, options: Options) -> bool:
     """Return whether the node has anything to install or must reboot, so that its services have to be moved off."""
-    reboots = options.reboot == "always" or (options.reboot == "when-needed" and bool(survey.reboot))
-    return bool(survey.count or options.program) or reboots
+    needs_reboot = options.reboot == "always" or (options.reboot == "when-needed" and bool(survey.reboot))
+    return bool(survey.count or options.program) or needs_reboot
 
 
-def format_window(between: tuple[int, int]) -> str:
+def format_window(window: tuple[int, int]) -> str:
     """Format a daily time window in the syntax of `--between`."""
-    return "-".join(f"{minute // 60:02}:{minute % 60:02}" for minute in between)
+    return "-".join(f"{minute // 60:02}:{minute % 60:02}" for minute in window)

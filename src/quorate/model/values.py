@@ -88,14 +88,14 @@ def expand_score(old: str | None, name: str, value: str) -> str:
     if rest == "++":
         offset = 1
     elif rest.startswith("+=") and rest[2:]:
-        offset = score(rest[2:])
+        offset = score_or_zero(rest[2:])
     else:
         return value
-    total = score(old or "0") + offset
+    total = score_or_zero(old or "0") + offset
     return str(clamp(total))
 
 
-def score(text: str) -> int:
+def score_or_zero(text: str) -> int:
     """Return the numeric value of a score. As in Pacemaker, invalid text counts as 0."""
     keywords = {
         "INFINITY": INFINITY,

@@ -15,7 +15,7 @@ import msgspec
 from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import Said, say, with_remedy
 
-FILES = ("identity", "min_timeout", "max_timeout", "nowayout")
+SYSFS_FILES = ("identity", "min_timeout", "max_timeout", "nowayout")
 FILE_BYTES_MAX = 256
 SOFTDOG = "Software Watchdog"  # the identity of the module softdog
 _LOGGED_NOBOOT = lazy_pattern(r"(?:softdog|Software Watchdog)[^\n]*initialized[^\n]*soft_noboot=(-?\d+)")
@@ -27,9 +27,9 @@ class DriverLimits(msgspec.Struct, frozen=True, kw_only=True):
     """The capabilities of a watchdog driver. All fields are 0 or empty if the kernel reports nothing."""
 
     identity: str = ""
-    least_s: int = 0
-    most_s: int = 0  # 0 means no limit.
-    is_for_good: bool = False  # Once armed, it cannot be disarmed.
+    min_timeout_s: int = 0
+    max_timeout_s: int = 0  # 0 means no limit.
+    is_nowayout: bool = False  # Once armed, it cannot be disarmed.
 
     @property
     def identity_suffix(self) -> str:
@@ -44,32 +44,34 @@ def sysfs_directory(major: int, minor: int) -> str:
 def parse_limits(files: Mapping[str, str]) -> DriverLimits:
     """Return the driver's capabilities from the contents of its sysfs files. Missing or invalid files are ignored."""
 
-    def number(name: str) -> int:
+    def read_number(name: str) -> int:
         text = files.get(name, "").strip()
         return int(text) if text.isascii() and text.isdecimal() else 0
 
     return DriverLimits(
         identity=files.get("identity", "").strip(),
-        least_s=number("min_timeout"),
-        most_s=number("max_timeout"),
-        is_for_good=number("nowayout") == 1,
+        min_timeout_s=read_number("min_timeout"),
+        max_timeout_s=read_number("max_timeout"),
+        is_nowayout=read_number("nowayout") == 1,
     )
 
 
-def seconds(timeout_ms: int) -> int:
+def whole_seconds(timeout_ms: int) -> int:
     """Return a timeout in whole seconds, rounded up, because drivers count in whole seconds."""
     return -(-timeout_ms // 1000)
 
 
 def timeout_problem(limits: DriverLimits, timeout_ms: int) -> Said:
     """Return why the watchdog cannot be armed with this timeout, with the remedy, or "" if it can."""
-    timeout_s = seconds(timeout_ms)
-    if timeout_s < limits.least_s:
+    timeout_s = whole_seconds(timeout_ms)
+    if timeout_s < limits.min_timeout_s:
         return _with_timeout_remedy(
-            say("watchdog.time-short", least_s=limits.least_s, wanted_s=timeout_s), limits.least_s
+            say("watchdog.time-short", least_s=limits.min_timeout_s, wanted_s=timeout_s), limits.min_timeout_s
         )
-    if limits.most_s and timeout_s > limits.most_s:
-        return _with_timeout_remedy(say("watchdog.time-long", most_s=limits.most_s, wanted_s=timeout_s), limits.most_s)
+    if limits.max_timeout_s and timeout_s > limits.max_timeout_s:
+        return _with_timeout_remedy(
+            say("watchdog.time-long", most_s=limits.max_timeout_s, wanted_s=timeout_s), limits.max_timeout_s
+        )
     return ""
 
 
@@ -79,9 +81,9 @@ def _with_timeout_remedy(problem: Said, possible_s: int) -> Said:
 
 def nowayout_problem(limits: DriverLimits, timeout_ms: int) -> Said:
     """Return a warning with a remedy if the watchdog cannot be disarmed, or "" if it can."""
-    if not limits.is_for_good:
+    if not limits.is_nowayout:
         return ""
-    return with_remedy(say("watchdog.not-disarmed", end_s=seconds(timeout_ms)), say("watchdog.let-disarm"))
+    return with_remedy(say("watchdog.not-disarmed", end_s=whole_seconds(timeout_ms)), say("watchdog.let-disarm"))
 
 
 def expiries_to_reset(identity: str) -> int:

@@ -109,24 +109,24 @@ def fixed_zone(offset: int) -> Zone:
     return Zone(name, _footer_only(f"<{name}>{sign}{hours}:{rest // 60:02}:{rest % 60:02}"))
 
 
-def find_zone(variable: str | None, read: Callable[[str], bytes]) -> Zone:
+def find_zone(tz_value: str | None, read_file: Callable[[str], bytes]) -> Zone:
     """Return the zone that the environment variable TZ selects. `tz_value` is its value, or None if it is unset.
 
     `read_file` returns the contents of a file or raises OSError. As in the C library, an invalid value means UTC.
     """
-    text = LOCAL_FILE if variable is None else variable.removeprefix(":")
+    text = LOCAL_FILE if tz_value is None else tz_value.removeprefix(":")
     if not text:
         return UTC
-    name = "local" if variable is None else text
+    name = "local" if tz_value is None else text
     try:
-        data = read(text if text.startswith("/") else f"{DIRECTORY}/{text}")
+        data = read_file(text if text.startswith("/") else f"{DIRECTORY}/{text}")
     except (OSError, ValueError):
         match = _POSIX.match(text)
         if match is None:
             return UTC
         data = _footer_only(text + _DAYLIGHT_RULES if match["daylight"] and not match["rules"] else text)
     try:
-        _rules(data)
+        _zone_info(data)
     except (ValueError, EOFError, IndexError):
         return UTC
     return Zone(name, data)
@@ -141,7 +141,7 @@ def _footer_only(rule: str) -> bytes:
 
 
 @functools.lru_cache(16)
-def _rules(data: bytes) -> ZoneInfo:
+def _zone_info(data: bytes) -> ZoneInfo:
     from zoneinfo import ZoneInfo  # not every process needs it
 
     return ZoneInfo.from_file(io.BytesIO(data))
@@ -152,7 +152,7 @@ def _offset(data: bytes, moment: int) -> int:
     import datetime
 
     try:
-        offset = datetime.datetime.fromtimestamp(moment, _rules(data)).utcoffset()
+        offset = datetime.datetime.fromtimestamp(moment, _zone_info(data)).utcoffset()
     except (OverflowError, ValueError):  # the year is out of range
         return 0
     return 0 if offset is None else round(offset.total_seconds())

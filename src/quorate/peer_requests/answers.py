@@ -32,13 +32,13 @@ REQUEST_SECONDS = 5.0
 class AnswerSocket:
     """The socket on which the peer RPC service accepts answers from the receiver."""
 
-    def __init__(self, manager: Path) -> None:
-        self._manager = manager
+    def __init__(self, manager_socket: Path) -> None:
+        self._manager_socket = manager_socket
         self._connection_count = 0
 
-    async def open(self, run: Path) -> asyncio.Server:
+    async def open(self, run_directory: Path) -> asyncio.Server:
         """Listen in the run directory. Only the receiver's user and root can connect."""
-        path = run / SOCKET
+        path = run_directory / SOCKET
         listener = listen(path, 0o600, backlog=CONNECTIONS_MAX)
         if os.geteuid() == 0:
             os.chown(path, unprivileged.account(answers.USER)[0], -1)
@@ -53,10 +53,12 @@ class AnswerSocket:
                 if ANSWERS_BACKEND.allows(Role.SERVICE, request) and isinstance(
                     request, protocol.AnswerGiven | protocol.AnswerQuery
                 ):
-                    token_only = type(request)(serial=request.serial, token=request.token, client="answers")
+                    sanitized_request = type(request)(serial=request.serial, token=request.token, client="answers")
                     async with asyncio.timeout(MANAGER_SECONDS):
                         writer.write(
-                            frames.frame(await manager_client.ask_raw(self._manager, token_only, REPLY_BYTES_MAX))
+                            frames.frame(
+                                await manager_client.ask_raw(self._manager_socket, sanitized_request, REPLY_BYTES_MAX)
+                            )
                         )
                         await writer.drain()
         except (OSError, asyncio.IncompleteReadError, msgspec.MsgspecError):

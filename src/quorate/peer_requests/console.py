@@ -21,26 +21,29 @@ from quorate.host import clock
 from quorate.host.arbiters import tls
 from quorate.host.places import Places
 from quorate.host.secrets import SecretStore
-from quorate.host.web.certificate import KeyPair, is_due, make
-from quorate.host.web.names import address_of, names_of
+from quorate.host.web.certificate import KeyPair, create_certificate, needs_renewal
+from quorate.host.web.names import console_names, console_url
 from quorate.model.secrets import Secret
 from quorate.model.settings import Settings
 from quorate.model.state.console import (
-    AUTHORITY,
     AUTHORITY_FILE,
-    BOOK,
-    CERTIFICATE,
-    CLOSED,
-    KEYS,
-    SESSIONS,
-    TOKENS,
-    book_of,
+    AUTHORITY_PARAMETER,
+    CERTIFICATE_FILE,
+    KEYS_RESOURCE,
+    REGISTRY_FILE,
+    REVOCATIONS_RESOURCE,
+    SESSION_KEY_PARAMETER,
+    TOKENS_RESOURCE,
+    build_registry,
 )
 
 NODE_CERTIFICATE_FILE = "console.pem"  # In STATE_DIR.
-AUTHORITY_DAYS, AUTHORITY_LEFT_DAYS = 3650, 400  # The validity, and how long before expiry it is renewed.
-DAYS, LEFT_DAYS = 397, 30  # The same for a node's certificate. Some browsers accept no longer validity.
-_SEPARATOR = "-----BEGIN PRIVATE KEY-----"
+AUTHORITY_DAYS, AUTHORITY_RENEWAL_DAYS = 3650, 400  # The validity, and how long before expiry it is renewed.
+CERTIFICATE_DAYS, CERTIFICATE_RENEWAL_DAYS = (
+    397,
+    30,
+)  # The same for a node's certificate. Some browsers accept no longer validity.
+_PEM_KEY_HEADER = "-----BEGIN PRIVATE KEY-----"
 
 
 class ConsoleFiles:
@@ -58,53 +61,74 @@ class ConsoleFiles:
         Raises OSError. Raises TlsError if the administrator's own certificate is unusable, after everything else has
         been written.
         """
-        secrets = [secret for resource in (KEYS, TOKENS, CLOSED) for secret in self._store.of(resource)]
+        secrets = [
+            secret
+            for resource in (KEYS_RESOURCE, TOKENS_RESOURCE, REVOCATIONS_RESOURCE)
+            for secret in self._store.secrets_of(resource)
+        ]
         authority = _parse_key_pair(
-            next((secret.value or "" for secret in secrets if secret.parameter == AUTHORITY), "")
+            next((secret.value or "" for secret in secrets if secret.parameter == AUTHORITY_PARAMETER), "")
         )
-        url = "" if self._settings.console.is_plain else address_of(self._settings, names_of(self._settings)[0])
-        registry = msgspec.structs.replace(book_of(secrets), url=url)
+        url = (
+            ""
+            if self._settings.console.is_plain_http
+            else console_url(self._settings, console_names(self._settings)[0])
+        )
+        registry = msgspec.structs.replace(build_registry(secrets), url=url)
         if (
             not registry.key
             or authority is None
-            or is_due(authority.certificate, clock.wall(), left_days=AUTHORITY_LEFT_DAYS)
+            or needs_renewal(authority.certificate, clock.wall(), renew_within_days=AUTHORITY_RENEWAL_DAYS)
         ):
             return False
         directories.make(self._paths.console, 0o700)
-        table = self._settings.console
+        console_settings = self._settings.console
         # Root only: with it, the console could forge the signed links of alerts.
-        self._write_if_changed(BOOK, msgspec.json.encode(registry).decode(), 0o600)
-        if table.certificate:
+        self._write_if_changed(REGISTRY_FILE, msgspec.json.encode(registry).decode(), 0o600)
+        if console_settings.certificate:
             (self._paths.console / AUTHORITY_FILE).unlink(missing_ok=True)
-            tls.server_context(table.certificate, table.certificate_key)
+            tls.server_context(console_settings.certificate, console_settings.certificate_key)
             self._write_if_changed(
-                CERTIFICATE, Path(table.certificate_key).read_text() + Path(table.certificate).read_text()
+                CERTIFICATE_FILE,
+                Path(console_settings.certificate_key).read_text() + Path(console_settings.certificate).read_text(),
             )
-        elif not table.is_plain:
+        elif not console_settings.is_plain_http:
             self._write_if_changed(AUTHORITY_FILE, authority.certificate)
-            self._write_if_changed(CERTIFICATE, self._node_certificate(authority))
+            self._write_if_changed(CERTIFICATE_FILE, self._node_certificate(authority))
         return True
 
     def make_keys(self) -> tuple[Secret, ...]:
         """Create or renew the cluster's console keys, store them here, and return them to be offered to all nodes.
         Raises SecretError.
         """
-        authority = make(f"{self._settings.cluster} cluster console", AUTHORITY_DAYS, clock.wall(), signs_others=True)
-        values = {AUTHORITY: authority.certificate + authority.key, SESSIONS: os.urandom(32).hex()}
+        authority = create_certificate(
+            f"{self._settings.cluster} cluster console", AUTHORITY_DAYS, clock.wall(), is_authority=True
+        )
+        values = {
+            AUTHORITY_PARAMETER: authority.certificate + authority.key,
+            SESSION_KEY_PARAMETER: os.urandom(32).hex(),
+        }
         now = time.time_ns()
         return self._store.overwrite(
-            Secret(resource=KEYS, parameter=name, value=value, changed_at=now) for name, value in values.items()
+            Secret(resource=KEYS_RESOURCE, parameter=name, value=value, changed_at=now)
+            for name, value in values.items()
         )
 
     def _node_certificate(self, authority: KeyPair) -> str:
         """Return this node's certificate and key as PEM, issuing a new pair if necessary."""
         path = self._paths.state / NODE_CERTIFICATE_FILE
         key_pair = _parse_key_pair(path.read_text()) if path.exists() else None
-        names = names_of(self._settings)
-        if key_pair is None or is_due(
-            key_pair.certificate, clock.wall(), left_days=LEFT_DAYS, names=names, authority=authority.certificate
+        names = console_names(self._settings)
+        if key_pair is None or needs_renewal(
+            key_pair.certificate,
+            clock.wall(),
+            renew_within_days=CERTIFICATE_RENEWAL_DAYS,
+            names=names,
+            authority=authority.certificate,
         ):
-            key_pair = make(self._settings.node, DAYS, clock.wall(), names=names, signed_by=authority)
+            key_pair = create_certificate(
+                self._settings.node, CERTIFICATE_DAYS, clock.wall(), names=names, signed_by=authority
+            )
             atomic_file.write(path, (key_pair.certificate + key_pair.key).encode(), 0o600)
         return key_pair.certificate + key_pair.key
 
@@ -120,5 +144,5 @@ class ConsoleFiles:
 
 
 def _parse_key_pair(text: str) -> KeyPair | None:
-    certificate, separator, key = text.partition(_SEPARATOR)
+    certificate, separator, key = text.partition(_PEM_KEY_HEADER)
     return KeyPair(certificate=certificate, key=separator + key) if separator else None

@@ -43,43 +43,53 @@ def could_start(request: CouldStart, settings: Settings, store: SecretStore) -> 
     """Check whether this node could start the services that a drill asks about. Raises CommandFailed."""
     with Connection(settings.run_dir, client="quorate drill") as connection:
         status = connection.ask(protocol.StatusQuery(serial=connection.next_serial()), protocol.StatusReply)
-    text = status.cib or b""
-    marks = _node_identifiers(settings, text.decode(errors="replace"))
+    cib_xml = status.cib or b""
+    own_identifiers = _node_identifiers(settings, cib_xml.decode(errors="replace"))
     if request.also:
-        return _run_check(Look(node=settings.node, candidates=(), salt=request.salt, also=request.also, marks=marks))
-    ws = unpack(Cib.parse(text).root, int(time.time()))
+        return _run_check(
+            Look(node=settings.node, candidates=(), salt=request.salt, also=request.also, marks=own_identifiers)
+        )
+    working_set = unpack(Cib.parse(cib_xml).root, int(time.time()))
     resources: dict[str, Resource] = {}
-    for top in ws.resources:
-        for rsc in primitives(top):
-            is_here = any(node.name == settings.node for node in rsc.running_on)
-            if rsc.history_id in request.services and not rsc.removed and (is_here or rsc.history_id not in resources):
+    for top_resource in working_set.resources:
+        for rsc in primitives(top_resource):
+            runs_here = any(node.name == settings.node for node in rsc.running_on)
+            if (
+                rsc.history_id in request.services
+                and not rsc.removed
+                and (runs_here or rsc.history_id not in resources)
+            ):
                 resources[rsc.history_id] = rsc  # For a clone, prefer the instance on this node.
-    run = Path(settings.run_dir)
+    run_directory = Path(settings.run_dir)
     variables = {"QUORATE_CONFIG": settings.source, "QUORATE_RUN": settings.run_dir}
-    for_agents = AgentSettings(run_directory=run, variables=variables, secrets=Path(settings.state_dir) / "secrets")
-    groups = Groups(run)
-    groups.prepare()
-    candidates = tuple(_candidate(ws, rsc, settings.node, for_agents, store, groups) for rsc in resources.values())
-    check = Look(
+    agent_settings = AgentSettings(
+        run_directory=run_directory, variables=variables, secrets=Path(settings.state_dir) / "secrets"
+    )
+    cgroups = Groups(run_directory)
+    cgroups.prepare()
+    candidates = tuple(
+        _candidate(working_set, rsc, settings.node, agent_settings, store, cgroups) for rsc in resources.values()
+    )
+    plan = Look(
         node=settings.node,
         candidates=candidates,
         salt=request.salt,
         with_agents=request.with_agents,
-        disks=_disks(ws, settings.node),
-        marks=marks,
+        disks=_mount_points(working_set, settings.node),
+        marks=own_identifiers,
     )
-    return _run_check(check)
+    return _run_check(plan)
 
 
 def _candidate(
-    ws: WorkingSet, rsc: Resource, name: str, settings: AgentSettings, store: SecretStore, groups: Groups
+    working_set: WorkingSet, rsc: Resource, node_name: str, settings: AgentSettings, store: SecretStore, cgroups: Groups
 ) -> Candidate:
-    node = ws.node_by_name.get(name)
-    params, no_secret = parameters(ws, rsc, node), ""
+    node = working_set.node_by_name.get(node_name)
+    params, missing_secret_reason = parameters(working_set, rsc, node), ""
     try:
         params = with_secrets(store, rsc.history_id, params)
     except SecretError as error:  # The service could not start here either.
-        no_secret = str(error)
+        missing_secret_reason = str(error)
     try:
         program = (
             find(settings, rsc.agent_class, rsc.agent_provider, rsc.agent_type)
@@ -98,9 +108,9 @@ def _candidate(
         interval_ms=0,
         timeout_ms=20_000,
         parameters=params,
-        meta=_meta(rsc),
+        meta=_clone_meta(rsc),
     )
-    cgroup = groups.of(rsc.history_id)
+    cgroup = cgroups.of(rsc.history_id)
     if rsc.agent_class in ("systemd", "service"):
         cgroup = Path("/sys/fs/cgroup/system.slice", f"{rsc.agent_type.removesuffix('.service')}.service")
     return Candidate(
@@ -109,15 +119,15 @@ def _candidate(
         agent=rsc.agent_type,
         program=program,
         parameters=params,
-        defaults=_defaults(rsc, settings) if program and rsc.agent_class == "ocf" else {},
+        defaults=_parameter_defaults(rsc, settings) if program and rsc.agent_class == "ocf" else {},
         environment=ocf_environment(shared_environment(settings, os.environ), settings, effect),
-        is_active=any(host.name == name for host in rsc.running_on),
+        is_active=any(host.name == node_name for host in rsc.running_on),
         group="" if cgroup is None else str(cgroup),
-        no_secret=no_secret,
+        no_secret=missing_secret_reason,
     )
 
 
-def _meta(rsc: Resource) -> dict[str, str]:
+def _clone_meta(rsc: Resource) -> dict[str, str]:
     """Return the meta attributes that a primitive inherits from its clone. Some agents fail without them."""
     clone = rsc.enclosing_clone
     if clone is None or clone.clone is None:
@@ -136,7 +146,7 @@ def _meta(rsc: Resource) -> dict[str, str]:
     return meta
 
 
-def _defaults(rsc: Resource, settings: AgentSettings) -> dict[str, str]:
+def _parameter_defaults(rsc: Resource, settings: AgentSettings) -> dict[str, str]:
     try:
         text = metadata({**os.environ, **settings.variables}, f"ocf:{rsc.agent_provider}:{rsc.agent_type}")
         return {
@@ -148,19 +158,21 @@ def _defaults(rsc: Resource, settings: AgentSettings) -> dict[str, str]:
         return {}  # Then only the configured parameters are checked.
 
 
-def _disks(ws: WorkingSet, name: str) -> dict[str, bool]:
+def _mount_points(working_set: WorkingSet, node_name: str) -> dict[str, bool]:
     """Return the mount points of the cluster's file systems, and whether each is mounted on this node."""
-    mounted = {}
-    for top in ws.resources:
-        for rsc in primitives(top):
+    is_mounted_by_directory = {}
+    for top_resource in working_set.resources:
+        for rsc in primitives(top_resource):
             directory = (
-                parameters(ws, rsc, ws.node_by_name.get(name)).get("directory", "")
+                parameters(working_set, rsc, working_set.node_by_name.get(node_name)).get("directory", "")
                 if rsc.agent_type in _FILESYSTEM_AGENTS
                 else ""
             )
             if directory.startswith("/"):
-                mounted[os.path.normpath(directory)] = any(host.name == name for host in rsc.running_on)
-    return mounted
+                is_mounted_by_directory[os.path.normpath(directory)] = any(
+                    host.name == node_name for host in rsc.running_on
+                )
+    return is_mounted_by_directory
 
 
 def _node_identifiers(settings: Settings, cib: str) -> tuple[str, ...]:
@@ -184,21 +196,23 @@ def _node_identifiers(settings: Settings, cib: str) -> tuple[str, ...]:
     )
 
 
-def _run_check(check: Look) -> Readiness:
+def _run_check(plan: Look) -> Readiness:
     """Run the checking program and return its result. Raises CommandFailed."""
     # The lowest best-effort I/O priority.
     last = ["ionice", "-c", "2", "-n", "7"] if shutil.which("ionice") else []
     argv = [*last, *python.module("quorate.host.readiness.look")]
     try:
         result = programs.run(
-            argv, environ=os.environ, stdin=msgspec.msgpack.encode(check), seconds=CHECK_SECONDS, bytes_max=None
+            argv, environ=os.environ, stdin=msgspec.msgpack.encode(plan), seconds=CHECK_SECONDS, bytes_max=None
         )
     except programs.NotChecked as refusal:
         raise CommandFailed(Exit.ERROR, str(refusal)) from None
     if result.code is None:
-        raise CommandFailed(Exit.TIMEOUT, f"the readiness check on {check.node} did not finish within {CHECK_SECONDS:g} s")
+        raise CommandFailed(
+            Exit.TIMEOUT, f"the readiness check on {plan.node} did not finish within {CHECK_SECONDS:g} s"
+        )
     try:
         return decode_readiness(result.data)
     except msgspec.MsgspecError:
         last = result.errors.strip().splitlines()[-1:] or ["it exited without an answer"]
-        raise CommandFailed(Exit.ERROR, f"the readiness check on {check.node} failed: {last[0]}") from None
+        raise CommandFailed(Exit.ERROR, f"the readiness check on {plan.node} failed: {last[0]}") from None

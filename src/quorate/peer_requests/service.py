@@ -28,7 +28,7 @@ from quorate.host.log import Log
 from quorate.host.secrets import SecretError, SecretStore
 from quorate.host.sockets import listen, listen_for_group
 from quorate.host.sockets.admission import is_allowed
-from quorate.host.sockets.credentials import GROUP, LateGroup, group_id
+from quorate.host.sockets.credentials import CLIENT_GROUP, ClientGroupWatcher, group_id
 from quorate.model import settings
 from quorate.model.access.table import CONNECTIONS, PEER_REQUESTS
 from quorate.model.messages import peer_requests
@@ -47,7 +47,7 @@ REQUESTS_MAX = 16
 
 
 class _PendingRequest(msgspec.Struct):
-    waiting: set[str]
+    awaited_nodes: set[str]
     pieces: dict[str, list[bytes]] = msgspec.field(default_factory=dict)
     answers: dict[str, peer_requests.NodeAnswer] = msgspec.field(default_factory=dict)
 
@@ -59,33 +59,33 @@ class OpenPeerRequests:
 
     def __init__(self, nodes: tuple[str, ...]) -> None:
         self._nodes = nodes
-        self._open: dict[str, _PendingRequest] = {}
+        self._pending: dict[str, _PendingRequest] = {}
         self.members: tuple[str, ...] = ()
 
     def begin(self, key: str, nodes: tuple[str, ...] | None) -> tuple[str, ...]:
         """Register a request and return the group members to ask. Raises ValueError if too many are in flight, or a
         node does not exist.
         """
-        if len(self._open) >= REQUESTS_MAX:
+        if len(self._pending) >= REQUESTS_MAX:
             raise ValueError(f"{REQUESTS_MAX} requests are already in progress; try again")
         targets = tuple(dict.fromkeys(nodes)) if nodes is not None else tuple(sorted({*self._nodes, *self.members}))
-        if unknown := [name for name in targets if name not in self._nodes and name not in self.members]:
-            raise ValueError(f"{', '.join(unknown)}: no such node; the cluster has {', '.join(self._nodes)}")
-        reachable = tuple(name for name in targets if name in self.members)
-        pending = self._open[key] = _PendingRequest(set(reachable))
+        if unknown_nodes := [name for name in targets if name not in self._nodes and name not in self.members]:
+            raise ValueError(f"{', '.join(unknown_nodes)}: no such node; the cluster has {', '.join(self._nodes)}")
+        reachable_nodes = tuple(name for name in targets if name in self.members)
+        pending = self._pending[key] = _PendingRequest(set(reachable_nodes))
         for name in targets:
             if name not in self.members:
-                pending.answers[name] = peer_requests.refusal(peer_requests.NOT_UP)
-        return reachable
+                pending.answers[name] = peer_requests.refusal_answer(peer_requests.NOT_UP)
+        return reachable_nodes
 
     def on_piece(self, sender: str, piece: peer_requests.AnswerPiece) -> None:
-        pending = self._open.get(piece.id)
-        if pending is None or sender not in pending.waiting:
+        pending = self._pending.get(piece.id)
+        if pending is None or sender not in pending.awaited_nodes:
             return
         pieces = pending.pieces.setdefault(sender, [])
         pieces.append(piece.data)
         if sum(map(len, pieces)) > peer_requests.ANSWER_BYTES_MAX:
-            self._record_answer(pending, sender, peer_requests.refusal(say("errands.too-long")))
+            self._record_answer(pending, sender, peer_requests.refusal_answer(say("errands.too-long")))
         elif piece.is_last:
             self._record_answer(
                 pending, sender, peer_requests.NodeAnswer(problem=piece.problem, said=piece.said, data=b"".join(pieces))
@@ -93,42 +93,42 @@ class OpenPeerRequests:
 
     def on_view(self, members: tuple[str, ...]) -> None:
         self.members = members
-        for pending in self._open.values():
-            for name in sorted(pending.waiting - set(members)):
-                self._record_answer(pending, name, peer_requests.refusal(peer_requests.WENT_AWAY))
+        for pending in self._pending.values():
+            for name in sorted(pending.awaited_nodes - set(members)):
+                self._record_answer(pending, name, peer_requests.refusal_answer(peer_requests.WENT_AWAY))
 
     def _record_answer(self, pending: _PendingRequest, sender: str, answer: peer_requests.NodeAnswer) -> None:
-        pending.waiting.discard(sender)
+        pending.awaited_nodes.discard(sender)
         pending.pieces.pop(sender, None)
         pending.answers[sender] = answer
 
     def is_complete(self, key: str) -> bool:
-        return not self._open[key].waiting
+        return not self._pending[key].awaited_nodes
 
     def close(self, key: str) -> dict[str, peer_requests.NodeAnswer]:
         """Finish a request and return its answers, sorted by node. A node that has not answered gets an error."""
-        pending = self._open.pop(key)
-        late = {name: peer_requests.refusal(say("errands.late")) for name in pending.waiting}
-        return dict(sorted({**pending.answers, **late}.items()))
+        pending = self._pending.pop(key)
+        timeout_answers = {name: peer_requests.refusal_answer(say("errands.late")) for name in pending.awaited_nodes}
+        return dict(sorted({**pending.answers, **timeout_answers}.items()))
 
 
 def split_answer(key: str, answer: peer_requests.NodeAnswer) -> list[peer_requests.AnswerPiece]:
     step = peer_requests.PIECE_BYTES
     parts = [answer.data[at : at + step] for at in range(0, len(answer.data), step)] or [b""]
-    *others, last = parts
+    *leading_parts, last_part = parts
     return [
-        *(peer_requests.AnswerPiece(id=key, is_last=False, data=part) for part in others),
-        peer_requests.AnswerPiece(id=key, is_last=True, problem=answer.problem, said=answer.said, data=last),
+        *(peer_requests.AnswerPiece(id=key, is_last=False, data=part) for part in leading_parts),
+        peer_requests.AnswerPiece(id=key, is_last=True, problem=answer.problem, said=answer.said, data=last_part),
     ]
 
 
 REJOIN_SECONDS = 1.0
 _JOINING_SECONDS = 5.0  # How long a request waits for this node to join the group.
-OFFER_SECRETS = 16  # Secrets per message. Each is at most 16 KiB, and most are short.
+SECRETS_PER_OFFER = 16  # Secrets per message. Each is at most 16 KiB, and most are short.
 _REQUEST_BYTES_MAX = 4 * 1024 * 1024
 _REQUEST_SECONDS = 30.0  # How long a local client may take to send its request.
 RENEWAL_POLL_SECONDS = 5.0  # How often to check whether a certificate must be renewed.
-OFFERS_SECONDS = 3.0  # How long it takes for other nodes' secrets to arrive.
+OFFER_WAIT_SECONDS = 3.0  # How long it takes for other nodes' secrets to arrive.
 _CLIENTS_MAX = PEER_REQUESTS.limits[CONNECTIONS].root
 _TIMEOUT_MS_MAX = 600_000
 
@@ -157,11 +157,11 @@ class PeerRpcService:
     async def run(self) -> None:
         """Serve requests until cancelled."""
         asyncio.get_running_loop().add_signal_handler(signal.SIGHUP, self._log.reopen)
-        path = self._paths.courier_socket
+        path = self._paths.peer_rpc_socket
         path.unlink(missing_ok=True)
         previous_umask = os.umask(0o177)  # The socket is accessible only to root from the moment it exists.
         try:
-            server = await asyncio.start_unix_server(self._serve, path)
+            server = await asyncio.start_unix_server(self._on_client_connection, path)
         finally:
             os.umask(previous_umask)
         if self._settings.alerts.listen:
@@ -195,16 +195,16 @@ class PeerRpcService:
                 self._spawn(self._offer_secrets())
         else:
             try:
-                parcel = peer_requests.decode_group_payload(event.payload)
+                payload = peer_requests.decode_group_payload(event.payload)
             except msgspec.MsgspecError:
                 return  # It is from another release. The requester will see no answer.
-            match parcel:
-                case peer_requests.Ask() if self._group.node in parcel.nodes:
-                    self._spawn(self._answer(parcel))
+            match payload:
+                case peer_requests.Ask() if self._group.node in payload.nodes:
+                    self._spawn(self._answer_request(payload))
                 case peer_requests.AnswerPiece():
-                    self._open_requests.on_piece(event.sender, parcel)
+                    self._open_requests.on_piece(event.sender, payload)
                 case peer_requests.Offer() if not event.is_own:
-                    self._spawn(self._accept_secrets(parcel))
+                    self._spawn(self._accept_secrets(payload))
                 case _:
                     pass
         async with self._state_changed:
@@ -215,26 +215,26 @@ class PeerRpcService:
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
 
-    async def _send(self, parcel: peer_requests.GroupPayload) -> None:
+    async def _send(self, payload: peer_requests.GroupPayload) -> None:
         """Send a message to the group. Raises GroupError if it is unknown whether the message arrived."""
         if self._group is None:
             raise group.Ended("this node is not in the cluster")
-        await self._group.send(peer_requests.encode(parcel))
+        await self._group.send(peer_requests.encode(payload))
 
-    async def _answer(self, ask: peer_requests.Ask) -> None:
+    async def _answer_request(self, request: peer_requests.Ask) -> None:
         async with self._work_slots:
-            answer = await asyncio.to_thread(self._worker.do, ask.work)
+            answer = await asyncio.to_thread(self._worker.execute_request, request.work)
             self._secrets_changed.set()
             with contextlib.suppress(group.GroupError):  # The requester sees that this node has left.
-                for piece in split_answer(ask.id, answer):
+                for piece in split_answer(request.id, answer):
                     await self._send(piece)
 
     async def _offer_secrets(self) -> None:
-        all_secrets = await asyncio.to_thread(self._worker.store.all)
+        all_secrets = await asyncio.to_thread(self._worker.store.all_secrets)
         with contextlib.suppress(group.GroupError):  # The next view triggers another offer.
-            for at in range(0, len(all_secrets), OFFER_SECRETS):
-                for parcel in _pack_offers(all_secrets[at : at + OFFER_SECRETS]):
-                    await self._send(parcel)
+            for at in range(0, len(all_secrets), SECRETS_PER_OFFER):
+                for offer in _pack_offers(all_secrets[at : at + SECRETS_PER_OFFER]):
+                    await self._send(offer)
 
     async def _accept_secrets(self, offer: peer_requests.Offer) -> None:
         try:
@@ -252,18 +252,20 @@ class PeerRpcService:
         def report_error(text: str) -> None:
             self._log.write("error", "internal-error", {"at": text})
 
-        authenticator = Authenticator(self._paths, is_plain=self._settings.console.is_plain, complain=report_error)
+        authenticator = Authenticator(
+            self._paths, is_plain=self._settings.console.is_plain_http, report_error=report_error
+        )
         directories.make(self._paths.console, 0o700)
         # The directory's permissions keep other users out.
         console_listener = listen(self._paths.console_socket, 0o666, backlog=16)
-        login_listener = listen_for_group(self._paths.door_socket, backlog=128)
+        login_listener = listen_for_group(self._paths.console_login_socket, backlog=128)
         console, login = (
             ConsoleSocket(authenticator, self._paths.manager_socket, report_error),
             LoginSocket(authenticator, self._settings, self._paths),
         )
         self._console_servers = [
-            await asyncio.start_unix_server(console.connected, sock=console_listener),
-            await asyncio.start_unix_server(login.connected, sock=login_listener),
+            await asyncio.start_unix_server(console.on_connection, sock=console_listener),
+            await asyncio.start_unix_server(login.on_connection, sock=login_listener),
         ]
 
     async def _maintain_console_files(self) -> None:
@@ -273,7 +275,9 @@ class PeerRpcService:
         from .console import ConsoleFiles  # Imported late, because certificates need a large library.
 
         files = ConsoleFiles(self._settings, self._paths, self._worker.store)
-        socket_group = LateGroup(self._paths.door_socket, await asyncio.to_thread(group_id, GROUP))
+        socket_group = ClientGroupWatcher(
+            self._paths.console_login_socket, await asyncio.to_thread(group_id, CLIENT_GROUP)
+        )
         last_error = ""
         while True:
             socket_group.poll()
@@ -300,10 +304,12 @@ class PeerRpcService:
         """
         if self._group is None or not self._open_requests.members:
             return False
-        waited = asyncio.get_running_loop().time() - self._last_view_at
-        return waited > (OFFERS_SECONDS if min(self._open_requests.members) == self._group.node else 5 * OFFERS_SECONDS)
+        waited_seconds = asyncio.get_running_loop().time() - self._last_view_at
+        return waited_seconds > (
+            OFFER_WAIT_SECONDS if min(self._open_requests.members) == self._group.node else 5 * OFFER_WAIT_SECONDS
+        )
 
-    async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def _on_client_connection(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         self._client_count += 1
         try:
             if self._client_count <= _CLIENTS_MAX:
@@ -357,9 +363,9 @@ async def _read_request(reader: asyncio.StreamReader) -> PeerRequest:
 
 def _pack_offers(secrets_: list[Secret]) -> list[peer_requests.Offer]:
     """Pack secrets into one offer if they fit into one message, and otherwise into one offer each."""
-    together = peer_requests.Offer(secrets=tuple(secrets_))
-    if len(peer_requests.encode(together)) <= peer_requests.PIECE_BYTES:
-        return [together]
+    combined_offer = peer_requests.Offer(secrets=tuple(secrets_))
+    if len(peer_requests.encode(combined_offer)) <= peer_requests.PIECE_BYTES:
+        return [combined_offer]
     return [peer_requests.Offer(secrets=(secret,)) for secret in secrets_]
 
 

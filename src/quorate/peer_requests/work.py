@@ -39,31 +39,31 @@ class Worker:
         self._config = config
         self.store = store
 
-    def do(self, work: peer_requests.Work) -> peer_requests.NodeAnswer:
+    def execute_request(self, work: peer_requests.Work) -> peer_requests.NodeAnswer:
         try:
-            data = peer_requests.encode(self._do(work))
+            data = peer_requests.encode(self._dispatch(work))
         except (SecretError, MaskError, SettingsError, OSError, UnicodeError) as error:
-            return peer_requests.refusal(error_message(error))
+            return peer_requests.refusal_answer(error_message(error))
         except CommandFailed as failure:
             return peer_requests.NodeAnswer(problem=failure.message)
         if len(data) > peer_requests.ANSWER_BYTES_MAX:
-            return peer_requests.refusal(say("errands.too-much", most=peer_requests.ANSWER_BYTES_MAX // 2**20))
+            return peer_requests.refusal_answer(say("errands.too-much", most=peer_requests.ANSWER_BYTES_MAX // 2**20))
         return peer_requests.NodeAnswer(data=data)
 
-    def _do(self, work: peer_requests.Work) -> object:
+    def _dispatch(self, work: peer_requests.Work) -> object:
         match work:
             case peer_requests.KeepSecrets():
                 return self.store.merge(work.secrets)
             case peer_requests.ReadSecret():
                 return self.store.get(work.resource, work.parameter)
             case peer_requests.AllSecrets():
-                return self.store.all()
+                return self.store.all_secrets()
             case peer_requests.Collect():
                 return collection.collect(str(self._config), work, execute)
             case peer_requests.Examine():
                 return gathering.examine_for_peer(self._config)
             case Fit():
-                return self._fitness(work.agreed)
+                return self._check_settings(work.agreed)
             case SeeOut():
                 return remove_leaving_node(self._config, work.node, work.force)
             case Follow():
@@ -73,12 +73,12 @@ class Worker:
 
                 return could_start(work, read_settings(self._config), self.store)
             case KeepDrills():
-                drills.store_update(read_settings(self._config).state_dir, work.news)
+                drills.store_update(read_settings(self._config).state_dir, work.updates)
                 return True
             case TakeFork():
                 return take_fork(Path(read_settings(self._config).state_dir), work)
 
-    def _fitness(self, agreed: Agreed) -> Fitness:
+    def _check_settings(self, agreed: Agreed) -> Fitness:
         """Check this node against the agreed settings.
 
         A node writes its settings file shortly after the cluster has agreed. Until then the file is merely out of date,

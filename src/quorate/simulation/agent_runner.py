@@ -46,7 +46,7 @@ class AgentNode(Protocol):
     def set_attribute(self, purpose: str, name: str, value: str | None) -> None: ...
 
 
-class AgentSurroundings(Protocol):
+class AgentCluster(Protocol):
     """What the agents need from the cluster."""
 
     world: World
@@ -63,20 +63,20 @@ class AgentSurroundings(Protocol):
 class SimulatedRunner:
     """The agents of one node. Their results and durations come from `SimulatedAgents`."""
 
-    def __init__(self, node: AgentNode, cluster: AgentSurroundings) -> None:
+    def __init__(self, node: AgentNode, cluster: AgentCluster) -> None:
         self._node, self._around = node, cluster
         self._machine, self._name = node.machine, node.machine.name
 
     def run(self, effect: fx.RunAgent) -> None:
         cluster, machine = self._around, self._machine
         outcome = cluster.agents.outcome(self._name, effect, machine.services.get(effect.resource))
-        running = self._begin(effect)
+        action = self._begin(effect)
         cluster.notify(lambda observer: observer.on_action_started(self._name, effect))
         if effect.operation == "start" and outcome.rc == 0 and effect.resource not in machine.services:
             service = RunningService(
                 since=cluster.world.now, agent=effect.agent, parameters=effect.parameters, is_fully_started=False
             )
-            service.follows = node_to_follow(self._name, effect.meta)
+            service.followed_node = node_to_follow(self._name, effect.meta)
             machine.services[effect.resource] = service
             cluster.notify(lambda observer: observer.on_service_started(self._name, effect.resource))
         elif effect.operation == "promote" and outcome.rc == 0:
@@ -84,49 +84,51 @@ class SimulatedRunner:
             cluster.notify(lambda observer: observer.on_promoted(self._name, effect.resource))
         timeout = effect.timeout_ms * MILLISECOND
         boot = machine.boot
-        cluster.world.after(min(outcome.ns, timeout), lambda: self._on_action_end(effect, running, boot, outcome))
+        cluster.world.after(
+            min(outcome.duration_ns, timeout), lambda: self._on_action_end(effect, action, boot, outcome)
+        )
 
-    def end_orphans(self) -> None:
+    def kill_orphans(self) -> None:
         """Kill the actions that an earlier manager process has left running."""
-        for running in list(self._machine.agents.values()):
-            self._interrupt(running)
+        for action in list(self._machine.agents.values()):
+            self._interrupt(action)
 
     def _begin(self, effect: fx.RunAgent) -> RunningAction:
         now, run = self._around.world.now, self._node.manager_process.run
-        running = RunningAction(
+        action = RunningAction(
             key=effect.key, resource=effect.resource, operation=effect.operation, began_at=now, manager_run=run
         )
-        self._machine.agents[effect.key] = running
-        return running
+        self._machine.agents[effect.key] = action
+        return action
 
-    def _is_current(self, running: RunningAction, boot: int) -> bool:
-        return self._machine.is_on and self._machine.boot == boot and self._machine.agents.get(running.key) is running
+    def _is_current(self, action: RunningAction, boot: int) -> bool:
+        return self._machine.is_on and self._machine.boot == boot and self._machine.agents.get(action.key) is action
 
-    def _on_action_end(self, effect: fx.RunAgent, running: RunningAction, boot: int, outcome: SimulatedResult) -> None:
-        if not self._is_current(running, boot):
+    def _on_action_end(self, effect: fx.RunAgent, action: RunningAction, boot: int, outcome: SimulatedResult) -> None:
+        if not self._is_current(action, boot):
             return
-        timed_out = outcome.ns > effect.timeout_ms * MILLISECOND
+        timed_out = outcome.duration_ns > effect.timeout_ms * MILLISECOND
         if timed_out:
-            self._interrupt(running)
+            self._interrupt(action)
         else:
-            del self._machine.agents[running.key]
+            del self._machine.agents[action.key]
             if outcome.rc in (OCF_OK, OCF_PROMOTED):
                 self._apply_success(effect)
         rc = 1 if timed_out else outcome.rc
         if rc == 0 and effect.operation in MIGRATIONS and effect.resource not in self._machine.services:
             rc = 0 if effect.operation == "migrate_to" else 1
         self._around.notify(lambda observer: observer.on_action_finished(self._name, effect, rc))
-        self._report_end(running, rc, timed_out)
+        self._report_end(action, rc, timed_out)
 
-    def _report_end(self, running: RunningAction, rc: int, timed_out: bool) -> None:
+    def _report_end(self, action: RunningAction, rc: int, timed_out: bool) -> None:
         """Report the end of an action to the manager process that started it, if that process is still running."""
-        if self._node.manager_process.run == running.manager_run:
-            self._node.deliver(self._exit_event(running, rc, timed_out))
+        if self._node.manager_process.run == action.manager_run:
+            self._node.deliver(self._exit_event(action, rc, timed_out))
 
-    def _exit_event(self, running: RunningAction, rc: int, timed_out: bool) -> ev.AgentExited:
-        took_ms = (self._around.world.now - running.began_at) // MILLISECOND
+    def _exit_event(self, action: RunningAction, rc: int, timed_out: bool) -> ev.AgentExited:
+        took_ms = (self._around.world.now - action.began_at) // MILLISECOND
         return ev.AgentExited(
-            key=running.key, rc=rc, timed_out=timed_out, started_at=self._node.wall, execution_ms=took_ms
+            key=action.key, rc=rc, timed_out=timed_out, started_at=self._node.wall, execution_ms=took_ms
         )
 
     def _apply_success(self, effect: fx.RunAgent) -> None:
@@ -159,27 +161,27 @@ class SimulatedRunner:
             case "notify":
                 apply_notification(service, self._name, effect.meta)
                 return
-            case "monitor" if kind.writes:
-                self._write_attribute(f"{effect.resource.partition(':')[0]}-seen", kind.writes)
+            case "monitor" if kind.attribute_writes:
+                self._write_attribute(f"{effect.resource.partition(':')[0]}-seen", kind.attribute_writes)
         if kind.is_promotable:
             self._node.set_promotion_score(effect, PROMOTED_SCORE if service.is_promoted else REPLICA_SCORE)
 
-    def _interrupt(self, running: RunningAction) -> None:
+    def _interrupt(self, action: RunningAction) -> None:
         """Kill an action midway. Whether it has done its work is decided at random."""
-        self._machine.agents.pop(running.key, None)
-        service = self._machine.services.get(running.resource)
+        self._machine.agents.pop(action.key, None)
+        service = self._machine.services.get(action.resource)
         if service is None or not self._around.chance(0.5):
             return
-        if running.operation in ("start", "stop"):
-            del self._machine.services[running.resource]
-            self._around.notify(lambda observer: observer.on_service_stopped(self._name, running.resource))
-        elif running.operation in ("promote", "demote"):
+        if action.operation in ("start", "stop"):
+            del self._machine.services[action.resource]
+            self._around.notify(lambda observer: observer.on_service_stopped(self._name, action.resource))
+        elif action.operation in ("promote", "demote"):
             service.is_promoted = False
 
     def kill(self, key: str) -> None:
-        running = self._machine.agents.get(key)
-        if running is not None:
-            self._interrupt(running)
+        action = self._machine.agents.get(key)
+        if action is not None:
+            self._interrupt(action)
             self._node.deliver_later(MILLISECOND, ev.AgentExited(key=key, rc=1, killed=True))
 
     def _write_attribute(self, name: str, mode: str) -> None:

@@ -29,37 +29,37 @@ class ArbiterModel(msgspec.Struct):
     """One arbiter outside the cluster."""
 
     arbiter: Arbiter
-    rate: int = 0  # How much faster its clock runs than real time.
+    drift_ppm: int = 0  # How much faster its clock runs than real time.
     is_down: bool = False
     slow_ns: int = 0  # The extra time that a request and its reply take together.
     # The nodes that cannot reach it. Never iterated, so its order does not matter.
-    cut: set[str] = msgspec.field(default_factory=set)
+    cut_off_nodes: set[str] = msgspec.field(default_factory=set)
     # For a vetoing arbiter, the verdict for each node that does not get CLEAR.
-    says: dict[str, Verdict] = msgspec.field(default_factory=dict)
+    verdicts: dict[str, Verdict] = msgspec.field(default_factory=dict)
     holder: str = ""
     token: int = 0
     epoch: int = 0
     lineage: int = 0
-    until: int = 0  # The end of the lease, by its own clock.
+    lease_end: int = 0  # The end of the lease, by its own clock.
     closed_until: int = 0  # After a restart it grants nothing until then, by its own clock.
-    longest_ms: int = 0
+    longest_lease_ms: int = 0
     last_token: int = 0  # The highest token that it has issued, including for the locks of other clusters.
 
-    def clock(self, now: int) -> int:
-        return now + now * self.rate // 1_000_000
+    def local_time(self, now: int) -> int:
+        return now + now * self.drift_ppm // 1_000_000
 
-    def holds(self, name: str, now: int) -> bool:
-        return self.holder == name and self.clock(now) < self.until
+    def is_held_by(self, name: str, now: int) -> bool:
+        return self.holder == name and self.local_time(now) < self.lease_end
 
     def restart(self, now: int) -> None:
         self.is_down = False
-        self.closed_until = self.clock(now) + max(self.arbiter.lease_ms, self.longest_ms) * MILLISECOND
+        self.closed_until = self.local_time(now) + max(self.arbiter.lease_ms, self.longest_lease_ms) * MILLISECOND
 
     def heal(self) -> None:
         self.is_down = False
         self.slow_ns = 0
-        self.cut.clear()
-        self.says.clear()
+        self.cut_off_nodes.clear()
+        self.verdicts.clear()
 
     def answer(self, question: Question, node: str, now: int) -> ArbiterAnswer:
         """Execute a request that has reached the arbiter, and return the answer."""
@@ -76,29 +76,31 @@ class ArbiterModel(msgspec.Struct):
             )
 
         if self.arbiter.nature is Nature.VETO:
-            return reply(self.says.get(node, Verdict.CLEAR))
-        local_now = self.clock(now)
-        live = self.holder != "" and local_now < self.until
+            return reply(self.verdicts.get(node, Verdict.CLEAR))
+        local_now = self.local_time(now)
+        is_leased = self.holder != "" and local_now < self.lease_end
         if question.operation is Operation.LOOK:
-            return reply(Verdict.HELD if live else Verdict.FREE)
+            return reply(Verdict.HELD if is_leased else Verdict.FREE)
         matches_grant = (self.holder, self.token) == (question.holder, question.token)
         if question.operation is Operation.RELEASE:
             if matches_grant:
-                self.until = min(self.until, local_now)
-            return reply(Verdict.HELD if live and not matches_grant else Verdict.FREE)
+                self.lease_end = min(self.lease_end, local_now)
+            return reply(Verdict.HELD if is_leased and not matches_grant else Verdict.FREE)
         if (question.lineage, question.epoch) < (self.lineage, self.epoch):
             return reply(Verdict.STALE)
-        if live and (self.holder != question.holder or (question.operation is Operation.RENEW and not matches_grant)):
+        if is_leased and (
+            self.holder != question.holder or (question.operation is Operation.RENEW and not matches_grant)
+        ):
             return reply(Verdict.HELD)
-        if question.operation is Operation.RENEW and not live:
+        if question.operation is Operation.RENEW and not is_leased:
             return reply(Verdict.FREE)
-        if not live and local_now < self.closed_until:
+        if not is_leased and local_now < self.closed_until:
             return reply(Verdict.HELD)
         if question.operation is Operation.ACQUIRE:
             self.token = self.last_token = max(self.token, self.last_token) + 1
         self.holder, self.epoch, self.lineage = question.holder, question.epoch, question.lineage
-        self.until = max(self.until, local_now + question.lease_ms * MILLISECOND)
-        self.longest_ms = max(self.longest_ms, question.lease_ms)
+        self.lease_end = max(self.lease_end, local_now + question.lease_ms * MILLISECOND)
+        self.longest_lease_ms = max(self.longest_lease_ms, question.lease_ms)
         return reply(Verdict.GRANTED)
 
 
@@ -112,13 +114,13 @@ class Arbiters:
         # By name. A later location of an arbiter has a number appended to the name.
         self.models: dict[str, ArbiterModel] = {}
         self.shares_tokens = False  # Other clusters draw tokens from the same counter, so the tokens jump.
-        self.grants = 0
+        self.grant_count = 0
         self.operator_decisions: set[str] = (
             set()
         )  # The nodes whose failover an operator has decided on. Never iterated.
-        self.build(arbiters)
+        self.add_missing(arbiters)
 
-    def build(self, arbiters: Iterable[Arbiter]) -> None:
+    def add_missing(self, arbiters: Iterable[Arbiter]) -> None:
         """Add models for the arbiters that have none yet."""
         for arbiter in arbiters:
             if arbiter.name not in self.models:
@@ -127,10 +129,10 @@ class Arbiters:
     def add(self, arbiter: Arbiter) -> None:
         """Add the model of an arbiter. An arbiter that only delays a failover needs none."""
         if arbiter.nature is not Nature.POSTPONE:
-            self.models[arbiter.name] = ArbiterModel(arbiter=arbiter, rate=self._rng.choice((-10_000, 0, 10_000)))
+            self.models[arbiter.name] = ArbiterModel(arbiter=arbiter, drift_ppm=self._rng.choice((-10_000, 0, 10_000)))
 
     @property
-    def voting(self) -> list[ArbiterModel]:
+    def voting_models(self) -> list[ArbiterModel]:
         return [model for model in self.models.values() if model.arbiter.nature is Nature.VOTE]
 
     def heal(self) -> None:
@@ -153,32 +155,34 @@ class Arbiters:
     def ask(self, node: str, question: Question, on_answer: AnswerCallback) -> None:
         assert question.party is not None
         model = self.model_of(question.party)
-        clock, timeout = self._world, model.arbiter.timeout_ms * MILLISECOND
-        silent = ArbiterAnswer(arbiter=question.arbiter, key=question.key, verdict=Verdict.SILENT, detail="no answer")
+        world, timeout = self._world, model.arbiter.timeout_ms * MILLISECOND
+        timeout_answer = ArbiterAnswer(
+            arbiter=question.arbiter, key=question.key, verdict=Verdict.SILENT, detail="no answer"
+        )
         request_ns = self._rng.randint(1, 20) * MILLISECOND + model.slow_ns // 2
         reply_ns = self._rng.randint(1, 20) * MILLISECOND + model.slow_ns - model.slow_ns // 2
-        if model.is_down or node in model.cut:
-            clock.after(timeout, lambda: on_answer(silent))
+        if model.is_down or node in model.cut_off_nodes:
+            world.after(timeout, lambda: on_answer(timeout_answer))
             return
 
         def on_arrival() -> None:
-            if model.is_down or node in model.cut:
+            if model.is_down or node in model.cut_off_nodes:
                 return
             answer = self._execute(model, question, node)
             if request_ns + reply_ns < timeout:
-                clock.after(reply_ns, lambda: on_answer(answer if node not in model.cut else silent))
+                world.after(reply_ns, lambda: on_answer(answer if node not in model.cut_off_nodes else timeout_answer))
 
-        clock.after(request_ns, on_arrival)
+        world.after(request_ns, on_arrival)
         if request_ns + reply_ns >= timeout:
-            clock.after(timeout, lambda: on_answer(silent))
+            world.after(timeout, lambda: on_answer(timeout_answer))
 
     def _execute(self, model: ArbiterModel, question: Question, node: str) -> ArbiterAnswer:
-        before = model.holder
+        previous_holder = model.holder
         if self.shares_tokens and question.operation is Operation.ACQUIRE:
             model.last_token += self._rng.choice((0, 0, 1, 5))
         answer = model.answer(question, node, self._world.now)
-        if answer.verdict is Verdict.GRANTED and before != node:
-            self.grants += 1
+        if answer.verdict is Verdict.GRANTED and previous_holder != node:
+            self.grant_count += 1
             self._world.note(model.arbiter.name, f"grants to {node} (token {model.token})")
             self._on_granted(model.arbiter, node)
         return answer

@@ -39,18 +39,21 @@ from .world import Violation, World
 
 LINKS = ("net0", "net1")
 BOOT_NS = (4 * SECOND, 12 * SECOND)
-POWER_SWITCH = "power"  # The id of the fence device in the CIBs that the simulator generates.
+FENCE_DEVICE_ID = "power"  # The id of the fence device in the CIBs that the simulator generates.
 REFUSAL_NS = 300 * MILLISECOND  # A kernel refuses a few packets in a burst, and then one per second.
 
 
 class FenceDevice(msgspec.Struct):
     """A fence device, which stays reachable in every network partition."""
 
-    fail: float = 0.0  # The probability that it fails.
-    hang: float = 0.0  # The probability that it hangs.
-    lie: float = 0.0  # The probability that it reports success and does nothing.
-    feigns: bool = False  # It always lies, like `fence_sbd` where no SBD daemon reads the disk.
-    ns: tuple[int, int] = (50 * MILLISECOND, 900 * MILLISECOND)  # The minimum and maximum time that it takes.
+    fail_probability: float = 0.0  # The probability that it fails.
+    hang_probability: float = 0.0  # The probability that it hangs.
+    lie_probability: float = 0.0  # The probability that it reports success and does nothing.
+    always_lies: bool = False  # It always lies, like `fence_sbd` where no SBD daemon reads the disk.
+    duration_range_ns: tuple[int, int] = (
+        50 * MILLISECOND,
+        900 * MILLISECOND,
+    )  # The minimum and maximum time that it takes.
 
 
 def settings_of_nodes(settings: Settings) -> list[ManagerConfiguration]:
@@ -94,14 +97,14 @@ class SimulatedCluster:
         self._machines: dict[str, SimulatedMachine] = {}  # Includes those that were removed from `nodes`.
         self.nodes: dict[str, SimulatedNode] = {}
         self.remotes: dict[str, SimulatedRemote] = {}
-        self.calls = RemoteCalls(self)
+        self.remote_calls = RemoteCalls(self)
         for node_settings in settings:
-            disk = self.add(node_settings).machine.disk
+            disk = self.add_node(node_settings).machine.disk
             if cib is not None:
                 disk.cib, disk.position = cib, Position(1, 0)
                 disk.promised = disk.lineage = 1
 
-    def add(self, settings: ManagerConfiguration) -> SimulatedNode:
+    def add_node(self, settings: ManagerConfiguration) -> SimulatedNode:
         """Add a machine that is off and has an empty disk. Its boot ids differ from those of any earlier machine with
         this name.
         """
@@ -125,8 +128,8 @@ class SimulatedCluster:
         return self.engine
 
     @property
-    def power_switch(self) -> FenceDevice:
-        return self.devices.setdefault(POWER_SWITCH, FenceDevice())
+    def fence_device(self) -> FenceDevice:
+        return self.devices.setdefault(FENCE_DEVICE_ID, FenceDevice())
 
     def wires_changed(self) -> None:
         self.engine.wires_changed()
@@ -137,7 +140,7 @@ class SimulatedCluster:
         return {**self.nodes, **self.remotes}
 
     @classmethod
-    def of(cls, world: World, settings: Settings, cib: bytes, engine: MakeEngine = ViewsEngines) -> Self:
+    def from_settings(cls, world: World, settings: Settings, cib: bytes, engine: MakeEngine = ViewsEngines) -> Self:
         """Return the cluster that a quorate.toml describes."""
         return cls(world, settings_of_nodes(settings), cib, [link.name for link in settings.links], engine)
 
@@ -155,21 +158,25 @@ class SimulatedCluster:
     def ask_arbiter(self, node: str, question: Question, on_answer: Callable[[ArbiterAnswer], None]) -> None:
         self.arbiters.ask(node, question, on_answer)
 
-    def refuse(self, node: str) -> None:
+    def refuse_heartbeats(self, node: str) -> None:
         """Make the node's kernel refuse heartbeats, until a process listens for them again or the node loses power."""
-        refusing, boot = self.nodes[node], self.nodes[node].machine.boot
+        refusing_node, boot = self.nodes[node], self.nodes[node].machine.boot
 
         def send_refusals() -> None:
-            if not refusing.machine.is_on or refusing.machine.boot != boot or refusing.takes_heartbeats:
+            if (
+                not refusing_node.machine.is_on
+                or refusing_node.machine.boot != boot
+                or refusing_node.accepts_heartbeats
+            ):
                 return
             for other in self.nodes.values():
-                directions = ((refusing.id, other.id), (other.id, refusing.id))
+                directions = ((refusing_node.id, other.id), (other.id, refusing_node.id))
                 if (
-                    other is not refusing
+                    other is not refusing_node
                     and other.machine.is_on
                     and all(self.network.unreachable_since(*direction) is None for direction in directions)
                 ):
-                    other.report_refused(NodeId(refusing.id))
+                    other.report_refused(NodeId(refusing_node.id))
             self.world.after(REFUSAL_NS, send_refusals)
 
         self.world.after(REFUSAL_NS, send_refusals)
@@ -185,10 +192,14 @@ class SimulatedCluster:
             self.world.after(20 * MILLISECOND, lambda: done(2 if is_off else 0))
             return
         self.notify(lambda observer: observer.on_fence_requested(by, effect, target))
-        if self.chance(device.hang):
+        if self.chance(device.hang_probability):
             self.world.after(effect.timeout_ms * MILLISECOND, lambda: done(124))
             return
-        fails, lies, requested_at = self.chance(device.fail), self.chance(device.lie), self.world.now
+        fails, lies, requested_at = (
+            self.chance(device.fail_probability),
+            self.chance(device.lie_probability),
+            self.world.now,
+        )
 
         def execute() -> None:
             node = self.all_nodes.get(target)
@@ -196,12 +207,12 @@ class SimulatedCluster:
                 done(1)
                 return
             self.world.note(
-                "device", f"{action} {target} for {by}{' (nothing happens)' if device.feigns or lies else ''}"
+                "device", f"{action} {target} for {by}{' (nothing happens)' if device.always_lies or lies else ''}"
             )
-            self._switch(by, node, action, requested_at, lies=device.feigns or lies)
+            self._switch(by, node, action, requested_at, lies=device.always_lies or lies)
             done(0)
 
-        self.world.after(self.between(*device.ns), execute)
+        self.world.after(self.between(*device.duration_range_ns), execute)
 
     def _switch(self, by: str, node: SimulatedNode, action: str, requested_at: int, *, lies: bool) -> None:
         """Execute the request of a fence agent: "off", "on" or "reboot"."""
@@ -219,16 +230,16 @@ class SimulatedCluster:
         """Return the nodes that a fence device knows, as its agent prints them."""
         return "\n".join(self.nodes)
 
-    def reach(self, node: SimulatedNode, effect: fx.CallRemote | fx.ToRemote | fx.HangUp) -> None:
+    def execute_remote_effect(self, node: SimulatedNode, effect: fx.CallRemote | fx.ToRemote | fx.HangUp) -> None:
         """Execute a manager's effect on its connection to a remote node."""
-        self.calls.perform(node, effect)
+        self.remote_calls.execute_effect(node, effect)
 
-    def hang_up(self, node: SimulatedNode) -> None:
+    def close_remote_connections(self, node: SimulatedNode) -> None:
         """Close the connections from a manager that has exited to its remote nodes."""
         if node.machine.is_on:
-            self.calls.on_process_died(node)
+            self.remote_calls.on_process_died(node)
         else:
-            self.calls.on_unreachable(node)
+            self.remote_calls.on_unreachable(node)
 
     def notify(self, event: Callable[[Observer], None]) -> None:
         """Deliver an event to the trace, and then to each observer."""
@@ -239,7 +250,7 @@ class SimulatedCluster:
     def observe(self, node: str, effect: fx.Effect) -> None:
         """Notify the observers of an effect of a manager."""
         if isinstance(effect, fx.Report):
-            if effect.code == optional_parts.REPORT and effect.fields["part"] not in self.broken_parts:
+            if effect.code == optional_parts.LOG_CODE and effect.fields["part"] not in self.broken_parts:
                 raise Violation(
                     "part-disabled", f"{node} has disabled its {effect.fields['part']}: {effect.fields['error']}"
                 )

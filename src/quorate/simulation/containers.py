@@ -29,10 +29,10 @@ class ContainerNode(SimulatedRemote, Observer):
     `container` is the resource that provides it. `inner_resource` is the only resource whose agent may run in it.
     """
 
-    def __init__(self, name: str, container: str, inside: str, cluster: SimulatedCluster) -> None:
+    def __init__(self, name: str, container: str, inner_resource: str, cluster: SimulatedCluster) -> None:
         super().__init__(SimulatedMachine(name=name, id=0), cluster)
         self.container = container
-        self._inside = inside
+        self._inner_resource = inner_resource
         self._cluster = cluster
 
     def boot(self) -> None:
@@ -44,10 +44,10 @@ class ContainerNode(SimulatedRemote, Observer):
             self._cluster.crash_service(host, self.container)
 
     def on_action_started(self, node: str, effect: fx.RunAgent) -> None:
-        if node == self.name and primitive_id(effect.resource) != self._inside:
+        if node == self.name and primitive_id(effect.resource) != self._inner_resource:
             raise Violation(
                 "stray-in-container",
-                f"{effect.resource} {effect.operation} runs in {node}, which is for {self._inside}",
+                f"{effect.resource} {effect.operation} runs in {node}, which is for {self._inner_resource}",
             )
 
     def on_service_started(self, node: str, resource: str) -> None:
@@ -56,14 +56,14 @@ class ContainerNode(SimulatedRemote, Observer):
 
     def on_service_stopped(self, node: str, resource: str) -> None:
         if resource == self.container and not self._cluster.owners(self.container):
-            self._cluster.calls.on_process_died(self)  # The host's kernel is alive, and closes the connection.
-            self._vanish()
+            self._cluster.remote_calls.on_process_died(self)  # The host's kernel is alive, and closes the connection.
+            self._shut_down()
 
     def on_power_lost(self, node: str) -> None:
         if node != self.name and not self._cluster.owners(self.container):
-            self._vanish()
+            self._shut_down()
 
-    def _vanish(self) -> None:
+    def _shut_down(self) -> None:
         self.power_off()
         self.is_plugged = True
 

@@ -15,17 +15,17 @@ import msgspec
 from quorate.model.cib.bundles import nodes_of
 from quorate.simulation.services import kind_of, primitive_id
 
-SOON_MS = 10_000  # A start that takes longer counts as slow.
-TRUE = frozenset({"true", "on", "yes", "y", "1"})
+FAST_START_MS = 10_000  # A start that takes longer counts as slow.
+TRUE_VALUES = frozenset({"true", "on", "yes", "y", "1"})
 STOPPED, UNPROMOTED = "stopped", ("unpromoted", "slave")
 
 
 class Expected(msgspec.Struct, frozen=True, kw_only=True):
     """What the configuration requires of one primitive."""
 
-    active: int  # The number of nodes that it should be active on.
-    least: int  # The minimum number, which is lower than `active_count` if it is colocated with others.
-    promoted: int  # The number of promoted instances.
+    active_count: int  # The number of nodes that it should be active on.
+    min_active_count: int  # The minimum number, which is lower than `active_count` if it is colocated with others.
+    promoted_count: int  # The number of promoted instances.
     parameters: Mapping[str, str]
     is_unique: bool = False
     is_notified: bool = False
@@ -44,7 +44,7 @@ def always_fails(agent: str) -> bool:
     return bool(kind.always_fails) or kind.is_flaky
 
 
-def returns_soon(configuration: Any, resource: str) -> bool:
+def recovers_quickly(configuration: Any, resource: str) -> bool:
     """Return whether a resource recovers quickly by itself after a crash.
 
     It does not if its failures wait for an operator or its start is slow. This is read from the configuration, so it
@@ -58,7 +58,7 @@ def returns_soon(configuration: Any, resource: str) -> bool:
         ),
         None,
     )
-    if primitive is None or kind_of(primitive.get("type")).ms.get("start", 0) > SOON_MS:
+    if primitive is None or kind_of(primitive.get("type")).duration_ms.get("start", 0) > FAST_START_MS:
         return False
     return all(operation.get("on-fail") != "block" for operation in primitive.iterfind("operations/op"))
 
@@ -66,7 +66,7 @@ def returns_soon(configuration: Any, resource: str) -> bool:
 def has_unmanaged(configuration: Any) -> bool:
     """Return whether anything is in maintenance mode or unmanaged."""
     pairs = configuration.iter("nvpair")
-    flags = {(pair.get("name"), (pair.get("value") or "").lower() in TRUE) for pair in pairs}
+    flags = {(pair.get("name"), (pair.get("value") or "").lower() in TRUE_VALUES) for pair in pairs}
     return bool(flags & {("maintenance", True), ("maintenance-mode", True), ("is-managed", False)})
 
 
@@ -74,7 +74,7 @@ def is_in_standby(configuration: Any, node: str) -> bool:
     values = configuration.xpath(
         "nodes/node[@uname=$node]/instance_attributes/nvpair[@name='standby']/@value", node=node
     )
-    return any(value.lower() in TRUE for value in values)
+    return any(value.lower() in TRUE_VALUES for value in values)
 
 
 def is_granted(configuration: Any, ticket: str) -> bool:
@@ -93,27 +93,27 @@ def expected_resources(configuration: Any, nodes: int) -> dict[str, Expected]:
     for rule in configuration.iterfind("constraints/rsc_location"):
         if rule.get("score") == "-INFINITY" and rule.get("rsc") and rule.get("node"):
             bans.setdefault(rule.get("rsc"), set()).add(rule.get("node"))
-    colocated = {rule.get("rsc") for rule in configuration.iterfind("constraints/rsc_colocation")}
+    colocated_ids = {rule.get("rsc") for rule in configuration.iterfind("constraints/rsc_colocation")}
     by_id: dict[str, Expected] = {}
-    for top in configuration.find("resources"):
-        if not isinstance(top.tag, str) or top.tag not in ("primitive", "group", "clone", "master", "bundle"):
+    for resource in configuration.find("resources"):
+        if not isinstance(resource.tag, str) or resource.tag not in ("primitive", "group", "clone", "master", "bundle"):
             continue
-        if top.get("id") in tickets and not is_granted(configuration, tickets[top.get("id")]):
+        if resource.get("id") in tickets and not is_granted(configuration, tickets[resource.get("id")]):
             continue
-        meta = meta_of(top)
-        members = [top] if top.tag == "primitive" else list(top.iter("primitive"))
-        group = next(top.iter("group"), None)  # The element itself, or a group within a clone.
-        inner = meta_of(group) if group is not None else {}
-        allowed = nodes - len(bans.get(top.get("id"), ()))
-        if top.tag in ("clone", "master"):
+        meta = meta_of(resource)
+        members = [resource] if resource.tag == "primitive" else list(resource.iter("primitive"))
+        group = next(resource.iter("group"), None)  # The element itself, or a group within a clone.
+        group_meta = meta_of(group) if group is not None else {}
+        allowed_node_count = nodes - len(bans.get(resource.get("id"), ()))
+        if resource.tag in ("clone", "master"):
             clone_max = meta.get("clone-max", "")
-            instances = min(allowed, int(clone_max)) if clone_max.isdecimal() else allowed
+            instances = min(allowed_node_count, int(clone_max)) if clone_max.isdecimal() else allowed_node_count
         else:
-            instances = min(len(nodes_of(top)) if top.tag == "bundle" else 1, allowed)
-        promotable = (
-            top.tag == "master"
-            or meta.get("promotable", "").lower() in TRUE
-            or top.find("*[@promoted-max]") is not None
+            instances = min(len(nodes_of(resource)) if resource.tag == "bundle" else 1, allowed_node_count)
+        is_promotable = (
+            resource.tag == "master"
+            or meta.get("promotable", "").lower() in TRUE_VALUES
+            or resource.find("*[@promoted-max]") is not None
         )
         for member in members:
             member_meta = meta_of(member)
@@ -122,20 +122,22 @@ def expected_resources(configuration: Any, nodes: int) -> dict[str, Expected]:
             if always_fails(member.get("type")):
                 break  # Also skip the members after it in its group.
             role = (
-                member_meta.get("target-role") or inner.get("target-role") or meta.get("target-role") or "started"
+                member_meta.get("target-role") or group_meta.get("target-role") or meta.get("target-role") or "started"
             ).lower()
             if role == STOPPED:
                 if group is not None:
                     break
                 continue
             by_id[member.get("id")] = Expected(
-                active=instances,
-                least=min(1, instances) if colocated & {top.get("id"), member.get("id")} else instances,
-                promoted=min(1, instances) if promotable and role not in UNPROMOTED else 0,
+                active_count=instances,
+                min_active_count=min(1, instances)
+                if colocated_ids & {resource.get("id"), member.get("id")}
+                else instances,
+                promoted_count=min(1, instances) if is_promotable and role not in UNPROMOTED else 0,
                 parameters={
                     pair.get("name"): pair.get("value") for pair in member.iterfind("instance_attributes/nvpair")
                 },
-                is_unique=meta.get("globally-unique", "").lower() in TRUE,
-                is_notified=meta.get("notify", "").lower() in TRUE,
+                is_unique=meta.get("globally-unique", "").lower() in TRUE_VALUES,
+                is_notified=meta.get("notify", "").lower() in TRUE_VALUES,
             )
     return by_id

@@ -51,9 +51,9 @@ class SimulatedFeeder:
         self.terms: FeederTerms | None = None
         self.state: FeederState | None = None
         self._enforcer = Enforcer()
-        self._reported: FeederReport | None = None
+        self._last_report: FeederReport | None = None
         self._is_running = self._has_watchdog = False
-        self._turn = 0  # The number of the next loop iteration. Scheduled ones with other numbers are obsolete.
+        self._iteration = 0  # The number of the next loop iteration. Scheduled ones with other numbers are obsolete.
         self._stopped_until = 0
         self._unarmed_report_at = 0
         self._expires_at: int | None = None  # When the watchdog fires, or None if it is not armed.
@@ -68,16 +68,16 @@ class SimulatedFeeder:
         if not self._is_running:
             self._is_running, self._has_watchdog = True, self.watchdog_ms > 0 and not self.is_watchdog_missing
             self._unarmed_report_at = self._world.now + UNARMED_NS
-            self._schedule_turn(NOTICE_NS)
+            self._schedule_iteration(NOTICE_NS)
         elif previous is not None and (previous.requested, previous.owed) != (terms.requested, terms.owed):
-            self._schedule_turn(NOTICE_NS)
+            self._schedule_iteration(NOTICE_NS)
 
     def on_manager_started(self) -> None:
-        self._reported = None
+        self._last_report = None
         if self._is_running:
-            self._schedule_turn(NOTICE_NS)
+            self._schedule_iteration(NOTICE_NS)
 
-    def refusal(self, effect: fx.RunAgent) -> ev.AgentExited | None:
+    def refusal_event(self, effect: fx.RunAgent) -> ev.AgentExited | None:
         """If an agent must not run, return the event that the manager gets instead of the agent's exit. Otherwise
         return None.
         """
@@ -85,18 +85,18 @@ class SimulatedFeeder:
             return None
         return feeder_terms.refusal_event(effect.key, self.terms, self._host.renewals(), self.state, self._host.now)
 
-    def end(self, *, disarms: bool) -> None:
+    def terminate(self, *, disarms: bool) -> None:
         """Stop the feeder, because the cluster software stops or the power is cut. A watchdog that is not disarmed will
         fire.
         """
         if disarms or self._expires_at is not None:  # Without a watchdog, the feeder outlives its supervisor.
             self._is_running, self._stopped_until = False, 0
-            self._turn += 1
+            self._iteration += 1
         if disarms:
             self.terms = self.state = self._expires_at = None
             self._enforcer = Enforcer()
 
-    def stop(self, duration: int, *, with_watchdog: bool) -> None:
+    def freeze(self, duration: int, *, with_watchdog: bool) -> None:
         """Freeze the feeder for `duration`. With `with_watchdog` the watchdog is frozen too, as in a paused virtual
         machine.
         """
@@ -104,18 +104,19 @@ class SimulatedFeeder:
         if with_watchdog and self._expires_at is not None:
             self._expires_at += duration
         if self._is_running:
-            self._schedule_turn(0)
+            self._schedule_iteration(0)
 
-    def _schedule_turn(self, delay: int) -> None:
-        self._turn = turn = self._turn + 1
+    def _schedule_iteration(self, delay: int) -> None:
+        self._iteration = iteration = self._iteration + 1
         self._world.after(
-            max(delay, self._stopped_until - self._world.now), lambda: self._take_turn() if self._turn == turn else None
+            max(delay, self._stopped_until - self._world.now),
+            lambda: self._run_iteration() if self._iteration == iteration else None,
         )
 
-    def _take_turn(self) -> None:
+    def _run_iteration(self) -> None:
         terms, enforcer, now = self.terms, self._enforcer, self._host.now
         assert terms is not None
-        promise = enforcer.choose(terms, self._host.renewals(), now)
+        promise = enforcer.choose_promise(terms, self._host.renewals(), now)
         is_healthy = self.is_healthy()
         is_armed = self._has_watchdog and (is_healthy or self._expires_at is not None)
         timeout_ms = watchdog_timeout_ms(promise, terms.fresh_ms, self.watchdog_ms) if is_armed else 0
@@ -128,9 +129,9 @@ class SimulatedFeeder:
         if is_armed and (self._expires_at is None or (verdict is Verdict.FEED and is_healthy)):
             self._feed(self._world.now + timeout_ms * MILLISECOND)
         self.state = enforcer.state(now)
-        self._schedule_turn(enforcer.pause_ns(now))
-        if enforcer.report != self._reported:
-            self._reported = enforcer.report
+        self._schedule_iteration(enforcer.pause_ns(now))
+        if enforcer.report != self._last_report:
+            self._last_report = enforcer.report
             self._host.deliver(ev.FeederReported(report=enforcer.report))
         if problem and self._world.now >= self._unarmed_report_at:
             self._unarmed_report_at = self._world.now + UNARMED_NS

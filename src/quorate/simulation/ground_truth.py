@@ -39,7 +39,9 @@ class SimulatedDisk(msgspec.Struct):
     forks: dict[str, bytes] = msgspec.field(default_factory=dict)
     alerts: list[alert_model.Record] = msgspec.field(default_factory=list)
     settings: Agreed | None = None  # the cluster-wide settings that the engine reads at its next start
-    between: tuple[str, ...] = ()  # the old and the new engine, while an engine switch is unfinished
+    switching_engines: tuple[str, ...] = msgspec.field(
+        default=(), name="between"
+    )  # the old and the new engine, while an engine switch is unfinished
     is_full: bool = False  # the disk is full and its reserve is used up: writes fail
     needs_reserve: bool = False  # the disk is full, but writes still fit into the reserve
     delay_ns: tuple[int, int] = DISK_DELAY_NS
@@ -63,7 +65,7 @@ class RunningService(msgspec.Struct):
     agent: str
     parameters: dict[str, str]
     is_promoted: bool = False
-    follows: str = ""  # for a replica: the node that it was instructed to follow
+    followed_node: str = ""  # for a replica: the node that it was instructed to follow
     is_fully_started: bool = True  # False while the service is starting or stopping
 
 
@@ -83,7 +85,7 @@ class SimulatedMachine(msgspec.Struct):
     facts: bytes = b""
     is_run_full: bool = False  # the run directory is full, so `facts` cannot be updated
     powered_off_at: int = -1
-    knows_all: bool = (
+    has_seen_all_nodes: bool = (
         False  # since the start, it saw all nodes in a view, or an operator confirmed the missing ones off
     )
     is_falsely_fenced: bool = False  # a fence device falsely reported this boot as powered off
@@ -110,7 +112,7 @@ class SimulatedMachine(msgspec.Struct):
     def power_on(self) -> None:
         self.boot += 1
         self.is_on = True
-        self.knows_all = False
+        self.has_seen_all_nodes = False
         self.is_falsely_fenced = False
 
 
@@ -131,8 +133,8 @@ class SimulatedProcess(msgspec.Struct):
     backlog: list[Callable[[], None]] = msgspec.field(default_factory=list)
     timers: dict[str, int] = msgspec.field(default_factory=dict)
     started_at: int = 0
-    failures: int = 0
-    failed_at: list[int] = msgspec.field(default_factory=list)
+    failure_count: int = 0
+    failure_times: list[int] = msgspec.field(default_factory=list)
 
     def terminate(self) -> None:
         """Terminate this run of the process, and drop its timers and its queued events."""
@@ -145,12 +147,12 @@ class SimulatedProcess(msgspec.Struct):
     def record_failure(self, now: int) -> int:
         """Record a crash or a kill of the process, and return the delay until it runs again."""
         if now - self.started_at > STEADY_NS:
-            self.failures = 0
-        delay = RESTART_DELAYS_NS[min(self.failures, len(RESTART_DELAYS_NS) - 1)]
-        self.failures += 1
-        self.failed_at = [at for at in self.failed_at if now - at < MANAGER_FAILURES_NS] + [now]
+            self.failure_count = 0
+        delay = RESTART_DELAYS_NS[min(self.failure_count, len(RESTART_DELAYS_NS) - 1)]
+        self.failure_count += 1
+        self.failure_times = [at for at in self.failure_times if now - at < MANAGER_FAILURES_NS] + [now]
         return delay + START_NS
 
     def forget_failures(self) -> None:
-        self.failures = 0
-        self.failed_at.clear()
+        self.failure_count = 0
+        self.failure_times.clear()

@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from quorate.core.scheduler import unpack
-from quorate.model.cib.holdings import host_of
+from quorate.model.cib.holdings import connection_host
 from quorate.model.ids import SECOND
 from quorate.simulation.containers import machine_count
 from quorate.simulation.node import WALL_EPOCH
@@ -41,13 +41,13 @@ def busy_reason(cluster: SimulatedCluster) -> str:
             if dc is not None:
                 return "there are two DCs"
             dc = manager
-        for running in node.machine.agents.values():
-            if running.operation != "monitor":
-                return f"{running.resource} {running.operation} runs on {name}"
+        for action in node.machine.agents.values():
+            if action.operation != "monitor":
+                return f"{action.resource} {action.operation} runs on {name}"
     for remote in cluster.remotes.values():
-        for running in remote.machine.agents.values():
-            if running.operation != "monitor":
-                return f"{running.resource} {running.operation} runs on {remote.name}"
+        for action in remote.machine.agents.values():
+            if action.operation != "monitor":
+                return f"{action.resource} {action.operation} runs on {remote.name}"
     if dc is None:
         return "there is no DC"
     if len(indexes) > 1:
@@ -59,7 +59,7 @@ def busy_reason(cluster: SimulatedCluster) -> str:
     return ""
 
 
-def dc_of(cluster: SimulatedCluster) -> Manager | None:
+def find_dc(cluster: SimulatedCluster) -> Manager | None:
     for node in cluster.nodes.values():
         if node.manager is not None and node.manager.situation.synced and node.manager.situation.dc == node.name:
             return node.manager
@@ -68,7 +68,7 @@ def dc_of(cluster: SimulatedCluster) -> Manager | None:
 
 def missing_service(cluster: SimulatedCluster) -> str:
     """Describe a service that does not run as configured, or return "" if all do. This assumes that all nodes are up."""
-    dc = dc_of(cluster)
+    dc = find_dc(cluster)
     if dc is None:
         return "there is no DC"
     for name, expectation in expected_resources(dc.state.cib.configuration, machine_count(cluster)).items():
@@ -78,25 +78,25 @@ def missing_service(cluster: SimulatedCluster) -> str:
             for resource, service in sorted(node.machine.services.items())
             if resource.partition(":")[0] == name
         ]
-        if not expectation.least <= len(instances) <= expectation.active:
-            return f"{name} is active on {' '.join(node for node, _, _ in instances) or 'no node'}, not on {expectation.active}"
-        promoted = [node for node, _, service in instances if service.is_promoted]
-        if len(promoted) != expectation.promoted:
-            return f"{name} is promoted on {' '.join(promoted) or 'no node'}, not on {expectation.promoted}"
+        if not expectation.min_active_count <= len(instances) <= expectation.active_count:
+            return f"{name} is active on {' '.join(node for node, _, _ in instances) or 'no node'}, not on {expectation.active_count}"
+        promoted_nodes = [node for node, _, service in instances if service.is_promoted]
+        if len(promoted_nodes) != expectation.promoted_count:
+            return f"{name} is promoted on {' '.join(promoted_nodes) or 'no node'}, not on {expectation.promoted_count}"
     return ""
 
 
-def check(cluster: SimulatedCluster) -> None:
+def check_idle_cluster(cluster: SimulatedCluster) -> None:
     """Check an idle cluster: each service runs as configured, each replica follows the promoted instance, and the
     status shows all of it.
     """
-    dc = dc_of(cluster)
+    dc = find_dc(cluster)
     assert dc is not None
     digests = {node.manager.state.digest() for node in cluster.nodes.values() if node.manager is not None}
     if len(digests) > 1:
         raise Violation("replicas-differ", "the replicas of the idle cluster differ")
     expectations = expected_resources(dc.state.cib.configuration, machine_count(cluster))
-    check_known(cluster)
+    check_status_complete(cluster)
     for node in cluster.all_nodes.values():
         for resource, service in sorted(node.machine.services.items()):
             expectation = expectations.get(resource.partition(":")[0])
@@ -112,24 +112,24 @@ def check(cluster: SimulatedCluster) -> None:
             _check_following(cluster, node, resource, expectation)
 
 
-def check_known(cluster: SimulatedCluster) -> None:
+def check_status_complete(cluster: SimulatedCluster) -> None:
     """Check that the status of an idle cluster includes everything that runs, and shows no pending operation that does
     not.
     """
-    dc = dc_of(cluster)
+    dc = find_dc(cluster)
     if dc is not None:
         _check_pending(cluster, dc)
-    known = _active_in_status(cluster, dc) if dc is not None else set()
+    active_instances = _active_in_status(cluster, dc) if dc is not None else set()
     for node in cluster.all_nodes.values():
         is_known = _is_connected(cluster, node) if isinstance(node, SimulatedRemote) else node.manager is not None
         for resource in sorted(node.machine.services) if is_known and dc is not None else ():
-            if (node.name, resource) not in known:
+            if (node.name, resource) not in active_instances:
                 raise Violation("forgotten", f"{resource} runs on {node.name}, and the cluster does not know of it")
 
 
 def _check_pending(cluster: SimulatedCluster, dc: Manager) -> None:
     """Check that every operation that the status shows as pending is really in flight."""
-    in_flight = {running.resource for node in cluster.all_nodes.values() for running in node.machine.agents.values()}
+    in_flight = {action.resource for node in cluster.all_nodes.values() for action in node.machine.agents.values()}
     for history in dc.state.cib.status.iterfind("node_state/lrm/lrm_resources/lrm_resource"):
         resource, record = history.get("id"), history.find("lrm_rsc_op[@op-status='-1']")
         if record is not None and resource not in in_flight:
@@ -144,26 +144,30 @@ def _is_connected(cluster: SimulatedCluster, remote: SimulatedRemote) -> bool:
     A daemon whose host has died does not notice until another host connects, even if the old one is up again.
     """
     host = cluster.nodes.get(remote.daemon.host) if remote.daemon is not None else None
-    return host is not None and host.manager is not None and host_of(host.manager.state.cib, remote.name) == host.name
+    return (
+        host is not None
+        and host.manager is not None
+        and connection_host(host.manager.state.cib, remote.name) == host.name
+    )
 
 
 def _check_following(cluster: SimulatedCluster, node: SimulatedNode, resource: str, expectation: Expected) -> None:
     service = node.machine.services[resource]
-    if not (expectation.promoted and expectation.is_notified) or service.is_promoted:
+    if not (expectation.promoted_count and expectation.is_notified) or service.is_promoted:
         return
-    promoted = [
+    promoted_nodes = [
         name
         for name, other in cluster.all_nodes.items()
         if (instance := other.machine.services.get(resource)) and instance.is_promoted
     ]
-    if promoted and service.follows not in promoted:
+    if promoted_nodes and service.followed_node not in promoted_nodes:
         raise Violation(
             "follows-nobody",
-            f"{resource} on {node.name} follows {service.follows or 'nobody'}, and {promoted[0]} is promoted",
+            f"{resource} on {node.name} follows {service.followed_node or 'nobody'}, and {promoted_nodes[0]} is promoted",
         )
 
 
 def _active_in_status(cluster: SimulatedCluster, dc: Manager) -> set[tuple[str, str]]:
     """Return (node, instance) for everything that the cluster considers active."""
-    ws = unpack(dc.state.cib.root, WALL_EPOCH + cluster.world.now // SECOND)
-    return {(node.name, rsc.history_id or rsc.id) for rsc in ws.all_resources for node in rsc.running_on}
+    working_set = unpack(dc.state.cib.root, WALL_EPOCH + cluster.world.now // SECOND)
+    return {(node.name, rsc.history_id or rsc.id) for rsc in working_set.all_resources for node in rsc.running_on}

@@ -23,7 +23,7 @@ DELAY_NS_MAX = MILLISECOND // 2
 RECORDED_MAX = 64  # the number of old datagrams per source that are kept for replay
 
 
-class Conditions(msgspec.Struct):
+class LinkConditions(msgspec.Struct):
     """The behaviour of a link that is not cut. The probabilities apply per datagram and receiver."""
 
     delay_ns_min: int = MILLISECOND // 10
@@ -41,37 +41,41 @@ class Network:
     def __init__(self, world: World, links: Iterable[str]) -> None:
         self.world = world
         self.links = tuple(links)
-        self.conditions = {link: Conditions() for link in self.links}
+        self.conditions = {link: LinkConditions() for link in self.links}
         self._random = world.stream("network")
         self._draw = self._random.random
-        self._draw_aside = world.stream("network-aside").random
+        self._draw_separate = world.stream("network-aside").random
         self._receivers: dict[int, Receiver] = {}
         self._cuts: dict[tuple[str, int, int], int] = {}  # (link, source, target) -> time of the cut
         # (link, source, target) -> largest size in bytes that passes
         self._size_limits: dict[tuple[str, int, int], int] = {}
         # pairs of nodes whose settings or engines do not match -> since when
         self._mismatched_pairs: dict[tuple[int, int], int] = {}
-        self._known: dict[int, frozenset[int]] = {}
+        self._known_peers: dict[int, frozenset[int]] = {}
         self._engines: dict[int, str] = {}
         self._busy_until: dict[tuple[str, int, int], int] = {}
         self.last_fault_at = -(10**18)
-        self._recorded: dict[int, deque[tuple[str, int, Sized]]] = {}
+        self._recorded_datagrams: dict[int, deque[tuple[str, int, Sized]]] = {}
         self.counters = dict.fromkeys(("sent", "lost", "cut", "duplicated", "reordered", "replayed", "arrived"), 0)
 
     def attach(self, node: int, receiver: Receiver) -> None:
         self._receivers[node] = receiver
-        self._recorded.setdefault(node, deque(maxlen=RECORDED_MAX))
+        self._recorded_datagrams.setdefault(node, deque(maxlen=RECORDED_MAX))
 
-    def set_known_peers(self, node: int, known: Iterable[int], engine: str = "") -> None:
+    def set_known_peers(self, node: int, peers: Iterable[int], engine: str = "") -> None:
         """Limit a node to the peers that are in its settings and run the same `engine` ("" keeps the node's engine).
 
         This is not a fault, and `heal` does not undo it.
         """
         self._engines[node] = engine or self._engines.get(node, "")
-        self._known[node] = frozenset(known) | {node}
-        for other, other_known in self._known.items():
+        self._known_peers[node] = frozenset(peers) | {node}
+        for other, other_peers in self._known_peers.items():
             for pair in ((node, other), (other, node)):
-                if other in self._known[node] and node in other_known and self._engines[node] == self._engines[other]:
+                if (
+                    other in self._known_peers[node]
+                    and node in other_peers
+                    and self._engines[node] == self._engines[other]
+                ):
                     self._mismatched_pairs.pop(pair, None)
                 else:
                     self._mismatched_pairs.setdefault(pair, self.world.now)
@@ -88,7 +92,7 @@ class Network:
             if self._cuts.pop((name, source, target), None) is not None:
                 self.last_fault_at = self.world.now
 
-    def lose_large(self, source: int, target: int, bytes_max: int, link: str | None = None) -> None:
+    def drop_large_datagrams(self, source: int, target: int, bytes_max: int, link: str | None = None) -> None:
         """Silently drop large datagrams from `source` to `target`, as a path with a smaller MTU does."""
         for name in self.links if link is None else (link,):
             self._size_limits[name, source, target] = bytes_max
@@ -127,10 +131,10 @@ class Network:
             return self._mismatched_pairs[source, target]
         since = 0
         for link in self.links:
-            at = self._cuts.get((link, source, target))
-            if at is None:
+            cut_at = self._cuts.get((link, source, target))
+            if cut_at is None:
                 return None
-            since = max(since, at)
+            since = max(since, cut_at)
         return since
 
     def has_cuts(self) -> bool:
@@ -138,7 +142,7 @@ class Network:
 
     def replay(self, source: int) -> None:
         """Send a recorded datagram to its original target again, as an attacker would."""
-        recorded = self._recorded.get(source)
+        recorded = self._recorded_datagrams.get(source)
         if not recorded:
             return
         link, target, data = recorded[self._random.randrange(len(recorded))]
@@ -174,19 +178,19 @@ class Network:
             counters["reordered"] += 1
             delay += int(draw() * conditions.reorder_ns)
         if counters["sent"] % 37 == 0:
-            self._recorded[source].append((link, target, data))
+            self._recorded_datagrams[source].append((link, target, data))
         self._arrive_later(link, source, target, data, delay)
         if conditions.duplicate and draw() < conditions.duplicate:
             counters["duplicated"] += 1
             self._arrive_later(link, source, target, data, delay + self._delay(link))
 
-    def send_aside(self, link: str, source: int, target: int, data: Sized) -> None:
+    def send_with_separate_rng(self, link: str, source: int, target: int, data: Sized) -> None:
         """Send a datagram under the usual conditions, but with a separate random stream.
 
         So it does not change what a seed does to the other datagrams.
         """
         draw, sent = self._draw, self.counters["sent"]
-        self._draw, self.counters["sent"] = self._draw_aside, 0
+        self._draw, self.counters["sent"] = self._draw_separate, 0
         try:
             self.send(link, source, target, data)
         finally:
@@ -202,10 +206,10 @@ class Network:
         rate = self.conditions[link].bytes_per_second
         if not rate:
             return 0
-        wire = (link, source, target)
-        start = max(self._busy_until.get(wire, 0), self.world.now)
-        self._busy_until[wire] = start + size * SECOND // rate
-        return self._busy_until[wire] - self.world.now
+        path = (link, source, target)
+        start = max(self._busy_until.get(path, 0), self.world.now)
+        self._busy_until[path] = start + size * SECOND // rate
+        return self._busy_until[path] - self.world.now
 
     def _arrive_later(self, link: str, source: int, target: int, data: Sized, delay: int) -> None:
         self.world.after(delay, partial(self._arrive, link, source, target, data))

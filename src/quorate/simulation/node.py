@@ -21,7 +21,7 @@ from quorate.core import scheduler
 from quorate.core.fencing.watchdog_fencing import UNARMED, may_be_armed
 from quorate.core.manager import Manager, ManagerConfiguration
 from quorate.core.manager.feeder_terms import is_start
-from quorate.core.manager.settings.meeting import Meeting
+from quorate.core.manager.settings.meeting import EngineChangeBarrier
 from quorate.core.messaging import interface as engine_ev
 from quorate.model.arbiters import Arbiter, ArbiterAnswer, Question
 from quorate.model.cib import status
@@ -57,47 +57,47 @@ class Surroundings(SupervisorSurroundings, Protocol):
     def ask_arbiter(self, node: str, question: Question, on_answer: Callable[[ArbiterAnswer], None]) -> None: ...
     def new_request(self, purpose: str) -> tuple[int, str]: ...
     def on_answer(self, answer: protocol.Answer) -> None: ...
-    def reach(self, node: SimulatedNode, effect: fx.CallRemote | fx.ToRemote | fx.HangUp) -> None: ...
-    def hang_up(self, node: SimulatedNode) -> None: ...
+    def execute_remote_effect(self, node: SimulatedNode, effect: fx.CallRemote | fx.ToRemote | fx.HangUp) -> None: ...
+    def close_remote_connections(self, node: SimulatedNode) -> None: ...
 
 
 class SimulatedNode(SimulatedSupervisor):
     """One node of a simulated cluster. It runs by itself after `boot`."""
 
-    around: Surroundings
+    environment: Surroundings
     ahead_s = 0  # how many seconds its wall clock is ahead of the others
-    plans = 0  # how often its manager has run the scheduler
-    ends_orphans = True  # whether a new manager kills the agents of the previous one
+    scheduler_run_count = 0  # how often its manager has run the scheduler
+    kills_orphans = True  # whether a new manager kills the agents of the previous one
     before_start: Callable[[], None] | None = (
         None  # called once, after the manager has decided on a start and before it acts
     )
     _wall_reported = 0  # the wall clock time that was last passed to the manager
     _first_arbiters: tuple[Arbiter, ...] = ()  # the arbiters in the settings with which the manager started
 
-    def __init__(self, machine: SimulatedMachine, around: Surroundings, manager: ManagerConfiguration) -> None:
-        super().__init__(machine, around, manager)
+    def __init__(self, machine: SimulatedMachine, environment: Surroundings, manager: ManagerConfiguration) -> None:
+        super().__init__(machine, environment, manager)
         self.make_manager: Callable[[ManagerConfiguration], Manager] = Manager
-        self.runner = around.runner_for(self)
+        self.runner = environment.runner_for(self)
         self._incarnations = 0
         # holds back the engine's events while the nodes wait for each other after an engine switch
-        self._meeting = Meeting()
-        self.feeder = SimulatedFeeder(around.world, self, manager.watchdog_ms)
+        self._meeting = EngineChangeBarrier()
+        self.feeder = SimulatedFeeder(environment.world, self, manager.watchdog_ms)
         self.reset_ns = REBOOT_NS  # the time from a reset by the feeder or the watchdog to the next boot
 
     @property
     def wall(self) -> int:
         """The node's wall clock time, in seconds since 1970."""
-        return WALL_EPOCH + self.ahead_s + self.around.world.now // SECOND
+        return WALL_EPOCH + self.ahead_s + self.environment.world.now // SECOND
 
     def report_refused(self, peer: NodeId) -> None:
         """Notify the manager that a peer's kernel refuses the heartbeats."""
         self.deliver(ev.FromEngine(event=group.Diagnosis(code="refused", peer=peer, link=None, fields={})))
 
-    def _hang_up(self) -> None:
-        self.around.hang_up(self)
+    def _close_remote_connections(self) -> None:
+        self.environment.close_remote_connections(self)
 
-    def _end_feeder(self, *, disarms: bool) -> None:
-        self.feeder.end(disarms=disarms)
+    def _terminate_feeder(self, *, disarms: bool) -> None:
+        self.feeder.terminate(disarms=disarms)
 
     def renewals(self) -> Renewals:
         """Return the renewals that the engine last wrote for the feeder. The Corosync engine writes none."""
@@ -105,10 +105,10 @@ class SimulatedNode(SimulatedSupervisor):
 
     def self_fence(self, cause: str) -> None:
         """Reset the machine, as its feeder or its watchdog does."""
-        self.around.world.note(self.name, f"is reset: {cause}")
-        self.around.notify(lambda observer: observer.on_self_fenced(self.name, cause))
+        self.environment.world.note(self.name, f"is reset: {cause}")
+        self.environment.notify(lambda observer: observer.on_self_fenced(self.name, cause))
         self.power_off()
-        self.around.world.after(self.reset_ns, self.boot)
+        self.environment.world.after(self.reset_ns, self.boot)
 
     def report_unarmed(self) -> None:
         """Report to the cluster that the watchdog is not armed, as the manager's driver does."""
@@ -117,38 +117,38 @@ class SimulatedNode(SimulatedSupervisor):
             and self.manager.situation.synced
             and may_be_armed(self.manager.state.cib, self.name)
         ):
-            request = f"unarmed-{self.name}-{self.around.world.now}"
+            request = f"unarmed-{self.name}-{self.environment.world.now}"
             self.ask(NO_CLIENT, protocol.AttributeSet(serial=0, request=request, name=UNARMED, value="1", wait=False))
 
     def pause(self, duration: int, *, with_watchdog: bool, with_clock: bool = False) -> None:
         """Suspend all cluster software. In a paused virtual machine the watchdog stops too, and often the clock."""
         machine = self.machine
         assert not self.is_paused and not (with_clock and self.runs_engine == "corosync")
-        machine.paused_until = self.around.world.now + duration
+        machine.paused_until = self.environment.world.now + duration
         if with_clock:
             machine.clock_lag += duration
             machine.clock_stopped_until = machine.paused_until
-        self.feeder.stop(duration, with_watchdog=with_watchdog)
+        self.feeder.freeze(duration, with_watchdog=with_watchdog)
         self.stop_process("both", duration)
 
     def _start_manager(self, boot: int) -> None:
         machine = self.machine
         if not machine.is_on or machine.boot != boot or self.manager_process.alive or self.departed:
             return
-        if self.ends_orphans:
-            self.runner.end_orphans()
+        if self.kills_orphans:
+            self.runner.kill_orphans()
         if self.is_removed:
             return
         self._incarnations += 1
         process = self.manager_process
         process.run += 1
         process.alive = True
-        process.started_at = self.around.world.now
+        process.started_at = self.environment.world.now
         self._manager_incarnation = machine.boot * 1000 + self._incarnations
         disk = machine.disk
         self.manager = self.make_manager(self._startup_configuration(disk))
         self._first_arbiters = self.manager_configuration.arbiters
-        self._meeting = Meeting()
+        self._meeting = EngineChangeBarrier()
         self._wall_reported = 0
         stored = ev.StoredState(
             promised=disk.promised,
@@ -174,20 +174,20 @@ class SimulatedNode(SimulatedSupervisor):
 
     def on_engine_event(self, event: group.EngineEvent) -> None:
         """Pass an event from the engine to the manager."""
-        for released in self._meeting.on_event(event, self.around.world.now):
-            self.deliver(ev.FromEngine(event=released))
+        for released_event in self._meeting.on_event(event, self.environment.world.now):
+            self.deliver(ev.FromEngine(event=released_event))
 
     def _begin_meeting(self, until: int) -> None:
         """Start waiting, at most until `until`, for all nodes to meet on the new engine after an engine switch."""
-        meeting, clock = self._meeting, self.around.world
+        meeting, world = self._meeting, self.environment.world
         meeting.begin([node for _, node, _ in self.manager_configuration.nodes], until)
 
         def on_deadline() -> None:
-            if meeting is self._meeting and meeting.until and clock.now >= meeting.until:
+            if meeting is self._meeting and meeting.until and world.now >= meeting.until:
                 for event in meeting.finish():
                     self.deliver(ev.FromEngine(event=event))
 
-        clock.after(max(0, until - clock.now), on_deadline)
+        world.after(max(0, until - world.now), on_deadline)
 
     def deliver(self, event: ev.Outer) -> None:
         """Pass an event to the manager, and execute its effects."""
@@ -215,7 +215,7 @@ class SimulatedNode(SimulatedSupervisor):
         self.deliver(ev.Asked(client=client, uid=0, user="root", request=request))
 
     def ask_to_stop(self) -> None:
-        self.deliver(ev.StopAsked())
+        self.deliver(ev.StopRequested())
 
     def poll_settings_file(self) -> None:
         """Read quorate.toml, as the manager's driver does every few seconds (`host/manager/settings_follower`)."""
@@ -225,32 +225,32 @@ class SimulatedNode(SimulatedSupervisor):
     def deliver_later(self, delay: int, event: ev.Event) -> None:
         """Pass an event to the manager after a delay, unless the manager has restarted by then."""
         run = self.manager_process.run
-        self.around.world.after(delay, lambda: self.deliver(event) if self.manager_process.run == run else None)
+        self.environment.world.after(delay, lambda: self.deliver(event) if self.manager_process.run == run else None)
 
     def _execute_effects(self, effects: list[fx.Effect]) -> None:
         for effect in effects:
-            self.around.observe(self.name, effect)
+            self.environment.observe(self.name, effect)
             if not self.manager_process.alive:
                 return
             self._execute_effect(effect)
 
     def _execute_effect(self, effect: fx.Effect) -> None:
-        clock = self.around.world
+        world = self.environment.world
         process = self.manager_process
         match effect:
             case fx.SetTimer():
                 process.timers[effect.name] = effect.at
                 run = process.run
-                clock.after(max(0, effect.at - self.now), lambda: self._on_manager_timer(effect.name, effect.at, run))
+                world.after(max(0, effect.at - self.now), lambda: self._on_manager_timer(effect.name, effect.at, run))
             case fx.CancelTimer():
                 process.timers.pop(effect.name, None)
             case fx.ToEngine():
                 request = effect.request
                 run = self.engine_process.run
-                clock.after(
+                world.after(
                     50_000,
                     lambda: (
-                        self._to_engine(engine_ev.ManagerRequest(request=request))
+                        self._send_to_engine(engine_ev.ManagerRequest(request=request))
                         if self.engine_process.run == run
                         else None
                     ),
@@ -261,17 +261,19 @@ class SimulatedNode(SimulatedSupervisor):
                 self.machine.disk.forks[effect.name] = effect.cib.serialize()
             case fx.SaveSettings():
                 self._store_settings(effect.agreed)
-                self.manager_configuration = msgspec.structs.replace(self.manager_configuration, passed=effect.passed)
+                self.manager_configuration = msgspec.structs.replace(
+                    self.manager_configuration, obsolete_edit=effect.obsolete_edit
+                )
             case fx.SwitchEngine():
                 run, self._requested_switch = process.run, effect
-                self.machine.disk.between = effect.between
+                self.machine.disk.switching_engines = effect.engine_change
                 self._begin_meeting(effect.meet_by)
-                clock.after(max(0, effect.at - clock.now), lambda: self._switch_engine(effect, run))
+                world.after(max(0, effect.at - world.now), lambda: self._switch_engine(effect, run))
             case fx.SaveFacts():
                 self.machine.facts = self.machine.facts if self.machine.is_run_full else effect.data
-            case fx.TellFeeder():
+            case fx.SetFeederTerms():
                 self.feeder.set_terms(effect.terms)
-            case fx.RunAgent() if (refusal := self.feeder.refusal(effect)) is not None:
+            case fx.RunAgent() if (refusal := self.feeder.refusal_event(effect)) is not None:
                 self.deliver_later(MILLISECOND, refusal)
             case fx.RunAgent():
                 self.runner.run(effect)
@@ -280,24 +282,24 @@ class SimulatedNode(SimulatedSupervisor):
             case fx.KillAgent():
                 self.runner.kill(effect.key)
             case fx.LoadMetadata():
-                xml = self.around.agents.metadata(effect.agent)
+                xml = self.environment.agents.metadata(effect.agent)
                 self.deliver_later(5 * MILLISECOND, ev.MetadataLoaded(agent=effect.agent, xml=xml))
-            case fx.KeepAlert():
+            case fx.JournalAlert():
                 if effect.replaces:
                     self.machine.disk.alerts.clear()
                 self.machine.disk.alerts.append(effect.record)
             case fx.RunAlert():
                 self.deliver_later(20 * MILLISECOND, ev.AlertExited(key=effect.key, rc=0))
             case fx.RunScheduler():
-                self._schedule(effect)
+                self._run_scheduler(effect)
             case fx.Answer():
-                self.around.on_answer(effect.answer)
+                self.environment.on_answer(effect.answer)
             case fx.AskArbiter():
                 self._ask_arbiter(effect)
             case fx.StopNode():
                 self._stop_node(effect)
             case fx.CallRemote() | fx.ToRemote() | fx.HangUp():
-                self.around.reach(self, effect)
+                self.environment.execute_remote_effect(self, effect)
             case fx.Report() | fx.Log():
                 pass
 
@@ -309,24 +311,28 @@ class SimulatedNode(SimulatedSupervisor):
             and configuration.file is not None
             and configuration.file.is_equivalent(disk.settings)
         )
-        return msgspec.structs.replace(configuration, is_file_written=is_written, between=disk.between)
+        return msgspec.structs.replace(configuration, is_file_written=is_written, engine_change=disk.switching_engines)
 
     def _store_settings(self, agreed: Agreed) -> None:
         """Store the cluster-wide settings for the next start. Update the settings file too, unless it has been edited."""
-        file, former = self.manager_configuration, self.machine.disk.settings
+        configuration, previous_settings = self.manager_configuration, self.machine.disk.settings
         self.machine.disk.settings = agreed
-        if file.file is not None and (former is None or file.file.is_equivalent(former)):
-            self.manager_configuration = msgspec.structs.replace(file.with_agreed(agreed), file=agreed.bare)
+        if configuration.file is not None and (
+            previous_settings is None or configuration.file.is_equivalent(previous_settings)
+        ):
+            self.manager_configuration = msgspec.structs.replace(
+                configuration.with_agreed(agreed), file=agreed.without_bookkeeping
+            )
 
     def _on_manager_timer(self, name: str, at: int, run: int) -> None:
         process = self.manager_process
         if process.run != run or process.timers.get(name) != at:
             return
-        if process.stopped_until > self.around.world.now:
+        if process.stopped_until > self.environment.world.now:
             process.backlog.append(lambda: self._on_manager_timer(name, at, run))
             return
         if self.machine.clock_lag and self.now < at:
-            self.around.world.after(at - self.now, lambda: self._on_manager_timer(name, at, run))
+            self.environment.world.after(at - self.now, lambda: self._on_manager_timer(name, at, run))
             return
         del process.timers[name]
         self.deliver(ev.TimerFired(name=name))
@@ -340,24 +346,24 @@ class SimulatedNode(SimulatedSupervisor):
 
         question = effect.question
         party = question.party or next(arbiter for arbiter in self._first_arbiters if arbiter.name == question.arbiter)
-        self.around.ask_arbiter(self.name, msgspec.structs.replace(question, party=party), on_answer)
+        self.environment.ask_arbiter(self.name, msgspec.structs.replace(question, party=party), on_answer)
 
     def _stop_node(self, effect: fx.StopNode) -> None:
         if effect.how == "exit":
             self.kill_manager()
         elif effect.how == "left":
             self.departed = True
-            self.feeder.end(disarms=effect.is_emptied)
-            self.machine.knows_all = False
-            self._end(self.manager_process)
+            self.feeder.terminate(disarms=effect.is_emptied)
+            self.machine.has_seen_all_nodes = False
+            self._terminate_process(self.manager_process)
             self.manager = None
-            self._to_engine(engine_ev.StopRequested(cause="left"))
-            self._end(self.engine_process)
+            self._send_to_engine(engine_ev.StopRequested(cause="left"))
+            self._terminate_process(self.engine_process)
         else:
-            self.around.notify(lambda observer: observer.on_self_shutdown(self.name, effect.cause))
+            self.environment.notify(lambda observer: observer.on_self_shutdown(self.name, effect.cause))
             self.power_off()
             if effect.how == "reboot":
-                self.around.world.after(REBOOT_NS, self.boot)
+                self.environment.world.after(REBOOT_NS, self.boot)
 
     def _save(self, effect: DiskWrite) -> None:
         """Make a write durable after a short delay. A crash before that loses it.
@@ -366,9 +372,9 @@ class SimulatedNode(SimulatedSupervisor):
         """
         data = effect.document() if isinstance(effect, fx.SaveState) else b""
         run, boot = self.manager_process.run, self.machine.boot
-        clock, disk = self.around.world, self.machine.disk
-        disk.busy_until = max(disk.busy_until, clock.now + self.around.between(*disk.delay_ns))
-        clock.after(disk.busy_until - clock.now, lambda: self._complete_write(effect, data, run, boot))
+        world, disk = self.environment.world, self.machine.disk
+        disk.busy_until = max(disk.busy_until, world.now + self.environment.between(*disk.delay_ns))
+        world.after(disk.busy_until - world.now, lambda: self._complete_write(effect, data, run, boot))
 
     def _complete_write(self, effect: DiskWrite, data: bytes, run: int, boot: int) -> None:
         machine = self.machine
@@ -391,16 +397,16 @@ class SimulatedNode(SimulatedSupervisor):
                 disk.dirty, disk.forked = effect.dirty, effect.forked
             case fx.SavePromiseTable():
                 disk.promises = effect.data
-                self.around.notify(lambda observer: observer.on_promises_stored(self.name))
+                self.environment.notify(lambda observer: observer.on_promises_stored(self.name))
             case fx.AppendJournal():
                 disk.journal.extend(effect.records)
         self.deliver(ev.Saved(key=effect.key, shortage="no space left on device" if disk.needs_reserve else ""))
 
-    def _schedule(self, effect: fx.RunScheduler) -> None:
-        self.plans += 1
+    def _run_scheduler(self, effect: fx.RunScheduler) -> None:
+        self.scheduler_run_count += 1
         graph = scheduler.schedule(self._scheduler_input(effect), self.wall).graph
         self.deliver_later(
-            self.around.between(5 * MILLISECOND, 60 * MILLISECOND), ev.Scheduled(key=effect.key, graph=graph)
+            self.environment.between(5 * MILLISECOND, 60 * MILLISECOND), ev.Scheduled(key=effect.key, graph=graph)
         )
 
     def _scheduler_input(self, effect: fx.RunScheduler) -> etree._Element:
@@ -412,7 +418,10 @@ class SimulatedNode(SimulatedSupervisor):
 
         def on_exit(rc: int) -> None:
             if self.manager_process.run == run:
-                timed_out, output = rc == 124, self.around.list_output(effect.device) if effect.action == "list" else ""
+                timed_out, output = (
+                    rc == 124,
+                    self.environment.list_output(effect.device) if effect.action == "list" else "",
+                )
                 self.deliver(
                     ev.AgentExited(
                         key=effect.key,
@@ -423,7 +432,7 @@ class SimulatedNode(SimulatedSupervisor):
                     )
                 )
 
-        self.around.fence(self.name, effect, on_exit)
+        self.environment.fence(self.name, effect, on_exit)
 
     def set_promotion_score(self, effect: fx.RunAgent, score: str | None) -> None:
         """Set the promotion score as `crm_master` does, if it has changed."""
@@ -435,6 +444,6 @@ class SimulatedNode(SimulatedSupervisor):
 
     def set_attribute(self, purpose: str, name: str, value: str | None) -> None:
         """Set an attribute of this node on behalf of one of its agents."""
-        serial, request = self.around.new_request(purpose)
+        serial, request = self.environment.new_request(purpose)
         message = protocol.AttributeSet(serial=serial, request=request, name=name, value=value, node=self.name)
         self.ask(AGENT_CLIENT, message)

@@ -43,13 +43,13 @@ class Observer:
         `on_power_lost`.
         """
 
-    def on_fence_requested(self, by: str, effect: fx.RunFenceAgent, target: str) -> None:
+    def on_fence_requested(self, requester: str, effect: fx.RunFenceAgent, target: str) -> None:
         """Called when a fence device receives a request for a node."""
 
     def on_fence_executed(self, by: str, target: str) -> None:
         """Called when a fence device executes its request, or pretends to."""
 
-    def on_fence_power_off(self, by: str, target: str, ordered: int) -> None:
+    def on_fence_power_off(self, by: str, target: str, requested_at: int) -> None:
         """Called when a fence device really powers a node off. `requested_at` is the time of the request."""
 
     def on_power_lost(self, node: str) -> None:

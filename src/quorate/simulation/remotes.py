@@ -16,7 +16,7 @@ import msgspec
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.remotes import RemoteNode
-from quorate.core.remotes.node import LetRemoteStop, Out, SendToHost
+from quorate.core.remotes.node import LetRemoteStop, RemoteOutput, SendToHost
 from quorate.model.entries import Position
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol, remote
@@ -40,7 +40,7 @@ class RemoteSurroundings(Surroundings, Protocol):
     @property
     def remotes(self) -> Mapping[str, SimulatedRemote]: ...
     @property
-    def calls(self) -> RemoteCalls: ...
+    def remote_calls(self) -> RemoteCalls: ...
 
 
 class SimulatedRemote(SimulatedNode):
@@ -48,7 +48,7 @@ class SimulatedRemote(SimulatedNode):
 
     def __init__(self, machine: SimulatedMachine, cluster: RemoteSurroundings) -> None:
         self.machine = machine
-        self.around = self.cluster = cluster
+        self.environment = self.cluster = cluster
         self.runner = cluster.runner_for(self)
         self.manager = None
         self.feeder = SimulatedFeeder(
@@ -61,30 +61,30 @@ class SimulatedRemote(SimulatedNode):
         self._off_ns: int | None = (
             0  # how long it stays off once the cluster has released it; None: only the daemon exits
         )
-        self._runs = 0
+        self._daemon_start_count = 0
         self._wall_reported = 0
 
     def boot(self) -> None:
-        if not self.machine.is_on and not self.unplugged:
+        if not self.machine.is_on and not self.is_unplugged:
             self.machine.power_on()
             self.departed = False
             self._start_daemon_later(START_NS)
 
     def power_off(self) -> None:
         was_on = self.machine.is_on
-        self.machine.power_off(self.around.world.now)
-        self._end(self.manager_process)
+        self.machine.power_off(self.environment.world.now)
+        self._terminate_process(self.manager_process)
         self.daemon = None
         if was_on:
-            self.cluster.calls.on_unreachable(self)
-            self.around.notify(lambda observer: observer.on_power_lost(self.name))
+            self.cluster.remote_calls.on_unreachable(self)
+            self.environment.notify(lambda observer: observer.on_power_lost(self.name))
 
     def kill_daemon(self) -> None:
         """Kill the daemon (kill -9) and restart it. Services keep running, and agents become orphans."""
         if self.daemon is not None:
-            self._end(self.manager_process)
+            self._terminate_process(self.manager_process)
             self.daemon = None
-            self.cluster.calls.on_process_died(self)
+            self.cluster.remote_calls.on_process_died(self)
             self._start_daemon_later(RESTART_NS)
 
     def reboot(self, off_ns: int) -> None:
@@ -112,20 +112,20 @@ class SimulatedRemote(SimulatedNode):
 
     def _start_daemon_later(self, delay: int) -> None:
         boot = self.machine.boot
-        self.around.world.after(delay, lambda: self._start_daemon(boot))
+        self.environment.world.after(delay, lambda: self._start_daemon(boot))
 
     def _start_daemon(self, boot: int) -> None:
         if not self.machine.is_on or self.machine.boot != boot or self.daemon is not None:
             return
-        self.runner.end_orphans()
-        self._runs += 1
+        self.runner.kill_orphans()
+        self._daemon_start_count += 1
         process = self.manager_process
         process.run, process.alive = process.run + 1, True
-        self.daemon = RemoteNode(self.name, self.machine.boot_id, f"{self.name}-run{self._runs}")
+        self.daemon = RemoteNode(self.name, self.machine.boot_id, f"{self.name}-run{self._daemon_start_count}")
         started = ev.Started(boot_id="", incarnation=0, stored=_EMPTY_STATE, wall=self.wall, facts=self.machine.facts)
-        self.execute(self.daemon.handle(started, self.around.world.now))
+        self.execute(self.daemon.handle(started, self.environment.world.now))
 
-    def _end(self, process: SimulatedProcess) -> None:
+    def _terminate_process(self, process: SimulatedProcess) -> None:
         process.alive = False
         process.run += 1
         process.timers.clear()
@@ -134,28 +134,28 @@ class SimulatedRemote(SimulatedNode):
         """Pass an event from an agent or a timer to the daemon, and execute its outputs."""
         if self.daemon is None or isinstance(event, ev.FeederReported | ev.FileRead | ev.RemoteHeard | ev.RemoteLost):
             return
-        now, wall = self.around.world.now, self.wall
+        now, wall = self.environment.world.now, self.wall
         if wall != self._wall_reported:
             self._wall_reported = wall
             self.execute(self.daemon.handle(ev.WallClock(wall=wall), now))
         self.execute(self.daemon.handle(event, now))
 
-    def execute(self, outputs: Sequence[Out]) -> None:
+    def execute(self, outputs: Sequence[RemoteOutput]) -> None:
         for output in outputs:
             match output:
                 case SendToHost(message=message):
-                    self.cluster.calls.send_from_remote(self, message)
+                    self.cluster.remote_calls.send_from_remote(self, message)
                 case LetRemoteStop() if self._off_ns is None:
-                    self._end(self.manager_process)
+                    self._terminate_process(self.manager_process)
                     self.daemon, self.departed = None, True
-                    self.cluster.calls.on_process_died(self)
+                    self.cluster.remote_calls.on_process_died(self)
                     return
                 case LetRemoteStop():
                     self.power_off()
-                    self.around.world.after(self._off_ns or 0, self.boot)
+                    self.environment.world.after(self._off_ns or 0, self.boot)
                     return
                 case fx.Report():
-                    self.around.observe(self.name, output)
+                    self.environment.observe(self.name, output)
                 case _:
                     self._execute_effect(output)
 
@@ -172,7 +172,7 @@ class SimulatedRemote(SimulatedNode):
         """
         host = self.cluster.nodes.get(self.daemon.host) if self.daemon is not None else None
         if host is not None:
-            serial, request = self.around.new_request(purpose)
+            serial, request = self.environment.new_request(purpose)
             host.ask(
                 serial,
                 protocol.AttributeSet(serial=serial, request=request, name=name, value=value, node=node or self.name),
@@ -183,12 +183,14 @@ class RemoteCall(msgspec.Struct, eq=False):
     """One connection from a manager to a remote node."""
 
     caller: SimulatedNode
-    far: SimulatedRemote  # the remote node
+    remote_node: SimulatedRemote = msgspec.field(name="far")  # the remote node
     number: int
-    run: int  # the run of the caller's manager; a later run knows nothing of this connection
+    manager_run: int = msgspec.field(
+        name="run"
+    )  # the run of the caller's manager; a later run knows nothing of this connection
     daemon_run: int  # the run of the remote daemon, likewise
     is_session: bool = False  # this is the connection over which the remote node is controlled
-    is_over: bool = False
+    is_closed: bool = msgspec.field(default=False, name="is_over")
 
 
 class RemoteCalls:
@@ -198,28 +200,30 @@ class RemoteCalls:
         self._cluster = cluster
         self._calls: list[RemoteCall] = []
 
-    def perform(self, caller: SimulatedNode, effect: fx.CallRemote | fx.ToRemote | fx.HangUp) -> None:
-        existing = next((call for call in self._calls if call.caller is caller and call.far.name == effect.node), None)
+    def execute_effect(self, caller: SimulatedNode, effect: fx.CallRemote | fx.ToRemote | fx.HangUp) -> None:
+        open_call = next(
+            (call for call in self._calls if call.caller is caller and call.remote_node.name == effect.node), None
+        )
         match effect:
             case fx.CallRemote():
-                if existing is not None:
-                    self._close(existing)
-                self._dial(caller, effect)
-            case fx.ToRemote() if existing is not None:
-                self._schedule(existing, lambda: self._deliver_to_remote(existing, effect.message))
-            case fx.HangUp() if existing is not None:  # after the messages in flight
-                self._schedule(existing, lambda: self._close(existing))
+                if open_call is not None:
+                    self._close(open_call)
+                self._connect(caller, effect)
+            case fx.ToRemote() if open_call is not None:
+                self._schedule(open_call, lambda: self._deliver_to_remote(open_call, effect.message))
+            case fx.HangUp() if open_call is not None:  # after the messages in flight
+                self._schedule(open_call, lambda: self._close(open_call))
             case _:
                 pass
 
     def _schedule(self, call: RemoteCall, action: object) -> None:
         def run() -> None:
-            if not call.is_over and call.far.is_plugged and callable(action):
+            if not call.is_closed and call.remote_node.is_plugged and callable(action):
                 action()
 
         self._cluster.world.after(DELAY_NS, run)
 
-    def _dial(self, caller: SimulatedNode, effect: fx.CallRemote, retry_run: int | None = None) -> None:
+    def _connect(self, caller: SimulatedNode, effect: fx.CallRemote, retry_run: int | None = None) -> None:
         """Open a connection. `retry_run` is the run of the manager whose first attempt was lost, if this is a retry."""
         run = caller.manager_process.run
         if retry_run not in (None, run):
@@ -234,7 +238,7 @@ class RemoteCalls:
             if retry_run is not None:
                 self._cluster.world.after(CONNECT_NS - RETRY_NS, lambda: fail("no answer"))
             else:
-                self._cluster.world.after(RETRY_NS, lambda: self._dial(caller, effect, run))
+                self._cluster.world.after(RETRY_NS, lambda: self._connect(caller, effect, run))
         elif remote_node.daemon is None:
             self._cluster.world.after(DELAY_NS, lambda: fail("Connection refused"))
         else:
@@ -244,11 +248,11 @@ class RemoteCalls:
             self._schedule(call, lambda: self._deliver_to_caller(call, greeting))
 
     def _deliver_to_caller(self, call: RemoteCall, message: remote.FromRemote) -> None:
-        if call.caller.manager_process.run == call.run:
-            call.caller.deliver(ev.RemoteHeard(node=call.far.name, call=call.number, message=message))
+        if call.caller.manager_process.run == call.manager_run:
+            call.caller.deliver(ev.RemoteHeard(node=call.remote_node.name, call=call.number, message=message))
 
     def _deliver_to_remote(self, call: RemoteCall, message: remote.ToRemote) -> None:
-        remote_node, now = call.far, self._cluster.world.now
+        remote_node, now = call.remote_node, self._cluster.world.now
         if remote_node.daemon is None or remote_node.manager_process.run != call.daemon_run:
             return
         if not isinstance(message, remote.Begin):
@@ -256,21 +260,21 @@ class RemoteCalls:
                 remote_node.execute(remote_node.daemon.on_message(message, now))
             return
         outputs = remote_node.daemon.on_begin(message, now)
-        first = outputs[0]
-        if isinstance(first, SendToHost) and isinstance(first.message, remote.CallerRefused):
-            refusal = first.message
+        first_output = outputs[0]
+        if isinstance(first_output, SendToHost) and isinstance(first_output.message, remote.CallerRefused):
+            refusal = first_output.message
             self._schedule(call, lambda: self._deliver_to_caller(call, refusal))
             return
-        former = self._session_of(remote_node)
+        old_session = self._session_of(remote_node)
         call.is_session = True
-        if former is not None and former is not call:
-            former.is_session = False
-            refusal = remote.CallerRefused(why="another node serves it")
-            self._schedule(former, lambda: self._deliver_to_caller(former, refusal))
+        if old_session is not None and old_session is not call:
+            old_session.is_session = False
+            refusal = remote.CallerRefused(reason="another node serves it")
+            self._schedule(old_session, lambda: self._deliver_to_caller(old_session, refusal))
         remote_node.execute(outputs)
 
     def _session_of(self, remote_node: SimulatedRemote) -> RemoteCall | None:
-        return next((call for call in self._calls if call.far is remote_node and call.is_session), None)
+        return next((call for call in self._calls if call.remote_node is remote_node and call.is_session), None)
 
     def send_from_remote(self, remote_node: SimulatedRemote, message: remote.FromRemote) -> None:
         call = self._session_of(remote_node)
@@ -279,29 +283,29 @@ class RemoteCalls:
 
     def _close(self, call: RemoteCall, cause: str = "") -> None:
         """Close a connection. `cause` says why the caller loses it, and is "" if the caller closed it."""
-        if call.is_over:
+        if call.is_closed:
             return
-        call.is_over = True
+        call.is_closed = True
         self._calls.remove(call)
-        remote_node = call.far
+        remote_node = call.remote_node
         if call.is_session and remote_node.daemon is not None and remote_node.manager_process.run == call.daemon_run:
             remote_node.execute(remote_node.daemon.on_session_lost(self._cluster.world.now))
-        if cause and call.caller.manager_process.run == call.run:
+        if cause and call.caller.manager_process.run == call.manager_run:
             call.caller.deliver(ev.RemoteLost(node=remote_node.name, call=call.number, cause=cause))
 
-    def on_process_died(self, end: SimulatedNode) -> None:
+    def on_process_died(self, node: SimulatedNode) -> None:
         """Close the connections of a process that has died. Its kernel notifies the other end."""
-        for call in [call for call in self._calls if end in (call.caller, call.far)]:
+        for call in [call for call in self._calls if node in (call.caller, call.remote_node)]:
             self._close(call, "the connection was closed")
 
-    def on_unreachable(self, end: SimulatedNode) -> None:
+    def on_unreachable(self, node: SimulatedNode) -> None:
         """Time out the connections of a machine that has lost its power or its cable. The other end notices only the
         silence.
         """
-        for call in [call for call in self._calls if end in (call.caller, call.far)]:
-            self._cluster.world.after(SILENCE_NS, lambda call=call: self._on_silence_timeout(call, end))  # type: ignore[misc]
+        for call in [call for call in self._calls if node in (call.caller, call.remote_node)]:
+            self._cluster.world.after(SILENCE_NS, lambda call=call: self._on_silence_timeout(call, node))  # type: ignore[misc]
 
-    def _on_silence_timeout(self, call: RemoteCall, end: SimulatedNode) -> None:
-        is_back = isinstance(end, SimulatedRemote) and end.is_plugged and end.manager_process.run == call.daemon_run
+    def _on_silence_timeout(self, call: RemoteCall, node: SimulatedNode) -> None:
+        is_back = isinstance(node, SimulatedRemote) and node.is_plugged and node.manager_process.run == call.daemon_run
         if not is_back:
             self._close(call, "it is silent")

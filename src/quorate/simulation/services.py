@@ -2,8 +2,8 @@
 
 A kind of agent is named by its type (`ocf:simulated:TYPE`). It defines its OCF actions, their durations, its required
 parameter, and whether it can reload. The real state of a service is in its `RunningService`: its role, its parameters,
-and the node that it was instructed to follow. A test can override durations and failures (`SimulatedAgents.times`,
-`SimulatedAgents.failing`).
+and the node that it was instructed to follow. A test can override durations and failures (`SimulatedAgents.duration_override`,
+`SimulatedAgents.failing_actions`).
 """
 
 from __future__ import annotations
@@ -34,47 +34,47 @@ class AgentKind(msgspec.Struct, frozen=True, kw_only=True):
 
     # The action that changes parameters without a restart: "" (none), "reload" (OCF 1.0) or "reload-agent" (1.1).
     reload: str = ""
-    needs: str = ""  # a required parameter; without it every action returns "not configured"
+    required_parameter: str = ""  # a required parameter; without it every action returns "not configured"
     is_promotable: bool = False
     migrates: bool = False
-    ms: dict[str, int] = {}  # the longest duration of each action
+    duration_ms: dict[str, int] = {}  # the longest duration of each action
     always_fails: frozenset[str] = frozenset()  # actions that never succeed
     is_flaky: bool = False  # the service dies as soon as it has started
     # Whether each monitor sets a transient node attribute: "same" always writes the same value, and "new" a different
     # one each time.
-    writes: str = ""
+    attribute_writes: str = ""
 
     def metadata(self, name: str) -> bytes:
         actions = ["start", "stop", "monitor", "validate-all", "meta-data"]
         actions += ["promote", "demote", "notify"] if self.is_promotable else []
         actions += ["migrate_to", "migrate_from"] if self.migrates else []
         actions += [self.reload] if self.reload else []
-        unique = ' reloadable="1" unique="0"' if self.reload == "reload-agent" else ' unique="0"'
+        flags = ' reloadable="1" unique="0"' if self.reload == "reload-agent" else ' unique="0"'
         parameters = "".join(
-            f'<parameter name="{parameter}"{unique}><content type="string"/></parameter>'
+            f'<parameter name="{parameter}"{flags}><content type="string"/></parameter>'
             for parameter in ("ip", "setting")
         )
-        listed = "".join(f'<action name="{action}" timeout="20s"/>' for action in actions)
+        actions_xml = "".join(f'<action name="{action}" timeout="20s"/>' for action in actions)
         version = "1.1" if self.reload == "reload-agent" else "1.0"
         return (
             f'<resource-agent name="{name}"><version>{version}</version><parameters>{parameters}</parameters>'
-            f"<actions>{listed}</actions></resource-agent>"
+            f"<actions>{actions_xml}</actions></resource-agent>"
         ).encode()
 
 
 KINDS: dict[str, AgentKind] = {
     "Service": AgentKind(),
-    "Address": AgentKind(needs="ip"),
+    "Address": AgentKind(required_parameter="ip"),
     "Reloads": AgentKind(reload="reload-agent"),
     "ReloadsOld": AgentKind(reload="reload"),
-    "Database": AgentKind(is_promotable=True, ms={"promote": 4_000, "demote": 1_500}),
-    "Guest": AgentKind(migrates=True, ms={"migrate_to": 3_000}),
-    "Slow": AgentKind(ms={"start": 45_000, "stop": 2_000}),
-    "Heavy": AgentKind(ms={"start": 3_000, "stop": 7_000}),
+    "Database": AgentKind(is_promotable=True, duration_ms={"promote": 4_000, "demote": 1_500}),
+    "Guest": AgentKind(migrates=True, duration_ms={"migrate_to": 3_000}),
+    "Slow": AgentKind(duration_ms={"start": 45_000, "stop": 2_000}),
+    "Heavy": AgentKind(duration_ms={"start": 3_000, "stop": 7_000}),
     "Flaky": AgentKind(is_flaky=True),
     "Broken": AgentKind(always_fails=frozenset({"start"})),
-    "Writer": AgentKind(writes="same"),
-    "Counter": AgentKind(writes="new"),
+    "Writer": AgentKind(attribute_writes="same"),
+    "Counter": AgentKind(attribute_writes="new"),
     "remote": AgentKind(
         always_fails=frozenset({"start", "stop", "monitor"})
     ),  # the stock agent, which is not meant to be called
@@ -87,16 +87,17 @@ def kind_of(agent: str) -> AgentKind:
 
 class SimulatedResult(msgspec.Struct, frozen=True):
     """The exit code and the duration of one agent action."""
+
     rc: int
-    ns: int
+    duration_ns: int
     hangs: bool = False
 
 
 class AgentFaults(msgspec.Struct):
     """The probabilities, from 0 to 1, that an agent action fails or hangs."""
 
-    fail: float = 0.0
-    slow: float = 0.0
+    fail_probability: float = 0.0
+    hang_probability: float = 0.0
     long_starts: bool = False  # a start takes seconds, as for a database
     stop_ns: int = 0  # the duration of each stop; 0: a short random time
 
@@ -104,13 +105,13 @@ class AgentFaults(msgspec.Struct):
 class SimulatedAgents:
     """The resource agents of a cluster. `outcome` decides how an action will end, and `AgentRunner` executes it."""
 
-    def __init__(self, between: Callable[[int, int], int]) -> None:
-        self._between = between
+    def __init__(self, random_between: Callable[[int, int], int]) -> None:
+        self._random_between = random_between
         # returns an action's duration in nanoseconds, or None for the default
-        self.times: Callable[[str, fx.RunAgent], int | None] = lambda node, effect: None
+        self.duration_override: Callable[[str, fx.RunAgent], int | None] = lambda node, effect: None
         # (node, resource, operation); used for membership tests only
-        self.failing: set[tuple[str, str, str]] = set()
-        self.hanging: set[tuple[str, str, str]] = set()
+        self.failing_actions: set[tuple[str, str, str]] = set()
+        self.hanging_actions: set[tuple[str, str, str]] = set()
 
     def kind(self, resource: str, agent: str) -> AgentKind:
         """Return the capabilities of this resource's agent. `agent` is the type without class and provider."""
@@ -123,57 +124,57 @@ class SimulatedAgents:
 
     def is_made_to_fail(self, node: str, effect: fx.RunAgent) -> bool:
         action = (node, effect.resource, effect.operation)
-        return action in self.failing or action in self.hanging
+        return action in self.failing_actions or action in self.hanging_actions
 
     def outcome(self, node: str, effect: fx.RunAgent, service: RunningService | None) -> SimulatedResult:
         """Return the exit code and the duration of an action. `service` is the running service, if there is one."""
         operation = effect.operation
         kind = self.kind(effect.resource, effect.agent)
-        ns = self.times(node, effect)
-        if ns is None:
-            longest_ms = kind.ms.get(operation, 0)
-            changes = operation not in ("monitor", "notify")
-            ns = (
-                self._between(longest_ms // 2, longest_ms) * MILLISECOND
+        duration_ns = self.duration_override(node, effect)
+        if duration_ns is None:
+            longest_ms = kind.duration_ms.get(operation, 0)
+            changes_state = operation not in ("monitor", "notify")
+            duration_ns = (
+                self._random_between(longest_ms // 2, longest_ms) * MILLISECOND
                 if longest_ms
-                else self._between(5, 300 if changes else 60) * MILLISECOND
+                else self._random_between(5, 300 if changes_state else 60) * MILLISECOND
             )
-        if kind.needs and not effect.parameters.get(kind.needs):
+        if kind.required_parameter and not effect.parameters.get(kind.required_parameter):
             return SimulatedResult(OCF_UNCONFIGURED, 20 * MILLISECOND)
-        if (node, effect.resource, effect.operation) in self.hanging:
+        if (node, effect.resource, effect.operation) in self.hanging_actions:
             return SimulatedResult(OCF_ERROR, (effect.timeout_ms + 1_000) * MILLISECOND)
         if self.is_made_to_fail(node, effect):
-            return SimulatedResult(OCF_ERROR, ns)
+            return SimulatedResult(OCF_ERROR, duration_ns)
         if operation in kind.always_fails:
-            return SimulatedResult(OCF_ERROR, ns)
+            return SimulatedResult(OCF_ERROR, duration_ns)
         match operation:
             case "start":
-                return SimulatedResult(OCF_OK, ns if service is None else 20 * MILLISECOND)
+                return SimulatedResult(OCF_OK, duration_ns if service is None else 20 * MILLISECOND)
             case "stop":
-                return SimulatedResult(OCF_OK, ns if service is not None else 20 * MILLISECOND)
+                return SimulatedResult(OCF_OK, duration_ns if service is not None else 20 * MILLISECOND)
             case "monitor":
-                active = OCF_PROMOTED if service is not None and service.is_promoted else OCF_OK
-                return SimulatedResult(OCF_NOT_RUNNING if service is None else active, ns)
+                active_rc = OCF_PROMOTED if service is not None and service.is_promoted else OCF_OK
+                return SimulatedResult(OCF_NOT_RUNNING if service is None else active_rc, duration_ns)
             case "promote" | "demote" if kind.is_promotable:
-                return SimulatedResult(OCF_OK if service is not None else OCF_NOT_RUNNING, ns)
+                return SimulatedResult(OCF_OK if service is not None else OCF_NOT_RUNNING, duration_ns)
             case "notify":
-                return SimulatedResult(OCF_OK, ns)
+                return SimulatedResult(OCF_OK, duration_ns)
             case "reload" | "reload-agent" if kind.reload:  # the runner knows which of the two names the agent uses
-                return SimulatedResult(OCF_OK if service is not None else OCF_NOT_RUNNING, ns)
+                return SimulatedResult(OCF_OK if service is not None else OCF_NOT_RUNNING, duration_ns)
             case "migrate_to" | "migrate_from" if kind.migrates:
-                return SimulatedResult(OCF_OK if service is not None else OCF_ERROR, ns)
+                return SimulatedResult(OCF_OK if service is not None else OCF_ERROR, duration_ns)
         return SimulatedResult(OCF_UNSUPPORTED, 20 * MILLISECOND)
 
 
 def apply_notification(service: RunningService, node: str, meta: dict[str, str]) -> None:
     """Apply a notification to a service: after a promotion, a replica follows the promoted node."""
     if meta.get("notify_type") == "post" and meta.get("notify_operation") == "promote":
-        promoted = (meta.get("notify_promote_uname") or "").split()
-        if promoted and node not in promoted:
-            service.follows = promoted[0]
+        promoted_nodes = (meta.get("notify_promote_uname") or "").split()
+        if promoted_nodes and node not in promoted_nodes:
+            service.followed_node = promoted_nodes[0]
 
 
 def node_to_follow(node: str, meta: dict[str, str]) -> str:
     """Return the promoted node that a starting replica should follow, or "" if there is none."""
-    promoted = (meta.get("notify_promoted_uname") or "").split()
-    return promoted[0] if promoted and node not in promoted else ""
+    promoted_nodes = (meta.get("notify_promoted_uname") or "").split()
+    return promoted_nodes[0] if promoted_nodes and node not in promoted_nodes else ""

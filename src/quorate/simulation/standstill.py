@@ -16,18 +16,18 @@ from .cluster import SimulatedCluster
 from .world import Violation
 
 POLL_NS = 500 * MILLISECOND
-TOKENS = 2
+TOKEN_TIMEOUTS_MAX = 2
 SLACK_NS = SECOND  # time to agree on the next view and to write to the disks
 
 
 class _Progress(msgspec.Struct):
     """The state of a node when it last made progress."""
 
-    at: tuple[object, ...]
+    snapshot: tuple[object, ...]
     since: int
 
 
-class Standstill:
+class StallChecker:
     """The stall checker. `watch` starts it."""
 
     def __init__(self, cluster: SimulatedCluster) -> None:
@@ -41,20 +41,26 @@ class Standstill:
     def _check(self) -> None:
         cluster, now = self._cluster, self._cluster.world.now
         views = cluster.views
-        if _is_any_stopped(cluster, now) or views.is_crowded:
+        if _is_any_stopped(cluster, now) or views.is_congested:
             self._progress.clear()
             return
-        limit = TOKENS * views.token_ns + SLACK_NS
+        limit = TOKEN_TIMEOUTS_MAX * views.token_ns + SLACK_NS
         for name, node in cluster.nodes.items():
             replication = node.manager.replication if node.manager is not None else None
             position, has_more = views.progress(node.machine.id)
             if replication is None or replication.view is None or (replication.is_stable() and not has_more):
                 self._progress.pop(name, None)
                 continue
-            at = (node.manager_process.run, replication.view.id, replication.phase, replication.committed, position)
+            snapshot = (
+                node.manager_process.run,
+                replication.view.id,
+                replication.phase,
+                replication.committed,
+                position,
+            )
             progress = self._progress.get(name)
-            if progress is None or progress.at != at:
-                self._progress[name] = _Progress(at, now)
+            if progress is None or progress.snapshot != snapshot:
+                self._progress[name] = _Progress(snapshot, now)
             elif now - progress.since > limit:
                 members, seconds = " ".join(map(str, replication.view.members)), (now - progress.since) / SECOND
                 raise Violation(

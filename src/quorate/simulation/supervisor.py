@@ -17,17 +17,17 @@ from quorate.core.messaging import interface as engine_ev
 from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND, SECOND
 
-from .agent_runner import AgentSurroundings
+from .agent_runner import AgentCluster
 from .ground_truth import MANAGER_FAILURES_MAX, START_NS, SimulatedMachine, SimulatedProcess
 
 STALL_NS = 10 * SECOND  # manager_stall_ms
 NEXT_ENGINE_NS = 50 * MILLISECOND  # the time until a waiting replacement engine has taken over
 
 
-class SupervisorSurroundings(AgentSurroundings, Protocol):
+class SupervisorSurroundings(AgentCluster, Protocol):
     """The interface that the processes of a node need from their cluster."""
 
-    def refuse(self, node: str) -> None: ...
+    def refuse_heartbeats(self, node: str) -> None: ...
 
 
 class SimulatedSupervisor:
@@ -35,15 +35,15 @@ class SimulatedSupervisor:
     processes.
     """
 
-    unplugged = False  # an unplugged machine does not boot
+    is_unplugged = False  # an unplugged machine does not boot
     _manager_incarnation = 0
-    _stalled = 0  # the manager run that the engine considers absent because its liveness timestamp is stale
+    _stalled_run = 0  # the manager run that the engine considers absent because its liveness timestamp is stale
 
     def __init__(
-        self, machine: SimulatedMachine, around: SupervisorSurroundings, manager: ManagerConfiguration
+        self, machine: SimulatedMachine, environment: SupervisorSurroundings, manager: ManagerConfiguration
     ) -> None:
         self.machine = machine
-        self.around = around  # the simulated cluster, as far as the node needs it
+        self.environment = environment  # the simulated cluster, as far as the node needs it
         self.manager_configuration = manager
         self.manager: Manager | None = None
         self.engine_process = SimulatedProcess()
@@ -52,7 +52,7 @@ class SimulatedSupervisor:
         self.gave_up = False  # the supervisor has given up on a manager that keeps failing
         self.runs_engine = manager.engine  # the name of the engine that runs now
         self._requested_switch: fx.SwitchEngine | None = None
-        self.lacks_engines: set[str] = set()  # engines that cannot start here
+        self.missing_engines: set[str] = set()  # engines that cannot start here
         self.slow_engines: dict[str, int] = {}  # engine -> its start delay in ns during an engine switch
         self._engine_ready_at = 0
 
@@ -71,21 +71,21 @@ class SimulatedSupervisor:
     @property
     def now(self) -> int:
         """The node's BOOTTIME. It equals simulation time, unless the clock was stopped during a pause."""
-        machine, now = self.machine, self.around.world.now
+        machine, now = self.machine, self.environment.world.now
         return machine.clock(now) if machine.clock_lag else now
 
     @property
     def is_paused(self) -> bool:
         """Whether the whole machine is paused. Then none of its processes can be killed."""
-        return self.around.world.now < self.machine.paused_until
+        return self.environment.world.now < self.machine.paused_until
 
     @property
-    def takes_heartbeats(self) -> bool:
+    def accepts_heartbeats(self) -> bool:
         """Whether a process, even a suspended one, holds the heartbeat port. Otherwise the kernel refuses heartbeats."""
         return self.engine_process.alive
 
     def boot(self) -> None:
-        if self.machine.is_on or self.unplugged:
+        if self.machine.is_on or self.is_unplugged:
             return
         self.machine.power_on()
         self._start_software()
@@ -114,20 +114,20 @@ class SimulatedSupervisor:
         self.runs_engine = self._agreed_engine
         self._start_engine()
         boot = self.machine.boot
-        self.around.world.after(START_NS, lambda: self._start_manager(boot))
+        self.environment.world.after(START_NS, lambda: self._start_manager(boot))
 
     def power_off(self) -> None:
         was_on = self.machine.is_on
-        self.machine.power_off(self.around.world.now)
+        self.machine.power_off(self.environment.world.now)
         for process in self.processes.values():
             process.terminate()
             process.forget_failures()
         self.manager = None
-        self._end_feeder(disarms=True)
-        self._engine_loses_power()
+        self._terminate_feeder(disarms=True)
+        self._on_engine_power_lost()
         if was_on:
-            self._hang_up()
-            self.around.notify(lambda observer: observer.on_power_lost(self.name))
+            self._close_remote_connections()
+            self.environment.notify(lambda observer: observer.on_power_lost(self.name))
 
     def kill_manager(self) -> None:
         """Kill the manager (kill -9). The supervisor restarts it.
@@ -136,15 +136,15 @@ class SimulatedSupervisor:
         """
         if not self.manager_process.alive or self.is_paused:
             return
-        self._end(self.manager_process)
+        self._terminate_process(self.manager_process)
         self.manager = None
-        self._to_engine(engine_ev.ManagerGone(cause="socket closed"))
-        delay = self.manager_process.record_failure(self.around.world.now)
-        if len(self.manager_process.failed_at) > MANAGER_FAILURES_MAX:
+        self._send_to_engine(engine_ev.ManagerGone(cause="socket closed"))
+        delay = self.manager_process.record_failure(self.environment.world.now)
+        if len(self.manager_process.failure_times) > MANAGER_FAILURES_MAX:
             self._give_up()
             return
         boot = self.machine.boot
-        self.around.world.after(delay, lambda: self._start_manager(boot))
+        self.environment.world.after(delay, lambda: self._start_manager(boot))
         if self.runs_engine != self._agreed_engine:
             self._change_engine(self._agreed_engine)
 
@@ -157,40 +157,40 @@ class SimulatedSupervisor:
     def _give_up(self) -> None:
         """Stop the engine and the supervisor. Services keep running, so the other nodes must fence this one."""
         self.gave_up = True
-        self._to_engine(engine_ev.StopRequested(cause="the manager fails again and again"))
-        self._end(self.engine_process)
-        self._end_feeder(disarms=False)
-        self.around.refuse(self.name)
+        self._send_to_engine(engine_ev.StopRequested(cause="the manager fails again and again"))
+        self._terminate_process(self.engine_process)
+        self._terminate_feeder(disarms=False)
+        self.environment.refuse_heartbeats(self.name)
 
     def kill_engine(self) -> None:
         if not self.engine_process.alive or self.is_paused:
             return
-        self._end(self.engine_process)
-        self.around.refuse(self.name)
+        self._terminate_process(self.engine_process)
+        self.environment.refuse_heartbeats(self.name)
         self.on_engine_event(group.EngineGone(cause="killed"))
         boot = self.machine.boot
-        delay = self.engine_process.record_failure(self.around.world.now)
-        self.around.world.after(delay, lambda: self._restart_engine(boot))
+        delay = self.engine_process.record_failure(self.environment.world.now)
+        self.environment.world.after(delay, lambda: self._restart_engine(boot))
 
     def replace_engine(self) -> None:
         """Replace the engine as `quorate reload` does. The new engine is ready when the old one leaves."""
         if not self.engine_process.alive:
             return
-        self._to_engine(engine_ev.StopRequested(cause="replaced"))
-        self._end(self.engine_process)
+        self._send_to_engine(engine_ev.StopRequested(cause="replaced"))
+        self._terminate_process(self.engine_process)
         self.deliver(ev.FromEngine(event=group.EngineGone(cause="replaced")))
         boot = self.machine.boot
-        self.around.world.after(NEXT_ENGINE_NS, lambda: self._restart_engine(boot))
+        self.environment.world.after(NEXT_ENGINE_NS, lambda: self._restart_engine(boot))
 
     def replace_manager(self) -> None:
         """Replace the manager as `quorate reload` does."""
         if not self.manager_process.alive:
             return
-        self._end(self.manager_process)
+        self._terminate_process(self.manager_process)
         self.manager = None
-        self._to_engine(engine_ev.ManagerGone(cause="replaced"))
+        self._send_to_engine(engine_ev.ManagerGone(cause="replaced"))
         boot = self.machine.boot
-        self.around.world.after(START_NS, lambda: self._start_manager(boot))
+        self.environment.world.after(START_NS, lambda: self._start_manager(boot))
 
     def stop_process(self, which: str, duration: int, is_killable: bool = True) -> None:
         """Send SIGSTOP to `which` ("engine", "manager" or "both"), and SIGCONT after `duration`.
@@ -198,41 +198,41 @@ class SimulatedSupervisor:
         If the manager's liveness timestamp goes stale, the engine reports it absent and the supervisor kills it, unless
         they are suspended too. A manager that cannot be killed is found alive when it resumes.
         """
-        until = self.around.world.now + duration
+        until = self.environment.world.now + duration
         for name, process in self.processes.items():
             if which in (name, "both") and process.alive:
                 process.stopped_until = max(process.stopped_until, until)
                 run = process.run
-                self.around.world.after(duration, lambda p=process, r=run: self._wake(p, r))  # type: ignore[misc]
+                self.environment.world.after(duration, lambda p=process, r=run: self._wake(p, r))  # type: ignore[misc]
                 if name == "manager" and which == "manager" and duration > STALL_NS:
-                    self.around.world.after(STALL_NS, lambda r=run: self._on_manager_stalled(r, is_killable))  # type: ignore[misc]
+                    self.environment.world.after(STALL_NS, lambda r=run: self._on_manager_stalled(r, is_killable))  # type: ignore[misc]
 
     def _on_manager_stalled(self, run: int, is_killable: bool) -> None:
-        if self.manager_process.run != run or self.manager_process.stopped_until <= self.around.world.now:
+        if self.manager_process.run != run or self.manager_process.stopped_until <= self.environment.world.now:
             return
         if is_killable:
             self.manager_process.stopped_until = 0
             self.kill_manager()
             return
-        self._stalled = run
-        self._to_engine(engine_ev.ManagerGone(cause="no sign of life"))
+        self._stalled_run = run
+        self._send_to_engine(engine_ev.ManagerGone(cause="no sign of life"))
 
-    def _end(self, process: SimulatedProcess) -> None:
+    def _terminate_process(self, process: SimulatedProcess) -> None:
         process.terminate()
         if process is self.manager_process:
-            self._hang_up()
+            self._close_remote_connections()
 
     def wake(self, process: SimulatedProcess) -> None:
         """Send SIGCONT early."""
         self._wake(process, process.run)
 
     def _wake(self, process: SimulatedProcess, run: int) -> None:
-        if process.run != run or process.stopped_until > self.around.world.now:
+        if process.run != run or process.stopped_until > self.environment.world.now:
             return
         process.stopped_until = 0
-        if process is self.manager_process and self._stalled == run:
-            self._stalled = 0
-            self._to_engine(engine_ev.ManagerBack())
+        if process is self.manager_process and self._stalled_run == run:
+            self._stalled_run = 0
+            self._send_to_engine(engine_ev.ManagerBack())
         backlog, process.backlog = process.backlog, []
         for action in backlog:
             if process.run == run:
@@ -243,33 +243,35 @@ class SimulatedSupervisor:
 
         Only the latest request counts, and a request is void once the manager that made it (`run`) has exited.
         """
-        is_known = self.manager_process.run == run and self.manager_process.alive
-        if request is self._requested_switch and is_known and self.runs_engine != request.engine:
+        is_requester_alive = self.manager_process.run == run and self.manager_process.alive
+        if request is self._requested_switch and is_requester_alive and self.runs_engine != request.engine:
             self._change_engine(request.engine)
 
     def _change_engine(self, engine: str) -> None:
         self.runs_engine = engine
         boot, start_delay = self.machine.boot, self.slow_engines.get(engine, 0)
-        self._engine_ready_at = self.around.world.now + start_delay
+        self._engine_ready_at = self.environment.world.now + start_delay
         self.kill_engine()
-        self.around.world.after(start_delay, lambda: self._restart_engine(boot))
+        self.environment.world.after(start_delay, lambda: self._restart_engine(boot))
 
     def _restart_engine(self, boot: int) -> None:
         is_up = self.machine.is_on and self.machine.boot == boot and not self.departed and not self.gave_up
-        if self.around.world.now < self._engine_ready_at:
+        if self.environment.world.now < self._engine_ready_at:
             return  # another call is scheduled for that time
-        if is_up and not self.engine_process.alive and self.runs_engine not in self.lacks_engines:
+        if is_up and not self.engine_process.alive and self.runs_engine not in self.missing_engines:
             self._start_engine()
             if self.manager is not None:
-                self._to_engine(engine_ev.ManagerRequest(request=group.Join(incarnation=self._manager_incarnation)))
+                self._send_to_engine(
+                    engine_ev.ManagerRequest(request=group.Join(incarnation=self._manager_incarnation))
+                )
 
     def _start_manager(self, boot: int) -> None:
         raise NotImplementedError
 
-    def _hang_up(self) -> None:
+    def _close_remote_connections(self) -> None:
         raise NotImplementedError
 
-    def _end_feeder(self, *, disarms: bool) -> None:
+    def _terminate_feeder(self, *, disarms: bool) -> None:
         raise NotImplementedError
 
     def on_engine_event(self, event: group.EngineEvent) -> None:
@@ -283,19 +285,19 @@ class SimulatedSupervisor:
         process = self.engine_process
         process.run += 1
         process.alive = True
-        process.started_at = self.around.world.now
+        process.started_at = self.environment.world.now
 
-    def _to_engine(self, event: engine_ev.Event) -> None:
+    def _send_to_engine(self, event: engine_ev.Event) -> None:
         raise NotImplementedError
 
-    def _engine_loses_power(self) -> None:
+    def _on_engine_power_lost(self) -> None:
         raise NotImplementedError
 
     def _run_in_process(self, process: SimulatedProcess, action: Callable[[], None]) -> None:
         """Run `action` now, or when the process resumes, or never if the process is dead."""
         if not process.alive:
             return
-        if process.stopped_until > self.around.world.now:
+        if process.stopped_until > self.environment.world.now:
             process.backlog.append(action)
             return
         action()
@@ -304,11 +306,11 @@ class SimulatedSupervisor:
         process = self.engine_process
         if process.run != run or process.timers.get(name) != at:
             return
-        if process.stopped_until > self.around.world.now:
+        if process.stopped_until > self.environment.world.now:
             process.backlog.append(lambda: self._on_engine_timer(name, at, run))
             return
         if self.machine.clock_lag and self.now < at:
-            self.around.world.after(at - self.now, lambda: self._on_engine_timer(name, at, run))
+            self.environment.world.after(at - self.now, lambda: self._on_engine_timer(name, at, run))
             return
         del process.timers[name]
-        self._to_engine(engine_ev.TimerFired(name=name))
+        self._send_to_engine(engine_ev.TimerFired(name=name))

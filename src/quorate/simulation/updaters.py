@@ -11,7 +11,7 @@ from collections.abc import Callable
 
 from quorate.core.manager import Manager
 from quorate.core.update.updater import ClusterUpdateState, Task, TaskResult, UpdateJob, Updater
-from quorate.model.cib.private import known_attribute
+from quorate.model.cib.private import get_any_attribute
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import protocol
 from quorate.model.update import RESULT_ATTRIBUTE, Survey, Updates
@@ -21,7 +21,7 @@ from .node import SimulatedNode
 from .remotes import SimulatedRemote
 
 POLL_NS = 500 * MILLISECOND
-CLIENT = 3
+CLIENT_ID = 3
 
 
 class TaskModel:
@@ -42,21 +42,21 @@ class SimulatedUpdater:
 
     def __init__(self, cluster: SimulatedCluster, node: SimulatedNode, task_model: TaskModel) -> None:
         self._cluster, self._node, self._task_model = cluster, node, task_model
-        self.disk = UpdateJob()
+        self.stored_job = UpdateJob()
         self.updater: Updater | None = None
         self.task: Task | None = None
         self._boot = -1
-        self._is_over = False
+        self._is_stopped = False
         self._poll()
 
-    def end(self) -> None:
-        self._is_over = True
+    def stop(self) -> None:
+        self._is_stopped = True
 
     def kill(self) -> None:
         """Kill the updater with all its children. systemd restarts it."""
         self.updater = None
 
-    def _manager(self) -> tuple[SimulatedNode, Manager] | None:
+    def _find_manager(self) -> tuple[SimulatedNode, Manager] | None:
         """Return the manager that serves this machine, with its node, or None if none responds."""
         node: SimulatedNode | None = self._node
         if isinstance(node, SimulatedRemote):
@@ -66,19 +66,23 @@ class SimulatedUpdater:
         return node, node.manager
 
     def _poll(self) -> None:
-        if self._is_over:
+        if self._is_stopped:
             return
         self._cluster.world.after(POLL_NS, self._poll)
         machine = self._node.machine
         if not machine.is_on:
             return
         if self.updater is None or self._boot != machine.boot:
-            self.updater, self._boot, self.task = Updater(machine.name, machine.boot_id, self.disk), machine.boot, None
-        updater, contact = self.updater, self._manager()
-        updates = contact[1].updating.updates if contact is not None else None
+            self.updater, self._boot, self.task = (
+                Updater(machine.name, machine.boot_id, self.stored_job),
+                machine.boot,
+                None,
+            )
+        updater, node_and_manager = self.updater, self._find_manager()
+        updates = node_and_manager[1].updating.updates if node_and_manager is not None else None
         cluster_status = (
-            ClusterUpdateState(updates=updates, stands=contact[1].updating.is_actionable)
-            if contact is not None and updates is not None
+            ClusterUpdateState(updates=updates, is_authoritative=node_and_manager[1].updating.is_actionable)
+            if node_and_manager is not None and updates is not None
             else None
         )
         if updater.wants_reboot and updater.may_reboot(cluster_status):
@@ -87,11 +91,11 @@ class SimulatedUpdater:
             self._leave(lambda: self._reboot(updater))
         if self.task is None:
             self.task = updater.next_task(cluster_status)
-            self.disk = updater.job
+            self.stored_job = updater.job
             if self.task is not None:
-                self._begin(updater, self.task)
-        if contact is not None and cluster_status is not None:
-            self._publish_status(*contact, updater, cluster_status)
+                self._start_task(updater, self.task)
+        if node_and_manager is not None and cluster_status is not None:
+            self._publish_status(*node_and_manager, updater, cluster_status)
 
     def _publish_status(
         self, host: SimulatedNode, manager: Manager, updater: Updater, cluster_status: ClusterUpdateState
@@ -99,10 +103,10 @@ class SimulatedUpdater:
         """Publish the updater's status in a private node attribute, if it has changed."""
         status, name = updater.order_result(cluster_status), self._node.name
         text = None if status is None else status.text
-        if manager.situation.synced and known_attribute(manager.state.cib, name, RESULT_ATTRIBUTE) != text:
+        if manager.situation.synced and get_any_attribute(manager.state.cib, name, RESULT_ATTRIBUTE) != text:
             serial, request = self._cluster.new_request("word")
             host.ask(
-                CLIENT,
+                CLIENT_ID,
                 protocol.AttributeSet(
                     serial=serial, request=request, name=RESULT_ATTRIBUTE, value=text, node=name, private=True
                 ),
@@ -111,7 +115,7 @@ class SimulatedUpdater:
     def _is_alive(self, updater: Updater) -> bool:
         return self.updater is updater and self._node.machine.is_on and self._node.machine.boot == self._boot
 
-    def _begin(self, updater: Updater, task: Task) -> None:
+    def _start_task(self, updater: Updater, task: Task) -> None:
         name, job = self._node.name, updater.job
         self._cluster.world.note(name, f"its updater begins to {task.value}")
         self._task_model.on_task_started(name, task, job)
@@ -119,7 +123,7 @@ class SimulatedUpdater:
         def finish() -> None:
             if self._is_alive(updater):
                 updater.on_task_done(task, self._task_model.result(name, task, job))
-                self.task, self.disk = None, updater.job
+                self.task, self.stored_job = None, updater.job
 
         if task is Task.LEAVE:
             self._leave(finish)
@@ -130,27 +134,31 @@ class SimulatedUpdater:
                 self._join(updater)
             self._cluster.world.after(self._task_model.duration_ns(name, task), finish)
 
-    def _leave(self, then: Callable[[], None], boot: int | None = None) -> None:
+    def _leave(self, on_left: Callable[[], None], boot: int | None = None) -> None:
         """Stop the cluster software as `systemctl stop` does, and call `on_left` when the node has left."""
         node = self._node
         boot = node.machine.boot if boot is None else boot
         if not node.machine.is_on or boot != node.machine.boot:
             return
         if node.departed or node.gave_up:
-            then()
+            on_left()
             return
         if isinstance(node, SimulatedRemote):
             node.stop_daemon()
-        elif node.manager is not None and not node.manager.leaving:
+        elif node.manager is not None and not node.manager.is_leaving:
             node.ask_to_stop()
-        self._cluster.world.after(POLL_NS, lambda: self._leave(then, boot))
+        self._cluster.world.after(POLL_NS, lambda: self._leave(on_left, boot))
 
     def _join(self, updater: Updater) -> None:
         """Start the cluster software as `systemctl start` does, which waits for a stop that is in progress."""
         node = self._node
         if not self._is_alive(updater):
             return
-        if node.is_leaving if isinstance(node, SimulatedRemote) else node.manager is not None and node.manager.leaving:
+        if (
+            node.is_leaving
+            if isinstance(node, SimulatedRemote)
+            else node.manager is not None and node.manager.is_leaving
+        ):
             self._cluster.world.after(POLL_NS, lambda: self._join(updater))
         else:
             node.start_software()

@@ -52,32 +52,32 @@ class World:
         self.trace: deque[str] = deque(maxlen=TRACE_LINES)
         # random incarnation id -> the life of its computer in which it was issued
         # random incarnation id -> the `boot_count` of its computer when it was issued
-        self.births: dict[int, int] = {}
+        self.incarnation_boots: dict[int, int] = {}
         self._queue: list[tuple[int, int, Action]] = []
-        self._order = 0
+        self._sequence = 0
         self._cancelled: set[int] = set()  # used for membership tests only
         self._streams: list[tuple[str, random.Random]] = []
 
     def stream(self, name: str) -> random.Random:
         """Return a separate random generator, so that the draws of one component do not shift those of another."""
-        source = random.Random(f"{self.seed}/{name}")
-        self._streams.append((name, source))
-        return source
+        rng = random.Random(f"{self.seed}/{name}")
+        self._streams.append((name, rng))
+        return rng
 
     def reseed(self, seed: int | str) -> None:
         """Derive all further randomness from another seed. Actions that are already scheduled stay."""
         self.seed = seed
-        for name, source in self._streams:
-            source.seed(f"{seed}/{name}")
+        for name, rng in self._streams:
+            rng.seed(f"{seed}/{name}")
 
     def at(self, when: int, action: Action) -> int:
         """Schedule an action, and return a handle for `cancel`."""
-        self._order += 1
-        heapq.heappush(self._queue, (max(when, self.now), self._order, action))
-        return self._order
+        self._sequence += 1
+        heapq.heappush(self._queue, (max(when, self.now), self._sequence, action))
+        return self._sequence
 
     def after(self, delay: int, action: Action) -> int:
-        self._order = order = self._order + 1
+        self._sequence = order = self._sequence + 1
         heapq.heappush(self._queue, (self.now + delay if delay > 0 else self.now, order, action))
         return order
 
@@ -132,7 +132,7 @@ class Computer:
         self.name = name
         self.is_on = False
         self.is_paused = False
-        self.life = 0
+        self.boot_count = 0
         self._timers: dict[str, int] = {}
         self._backlog: list[Action] = []
         self._overdue: list[tuple[str, Action]] = []
@@ -140,7 +140,7 @@ class Computer:
     def switch_on(self) -> None:
         self.is_on = True
         self.is_paused = False
-        self.life += 1
+        self.boot_count += 1
 
     def crash(self) -> None:
         self.is_on = False
@@ -181,10 +181,10 @@ class Computer:
 
     def set_timer(self, name: str, at: int, action: Action) -> None:
         self.cancel_timer(name)
-        life = self.life
+        boot_count = self.boot_count
 
         def fire() -> None:
-            if self.life != life or not self.is_on:
+            if self.boot_count != boot_count or not self.is_on:
                 return
             self._timers.pop(name, None)
             if self.is_paused:

@@ -16,9 +16,9 @@ from pathlib import Path
 import msgspec
 
 from quorate.host import clock, manager_client, run_reserve
-from quorate.host.ipc import Callers
+from quorate.host.ipc import CallerCache
 from quorate.model.access.rules import Role
-from quorate.model.cib.acl import UNRESTRICTED
+from quorate.model.cib.acl import UNRESTRICTED_USERS
 from quorate.model.ids import MILLISECOND
 from quorate.model.messages import protocol
 from quorate.model.reports import ExitCode
@@ -37,34 +37,34 @@ _NO_ANSWER = (OSError, EOFError, ValueError, msgspec.MsgspecError)
 class AclState:
     """Tracks `enable-acl`. `is_enabled` is None until a manager has answered in this boot."""
 
-    def __init__(self, manager: Path, run: Path) -> None:
-        self._manager, self._file = manager, run / FILE_NAME
-        self._callers = Callers(asyncio.get_running_loop())
+    def __init__(self, manager_socket: Path, run_dir: Path) -> None:
+        self._manager_socket, self._file = manager_socket, run_dir / FILE_NAME
+        self._callers = CallerCache(asyncio.get_running_loop())
         self._lock = asyncio.Lock()
         self._switched_on = asyncio.Event()
-        self._asked_at = 0
+        self._last_query_at = 0
         self.is_enabled: bool | None = None
         with contextlib.suppress(OSError):
             self.is_enabled = {_ON: True, _OFF: False}.get(self._file.read_bytes())
 
     async def role_of_member(self, uid: int) -> Role | None:
         """Return the role of a member of haclient, or None if it is not known."""
-        if not (self.is_enabled and clock.now() - self._asked_at < DENIAL_NS):
+        if not (self.is_enabled and clock.now() - self._last_query_at < DENIAL_NS):
             await self._refresh()
-        if self.is_enabled is False or await self._name_of(uid) in UNRESTRICTED:
+        if self.is_enabled is False or await self._name_of(uid) in UNRESTRICTED_USERS:
             return Role.MEMBER
         return None if self.is_enabled is None else Role.RESTRICTED
 
     async def run(self, on_enabled: Callable[[], Awaitable[None]]) -> None:
         """Keep the state current until cancelled. `on_enabled` is called each time that ACLs have been switched on."""
         async with asyncio.TaskGroup() as tasks:
-            tasks.create_task(self._report(on_enabled))
+            tasks.create_task(self._notify_when_enabled(on_enabled))
             tasks.create_task(self._follow_changes())
             while True:
                 await self._refresh()
                 await asyncio.sleep(RETRY_SECONDS if self.is_enabled is None else POLL_SECONDS)
 
-    async def _report(self, on_enabled: Callable[[], Awaitable[None]]) -> None:
+    async def _notify_when_enabled(self, on_enabled: Callable[[], Awaitable[None]]) -> None:
         while True:
             await self._switched_on.wait()
             self._switched_on.clear()
@@ -74,7 +74,7 @@ class AclState:
         while True:
             with contextlib.suppress(*_NO_ANSWER):  # the manager is being restarted
                 async with manager_client.answers_to(
-                    self._manager, protocol.Subscribe(serial=1, user="", client="store")
+                    self._manager_socket, protocol.Subscribe(serial=1, user="", client="store")
                 ) as reader:
                     last_version = None
                     while True:
@@ -88,18 +88,18 @@ class AclState:
         """Ask the manager, unless a query that began after this call has been answered meanwhile."""
         called_at = clock.now()
         async with self._lock:
-            if self._asked_at > called_at:
+            if self._last_query_at > called_at:
                 return
-            self._asked_at = clock.now()
+            self._last_query_at = clock.now()
             try:
                 async with asyncio.timeout(ANSWER_SECONDS):
-                    reply = await manager_client.ask_async(self._manager, _PROBE)
+                    reply = await manager_client.ask_async(self._manager_socket, _PROBE)
             except _NO_ANSWER:
                 return
             if isinstance(reply, protocol.Reply) and reply.rc in (0, ExitCode.INSUFFICIENT_PRIV):
-                self._remember(is_enabled=reply.rc != 0)
+                self._save_state(is_enabled=reply.rc != 0)
 
-    def _remember(self, *, is_enabled: bool) -> None:
+    def _save_state(self, *, is_enabled: bool) -> None:
         if is_enabled == self.is_enabled:
             return
         self.is_enabled = is_enabled

@@ -23,7 +23,7 @@ from quorate.model.sentences import say
 from .acls import AclState
 from .facts import FaultReporter
 from .faults import StoreFault
-from .programs import StorePrograms
+from .programs import ClientServer
 from .service import StoreService
 
 RETRY_SECONDS = 1.0
@@ -32,26 +32,26 @@ RETRY_SECONDS = 1.0
 class DisabledService(StoreService):
     """The service that runs in place of a failed store."""
 
-    async def stand_in(self, fault: StoreFault) -> None:
+    async def run_disabled(self, fault: StoreFault) -> None:
         """Run in place of the failed store until cancelled."""
         asyncio.get_running_loop().add_signal_handler(signal.SIGHUP, self._log.reopen)
         self._write_mark(None)  # the other node may continue alone as soon as it hears from this one
-        self._store = DisabledStore(self._node, self._other, clock.boot_id(), fault.disk, fault.crew, clock.now())
-        reporter = FaultReporter(self._paths.manager_socket, self._node, self._other, fault.cause)
-        await asyncio.gather(*map(_retry, (self._serve_programs, self._run_group, self._pass_time, reporter.run)))
+        self._store = DisabledStore(self._node, self._peer, clock.boot_id(), fault.disk, fault.crew, clock.now())
+        reporter = FaultReporter(self._paths.manager_socket, self._node, self._peer, fault.cause)
+        await asyncio.gather(*map(_retry, (self._serve_programs, self._run_group, self._send_ticks, reporter.run)))
 
     async def _serve_programs(self) -> None:
         acls = AclState(
             self._paths.manager_socket, self._paths.run
         )  # it is queried for each request; there are no watches to close
-        self._programs = StorePrograms(
-            self._store, self._other, self._dispatch, self._handle_locally, acls.role_of_member
+        self._programs = ClientServer(
+            self._store, self._peer, self._dispatch, self._handle_locally, acls.role_of_member
         )
-        self._programs.because = say("store.disabled")
+        self._programs.waiting_reason = say("store.disabled")
         async with self._listening():
             await asyncio.Event().wait()
 
-    async def _pass_time(self) -> None:
+    async def _send_ticks(self) -> None:
         while True:
             self._dispatch(ev.Tick())
             await asyncio.sleep(TICK_NS / SECOND)

@@ -20,16 +20,16 @@ from pathlib import Path
 import msgspec
 
 from quorate.base import frames
-from quorate.core.store.events import ManagerReport, StoreLeaves
+from quorate.core.store.events import LeaveRequested, ManagerReport
 from quorate.core.store.machine import Store
 from quorate.host import clock
 from quorate.model.agents import AgentError
 from quorate.model.cib import Cib, CibError, options_at
-from quorate.model.fencing.devices import node_attributes, parse_agent, read_devices, topology
+from quorate.model.fencing.devices import fencing_levels, node_attributes, parse_agent, read_devices
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.model.sentences import Sentence, say
-from quorate.model.state.fencings import MANUAL
+from quorate.model.state.fencings import MANUAL_DEVICE
 from quorate.model.store import won
 from quorate.model.words import in_words
 
@@ -41,15 +41,15 @@ from quorate.model.words import in_words
 
 INDEX_ATTRIBUTE = "#store-shown"
 PUBLISHED_MAX = 10
-VALUE = "1"
+PUBLISHED_VALUE = "1"
 # these prefixes have another meaning to the cluster
 _RESERVED_PREFIXES = ("fail-count-", "last-failure-", "master-")
 
-Get = Callable[[str], Awaitable[str]]
-Set = Callable[[str, str | None], Awaitable[bool]]  # returns whether it succeeded; None deletes the attribute
+GetAttribute = Callable[[str], Awaitable[str]]
+SetAttribute = Callable[[str, str | None], Awaitable[bool]]  # returns whether it succeeded; None deletes the attribute
 
 
-def won_here(store: Store) -> tuple[won.Won, list[bytes]] | None:
+def local_holdings(store: Store) -> tuple[won.WonKeysReport, list[bytes]] | None:
     """Return what this node has won (or why its store stays closed), and the keys that its programs have won.
 
     Return None if that is not known yet. The last report to the managers then remains valid.
@@ -58,10 +58,14 @@ def won_here(store: Store) -> tuple[won.Won, list[bytes]] | None:
     if not store.is_readable and not store.closed_reason:
         return None
     holdings, keys = (
-        (table.won_counts(store.node), table.won_by_programs(store.node)) if store.is_readable else (won.Won(), [])
+        (table.won_counts(store.node), table.contested_keys_without_claims(store.node))
+        if store.is_readable
+        else (won.WonKeysReport(), [])
     )
     return (
-        msgspec.structs.replace(holdings, why=reason, other=store.other) if reason in won.LASTING else holdings
+        msgspec.structs.replace(holdings, why=reason, other=store.other)
+        if reason in won.PERSISTENT_REASONS
+        else holdings
     ), keys
 
 
@@ -86,49 +90,52 @@ class PublishedKeys:
     """Publishes keys of the store as attributes of this node."""
 
     def __init__(self) -> None:
-        self.desired: frozenset[str] | None = None  # the attributes that should exist; None: not known yet
-        self._published: frozenset[str] | None = None
+        self.desired_names: frozenset[str] | None = None  # the attributes that should exist; None: not known yet
+        self._published_names: frozenset[str] | None = None
 
     def forget(self) -> None:
         """Forget which attributes exist, because a new manager may know more or fewer of them."""
-        self._published = None
+        self._published_names = None
 
-    async def publish(self, get: Get, set_: Set) -> None:
+    async def publish(self, get_attribute: GetAttribute, set_attribute: SetAttribute) -> None:
         """Set and delete attributes until they match `desired_names`."""
-        if self.desired is None:
+        if self.desired_names is None:
             return
-        if self._published is None:
-            self._published = frozenset((await get(INDEX_ATTRIBUTE)).split())
-        published, desired = self._published, self.desired
+        if self._published_names is None:
+            self._published_names = frozenset((await get_attribute(INDEX_ATTRIBUTE)).split())
+        published, desired = self._published_names, self.desired_names
         if published == desired:
             return
-        if not published >= desired and not await set_(INDEX_ATTRIBUTE, " ".join(sorted(published | desired))):
+        if not published >= desired and not await set_attribute(INDEX_ATTRIBUTE, " ".join(sorted(published | desired))):
             return  # retried in the next call
-        results = [await set_(name, VALUE if name in desired else None) for name in sorted(published ^ desired)]
-        if all(results) and await set_(INDEX_ATTRIBUTE, " ".join(sorted(desired)) or None):
-            self._published = desired
+        results = [
+            await set_attribute(name, PUBLISHED_VALUE if name in desired else None)
+            for name in sorted(published ^ desired)
+        ]
+        if all(results) and await set_attribute(INDEX_ATTRIBUTE, " ".join(sorted(desired)) or None):
+            self._published_names = desired
 
 
-def wait_reason(status: protocol.StatusReply, other: str, *, is_off: bool, is_maintenance: bool) -> Sentence | None:
+def wait_reason(status: protocol.StatusReply, peer: str, *, is_off: bool, is_maintenance: bool) -> Sentence | None:
     """Return the manager's reason why the store must wait while the node `peer` is offline, or None if it has none.
 
     Users see this reason with each refusal.
     `is_off` says whether the store considers the peer off.
     `is_maintenance` says whether the whole cluster is in maintenance mode.
     """
-    presence = next((node.presence for node in status.nodes if node.name == other), "")
+    presence = next((node.presence for node in status.nodes if node.name == peer), "")
     if presence == "lost" and is_maintenance:
-        return say("store.unfenced-in-maintenance", node=other)
+        return say("store.unfenced-in-maintenance", node=peer)
     if presence == "down" and not is_off:
-        return say("store.fenced-with-power", node=other)
+        return say("store.fenced-with-power", node=peer)
     if presence == "left":
-        return say("store.left-silently", node=other)
-    waiting = (
+        return say("store.left-silently", node=peer)
+    blockers = (
         item
         for item in status.waiting
-        if item.stops_all or (item.said is not None and item.said.fields.get("node") == other)
+        if item.stops_all or (item.said is not None and item.said.fields.get("node") == peer)
     )
-    return next((item.said for item in waiting), None)
+    return next((item.said for item in blockers), None)
 
 
 CLIENT = "store"
@@ -140,26 +147,28 @@ WON_DELAY_MS = 500  # what this node has won is written to the manager's log at 
 
 
 def peer_state(
-    status: protocol.StatusReply, other: str, *, is_power: Callable[[protocol.FenceRecord], bool]
+    status: protocol.StatusReply, peer: str, *, is_power_fencing: Callable[[protocol.FenceRecord], bool]
 ) -> ManagerReport:
     """Return what the manager's status says about the node `peer`.
 
     `is_power_fencing` returns whether a fencing has cut the power or reset the machine.
     """
-    node = next((node for node in status.nodes if node.name == other), None)
+    node = next((node for node in status.nodes if node.name == peer), None)
     if node is None or not status.configuration_synced:
         return ManagerReport(boot=node.boot_id if node is not None else "")
-    is_off = any(map(is_power, fencings(status, other)))
+    is_off = any(map(is_power_fencing, successful_fencings(status, peer)))
     return ManagerReport(
         boot=node.boot_id, is_off=is_off, has_left=node.presence == "left", may_take_over="take-over" in status.rights
     )
 
 
-def fencings(status: protocol.StatusReply, other: str) -> list[protocol.FenceRecord]:
+def successful_fencings(status: protocol.StatusReply, peer: str) -> list[protocol.FenceRecord]:
     """Return the successful fencing operations that may have ended the newest boot of the other node."""
-    down = {node.boot_id for node in status.nodes if node.name == other and node.presence == "down"}
+    down_boot_ids = {node.boot_id for node in status.nodes if node.name == peer and node.presence == "down"}
     successful = (
-        fence for fence in status.fences if fence.target == other and fence.boot_id in down and fence.state == "success"
+        fence
+        for fence in status.fences
+        if fence.target == peer and fence.boot_id in down_boot_ids and fence.state == "success"
     )
     return [fence for fence in successful if fence.action != "on" and fence.device]
 
@@ -172,41 +181,43 @@ def agents_of(cib: Cib, fence: protocol.FenceRecord) -> list[set[str]]:
     """
     agents = {device.id: device.agent for device in read_devices(cib)}
     levels = [
-        level for level in topology(cib, fence.target, node_attributes(cib, fence.target)) if fence.device in level
+        level
+        for level in fencing_levels(cib, fence.target, node_attributes(cib, fence.target))
+        if fence.device in level
     ]
     return [{agents[device] for device in level if device in agents} for level in levels or [(fence.device,)]]
 
 
-class Follower:
+class ManagerFollower:
     """Follows the manager's status for the store, until cancelled.
 
-    `notify` receives each new `ManagerReport`, and `StoreLeaves` once when this node leaves. While there is no manager,
+    `notify` receives each new `ManagerReport`, and `LeaveRequested` once when this node leaves. While there is no manager,
     the last known state remains.
     """
 
-    def __init__(self, socket: Path, other: str, notify: Callable[[ManagerReport | StoreLeaves], None]) -> None:
-        self._socket, self._other, self._notify = socket, other, notify
+    def __init__(self, socket: Path, peer: str, notify: Callable[[ManagerReport | LeaveRequested], None]) -> None:
+        self._socket, self._peer, self._notify = socket, peer, notify
         self._serial = 0
-        self._power: dict[str, bool] = {}  # fencing id -> whether it has cut the power
+        self._is_power_fencing: dict[str, bool] = {}  # fencing id -> whether it has cut the power
         self._changed = asyncio.Event()
         self._answers: asyncio.Queue[protocol.Answer | None] = asyncio.Queue()
         self._is_leaving = False
-        self._won: won.Won | None = None  # None: not known yet, so the managers' value remains valid
+        self._won: won.WonKeysReport | None = None  # None: not known yet, so the managers' value remains valid
         self._reported_won = ""
         self._published_keys = PublishedKeys()
-        self.because: Sentence | None = None  # the reason why the store waits, if it does
+        self.waiting_reason: Sentence | None = None  # the reason why the store waits, if it does
         self._maintenance: tuple[int, bool] | None = (
             None  # the time of the last query, and whether maintenance mode was on
         )
 
-    def set_won(self, holdings: won.Won, keys: Iterable[bytes] = ()) -> None:
+    def set_won(self, holdings: won.WonKeysReport, keys: Iterable[bytes] = ()) -> None:
         """Set what this node has won in the store. The managers take it into account when both partitions may fence.
 
         `keys` are the keys that programs have won, which are published for rules.
         """
         names = attribute_names(keys)
-        if (holdings, names) != (self._won, self._published_keys.desired):
-            self._won, self._published_keys.desired = holdings, names
+        if (holdings, names) != (self._won, self._published_keys.desired_names):
+            self._won, self._published_keys.desired_names = holdings, names
             self._changed.set()
 
     async def run(self) -> None:
@@ -216,18 +227,18 @@ class Follower:
             except OSError:
                 await asyncio.sleep(FAST_POLL_SECONDS)
                 continue
-            reading = asyncio.create_task(self._read(reader))
+            reader_task = asyncio.create_task(self._read_answers(reader))
             try:
-                await self._follow(writer, reading)
+                await self._follow(writer, reader_task)
             except (OSError, TimeoutError, EOFError):
                 pass  # the manager is restarting
             finally:
-                reading.cancel()
+                reader_task.cancel()
                 writer.close()
-                await asyncio.gather(reading, return_exceptions=True)
+                await asyncio.gather(reader_task, return_exceptions=True)
             await asyncio.sleep(FAST_POLL_SECONDS)
 
-    async def _read(self, reader: asyncio.StreamReader) -> None:
+    async def _read_answers(self, reader: asyncio.StreamReader) -> None:
         try:
             while True:
                 answer = protocol.decode_answer(await frames.read(reader, protocol.FRAME_BYTES_MAX))
@@ -239,35 +250,41 @@ class Follower:
             self._changed.set()
             self._answers.put_nowait(None)
 
-    async def _follow(self, writer: asyncio.StreamWriter, reading: asyncio.Task[None]) -> None:
+    async def _follow(self, writer: asyncio.StreamWriter, reader_task: asyncio.Task[None]) -> None:
         self._answers = asyncio.Queue()
         self._send(writer, protocol.Subscribe(serial=self._next_serial(), user="", client=CLIENT))
-        reported: ManagerReport | None = None
-        self._reported_won = await self._get_attribute(writer, won.ATTRIBUTE) or won.format_attribute(won.Won())
+        last_report: ManagerReport | None = None
+        self._reported_won = await self._get_attribute(writer, won.ATTRIBUTE) or won.format_attribute(
+            won.WonKeysReport()
+        )
         self._published_keys.forget()
-        while not reading.done():
+        while not reader_task.done():
             self._changed.clear()
             if not self._is_leaving and await self._is_shutting_down(writer):
                 self._is_leaving = True
-                self._notify(StoreLeaves())
-            status = await self._ask(
+                self._notify(LeaveRequested())
+            status = await self._request(
                 writer, protocol.StatusQuery(serial=self._next_serial(), user="", client=CLIENT, cib=False)
             )
             if isinstance(status, protocol.StatusReply):
                 await self._classify_fencings(writer, status)
-                state = peer_state(status, self._other, is_power=lambda fence: self._power.get(fence.id, False))
-                if state != reported:
-                    reported = state
+                state = peer_state(
+                    status, self._peer, is_power_fencing=lambda fence: self._is_power_fencing.get(fence.id, False)
+                )
+                if state != last_report:
+                    last_report = state
                     self._notify(state)
                 is_maintenance = await self._is_maintenance(writer, status)
-                self.because = wait_reason(status, self._other, is_off=state.is_off, is_maintenance=is_maintenance)
+                self.waiting_reason = wait_reason(
+                    status, self._peer, is_off=state.is_off, is_maintenance=is_maintenance
+                )
             await self._report_won(writer)
             await self._published_keys.publish(
                 partial(self._get_attribute, writer), partial(self._set_attribute, writer)
             )
-            is_calm = reported is not None and reported.may_take_over
+            can_poll_slowly = last_report is not None and last_report.may_take_over
             try:
-                async with asyncio.timeout(POLL_SECONDS if is_calm else FAST_POLL_SECONDS):
+                async with asyncio.timeout(POLL_SECONDS if can_poll_slowly else FAST_POLL_SECONDS):
                     await self._changed.wait()
             except TimeoutError:
                 pass
@@ -278,20 +295,20 @@ class Follower:
         To spare the manager during a failover, this is queried only when the other node has been lost for a while and
         no fencing is pending.
         """
-        is_lost = any(node.name == self._other and node.presence == "lost" for node in status.nodes)
+        is_lost = any(node.name == self._peer and node.presence == "lost" for node in status.nodes)
         if not is_lost or any(fence.state == "pending" for fence in status.fences):
             self._maintenance = None
             return False
-        asked_at, is_on = self._maintenance = self._maintenance or (clock.now(), False)
-        if clock.now() - asked_at > MAINTENANCE_NS:
-            cib = await self._cib(writer)
+        queried_at, is_on = self._maintenance = self._maintenance or (clock.now(), False)
+        if clock.now() - queried_at > MAINTENANCE_NS:
+            cib = await self._query_cib(writer)
             is_on = cib is not None and options_at(cib, clock.wall()).maintenance_mode
             self._maintenance = (clock.now(), is_on)
         return is_on
 
-    async def _cib(self, writer: asyncio.StreamWriter) -> Cib | None:
+    async def _query_cib(self, writer: asyncio.StreamWriter) -> Cib | None:
         """Query the manager for the CIB. Return None if it cannot be read now."""
-        reply = await self._ask(writer, protocol.CibQuery(serial=self._next_serial(), user="", client=CLIENT))
+        reply = await self._request(writer, protocol.CibQuery(serial=self._next_serial(), user="", client=CLIENT))
         if not isinstance(reply, protocol.Reply) or not isinstance(reply.data, bytes):
             return None
         try:
@@ -308,7 +325,7 @@ class Follower:
 
     async def _get_attribute(self, writer: asyncio.StreamWriter, name: str) -> str:
         """Return the value of an attribute of this node, or "" if it is not set."""
-        reply = await self._ask(
+        reply = await self._request(
             writer, protocol.AttributeQuery(serial=self._next_serial(), user="", client=CLIENT, name=name)
         )
         values = reply.values if isinstance(reply, protocol.AttributeReply) else ()
@@ -336,7 +353,7 @@ class Follower:
             delay_ms=delay_ms,
             wait=False,
         )
-        reply = await self._ask(writer, request)
+        reply = await self._request(writer, request)
         return isinstance(reply, protocol.Reply) and reply.rc == 0
 
     async def _classify_fencings(self, writer: asyncio.StreamWriter, status: protocol.StatusReply) -> None:
@@ -344,17 +361,19 @@ class Follower:
 
         The result is cached, because the device may be given another agent later.
         """
-        records = fencings(status, self._other)
-        cached = {fence.id: self._power[fence.id] for fence in records if fence.id in self._power}
-        self._power = cached | {fence.id: True for fence in records if fence.device == MANUAL}
-        unknown = [fence for fence in records if fence.id not in self._power]
-        if not unknown or (cib := await self._cib(writer)) is None:
+        records = successful_fencings(status, self._peer)
+        cached_results = {
+            fence.id: self._is_power_fencing[fence.id] for fence in records if fence.id in self._is_power_fencing
+        }
+        self._is_power_fencing = cached_results | {fence.id: True for fence in records if fence.device == MANUAL_DEVICE}
+        unclassified = [fence for fence in records if fence.id not in self._is_power_fencing]
+        if not unclassified or (cib := await self._query_cib(writer)) is None:
             return
         by_agent: dict[str, bool | None] = {}
-        for fence in unknown:
+        for fence in unclassified:
             verdicts = [await self._any_cuts_power(writer, level, by_agent) for level in agents_of(cib, fence)]
             if False in verdicts or None not in verdicts:  # otherwise it is queried again later
-                self._power[fence.id] = all(verdicts)
+                self._is_power_fencing[fence.id] = all(verdicts)
 
     async def _any_cuts_power(
         self, writer: asyncio.StreamWriter, agents: set[str], by_agent: dict[str, bool | None]
@@ -372,7 +391,7 @@ class Follower:
     async def _cuts_power(self, writer: asyncio.StreamWriter, agent: str) -> bool | None:
         """Return whether a fence agent cuts the power, or None if its metadata cannot be read now."""
         try:
-            reply = await self._ask(
+            reply = await self._request(
                 writer, protocol.Metadata(serial=self._next_serial(), user="", client=CLIENT, agent=f"stonith:{agent}")
             )
         except TimeoutError:  # the agent hangs, not the manager
@@ -384,7 +403,7 @@ class Follower:
         except AgentError:
             return None
 
-    async def _ask(self, writer: asyncio.StreamWriter, request: protocol.Request) -> protocol.Answer:
+    async def _request(self, writer: asyncio.StreamWriter, request: protocol.Request) -> protocol.Answer:
         self._send(writer, request)
         async with asyncio.timeout(ANSWER_SECONDS):
             while True:
@@ -402,18 +421,18 @@ class Follower:
         return self._serial
 
 
-class FaultReporter(Follower):
+class FaultReporter(ManagerFollower):
     """Reports to each manager of this node that its store is disabled and has won nothing, and raises one alert."""
 
-    def __init__(self, socket: Path, node: str, other: str, cause: str) -> None:
-        super().__init__(socket, other, lambda event: None)
+    def __init__(self, socket: Path, node: str, peer: str, cause: str) -> None:
+        super().__init__(socket, peer, lambda event: None)
         self._cause = cause
         self._alert = f"{in_words(say('store.failed', node=node, cause=cause))}: {in_words(say('store.disabled'))}"
-        self.set_won(won.Won(why=won.DISABLED, other=other))
+        self.set_won(won.WonKeysReport(why=won.DISABLED, other=peer))
 
-    async def _follow(self, writer: asyncio.StreamWriter, reading: asyncio.Task[None]) -> None:
+    async def _follow(self, writer: asyncio.StreamWriter, reader_task: asyncio.Task[None]) -> None:
         self._answers = asyncio.Queue()
-        while not reading.done():
+        while not reader_task.done():
             if await self._get_attribute(writer, won.CAUSE_ATTRIBUTE) != self._cause:
                 await self._set_attribute(writer, won.CAUSE_ATTRIBUTE, self._cause)
             self._reported_won = await self._get_attribute(writer, won.ATTRIBUTE)
@@ -424,7 +443,7 @@ class FaultReporter(Follower):
             )
             if self._alert and await self._raise_alert(writer):
                 self._alert = ""
-            await asyncio.wait([reading], timeout=POLL_SECONDS)
+            await asyncio.wait([reader_task], timeout=POLL_SECONDS)
 
     async def _raise_alert(self, writer: asyncio.StreamWriter) -> bool:
         alert = protocol.AlertRaised(
@@ -435,5 +454,5 @@ class FaultReporter(Follower):
             task="part-disabled",
             text=self._alert,
         )
-        reply = await self._ask(writer, alert)
+        reply = await self._request(writer, alert)
         return isinstance(reply, protocol.Reply) and reply.rc == 0

@@ -47,80 +47,80 @@ _NUMBERED = re.compile(r"(?:image|journal)-(\d{1,18})")
 _IDENTITY = re.compile(r"[0-9a-f]{24}")
 
 
-class Damaged(ValueError):
+class DamagedFilesError(ValueError):
     """The files are corrupt."""
 
 
-class Files:
+class StoreFiles:
     """The store's files, as a process reads them at startup."""
 
     def __init__(self, directory: Path) -> None:
         self.directory = directory
         self.damaged_path = ""  # the directory to which damaged files were moved; "" if there were none
-        self.number = 0
-        self.disk, self.image = self._open()
+        self.image_number = 0
+        self.disk_id, self.image = self._open()
 
     def _open(self) -> tuple[str, Image]:
         directories.make(self.directory, 0o700)
         try:
             return self._load()
-        except (Damaged, msgspec.MsgspecError, ValueError):
-            aside = self.directory.with_name(f"{self.directory.name}.damaged-{int(time.time())}")
-            self.directory.rename(aside)
-            self.damaged_path = str(aside)
+        except (DamagedFilesError, msgspec.MsgspecError, ValueError):
+            backup_path = self.directory.with_name(f"{self.directory.name}.damaged-{int(time.time())}")
+            self.directory.rename(backup_path)
+            self.damaged_path = str(backup_path)
             directories.make(self.directory, 0o700)
             return self._load()
 
     def _load(self) -> tuple[str, Image]:
-        identity = self.directory / "disk"
+        identity_path = self.directory / "disk"
         numbers = sorted(int(match[1]) for path in self.directory.iterdir() if (match := _IMAGE.fullmatch(path.name)))
         try:
-            disk = identity.read_text(encoding="ascii").strip()
+            disk_id = identity_path.read_text(encoding="ascii").strip()
         except FileNotFoundError:
             if numbers:
-                raise Damaged("there are values, but no disk identity") from None
-            disk = secrets.token_hex(12)
-            atomic_file.write(identity, disk.encode() + b"\n", 0o600)
-        if not _IDENTITY.fullmatch(disk):
-            raise Damaged("the disk identity is invalid")
+                raise DamagedFilesError("there are values, but no disk identity") from None
+            disk_id = secrets.token_hex(12)
+            atomic_file.write(identity_path, disk_id.encode() + b"\n", 0o600)
+        if not _IDENTITY.fullmatch(disk_id):
+            raise DamagedFilesError("the disk identity is invalid")
         if any(int(match[1]) > max(numbers, default=0) for match in self._numbered_files()):
-            raise Damaged("the image of a journal is missing")
+            raise DamagedFilesError("the image of a journal is missing")
         if not numbers:
-            return disk, Image()
-        self.number = numbers[-1]
-        data = (self.directory / f"image-{self.number}").read_bytes()
+            return disk_id, Image()
+        self.image_number = numbers[-1]
+        data = (self.directory / f"image-{self.image_number}").read_bytes()
         body = data[len(_MAGIC) + 4 :]
         if data[: len(_MAGIC)] != _MAGIC or zlib.crc32(body).to_bytes(4) != data[len(_MAGIC) : len(_MAGIC) + 4]:
-            raise Damaged("the checksum of the image is wrong")
-        image = replay_journal(decode_image(body), self._records())
+            raise DamagedFilesError("the checksum of the image is wrong")
+        image = replay_journal(decode_image(body), self._read_journal())
         for match in self._numbered_files():
-            if int(match[1]) < self.number:
+            if int(match[1]) < self.image_number:
                 (self.directory / match[0]).unlink()  # left over from a writer that hung
-        return disk, image
+        return disk_id, image
 
     def _numbered_files(self) -> list[re.Match[str]]:
         return [match for path in self.directory.iterdir() if (match := _NUMBERED.fullmatch(path.name))]
 
-    def _records(self) -> list[Record]:
-        path = self.directory / f"journal-{self.number}"
+    def _read_journal(self) -> list[Record]:
+        path = self.directory / f"journal-{self.image_number}"
         try:
             data = path.read_bytes()
         except FileNotFoundError:
             return []
         records, offset = [], 0
-        while body := _body(data, offset):
+        while body := _record_body(data, offset):
             records.append(decode_record(body))
             offset += _HEADER.size + len(body)
         if offset < len(data):
             if not _is_torn(data, offset):
-                raise Damaged("a record in the middle of the journal is damaged")
+                raise DamagedFilesError("a record in the middle of the journal is damaged")
             with open(path, "r+b") as file:
                 file.truncate(offset)
                 os.fsync(file.fileno())
         return records
 
 
-def _body(data: bytes, offset: int) -> bytes:
+def _record_body(data: bytes, offset: int) -> bytes:
     """Return the body of the record at `offset`, or b"" if it is incomplete or corrupt."""
     if offset + _HEADER.size > len(data):
         return b""
@@ -142,7 +142,7 @@ def _is_torn(data: bytes, offset: int) -> bool:
         return True
     length, _ = _HEADER.unpack_from(data, offset)
     is_last = length <= _RECORD_BYTES_MAX and offset + _HEADER.size + length >= end
-    return is_last and not any(_body(data, position) for position in range(offset + 1, end))
+    return is_last and not any(_record_body(data, position) for position in range(offset + 1, end))
 
 
 class Writer:
@@ -153,20 +153,22 @@ class Writer:
 
     def __init__(self, directory: Path, number: int) -> None:
         self._directory, self._number = directory, number
-        self._journal = -1
+        self._journal_fd = -1
 
     def append(self, records: list[Record]) -> None:
         if not self._number:
             raise OSError("there is no image yet")
-        if self._journal < 0:
+        if self._journal_fd < 0:
             path = self._directory / f"journal-{self._number}"
-            self._journal = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC | os.O_NOFOLLOW, 0o600)
+            self._journal_fd = os.open(
+                path, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC | os.O_NOFOLLOW, 0o600
+            )
             atomic_file.sync_directory(self._directory)
         bodies = [encode(record) for record in records]
         data = b"".join(_HEADER.pack(len(body), zlib.crc32(body)) + body for body in bodies)
-        if os.write(self._journal, data) != len(data):
+        if os.write(self._journal_fd, data) != len(data):
             raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
-        os.fdatasync(self._journal)
+        os.fdatasync(self._journal_fd)
 
     def replace(self, image: Image, number: int) -> None:
         """Write a new image in place of the previous image and its journal.
@@ -177,14 +179,14 @@ class Writer:
         (self._directory / f"journal-{number}").unlink(missing_ok=True)
         atomic_file.write(self._directory / f"image-{number}", _MAGIC + zlib.crc32(body).to_bytes(4) + body, 0o600)
         self.close()
-        former, self._number = self._number, number
-        for name in (f"image-{former}", f"journal-{former}"):
+        previous_number, self._number = self._number, number
+        for name in (f"image-{previous_number}", f"journal-{previous_number}"):
             (self._directory / name).unlink(missing_ok=True)
 
     def close(self) -> None:
-        if self._journal >= 0:
-            os.close(self._journal)
-            self._journal = -1
+        if self._journal_fd >= 0:
+            os.close(self._journal_fd)
+            self._journal_fd = -1
 
 
 # Writes do not block the store: a thread performs them in order, and queued appends share one sync. If the thread hangs
@@ -192,15 +194,15 @@ class Writer:
 # threads would hang, the write is refused at once.
 
 
-HANGING_MAX = 3
-HANGS_NS = 4 * SECOND
-Post = Callable[[Saved | NotSaved], None]
+HUNG_THREADS_MAX = 3
+HANG_THRESHOLD_NS = 4 * SECOND
+PostResult = Callable[[Saved | NotSaved], None]
 
 
 class WriterThread:
     """One writer thread with its files and its queue of jobs."""
 
-    def __init__(self, writer: Writer, post: Post) -> None:
+    def __init__(self, writer: Writer, post: PostResult) -> None:
         self._writer, self._post = writer, post
         self.jobs: queue.SimpleQueue[tuple[Save | Replace, int] | None] = queue.SimpleQueue()
         self.busy_since = 0
@@ -260,18 +262,18 @@ class WriterThread:
 class StoreWriter:
     """Writes the store's files for the state machine. `write` returns at once, and a thread posts the result."""
 
-    def __init__(self, directory: Path, number: int, post: Post) -> None:
+    def __init__(self, directory: Path, number: int, post: PostResult) -> None:
         self._directory, self._post, self._number = directory, post, number
         self._thread = WriterThread(Writer(directory, number), post)
         self._abandoned: list[WriterThread] = []
 
     def write(self, effect: Save | Replace) -> None:
-        since = self._thread.busy_since
+        busy_since = self._thread.busy_since
         if isinstance(effect, Replace):
             self._number += 1
-            if since and clock.now() - since > HANGS_NS:
+            if busy_since and clock.now() - busy_since > HANG_THRESHOLD_NS:
                 self._abandoned = [thread for thread in self._abandoned if thread.busy_since] + [self._thread]
-                if len(self._abandoned) > HANGING_MAX:
+                if len(self._abandoned) > HUNG_THREADS_MAX:
                     self._abandoned.pop()
                     self._post(NotSaved(effect.number, "the disk hangs", "disk-slow"))
                     return

@@ -24,7 +24,7 @@ def run(settings: Settings, config: Path) -> int:
     sys.setrecursionlimit(max(RECURSION_LIMIT, sys.getrecursionlimit()))
     paths, log = places.places(settings), Log(settings.node, "store", settings.log_file)
     if (fault := take_fault(paths.run)) is not None:
-        asyncio.run(DisabledService(settings, config, paths, log).stand_in(fault))
+        asyncio.run(DisabledService(settings, config, paths, log).run_disabled(fault))
         return 0
     service = StoreService(settings, config, paths, log)
     try:

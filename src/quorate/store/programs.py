@@ -26,17 +26,17 @@ from quorate.model.access.table import CONNECTIONS, STORE, STORE_FOR_GATEWAY
 from quorate.model.sentences import Sentence
 from quorate.model.store import requests
 from quorate.model.store.entries import REQUEST_BYTES_MAX, Event
-from quorate.model.store.requests import Refused, is_under
+from quorate.model.store.requests import Refused, is_within_prefix
 
 from .quotas import Quotas
-from .watches import Changes
+from .watches import ChangeFeed
 
 REJECT_SECONDS = 1.0  # how long to wait for the request of a connection that exceeds the limit
 REJECTING_MAX = 16  # connections per user that wait for their rejection; further ones are just closed
 UNREAD_BYTES_MAX = 32 * 1024 * 1024  # a client with more unread replies is disconnected
 RETRY_SECONDS = 0.01  # the delay before watches with a full connection are retried
-_QUESTION_BYTES_MAX = 2 * REQUEST_BYTES_MAX
-Answer = requests.Reply | requests.StoreState | requests.Watching | requests.Seen | requests.WatchEnded
+_REQUEST_FRAME_BYTES_MAX = 2 * REQUEST_BYTES_MAX
+Answer = requests.Reply | requests.StoreState | requests.Watching | requests.WatchEvents | requests.WatchEnded
 ClientRequest = requests.Request | requests.AskState | requests.Accept | requests.Part
 # None: the state machine replies
 LocalHandler = Callable[[ClientRequest, asyncio.StreamWriter], requests.Reply | requests.StoreState | None]
@@ -51,7 +51,7 @@ def _raise(error: Exception) -> None:
     raise error
 
 
-class StorePrograms:
+class ClientServer:
     """Serves the programs that use the store on this node.
 
     `dispatch` passes an event to the store's state machine, whose replies come back through `answer`.
@@ -63,16 +63,16 @@ class StorePrograms:
     def __init__(
         self,
         store: Store,
-        other: str,
+        peer: str,
         dispatch: Callable[[ev.Event], None],
         handle_locally: LocalHandler,
         role_of_member: RoleOfMember = _unknown_role,
         on_error: Callable[[Exception], None] = _raise,
     ) -> None:
-        self._store, self._other, self._dispatch, self._handle_locally = store, other, dispatch, handle_locally
+        self._store, self._peer, self._dispatch, self._handle_locally = store, peer, dispatch, handle_locally
         self._role_of_member, self._on_error = role_of_member, on_error
-        self._group = credentials.group_id(credentials.GROUP)
-        self._number = 0
+        self._group = credentials.group_id(credentials.CLIENT_GROUP)
+        self._last_request_number = 0
         # request number -> (connection, the client's own number of the request)
         self._pending: dict[int, tuple[asyncio.StreamWriter, int]] = {}
         self._connections: ConnectionQuota[asyncio.StreamWriter] = ConnectionQuota(STORE.limits[CONNECTIONS])
@@ -82,8 +82,8 @@ class StorePrograms:
         # uid -> the number of its connections that wait for their rejection
         self._rejecting: Counter[int] = Counter()
         self._quotas = Quotas(store, clock.now())
-        self.because: Sentence | None = None  # what the manager is waiting for
-        self._changes = Changes(store.log.table)
+        self.waiting_reason: Sentence | None = None  # what the manager is waiting for
+        self._change_feed = ChangeFeed(store.log.table)
         self._next_slice: asyncio.TimerHandle | None = None
         self._bytes_after_events: dict[
             asyncio.StreamWriter, int
@@ -105,11 +105,11 @@ class StorePrograms:
             if is_etcd:  # all gateway users share this connection, so a large watch reply must not delay their requests
                 writer.transport.set_write_buffer_limits(requests.FRAME_BYTES_MAX)
             while True:
-                question = requests.decode_question(await frames.read(reader, _QUESTION_BYTES_MAX))
+                question = requests.decode_request(await frames.read(reader, _REQUEST_FRAME_BYTES_MAX))
                 if is_etcd:
                     if not (
                         STORE_FOR_GATEWAY.allows(Role.SERVICE, question.request)
-                        and is_under(question.request, requests.PUBLIC)
+                        and is_within_prefix(question.request, requests.PUBLIC_PREFIX)
                     ):
                         break
                     self._handle_request(question, uid if question.uid is None else question.uid, writer, watches)
@@ -140,7 +140,7 @@ class StorePrograms:
         self._rejecting[uid] += 1
         try:
             async with asyncio.timeout(REJECT_SECONDS):
-                question = requests.decode_question(await frames.read(reader, _QUESTION_BYTES_MAX))
+                question = requests.decode_request(await frames.read(reader, _REQUEST_FRAME_BYTES_MAX))
                 self._write(writer, question.number, requests.Unavailable("many-programs"))
                 await writer.drain()
         finally:
@@ -170,7 +170,7 @@ class StorePrograms:
 
     def _end_watch(self, writer: asyncio.StreamWriter, number: int) -> None:
         self._members_watches.pop((writer, number), None)
-        self._changes.end((writer, number))
+        self._change_feed.end_watch((writer, number))
 
     def _begin_watch(
         self, writer: asyncio.StreamWriter, number: int, request: requests.Watch, uid: int, watches: set[int]
@@ -181,7 +181,7 @@ class StorePrograms:
                 self._end_watch(writer, number)
             self._write(writer, number, answer)
 
-        if self._changes.watch((writer, number), request, send, uid, partial(self._has_room, writer)):
+        if self._change_feed.watch((writer, number), request, send, uid, partial(self._has_room, writer)):
             watches.add(number)
             self._schedule_slice()
 
@@ -198,18 +198,18 @@ class StorePrograms:
 
     def _schedule_slice(self, seconds: float = 0) -> None:
         """If a watch is behind, schedule the next slice of events after the event loop's other work."""
-        if self._next_slice is None and self._changes.are_pending:
+        if self._next_slice is None and self._change_feed.has_pending_events:
             self._next_slice = asyncio.get_running_loop().call_later(seconds, self._deliver_slice)
 
     def _deliver_slice(self) -> None:
         self._next_slice = None
         try:
-            self._schedule_slice(0 if self._changes.deliver() else RETRY_SECONDS)
+            self._schedule_slice(0 if self._change_feed.deliver() else RETRY_SECONDS)
         except Exception as error:
             self._on_error(error)
 
     def _handle_request(
-        self, question: requests.StoreQuestion, uid: int, writer: asyncio.StreamWriter, watches: set[int]
+        self, question: requests.NumberedRequest, uid: int, writer: asyncio.StreamWriter, watches: set[int]
     ) -> None:
         reply = partial(self._write, writer, question.number)
         match question.request:
@@ -230,10 +230,10 @@ class StorePrograms:
             ):
                 reply(refusal)
             case _:
-                self._number += 1
-                self._pending[self._number] = writer, question.number
-                self._quotas.on_asked(self._number, uid, question.request, clock.now())
-                self._dispatch(ev.ClientRequest(self._number, question.request))
+                self._last_request_number += 1
+                self._pending[self._last_request_number] = writer, question.number
+                self._quotas.on_request(self._last_request_number, uid, question.request, clock.now())
+                self._dispatch(ev.ClientRequest(self._last_request_number, question.request))
 
     def answer(self, number: int, answer: requests.Reply) -> None:
         self._quotas.on_answered(number, answer)
@@ -242,28 +242,28 @@ class StorePrograms:
             self._write(writer, client_number, answer)
 
     def on_changed(self, events: tuple[Event, ...]) -> None:
-        self._changes.record(events)
+        self._change_feed.record(events)
         self._schedule_slice()
 
     def reset_watches(self) -> None:
         """End all watches, because the values were replaced by those of the other node."""
-        self._changes.cancel_all(self._store.log.table)
+        self._change_feed.cancel_all(self._store.log.table)
 
     def end_watches(self) -> None:
         """End the watches, because this node may no longer serve its values."""
-        if self._changes.has_watches:
+        if self._change_feed.has_watches:
             self.reset_watches()
 
     def _write(self, writer: asyncio.StreamWriter, number: int, answer: Answer) -> None:
         if isinstance(answer, requests.Unavailable) or (isinstance(answer, requests.Refused) and not answer.about):
-            answer = msgspec.structs.replace(answer, about=self._other)
+            answer = msgspec.structs.replace(answer, about=self._peer)
         if isinstance(answer, requests.Unavailable | requests.StoreState):
-            answer = msgspec.structs.replace(answer, because=self.because)
+            answer = msgspec.structs.replace(answer, because=self.waiting_reason)
         log = self._store.log
-        envelope = requests.Answered(number, answer, log.cluster, log.crew.generation, log.table.revision)
+        envelope = requests.Answered(number, answer, log.cluster, log.replica_set.generation, log.table.revision)
         frame = frames.frame(requests.encode(envelope))
         writer.write(frame)
-        if isinstance(answer, requests.Seen):
+        if isinstance(answer, requests.WatchEvents):
             self._bytes_after_events[writer] = 0
         elif writer in self._bytes_after_events:
             self._bytes_after_events[writer] += len(frame)

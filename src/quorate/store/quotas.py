@@ -19,13 +19,13 @@ from quorate.model.store import requests
 from quorate.model.store.entries import Put, Transaction
 from quorate.model.store.requests import Refused, Unavailable
 
-_LIMITS = access.STORE.limits
+_STORE_LIMITS = access.STORE.limits
 _ROW_BYTES = 64  # the overhead that the table counts for a row, besides its key and value
 _CLAIM_BYTES = 512  # an upper bound on the size of a claim's row, besides its name and holder
-_CHANGES = requests.Do | requests.Claim | requests.Release | requests.Revoke | requests.Restore
+_CHANGE_REQUESTS = requests.Do | requests.Claim | requests.Release | requests.Revoke | requests.Restore
 
 
-class _Budget:
+class _TokenBucket:
     """A token bucket that holds one second's worth of tokens."""
 
     def __init__(self, per_second: int, now: int) -> None:
@@ -52,10 +52,10 @@ class Quotas:
 
     def __init__(self, store: Store, now: int) -> None:
         self._store = store
-        self._shared_budget = _Budget(_LIMITS[access.CHANGES].others, now)
-        self._budgets: dict[int, _Budget] = {}
+        self._shared_budget = _TokenBucket(_STORE_LIMITS[access.CHANGES].others, now)
+        self._budgets: dict[int, _TokenBucket] = {}
         # request number -> (uid, request, its growth)
-        self._open: dict[int, tuple[int, requests.Request, _Growth]] = {}
+        self._pending_requests: dict[int, tuple[int, requests.Request, _Growth]] = {}
         self._lease_owners: dict[int, int] = {}
         self._claim_owners: dict[str, tuple[int, str]] = {}  # claim name -> (uid, holder)
 
@@ -66,37 +66,43 @@ class Quotas:
         takes_lease = isinstance(request, requests.Grant) or (isinstance(request, requests.Claim) and request.ttl_ms)
         if takes_lease and not self._has_room_for_lease(uid):
             return Refused(code="many-leases")
-        if not isinstance(request, _CHANGES):
+        if not isinstance(request, _CHANGE_REQUESTS):
             return None
         self._budgets = {
-            user: budget for user, budget in self._budgets.items() if budget.refill(now) < _LIMITS[access.CHANGES].each
+            user: budget
+            for user, budget in self._budgets.items()
+            if budget.refill(now) < _STORE_LIMITS[access.CHANGES].each
         }
-        budget = self._budgets.setdefault(uid, _Budget(_LIMITS[access.CHANGES].each, now))
-        users = [user for user, other, _ in self._open.values() if isinstance(other, _CHANGES)]
+        budget = self._budgets.setdefault(uid, _TokenBucket(_STORE_LIMITS[access.CHANGES].each, now))
+        users = [
+            user
+            for user, pending_request, _ in self._pending_requests.values()
+            if isinstance(pending_request, _CHANGE_REQUESTS)
+        ]
         if min(budget.tokens, self._shared_budget.refill(now)) < 1:
             return Unavailable("too-many")
-        if not _LIMITS[access.OPEN_CHANGES].has_room(users.count(uid), len(users)):
+        if not _STORE_LIMITS[access.OPEN_CHANGES].has_room(users.count(uid), len(users)):
             return Unavailable("too-many")
         return self._refusal_of_growth(uid, self._growth(request))
 
-    def on_asked(self, number: int, uid: int, request: requests.Request, now: int) -> None:
+    def on_request(self, number: int, uid: int, request: requests.Request, now: int) -> None:
         """Count a request that is passed to the store's state machine."""
-        if not uid or not isinstance(request, _CHANGES | requests.Grant):
+        if not uid or not isinstance(request, _CHANGE_REQUESTS | requests.Grant):
             return
-        if isinstance(request, _CHANGES) and not self._is_renewal(request) and not self._store.closed_reason:
-            self._budgets.setdefault(uid, _Budget(_LIMITS[access.CHANGES].each, now)).tokens -= 1
+        if isinstance(request, _CHANGE_REQUESTS) and not self._is_renewal(request) and not self._store.closed_reason:
+            self._budgets.setdefault(uid, _TokenBucket(_STORE_LIMITS[access.CHANGES].each, now)).tokens -= 1
             self._shared_budget.tokens -= 1
-        self._open[number] = uid, request, self._growth(request)
+        self._pending_requests[number] = uid, request, self._growth(request)
 
     def on_answered(self, number: int, answer: requests.Reply) -> None:
-        if number not in self._open:
+        if number not in self._pending_requests:
             return
-        uid, request, growth = self._open.pop(number)
+        uid, request, growth = self._pending_requests.pop(number)
         if isinstance(request, requests.Grant) and isinstance(answer, requests.Granted):
             self._lease_owners[answer.lease] = uid
         elif (
             isinstance(request, requests.Claim)
-            and (row := self._store.log.table.rows.get(claims.key(request.name))) is not None
+            and (row := self._store.log.table.rows.get(claims.claim_key(request.name))) is not None
         ):
             if isinstance(answer, requests.Claimed) and answer.is_mine:
                 if growth.claims or request.holder:
@@ -116,7 +122,7 @@ class Quotas:
     def _holder_of(self, name: str) -> str | None:
         """Return the holder of a claim on this node, or None if this node does not have the claim."""
         table = self._store.log.table
-        row = table.rows.get(claims.key(name))
+        row = table.rows.get(claims.claim_key(name))
         return claims.holder_of(row).name if row is not None and row.lease in self._store.leases.tracked else None
 
     def _is_renewal(self, request: requests.Request) -> bool:
@@ -127,25 +133,30 @@ class Quotas:
         if not isinstance(request, requests.Claim) or request.ttl_ms:
             return False
         open_names = (
-            other.name for _, other, _ in self._open.values() if isinstance(other, requests.Claim | requests.Release)
+            other.name
+            for _, other, _ in self._pending_requests.values()
+            if isinstance(other, requests.Claim | requests.Release)
         )
         if request.name in open_names or self._holder_of(request.name) != request.holder:
             return False
-        return self._store.leases.tracked[self._store.log.table.rows[claims.key(request.name)].lease].lease.ttl_ms == 0
+        return (
+            self._store.leases.tracked[self._store.log.table.rows[claims.claim_key(request.name)].lease].lease.ttl_ms
+            == 0
+        )
 
     def _has_room_for_lease(self, uid: int) -> bool:
-        counted = self._store.leases.tracked
-        self._lease_owners = {lease: user for lease, user in self._lease_owners.items() if lease in counted}
-        own = sum(user == uid for user in self._lease_owners.values())
-        return _LIMITS[access.LEASES].has_room(own, len(counted))
+        tracked_leases = self._store.leases.tracked
+        self._lease_owners = {lease: user for lease, user in self._lease_owners.items() if lease in tracked_leases}
+        user_lease_count = sum(user == uid for user in self._lease_owners.values())
+        return _STORE_LIMITS[access.LEASES].has_room(user_lease_count, len(tracked_leases))
 
     def _growth(self, request: requests.Request) -> _Growth:
         table = self._store.log.table
         if isinstance(request, requests.Claim):
-            is_new = claims.key(request.name) not in table.rows
+            is_new = claims.claim_key(request.name) not in table.rows
             size = _CLAIM_BYTES + len(request.name.encode()) + len(request.holder.encode())
             return _Growth(keys=int(is_new), bytes=size * is_new, leases=int(bool(request.ttl_ms)), claims=int(is_new))
-        puts = list(_puts(request.do)) if isinstance(request, requests.Do) else []
+        puts = list(_puts(request.transaction)) if isinstance(request, requests.Do) else []
         rows = table.rows
         sizes = (
             len(put.value) + (-len(rows[put.key].value) if put.key in rows else _ROW_BYTES + len(put.key))
@@ -159,21 +170,24 @@ class Quotas:
 
     def _refusal_of_growth(self, uid: int, growth: _Growth) -> Refused | None:
         table = self._store.log.table
-        pending = [growth, *(other for _, _, other in self._open.values())]
-        if growth.keys and len(table.rows) + sum(other.keys for other in pending) > _LIMITS[access.KEYS].others:
+        growths = [growth, *(other for _, _, other in self._pending_requests.values())]
+        if growth.keys and len(table.rows) + sum(other.keys for other in growths) > _STORE_LIMITS[access.KEYS].others:
             return Refused(code="full")
-        if growth.bytes and table.size + sum(other.bytes for other in pending) > _LIMITS[access.BYTES].others:
+        if growth.bytes and table.size + sum(other.bytes for other in growths) > _STORE_LIMITS[access.BYTES].others:
             return Refused(code="full")
-        if growth.leases and len(table.leases) + sum(other.leases for other in pending) > _LIMITS[access.LEASES].others:
+        if (
+            growth.leases
+            and len(table.leases) + sum(other.leases for other in growths) > _STORE_LIMITS[access.LEASES].others
+        ):
             return Refused(code="many-leases")
         if growth.claims:
             self._claim_owners = {
-                name: owner for name, owner in self._claim_owners.items() if claims.key(name) in table.rows
+                name: owner for name, owner in self._claim_owners.items() if claims.claim_key(name) in table.rows
             }
-            own = sum(user == uid for user, _ in self._claim_owners.values())
-            own += sum(other.claims for user, _, other in self._open.values() if user == uid)
-            if not _LIMITS[access.CLAIMS].has_room(
-                own, self._store.clients.claim_count + sum(other.claims for other in pending) - 1
+            user_claim_count = sum(user == uid for user, _ in self._claim_owners.values())
+            user_claim_count += sum(other.claims for user, _, other in self._pending_requests.values() if user == uid)
+            if not _STORE_LIMITS[access.CLAIMS].has_room(
+                user_claim_count, self._store.clients.claim_count + sum(other.claims for other in growths) - 1
             ):
                 return Refused(code="many-claims")
         return None
@@ -181,11 +195,11 @@ class Quotas:
 
 def _puts(transaction: Transaction) -> Iterator[Put]:
     """Yield the puts of all branches, without recursion: the depth has not been checked yet."""
-    pending = [transaction]
-    while pending:
-        current = pending.pop()
+    stack = [transaction]
+    while stack:
+        current = stack.pop()
         for step in (*current.then, *current.otherwise):
             if isinstance(step, Transaction):
-                pending.append(step)
+                stack.append(step)
             elif isinstance(step, Put):
                 yield step

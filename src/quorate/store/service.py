@@ -52,30 +52,30 @@ from quorate.model.untrusted import decode_msgpack
 
 from . import faults
 from .acls import AclState
-from .facts import Follower, won_here
-from .files import Files, StoreWriter
-from .programs import ClientRequest, StorePrograms
+from .facts import ManagerFollower, local_holdings
+from .files import StoreFiles, StoreWriter
+from .programs import ClientRequest, ClientServer
 
-GROUP = "quorate.store"
-MARK = "store.mark"
-FORK = "store-fork-"  # the prefix of the files with discarded values
+GROUP_PREFIX = "quorate.store"
+MARK_FILE = "store.mark"
+FORK_FILE_PREFIX = "store-fork-"  # the prefix of the files with discarded values
 REJOIN_SECONDS = 0.3
 LOST_SECONDS = 1.0  # if no new view has come by then, a message was lost within the view
-HANGS_NS = 3 * SECOND
-WATCH_SECONDS = 0.5
+STALL_NS = 3 * SECOND
+STALL_POLL_SECONDS = 0.5
 BUSY_SECONDS = 0.5  # CPU time during a stall; with less, the process was frozen or starved, not spinning
 EXIT_DISABLED = 70
 REOPEN_SECONDS = 15.0  # the interval between attempts to open files that could not be read
 RECLAIM_NS = 3 * SECOND  # by then the commands under claims have repeated their claims to a new process
 
 
-def group_of(*nodes: str) -> str:
+def group_name(*nodes: str) -> str:
     """Return a group name that is specific to these two nodes.
 
     While an operator changes the store's nodes, one file after the other, a third node may still name one of them. In a
     shared group its messages would be mistaken for those of the real peer.
     """
-    return f"{GROUP}.{hashlib.sha256(' '.join(sorted(nodes)).encode()).hexdigest()[:16]}"
+    return f"{GROUP_PREFIX}.{hashlib.sha256(' '.join(sorted(nodes)).encode()).hexdigest()[:16]}"
 
 
 class StoreService:
@@ -84,17 +84,17 @@ class StoreService:
     def __init__(self, node_settings: settings.Settings, config: Path, paths: places.Places, log: Log) -> None:
         self._config, self._paths, self._log = config, paths, log
         self._node = node_settings.node
-        self._other = next(name for name in node_settings.store.nodes if name != node_settings.node)
+        self._peer = next(name for name in node_settings.store.nodes if name != node_settings.node)
         self._has_etcd = node_settings.store.listen is not None
-        self._mark = paths.run / MARK
+        self._mark_path = paths.run / MARK_FILE
         self._group: group.Group | None = None
         self._tasks: set[asyncio.Task[None]] = set()
         self._ticked_at = clock.now()
-        self._follower = Follower(paths.manager_socket, self._other, self._dispatch)
-        self._began_at = clock.now()
+        self._follower = ManagerFollower(paths.manager_socket, self._peer, self._dispatch)
+        self._started_at = clock.now()
         # the connections of the commands that run under a claim
-        self._holders: dict[str, asyncio.StreamWriter] = {}
-        self._last_known = "", ReplicaSet()  # the disk's identity and its replica set, for the fault record
+        self._holder_connections: dict[str, asyncio.StreamWriter] = {}
+        self._disk_and_replica_set = "", ReplicaSet()  # the disk's identity and its replica set, for the fault record
         self._reported_inputs: tuple[object, ...] = ()  # the inputs of the last report of what this node has won
 
     async def run(self) -> None:
@@ -103,47 +103,55 @@ class StoreService:
         loop.add_signal_handler(signal.SIGHUP, self._log.reopen)
         threading.excepthook = lambda raised: self.disable(raised.exc_value or raised.exc_type())
         directory = self._paths.state / "store"
-        disk, image, number, broken = "", Image(), 0, ""
+        disk_id, image, image_number, disk_problem = "", Image(), 0, ""
         try:
-            files = Files(directory)
+            files = StoreFiles(directory)
         except OSError as error:
-            broken = "disk-full" if error.errno == errno.ENOSPC else "disk"
+            disk_problem = "disk-full" if error.errno == errno.ENOSPC else "disk"
             self._log.write(
-                "error", "store", {"what": say("store.no-files", cause=error.strerror or str(error), node=self._other)}
+                "error", "store", {"what": say("store.no-files", cause=error.strerror or str(error), node=self._peer)}
             )
         else:
-            disk, image, number = files.disk, files.image, files.number
+            disk_id, image, image_number = files.disk_id, files.image, files.image_number
             if files.damaged_path:
                 self._log.write(
-                    "error", "store", {"what": say("store.damaged", kept=files.damaged_path, node=self._other)}
+                    "error", "store", {"what": say("store.damaged", kept=files.damaged_path, node=self._peer)}
                 )
-        self._last_known = disk, image.crew
-        mark = None if broken else self._read_mark()
-        if broken:
+        self._disk_and_replica_set = disk_id, image.replica_set
+        mark = None if disk_problem else self._read_mark()
+        if disk_problem:
             self._write_mark(None)  # the other node may continue alone as soon as it learns of this
         self._store = Store(
-            self._node, self._other, clock.boot_id(), disk, image, mark, secrets.randbits(40), clock.now(), broken
+            self._node,
+            self._peer,
+            clock.boot_id(),
+            disk_id,
+            image,
+            mark,
+            secrets.randbits(40),
+            clock.now(),
+            disk_problem,
         )
         acls = AclState(self._paths.manager_socket, self._paths.run)
-        self._programs = StorePrograms(
-            self._store, self._other, self._dispatch, self._handle_locally, acls.role_of_member, self.disable
+        self._programs = ClientServer(
+            self._store, self._peer, self._dispatch, self._handle_locally, acls.role_of_member, self.disable
         )
-        self._disk = StoreWriter(directory, number, lambda answer: _post(loop, self._dispatch, answer))
+        self._disk = StoreWriter(directory, image_number, lambda answer: _post_to_loop(loop, self._dispatch, answer))
         self._ticked_at = clock.now()  # loading the files may have taken a long time
         threading.Thread(target=self._exit_on_stall, name="store-watch", daemon=True).start()
         async with self._listening(), asyncio.TaskGroup() as tasks:
-            tasks.create_task(self._guard(self._tick()))
-            tasks.create_task(self._guard(self._follower.run()))
-            tasks.create_task(self._guard(self._run_group()))
-            tasks.create_task(self._guard(acls.run(self._programs.end_forbidden_watches)))
-            if broken:
-                tasks.create_task(self._guard(self._exit_when_files_usable(directory)))
+            tasks.create_task(self._disable_on_error(self._tick()))
+            tasks.create_task(self._disable_on_error(self._follower.run()))
+            tasks.create_task(self._disable_on_error(self._run_group()))
+            tasks.create_task(self._disable_on_error(acls.run(self._programs.end_forbidden_watches)))
+            if disk_problem:
+                tasks.create_task(self._disable_on_error(self._exit_when_files_usable(directory)))
 
     def disable(self, error: BaseException) -> None:
         """Record the fault for the next process, and exit."""
         try:
             cause = format_error(error)
-            faults.record_fault(self._paths.run, faults.StoreFault(cause, *self._last_known))
+            faults.record_fault(self._paths.run, faults.StoreFault(cause, *self._disk_and_replica_set))
             self._log.write("error", "part-disabled", {"part": "store", "error": cause})
         except OSError:
             traceback.print_exc()  # the next process tries the store again
@@ -153,7 +161,7 @@ class StoreService:
             finally:
                 os._exit(EXIT_DISABLED)
 
-    async def _guard(self, task: Awaitable[None]) -> None:
+    async def _disable_on_error(self, task: Awaitable[None]) -> None:
         try:
             await task
         except Exception as error:
@@ -162,18 +170,18 @@ class StoreService:
     async def _tick(self) -> None:
         while True:
             self._ticked_at = clock.now()
-            self._programs.because = self._follower.because
+            self._programs.waiting_reason = self._follower.waiting_reason
             self._dispatch(ev.Tick())
-            self._tell_manager()
+            self._report_holdings()
             await asyncio.sleep(TICK_NS / SECOND)
 
-    def _tell_manager(self) -> None:
+    def _report_holdings(self) -> None:
         """Report to the manager which keys this node has won, or why its store stays closed, if that may have changed."""
         store = self._store
         inputs = store.log.table.revision, store.write_refusal(), store.is_readable, store.closed_reason
         if inputs != self._reported_inputs:
             self._reported_inputs = inputs
-            if (holdings := won_here(store)) is not None:
+            if (holdings := local_holdings(store)) is not None:
                 self._follower.set_won(*holdings)
 
     async def _exit_when_files_usable(self, directory: Path) -> None:
@@ -181,7 +189,7 @@ class StoreService:
         while True:
             await asyncio.sleep(REOPEN_SECONDS)
             with contextlib.suppress(OSError):
-                await asyncio.to_thread(Files, directory)
+                await asyncio.to_thread(StoreFiles, directory)
                 os._exit(75)
 
     def _exit_on_stall(self) -> None:
@@ -191,15 +199,15 @@ class StoreService:
         entry again. If several processes in a row spin, the store is disabled.
         """
         progress, progress_at, cpu_seconds = (
-            (self._store.log.count, self._ticked_at),
+            (self._store.log.committed_count, self._ticked_at),
             self._ticked_at,
             time.process_time(),
         )
-        while clock.now() - progress_at < HANGS_NS:
-            time.sleep(WATCH_SECONDS)
-            if progress != (self._store.log.count, self._ticked_at):
+        while clock.now() - progress_at < STALL_NS:
+            time.sleep(STALL_POLL_SECONDS)
+            if progress != (self._store.log.committed_count, self._ticked_at):
                 progress, progress_at, cpu_seconds = (
-                    (self._store.log.count, self._ticked_at),
+                    (self._store.log.committed_count, self._ticked_at),
                     clock.now(),
                     time.process_time(),
                 )
@@ -212,7 +220,7 @@ class StoreService:
     async def _run_group(self) -> None:
         while True:
             with contextlib.suppress(group.Ended):  # the manager or the engine is restarting
-                async with await group.join(group_of(self._node, self._other), config=self._config) as self._group:
+                async with await group.join(group_name(self._node, self._peer), config=self._config) as self._group:
                     async for event in self._group:
                         self._on_group_event(event)
             self._group = None
@@ -221,7 +229,7 @@ class StoreService:
 
     def _on_group_event(self, event: group.Event) -> None:
         if isinstance(event, group.View):
-            self._dispatch(ev.ViewStarted(event.id, self._other in event.members))
+            self._dispatch(ev.ViewStarted(event.id, self._peer in event.members))
             return
         try:
             message = peer_messages.decode(event.payload)
@@ -230,41 +238,41 @@ class StoreService:
         self._dispatch(ev.MessageDelivered(message, event.is_own))
 
     async def _send(self, message: peer_messages.Message) -> None:
-        members = self._group
+        joined_group = self._group
         try:
-            if members is None:
+            if joined_group is None:
                 raise group.Ended("this node is in no group")
-            await members.send(peer_messages.encode(message))
+            await joined_group.send(peer_messages.encode(message))
         except group.GroupError:
             if isinstance(message, peer_messages.Proposed):
                 self._dispatch(ev.NotSent(message.number))
-            elif members is not None:
-                await self._resync_after_loss(members, message.view)
+            elif joined_group is not None:
+                await self._resync_after_loss(joined_group, message.view)
 
-    async def _resync_after_loss(self, members: group.Group, view: peer_messages.View) -> None:
+    async def _resync_after_loss(self, joined_group: group.Group, view: peer_messages.View) -> None:
         """Leave the group after a lost message, so that the two nodes synchronise again.
 
         The other node is waiting for that message. Usually a view change has caused the loss, and the nodes synchronise
         in the new view anyway.
         """
         await asyncio.sleep(LOST_SECONDS)
-        if self._group is members and members.view.id == view:
-            await members.leave()
+        if self._group is joined_group and joined_group.view.id == view:
+            await joined_group.leave()
 
     def _dispatch(self, event: ev.Event) -> None:
         try:
-            self._step(event)
+            self._handle_event(event)
         except Exception as error:
             self.disable(error)
 
-    def _step(self, event: ev.Event) -> None:
+    def _handle_event(self, event: ev.Event) -> None:
         for effect in self._store.handle(event, clock.now()):
             match effect:
                 case fx.Send():
                     self._start_send(effect.message)
                 case fx.Save() | fx.Replace():
                     self._disk.write(effect)
-                case fx.SetMark():
+                case fx.SetUnbrokenMark():
                     self._write_mark(effect.mark)
                 case fx.Answer():
                     self._programs.answer(effect.number, effect.answer)
@@ -275,18 +283,18 @@ class StoreService:
                 case fx.Rejoin():
                     if self._group is not None:
                         self._spawn(self._group.leave())
-                case fx.KeepValues():
+                case fx.BackUpValues():
                     self._save_discarded_values(effect.image)
-                case fx.Note():
+                case fx.LogLine():
                     self._log_note(effect)
-        self._last_known = self._store.disk, self._store.log.crew
+        self._disk_and_replica_set = self._store.disk, self._store.log.replica_set
         if self._store.closed_reason:
             self._programs.end_watches()
 
-    def _log_note(self, note: fx.Note) -> None:
-        fields: dict[str, Said] = {"node": self._other, **note.fields}
+    def _log_note(self, note: fx.LogLine) -> None:
+        fields: dict[str, Said] = {"node": self._peer, **note.fields}
         if note.code in ("closed", "aside"):
-            fields["why"] = say(f"store.{note.fields['cause']}", node=self._other)
+            fields["why"] = say(f"store.{note.fields['cause']}", node=self._peer)
         self._log.write(note.severity, "store", {"what": say(f"store.{note.code}", **fields)})
 
     def _save_discarded_values(self, image: Image) -> None:
@@ -295,7 +303,7 @@ class StoreService:
         """
         values, timestamp = persistent_values(image.rows), time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime())
         # the name stays the same if the nodes meet again before this one has joined
-        path = self._paths.state / f"{FORK}{image.revision}.json"
+        path = self._paths.state / f"{FORK_FILE_PREFIX}{image.revision}.json"
         try:
             atomic_file.write(
                 path, backup.encode(values, node=self._node, taken=timestamp, revision=image.revision), 0o600
@@ -305,40 +313,40 @@ class StoreService:
                 "error", "store", {"what": say("store.fork-lost", path=str(path), cause=error.strerror or str(error))}
             )
             return
-        self._log.write("warning", "store", {"what": say("store.fork", path=str(path), node=self._other)})
+        self._log.write("warning", "store", {"what": say("store.fork", path=str(path), node=self._peer)})
 
     def _start_send(self, message: peer_messages.Message) -> None:
         self._spawn(self._send(message))  # tasks start in the order of their creation
 
     def _spawn(self, work: Awaitable[None]) -> None:
-        task = asyncio.get_running_loop().create_task(self._guard(work))
+        task = asyncio.get_running_loop().create_task(self._disable_on_error(work))
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
 
     def _read_mark(self) -> UnbrokenMark | None:
         try:
-            return decode_msgpack(self._mark.read_bytes(), UnbrokenMark)
+            return decode_msgpack(self._mark_path.read_bytes(), UnbrokenMark)
         except (FileNotFoundError, msgspec.MsgspecError):
             return None
 
     def _write_mark(self, mark: UnbrokenMark | None) -> None:
         if mark is None:
-            self._mark.unlink(missing_ok=True)
+            self._mark_path.unlink(missing_ok=True)
         else:
-            run_reserve.write(self._mark, msgspec.msgpack.encode(mark), 0o600, recycles=True)
+            run_reserve.write(self._mark_path, msgspec.msgpack.encode(mark), 0o600, recycles=True)
 
     @contextlib.asynccontextmanager
     async def _listening(self) -> AsyncIterator[None]:
-        for_all = listen_for_group(self._paths.run / requests.SOCKET_NAME, backlog=64)
-        async with await asyncio.start_unix_server(self._programs.serve, sock=for_all):
+        client_socket = listen_for_group(self._paths.run / requests.SOCKET_NAME, backlog=64)
+        async with await asyncio.start_unix_server(self._programs.serve, sock=client_socket):
             if not self._has_etcd:
                 yield
                 return
             path = self._paths.run / requests.ETCD_SOCKET_NAME
-            for_etcd = listen(path, 0o600, backlog=4)
+            etcd_socket = listen(path, 0o600, backlog=4)
             if os.geteuid() == 0:
                 os.chown(path, unprivileged.account(requests.ETCD_USER)[0], -1)
-            async with await asyncio.start_unix_server(partial(self._programs.serve, is_etcd=True), sock=for_etcd):
+            async with await asyncio.start_unix_server(partial(self._programs.serve, is_etcd=True), sock=etcd_socket):
                 yield
 
     def _handle_locally(
@@ -355,37 +363,39 @@ class StoreService:
             case requests.Release(holder=None):
                 return self._release_refusal(request.name)
             case requests.Claim() if request.holder:
-                self._holders = {
-                    holder: connection for holder, connection in self._holders.items() if not connection.is_closing()
+                self._holder_connections = {
+                    holder: connection
+                    for holder, connection in self._holder_connections.items()
+                    if not connection.is_closing()
                 }
-                self._holders[request.holder] = writer
+                self._holder_connections[request.holder] = writer
         return None
 
     def _release_refusal(self, name: str) -> requests.Refused | requests.Unavailable | None:
         """Refuse to release a claim under which a command still runs, because it would soon have two holders. Otherwise
         return None.
         """
-        row = self._store.log.table.rows.get(claims.key(name))
+        row = self._store.log.table.rows.get(claims.claim_key(name))
         holder = claims.holder_of(row) if row is not None else None
         if holder is None or not holder.name or (holder.node, holder.boot) != (self._node, clock.boot_id()):
             return None
-        if holder.name in self._holders and not self._holders[holder.name].is_closing():
+        if holder.name in self._holder_connections and not self._holder_connections[holder.name].is_closing():
             return requests.Refused(code="held-by-command", about=name)
-        return requests.Unavailable("starting") if clock.now() - self._began_at < RECLAIM_NS else None
+        return requests.Unavailable("starting") if clock.now() - self._started_at < RECLAIM_NS else None
 
     def _leave_store(self) -> requests.Refused | requests.Unavailable | requests.StoreState:
         """Make this node leave the store, if that is allowed."""
         store = self._store
-        if store.is_aside and store.reason != "left-store":
+        if store.has_stepped_aside and store.reason != "left-store":
             return requests.Unavailable(store.reason)
-        if not store.is_aside:
-            if not store.is_both:
-                return requests.Refused(code="other-away", about=self._other)
+        if not store.has_stepped_aside:
+            if not store.is_replicating:
+                return requests.Refused(code="other-away", about=self._peer)
             if key := store.log.table.leased_key_of(self._node):
                 return requests.Refused(code="in-use", about=key.removeprefix(claims.PREFIX.decode()))
             if any(store.clients.pending_changes()):
                 return requests.Refused(code="too-many")
-            self._dispatch(ev.StoreLeaves(is_store=True))
+            self._dispatch(ev.LeaveRequested(is_store_only=True))
         return self._current_state()
 
     def _current_state(self) -> requests.StoreState:
@@ -393,10 +403,10 @@ class StoreService:
         table = store.log.table
         return requests.StoreState(
             node=self._node,
-            other=self._other,
+            other=self._peer,
             mode=store.mode.value,
             why=store.write_refusal(),
-            generation=store.log.crew.generation,
+            generation=store.log.replica_set.generation,
             revision=table.revision,
             keys=len(table.rows),
             leases=len(table.leases),
@@ -409,10 +419,12 @@ class StoreService:
     def _discarded_files(self) -> tuple[str, ...]:
         """Return the files with discarded values, which an operator may still need."""
         state = self._paths.state
-        return tuple(str(path) for path in sorted((*state.glob(f"{FORK}*.json"), *state.glob("store.damaged-*"))))
+        return tuple(
+            str(path) for path in sorted((*state.glob(f"{FORK_FILE_PREFIX}*.json"), *state.glob("store.damaged-*")))
+        )
 
     def _accept_loss(self, request: requests.Accept) -> requests.Reply | requests.StoreState:
-        if request.node != self._other:
+        if request.node != self._peer:
             return requests.Refused(code="other-name")
         if reason := self._store.accept_loss_refusal():
             return requests.Refused(code=reason) if reason == "is-open" else requests.Unavailable(reason)
@@ -420,7 +432,7 @@ class StoreService:
         return self._current_state()
 
 
-def _post(loop: asyncio.AbstractEventLoop, dispatch: object, answer: ev.Saved | ev.NotSaved) -> None:
+def _post_to_loop(loop: asyncio.AbstractEventLoop, dispatch: object, answer: ev.Saved | ev.NotSaved) -> None:
     assert callable(dispatch)
     with contextlib.suppress(RuntimeError):  # the loop is closed
         loop.call_soon_threadsafe(dispatch, answer)

@@ -17,7 +17,7 @@ from itertools import groupby
 from quorate.core.store.table import KeyTable
 from quorate.model.access.table import STORE, WATCHES
 from quorate.model.store.entries import Event, is_within
-from quorate.model.store.requests import Refused, Seen, Watch, WatchEnded, Watching
+from quorate.model.store.requests import Refused, Watch, WatchEnded, WatchEvents, Watching
 
 # The history that is kept for watches that have not started yet.
 EVENTS_MAX = 10_000
@@ -32,7 +32,7 @@ SLICE_BYTES = 512 * 1024  # for one call of `deliver`
 _EVENT_BYTES = 64  # the overhead of an event, besides its key and value
 _REVISION_BYTES = 256  # the overhead of a revision, and its whole cost for a watch of other keys
 
-Send = Callable[[Watching | Seen | WatchEnded | Refused], None]
+Send = Callable[[Watching | WatchEvents | WatchEnded | Refused], None]
 
 
 class _Revision:
@@ -64,7 +64,7 @@ class _Watcher:
     position: int  # the position of its next revision in the history
 
 
-class Changes:
+class ChangeFeed:
     """The recent changes of the store, and the watches that follow them. `table` is the committed state."""
 
     def __init__(self, table: KeyTable) -> None:
@@ -74,8 +74,8 @@ class Changes:
 
     def _reset(self, table: KeyTable) -> None:
         self._history: dict[int, _Revision] = {}  # by position, from `_first` up to but excluding `_end`
-        self._first = self._end = self._events = self._bytes = 0
-        self._oldest = self._known = (
+        self._first = self._end = self._event_count = self._byte_count = 0
+        self._oldest_revision = self._reset_revision = (
             table.revision
         )  # the first revision in the history, and the table's revision at the reset
         events = (Event(row.changed, key, row) for key, row in table.rows.items() if row.changed == table.revision)
@@ -88,15 +88,15 @@ class Changes:
 
         It gets events only while `has_room` says that its reader keeps up.
         """
-        self.end(name)
+        self.end_watch(name)
         limit, total = STORE.limits[WATCHES], len(self._watchers)
-        own = sum(watcher.uid == uid for watcher in self._watchers.values())
-        if not (limit.has_room(own, total) if uid else total < limit.root):
+        user_watch_count = sum(watcher.uid == uid for watcher in self._watchers.values())
+        if not (limit.has_room(user_watch_count, total) if uid else total < limit.root):
             send(Refused(code="many-watches"))
             return False
         send(Watching())
-        if request.since and request.since < self._oldest:
-            send(WatchEnded(self._oldest))
+        if request.since and request.since < self._oldest_revision:
+            send(WatchEnded(self._oldest_revision))
             return False
         position = self._end
         if request.since:
@@ -106,7 +106,7 @@ class Changes:
         self._watchers[name] = _Watcher(request, send, has_room, uid, position)
         return True
 
-    def end(self, name: Hashable) -> None:
+    def end_watch(self, name: Hashable) -> None:
         self._watchers.pop(name, None)
 
     @property
@@ -114,22 +114,22 @@ class Changes:
         return bool(self._watchers)
 
     @property
-    def are_pending(self) -> bool:
+    def has_pending_events(self) -> bool:
         """Whether a watch is behind the history."""
         return any(watcher.position < self._end for watcher in self._watchers.values())
 
     def record(self, events: Iterable[Event]) -> None:
         """Append the events of one or more whole revisions, and cancel the watches that are now too far behind."""
         for number, group in groupby(events, key=lambda event: event.revision):
-            if number > self._known:
+            if number > self._reset_revision:
                 self._append(_Revision(number, group))
-        needed = min((watcher.position for watcher in self._watchers.values()), default=self._end)
+        oldest_needed = min((watcher.position for watcher in self._watchers.values()), default=self._end)
         while self._first < self._end - 1 and (
-            self._bytes > BACKLOG_BYTES_MAX
-            or (self._first < needed and (self._events > EVENTS_MAX or self._bytes > BYTES_MAX))
+            self._byte_count > BACKLOG_BYTES_MAX
+            or (self._first < oldest_needed and (self._event_count > EVENTS_MAX or self._byte_count > BYTES_MAX))
         ):
             self._forget_oldest()
-        if needed < self._first:
+        if oldest_needed < self._first:
             self._cancel([name for name, watcher in self._watchers.items() if watcher.position < self._first])
 
     def deliver(self) -> bool:
@@ -162,22 +162,22 @@ class Changes:
             else:
                 work += _REVISION_BYTES
         if events:
-            watcher.send(Seen(tuple(events)))
+            watcher.send(WatchEvents(tuple(events)))
         return work
 
     def _cancel(self, names: list[Hashable]) -> None:
         for name in names:
-            self._watchers.pop(name).send(WatchEnded(self._oldest))
+            self._watchers.pop(name).send(WatchEnded(self._oldest_revision))
 
     def _append(self, revision: _Revision) -> None:
         self._history[self._end] = revision
         self._end += 1
-        self._events += len(revision.events)
-        self._bytes += revision.size
+        self._event_count += len(revision.events)
+        self._byte_count += revision.size
 
     def _forget_oldest(self) -> None:
         revision = self._history.pop(self._first)
         self._first += 1
-        self._events -= len(revision.events)
-        self._bytes -= revision.size
-        self._oldest = revision.number + 1
+        self._event_count -= len(revision.events)
+        self._byte_count -= revision.size
+        self._oldest_revision = revision.number + 1

@@ -24,13 +24,13 @@ from quorate.host.disk import coming
 from quorate.host.listening import ANSWERS, ETCD, METRICS, PAGES
 from quorate.host.log import Log
 from quorate.host.log_for_others import LogForOthers
-from quorate.host.places import change_mark
+from quorate.host.places import file_version
 from quorate.model import settings
 from quorate.model.promises import has_feeder
 from quorate.model.settings.parts import ConsoleTable
 
 from . import engine_switch, preloading
-from .engine_switch import program as _program
+from .engine_switch import module_command as _program
 from .notify import Notifier
 
 _LOADING_NICE = 10
@@ -50,30 +50,30 @@ class Child(msgspec.Struct):
 
     name: str
     program: list[str] | Callable[..., int]
-    process: int = 0  # Its PID; 0 while it is not running.
+    pid: int = 0  # Its PID; 0 while it is not running.
     started_at: int = 0
     start_at: int | None = None  # When it is due to be restarted.
-    failures: int = 0
-    failed_at: list[int] = msgspec.field(default_factory=list)
-    code: int | None = None  # Its last exit code.
+    failure_count: int = 0
+    failure_times: list[int] = msgspec.field(default_factory=list)
+    exit_code: int | None = None  # Its last exit code.
     # It was terminated so that it restarts with new settings or newly installed files.
-    is_renewed: bool = False
-    is_over: bool = False  # It is not restarted when it exits.
+    is_restart_requested: bool = False
+    is_final: bool = False  # It is not restarted when it exits.
     # Set for a standby that loads but opens nothing until `GO`: the process or engine that it will become.
-    waits_for: str = ""
+    standby_for: str = ""
     node: str = ""  # The node name under which it joins the cluster, if other nodes know it by that name.
     # Modules that the supervisor imports before it forks this child (`preloading`).
     modules: tuple[str, ...] = ()
     # The addresses that it listens on, by the name of the service.
-    listens: dict[str, tuple[str, int]] = msgspec.field(default_factory=dict)
-    held: object = None  # The settings that it depends on. It must be restarted when they change.
+    listen_addresses: dict[str, tuple[str, int]] = msgspec.field(default_factory=dict)
+    settings_snapshot: object = None  # The settings that it depends on. It must be restarted when they change.
 
 
-def send(pid: int, number: signal.Signals) -> None:
+def send_signal(pid: int, signal_number: signal.Signals) -> None:
     """Send a signal to a child. Do nothing if `pid` is 0."""
     if pid:
         try:
-            os.kill(pid, number)
+            os.kill(pid, signal_number)
         except ProcessLookupError:
             pass  # It has just exited, and will be reaped next.
 
@@ -92,13 +92,13 @@ def children_of(node_settings: settings.Settings, config: Path) -> list[Child]:
     ]
     all_settings = msgspec.structs.replace(node_settings, source="")
     without_console = msgspec.structs.replace(all_settings, console=ConsoleTable())
-    console_modules = preloading.CONSOLE if node_settings.console.is_enabled else ()
+    console_modules = preloading.CONSOLE_MODULES if node_settings.console.is_enabled else ()
     store_table = node_settings.store
     store_settings, has_store = (
         (store_table.nodes, store_table.listen is not None, node_settings.node),
         node_settings.node in store_table.nodes,
     )
-    etcd = {ETCD: store_table.listen} if has_store and store_table.listen else {}
+    etcd_addresses = {ETCD: store_table.listen} if has_store and store_table.listen else {}
     console_addresses = {
         name: address
         for name, address in ((PAGES, node_settings.console.listen), (METRICS, node_settings.console.metrics))
@@ -112,7 +112,9 @@ def children_of(node_settings: settings.Settings, config: Path) -> list[Child]:
         *(Child(name, program) for name, program in engine_switch.programs(node_settings.engine, config)),
         *(
             Child(
-                f"disk-{name}", _program("quorate.host.disk.service", config, "--arbiter", name), held=without_console
+                f"disk-{name}",
+                _program("quorate.host.disk.service", config, "--arbiter", name),
+                settings_snapshot=without_console,
             )
             for name in disks
         ),
@@ -120,7 +122,7 @@ def children_of(node_settings: settings.Settings, config: Path) -> list[Child]:
             Child(
                 f"disk-{arbiter.name}",
                 _program("quorate.host.disk.service", config, "--arbiter", arbiter.name),
-                held=arbiter,
+                settings_snapshot=arbiter,
             )
             for arbiter in upcoming_disks
         ),
@@ -129,13 +131,31 @@ def children_of(node_settings: settings.Settings, config: Path) -> list[Child]:
         Child("manager", lambda: _run_module("quorate.host.manager.daemon", node_settings), node=node_settings.node),
         Child("tools", lambda: _serve_tools(config)),
         *(
-            [Child("answers", lambda sockets: _run_alert_receiver(node_settings, sockets), listens=answer_addresses)]
+            [
+                Child(
+                    "answers",
+                    lambda sockets: _run_alert_receiver(node_settings, sockets),
+                    listen_addresses=answer_addresses,
+                )
+            ]
             if answer_addresses
             else []
         ),
-        Child("courier", lambda: _run_peer_service(node_settings, config), held=all_settings, modules=console_modules),
+        Child(
+            "courier",
+            lambda: _run_peer_service(node_settings, config),
+            settings_snapshot=all_settings,
+            modules=console_modules,
+        ),
         *(
-            [Child("store", lambda: _run_store(node_settings, config), held=store_settings, modules=preloading.STORE)]
+            [
+                Child(
+                    "store",
+                    lambda: _run_store(node_settings, config),
+                    settings_snapshot=store_settings,
+                    modules=preloading.STORE_MODULES,
+                )
+            ]
             if has_store
             else []
         ),
@@ -144,12 +164,12 @@ def children_of(node_settings: settings.Settings, config: Path) -> list[Child]:
                 Child(
                     "etcd",
                     partial(_run_etcd_api, node_settings),
-                    held=(store_table, node_settings.node),
-                    modules=preloading.ETCD,
-                    listens=etcd,
+                    settings_snapshot=(store_table, node_settings.node),
+                    modules=preloading.ETCD_MODULES,
+                    listen_addresses=etcd_addresses,
                 )
             ]
-            if etcd
+            if etcd_addresses
             else []
         ),
         *(
@@ -157,9 +177,9 @@ def children_of(node_settings: settings.Settings, config: Path) -> list[Child]:
                 Child(
                     "console",
                     lambda sockets: _run_console(node_settings, config, sockets),
-                    held=all_settings,
+                    settings_snapshot=all_settings,
                     modules=console_modules,
-                    listens=console_addresses,
+                    listen_addresses=console_addresses,
                 )
             ]
             if console_addresses
@@ -190,23 +210,23 @@ class SettingsWatcher:
     ) -> None:
         self._switch, self._notifier = switch, notifier
         self._settings, self._config, self._log = node_settings, config, log
-        self._path = places.places(node_settings).state / kept_settings.NAME
+        self._path = places.places(node_settings).state / kept_settings.AGREED_FILE
         self._run_dir = places.places(node_settings).run
         # A change mark identifies the version of a file that was last seen.
-        self._seen, self._file_seen = change_mark(self._path), change_mark(config)
-        self._coming_seen = change_mark(coming.list_path(self._run_dir))
+        self._agreed_mark, self._config_mark = file_version(self._path), file_version(config)
+        self._upcoming_disks_mark = file_version(coming.list_path(self._run_dir))
 
     def __call__(self) -> list[Child] | None:
         """Return the new list of children if something has changed, otherwise None."""
-        if (mark := change_mark(self._path)) != self._seen:
-            self._seen = mark
+        if (mark := file_version(self._path)) != self._agreed_mark:
+            self._agreed_mark = mark
             coming.clear_pending(self._run_dir)
             return self._reload_agreed_settings()
-        if (mark := change_mark(coming.list_path(self._run_dir))) != self._coming_seen:
-            self._coming_seen = mark
+        if (mark := file_version(coming.list_path(self._run_dir))) != self._upcoming_disks_mark:
+            self._upcoming_disks_mark = mark
             return children_of(self._settings, self._config)
-        if (mark := change_mark(self._config)) != self._file_seen:
-            self._file_seen = mark
+        if (mark := file_version(self._config)) != self._config_mark:
+            self._config_mark = mark
             return self._reload_local_tables()
         return None
 
@@ -226,13 +246,15 @@ class SettingsWatcher:
         Return None if both tables are unchanged, or if the file cannot be read.
         """
         try:
-            file = places.load_settings(self._config)
+            file_settings = places.load_settings(self._config)
         except (places.PlaceError, settings.SettingsError) as error:
             self._log.write("warning", "settings", {"advice": str(error)})
             return None
-        if (file.console, file.store) == (self._settings.console, self._settings.store):
+        if (file_settings.console, file_settings.store) == (self._settings.console, self._settings.store):
             return None
-        self._settings = msgspec.structs.replace(self._settings, console=file.console, store=file.store)
+        self._settings = msgspec.structs.replace(
+            self._settings, console=file_settings.console, store=file_settings.store
+        )
         return children_of(self._settings, self._config)
 
     def _reload_agreed_settings(self) -> list[Child] | None:
@@ -266,7 +288,7 @@ def _run_alert_receiver(node_settings: settings.Settings, sockets: Mapping[str, 
 
 def _serve_tools(config: Path) -> int:
     os.environ["QUORATE_CONFIG"] = str(config)
-    return int(importlib.import_module("quorate.tools.server").run(os.environ, has_forked=memory.keep_small))
+    return int(importlib.import_module("quorate.tools.server").run(os.environ, on_forked=memory.keep_small))
 
 
 def _run_peer_service(node_settings: settings.Settings, config: Path) -> int:

@@ -15,7 +15,7 @@ import msgspec
 from quorate.host import kept_settings, places
 from quorate.host.engine import corosync_process
 from quorate.host.log import Log
-from quorate.host.wanted_engine import NAME, EngineRequest, request_engine
+from quorate.host.wanted_engine import FILE_NAME, EngineRequest, request_engine
 from quorate.model import python, settings
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.untrusted import decode_json
@@ -30,15 +30,17 @@ def programs(engine: str, config: Path) -> Programs:
     """Return the name and command line of the engine process, preceded by Corosync's if quorate runs it. Raises
     PlaceError.
     """
-    corosync = [] if engine == "heartbeat" else corosync_process.children()
+    corosync = [] if engine == "heartbeat" else corosync_process.child_commands()
     return [*(("corosync", command) for command in corosync), ("engine", engine_program(engine, config))]
 
 
 def engine_program(engine: str, config: Path) -> list[str]:
-    return program("quorate.host.engine.heartbeat" if engine == "heartbeat" else "quorate.host.engine.corosync", config)
+    return module_command(
+        "quorate.host.engine.heartbeat" if engine == "heartbeat" else "quorate.host.engine.corosync", config
+    )
 
 
-def program(module: str, config: Path, *args: str) -> list[str]:
+def module_command(module: str, config: Path, *args: str) -> list[str]:
     return python.module(module, "--config", str(config), *args)
 
 
@@ -51,13 +53,13 @@ class EngineSwitch:
     def __init__(self, node_settings: settings.Settings, config: Path, log: Log) -> None:
         self.engine = node_settings.engine
         self.next_engine = ""  # The engine that may have to be started shortly; "" if none.
-        self._agreed = node_settings.engine  # The engine in the agreed settings at the last check.
+        self._agreed_engine = node_settings.engine  # The engine in the agreed settings at the last check.
         self._next_settings_check = 0
         self._config, self._log = config, log
-        self._path = places.places(node_settings).run / NAME
+        self._path = places.places(node_settings).run / FILE_NAME
         self._path.unlink(missing_ok=True)
         self._request: EngineRequest | None = None
-        self._began = 0
+        self._switch_started_at = 0
 
     def is_due(self, now: int) -> bool:
         self._read_request()
@@ -66,31 +68,31 @@ class EngineSwitch:
             return False
         if self.engine != request.engine:
             self.next_engine = request.engine
-            self._began = now
+            self._switch_started_at = now
             return now >= request.at
-        if self.engine != self._agreed and now >= self._next_settings_check:
-            self._next_settings_check, self._agreed = now + _SETTINGS_POLL_NS, self._configured_engine()
-        self.next_engine = "" if self.engine == self._agreed else self._agreed
-        if not self.next_engine or now - max(self._began, request.at) < UNAGREED_NS:
+        if self.engine != self._agreed_engine and now >= self._next_settings_check:
+            self._next_settings_check, self._agreed_engine = now + _SETTINGS_POLL_NS, self._configured_engine()
+        self.next_engine = "" if self.engine == self._agreed_engine else self._agreed_engine
+        if not self.next_engine or now - max(self._switch_started_at, request.at) < UNAGREED_NS:
             return False
         self._log.write(
             "error",
             "settings",
-            {"advice": f"the cluster has not agreed on {self.engine}; {self._agreed} is started again"},
+            {"advice": f"the cluster has not agreed on {self.engine}; {self._agreed_engine} is started again"},
         )
-        self._began = now  # If the file cannot be written, try again after another timeout.
-        return self._revert(self._agreed, now) and self.is_due(now)
+        self._switch_started_at = now  # If the file cannot be written, try again after another timeout.
+        return self._revert(self._agreed_engine, now) and self.is_due(now)
 
     def on_manager_exited(self, now: int) -> None:
         """Revert a switch that is not agreed yet, because the next manager will know nothing of it. The other nodes
         then see this one as missing.
         """
-        if self._request is not None and self._request.engine != (agreed := self._configured_engine()):
-            self._revert(agreed, now)
+        if self._request is not None and self._request.engine != (agreed_engine := self._configured_engine()):
+            self._revert(agreed_engine, now)
 
-    def _revert(self, agreed: str, now: int) -> bool:
+    def _revert(self, agreed_engine: str, now: int) -> bool:
         try:
-            request_engine(self._path.parent, EngineRequest(agreed, now))
+            request_engine(self._path.parent, EngineRequest(agreed_engine, now))
         except OSError as error:
             self._log.write("error", "settings", {"advice": f"{self._path} cannot be written: {error}"})
             return False
@@ -100,7 +102,7 @@ class EngineSwitch:
         """Return the command line of `next_engine`."""
         return engine_program(self.next_engine, self._config)
 
-    def next_at(self, now: int) -> int | None:
+    def next_poll_at(self, now: int) -> int | None:
         """Return when to poll again while a switch is scheduled or in progress, otherwise None."""
         request = self._request
         if request is None or now > request.at + UNAGREED_NS:
@@ -115,7 +117,7 @@ class EngineSwitch:
         self.engine = self._request.engine
         try:
             if self.engine == "corosync":
-                corosync_process.check(
+                corosync_process.check_configuration(
                     msgspec.structs.replace(kept_settings.node_settings(self._config), engine=self.engine)
                 )
             return programs(self.engine, self._config)
@@ -136,4 +138,4 @@ class EngineSwitch:
         try:
             return kept_settings.node_settings(self._config).engine
         except (places.PlaceError, settings.SettingsError):
-            return self._agreed
+            return self._agreed_engine

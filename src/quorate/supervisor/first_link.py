@@ -36,29 +36,34 @@ def wait_for_first_link(
     LinkError if the addresses stay missing and the cluster has never used them, and whatever
     `kept_settings.node_settings` raises.
     """
-    paths, began, mark, logged = places.places(node_settings), clock.now(), places.change_mark(config), ""
-    former_mask = signal.pthread_sigmask(signal.SIG_BLOCK, _SIGNALS)
+    paths, started_at, config_mark, logged_problem = (
+        places.places(node_settings),
+        clock.now(),
+        places.file_version(config),
+        "",
+    )
+    previous_mask = signal.pthread_sigmask(signal.SIG_BLOCK, _SIGNALS)
     try:
         while problem := missing_links(node_settings):
-            if problem != logged:
-                logged = problem
+            if problem != logged_problem:
+                logged_problem = problem
                 log.write("error", "no-link-yet", {"cause": problem})
                 last_exit.record_wait(paths.run, problem)
-            is_overdue = clock.now() - began >= GRACE_NS
+            is_overdue = clock.now() - started_at >= GRACE_NS
             if is_overdue and not _has_agreed_link(node_settings, paths.state):
                 raise LinkError(problem)
             # systemd holds up the boot until the unit is ready, and a later unit may bring the address.
             notifier.report_waiting(f"Waiting for a heartbeat link: {problem}", is_ready=is_overdue)
-            received = signal.sigtimedwait(_SIGNALS, _RETRY_SECONDS)
-            if received is not None and received.si_signo != signal.SIGHUP:
+            signal_info = signal.sigtimedwait(_SIGNALS, _RETRY_SECONDS)
+            if signal_info is not None and signal_info.si_signo != signal.SIGHUP:
                 return None
-            if received is not None:
+            if signal_info is not None:
                 log.reopen()
-            if mark != (mark := places.change_mark(config)):
+            if config_mark != (config_mark := places.file_version(config)):
                 node_settings = kept_settings.node_settings(config)
     finally:
-        signal.pthread_sigmask(signal.SIG_SETMASK, former_mask)
-        if logged:
+        signal.pthread_sigmask(signal.SIG_SETMASK, previous_mask)
+        if logged_problem:
             last_exit.clear(paths.run)
     return node_settings
 
@@ -84,9 +89,9 @@ def missing_links(node_settings: settings.Settings) -> str:
     return "; ".join(map(str, errors)) if any(error.is_missing for error in errors) else ""
 
 
-def _has_agreed_link(node_settings: settings.Settings, state: Path) -> bool:
+def _has_agreed_link(node_settings: settings.Settings, state_dir: Path) -> bool:
     """Return whether the settings that the cluster has agreed on contain one of this node's addresses or devices."""
-    agreed = kept_settings.load_agreed(state)
+    agreed = kept_settings.load_agreed(state_dir)
     name = None if agreed is None else agreed.name_of(node_settings.node_id)
     if agreed is None or name is None:
         return False

@@ -16,16 +16,16 @@ from pathlib import Path
 
 import msgspec
 
-from quorate.host.stop_signals import STOPS
+from quorate.host.stop_signals import STOP_SIGNALS
 from quorate.model.python import interpreter_options
 from quorate.model.untrusted import decode_json
 
 from .children import Child
 from .listeners import Handed
 
-NAME = "handover"
+FILE_NAME = "handover"
 # These stay pending until the new supervisor handles them.
-BLOCKED_SIGNALS = frozenset({*STOPS, signal.SIGHUP, signal.SIGCHLD})
+BLOCKED_SIGNALS = frozenset({*STOP_SIGNALS, signal.SIGHUP, signal.SIGCHLD})
 # The installed version may be an earlier release, so this imports the module by the name that all releases have.
 _BOOTSTRAP_SCRIPT = """\
 import os, sys, time
@@ -47,7 +47,7 @@ class ChildRecord(msgspec.Struct, frozen=True, kw_only=True):
 
     name: str
     program: list[str]  # Its command line; empty for a fork.
-    process: int  # Its PID.
+    pid: int = msgspec.field(name="process")  # Its PID.
     started_at: int
     failures: int
     failed_at: list[int]
@@ -58,9 +58,9 @@ class Handover(msgspec.Struct, frozen=True, kw_only=True):
     """The state that a supervisor passes to the next one."""
 
     config: str
-    lock: int  # The file descriptor that holds the lock on the run directory.
-    notify: str  # The address of systemd's notification socket.
-    request: str  # The id of the reload request.
+    lock_fd: int = msgspec.field(name="lock")  # The file descriptor that holds the lock on the run directory.
+    notify_socket: str = msgspec.field(name="notify")  # The address of systemd's notification socket.
+    request_id: str = msgspec.field(name="request")  # The id of the reload request.
     children: tuple[ChildRecord, ...]
     # Empty for a release that cannot inherit sockets; its processes bind their own.
     listeners: tuple[Handed, ...] = ()
@@ -70,10 +70,10 @@ def child_record(child: Child) -> ChildRecord:
     return ChildRecord(
         name=child.name,
         program=child.program if isinstance(child.program, list) else [],
-        process=child.process,
+        pid=child.pid,
         started_at=child.started_at,
-        failures=child.failures,
-        failed_at=child.failed_at,
+        failures=child.failure_count,
+        failed_at=child.failure_times,
         node=child.node,
     )
 
@@ -82,12 +82,12 @@ def hand_over(run_dir: Path, python: str, handover: Handover) -> None:
     """Exec the next supervisor in place of this one. This ends only by raising OSError, in which case nothing has
     changed.
     """
-    path = run_dir / NAME
+    path = run_dir / FILE_NAME
     path.unlink(missing_ok=True)
     descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600)
     with open(descriptor, "wb") as file:
         file.write(msgspec.json.encode(handover))
-    descriptors = (handover.lock, *(listener.number for listener in handover.listeners))
+    descriptors = (handover.lock_fd, *(listener.fd for listener in handover.listeners))
     for inherited_fd in descriptors:
         os.set_inheritable(inherited_fd, True)
     try:
@@ -98,6 +98,6 @@ def hand_over(run_dir: Path, python: str, handover: Handover) -> None:
         path.unlink(missing_ok=True)
 
 
-def read(path: Path) -> Handover:
+def read_handover(path: Path) -> Handover:
     """Read the state that the previous supervisor has handed over. Raises OSError, msgspec.MsgspecError."""
     return decode_json(path.read_bytes(), Handover)

@@ -17,7 +17,7 @@ from pathlib import Path
 
 import msgspec
 
-from quorate.host.listening import PAGES, bound, guard, remove_socket_id, write_socket_id
+from quorate.host.listening import PAGES, bound, open_guard_socket, remove_socket_id, write_socket_id
 from quorate.host.log import Log
 
 Address = tuple[str, int]
@@ -28,7 +28,7 @@ class Handed(msgspec.Struct, frozen=True, kw_only=True):
 
     name: str
     address: Address
-    number: int  # Its file descriptor.
+    fd: int = msgspec.field(name="number")  # Its file descriptor.
 
 
 class Listeners:
@@ -40,22 +40,22 @@ class Listeners:
         self._run_dir, self._log = run_dir, log
         self._bound: dict[str, tuple[Address, socket.socket]] = {}
         self._logged_errors: dict[str, str] = {}
-        self._guards: dict[Address, socket.socket] = {}
+        self._port_reservations: dict[Address, socket.socket] = {}
         for record in inherited:
-            os.set_inheritable(record.number, False)
-            self._bound[record.name] = (record.address, socket.socket(fileno=record.number))
+            os.set_inheritable(record.fd, False)
+            self._bound[record.name] = (record.address, socket.socket(fileno=record.fd))
         if PAGES not in self._bound:
             remove_socket_id(run_dir)
 
-    def keep(self, addresses: Mapping[str, Address]) -> frozenset[str]:
+    def bind_missing(self, addresses: Mapping[str, Address]) -> frozenset[str]:
         """Bind the addresses that are not bound yet, and return the names of the new sockets."""
-        new = set()
+        new_names = set()
         for name, address in addresses.items():
             if name in self._bound and self._bound[name][0] != address:
                 self._close(name)
             if name not in self._bound and self._bind(name, address):
-                new.add(name)
-        return frozenset(new)
+                new_names.add(name)
+        return frozenset(new_names)
 
     def reserve_heartbeat_ports(self, addresses: Collection[Address]) -> None:
         """Reserve the ports on which the engine receives heartbeats, also while no engine runs.
@@ -63,18 +63,18 @@ class Listeners:
         A port cannot be reserved while its address is missing or an engine of an older release has it. It is tried
         again at the next call.
         """
-        for address in self._guards.keys() - set(addresses):
-            self._guards.pop(address).close()
-        for address in set(addresses) - self._guards.keys():
+        for address in self._port_reservations.keys() - set(addresses):
+            self._port_reservations.pop(address).close()
+        for address in set(addresses) - self._port_reservations.keys():
             with contextlib.suppress(OSError):
-                self._guards[address] = guard(*address)
+                self._port_reservations[address] = open_guard_socket(*address)
 
     def keep_only(self, names: Collection[str]) -> None:
         """Close all sockets except the named ones, because the settings no longer need them."""
         for name in self._bound.keys() - set(names):
             self._close(name)
 
-    def of(self, addresses: Mapping[str, Address]) -> dict[str, socket.socket]:
+    def sockets_for(self, addresses: Mapping[str, Address]) -> dict[str, socket.socket]:
         """Return the bound sockets for these addresses, by name."""
         return {name: self._bound[name][1] for name in addresses if name in self._bound}
 
@@ -85,10 +85,10 @@ class Listeners:
                 listener.close()
         self.reserve_heartbeat_ports(())
 
-    def handed(self) -> tuple[Handed, ...]:
+    def sockets_to_hand_over(self) -> tuple[Handed, ...]:
         """Return the bound sockets in the form in which they are passed to the next supervisor."""
         return tuple(
-            Handed(name=name, address=address, number=listener.fileno())
+            Handed(name=name, address=address, fd=listener.fileno())
             for name, (address, listener) in self._bound.items()
         )
 

@@ -35,15 +35,15 @@ class Notifier:
         members = [name for index, name in enumerate(self.nodes) if view >> index & 1]
         if not members:
             return self.report_waiting("Looking for the other nodes")
-        ready = [] if self._is_ready else ["READY=1"]
+        variables = [] if self._is_ready else ["READY=1"]
         self._is_ready = True
-        self._send(f"In the cluster: {' '.join(members)} ({len(members)} of {len(self.nodes)} nodes)", *ready)
+        self._send(f"In the cluster: {' '.join(members)} ({len(members)} of {len(self.nodes)} nodes)", *variables)
 
     def report_waiting(self, status: str, *, is_ready: bool = False) -> None:
         """Report what the node is waiting for. With `is_ready`, systemd stops waiting for the unit to start."""
-        ready = ["READY=1"] if is_ready and not self._is_ready else []
+        variables = ["READY=1"] if is_ready and not self._is_ready else []
         self._is_ready = self._is_ready or is_ready
-        self._send(status, *ready)
+        self._send(status, *variables)
 
     def report_stopping(self, status: str) -> None:
         self._send(status, "STOPPING=1")

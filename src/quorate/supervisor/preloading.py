@@ -21,7 +21,7 @@ from quorate.host import places
 from quorate.model import settings
 from quorate.model.arbiters import Nature
 
-_SHARED = (
+_SHARED_MODULES = (
     "asyncio",
     "concurrent.futures.thread",
     "encodings.ascii",
@@ -62,22 +62,22 @@ _SHARED = (
     "zoneinfo",
 )
 # These are imported late, because they are large and nothing waits for them.
-CONSOLE = (
+CONSOLE_MODULES = (
     "quorate.peer_requests.console",
     "quorate.peer_requests.visitors.login_socket",
     "quorate.peer_requests.visitors.console_socket",
     "quorate.console.preloaded",
 )
 
-STORE = ("quorate.store.process",)
-ETCD = ("quorate.store.etcd.process", "quorate.model.words.english.store")
+STORE_MODULES = ("quorate.store.process",)
+ETCD_MODULES = ("quorate.store.etcd.process", "quorate.model.words.english.store")
 
 
-def shared_by(node_settings: settings.Settings) -> tuple[str, ...]:
+def shared_modules(node_settings: settings.Settings) -> tuple[str, ...]:
     """Return the modules to import before forking."""
     kinds = {arbiter.kind for arbiter in node_settings.arbiters if arbiter.nature is not Nature.POSTPONE}
     remotes = ("quorate.host.remote.calls",) if _may_have_remotes(places.places(node_settings).state / "cib") else ()
-    return (*_SHARED, *(f"quorate.host.arbiters.{kind}" for kind in sorted(kinds)), *remotes)
+    return (*_SHARED_MODULES, *(f"quorate.host.arbiters.{kind}" for kind in sorted(kinds)), *remotes)
 
 
 def load(modules: Iterable[str]) -> None:

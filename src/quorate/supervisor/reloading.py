@@ -16,7 +16,7 @@ import msgspec
 from quorate import __version__
 from quorate.base import atomic_file
 from quorate.host import run_reserve
-from quorate.host.places import change_mark
+from quorate.host.places import file_version
 from quorate.model.untrusted import decode_json
 
 FORMAT = 1  # The version of the `handover` format. A release that does not know it cannot take over.
@@ -27,23 +27,27 @@ _T = TypeVar("_T")
 class ReloadRequest(msgspec.Struct, frozen=True):
     """A request for a reload."""
 
-    request: str  # The id of the request.
+    request_id: str = msgspec.field(name="request")  # The id of the request.
     python: str  # The interpreter of the installation that should take over.
-    takes_sockets: bool = False  # That installation can inherit the listening sockets.
+    inherits_sockets: bool = msgspec.field(
+        default=False, name="takes_sockets"
+    )  # That installation can inherit the listening sockets.
 
 
 class SupervisorStatus(msgspec.Struct, frozen=True):
     """The supervisor's status. The fields from `request_id` on describe the last reload."""
 
-    process: int  # The supervisor's PID.
+    pid: int = msgspec.field(name="process")  # The supervisor's PID.
     version: str = __version__
     format: int = FORMAT
-    engine_at: int = 0  # When the engine was started to replace another one, in BOOTTIME ns; 0 if it was not.
-    request: str = ""
+    engine_replaced_at: int = msgspec.field(
+        default=0, name="engine_at"
+    )  # When the engine was started to replace another one, in BOOTTIME ns; 0 if it was not.
+    request_id: str = msgspec.field(default="", name="request")
     step: str = ""  # The step in progress.
     problems: tuple[str, ...] = ()  # What could not be done, and why.
     has_begun: bool = False  # The new supervisor is running. Until then nothing has changed.
-    is_over: bool = True
+    is_finished: bool = msgspec.field(default=True, name="is_over")
 
 
 class Reloads:
@@ -51,7 +55,9 @@ class Reloads:
 
     def __init__(self, run_dir: Path) -> None:
         self._run_dir = run_dir
-        self._mark = change_mark(run_dir / _REQUEST_FILE)  # Ignore a request that was meant for a previous run.
+        self._request_mark = file_version(
+            run_dir / _REQUEST_FILE
+        )  # Ignore a request that was meant for a previous run.
         self.status = SupervisorStatus(os.getpid())
 
     def write_initial_status(self) -> None:
@@ -60,10 +66,10 @@ class Reloads:
 
     def poll_request(self) -> ReloadRequest | None:
         """Return the reload request if there is a new one, otherwise None."""
-        mark = change_mark(self._run_dir / _REQUEST_FILE)
-        if mark == self._mark:
+        mark = file_version(self._run_dir / _REQUEST_FILE)
+        if mark == self._request_mark:
             return None
-        self._mark = mark
+        self._request_mark = mark
         return _read(self._run_dir / _REQUEST_FILE, ReloadRequest)
 
     def update_status(self, status: SupervisorStatus) -> None:

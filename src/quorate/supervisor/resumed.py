@@ -19,20 +19,20 @@ def main(path: str) -> Callable[[], int]:
     """Build the new supervisor from the handover file at `path`, and return its `run` method. If this raises, it can
     safely be retried.
     """
-    warning = builds.pin()
-    inherited = handover.read(Path(path))
+    warning = builds.pin_to_copy()
+    inherited = handover.read_handover(Path(path))
     config = Path(inherited.config)
     node_settings = kept_settings.node_settings(config)
-    state_format.mark(places.places(node_settings).state)
-    preloading.load(preloading.shared_by(node_settings))
-    os.set_inheritable(inherited.lock, False)
-    if inherited.notify:
-        os.environ["NOTIFY_SOCKET"] = inherited.notify
+    state_format.write_format(places.places(node_settings).state)
+    preloading.load(preloading.shared_modules(node_settings))
+    os.set_inheritable(inherited.lock_fd, False)
+    if inherited.notify_socket:
+        os.environ["NOTIFY_SOCKET"] = inherited.notify_socket
     sys.argv = ["quorate", "run", "--config", inherited.config]
     realtime.name_process(*sys.argv)
     log = Log(node_settings.node, "supervisor", node_settings.log_file)
     if warning:
         log.write("warning", "settings", {"advice": warning})
-    supervisor = run.build_supervisor(node_settings, config, inherited.lock, log, inherited)
+    supervisor = run.build_supervisor(node_settings, config, inherited.lock_fd, log, inherited)
     Path(path).unlink()
     return supervisor.run

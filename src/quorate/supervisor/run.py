@@ -17,7 +17,7 @@ import click
 from quorate.host import builds, clock, kept_settings, keys, last_exit, places, realtime, run_reserve, state_format
 from quorate.host.engine import corosync_process
 from quorate.host.engine.adapters import LinkError
-from quorate.host.engine.process import cannot_start
+from quorate.host.engine.process import report_start_failure
 from quorate.host.log import Log
 from quorate.model import settings
 from quorate.model.files import authkey
@@ -29,7 +29,7 @@ from .first_link import wait_for_first_link
 from .handover import Handover
 from .listeners import Listeners
 from .notify import Notifier
-from .succession import Succession
+from .succession import ReloadCoordinator
 from .supervisor import EXIT_CONFIGURATION, EXIT_LEFT, Supervisor
 
 _LOCK_WAIT_NS = 3 * SECOND  # How long to wait for a previous supervisor to exit.
@@ -106,50 +106,50 @@ def run_node(config: str | None) -> int:
     """Run the supervisor with the quorate.toml at `config` (None: the default), and return its exit code."""
     os.umask(places.UMASK)  # All children inherit it.
     path = places.config_path(config).absolute()
-    where = None
+    paths = None
     try:
-        chosen = kept_settings.node_settings(path)
-        where = places.places(chosen)
-        state_format.check(where.state)
-        places.make_places(where)
-        if chosen.engine == "heartbeat":  # Corosync has its own key.
-            _check_keys(Path(chosen.key_file))
+        node_settings = kept_settings.node_settings(path)
+        paths = places.places(node_settings)
+        state_format.check_format(paths.state)
+        places.make_places(paths)
+        if node_settings.engine == "heartbeat":  # Corosync has its own key.
+            _check_keys(Path(node_settings.key_file))
         else:
-            corosync_process.check(chosen)
-        lock = _lock_run_dir(where)
-        state_format.mark(where.state)
+            corosync_process.check_configuration(node_settings)
+        lock_fd = _lock_run_dir(paths)
+        state_format.write_format(paths.state)
     except (places.PlaceError, settings.SettingsError, authkey.AuthKeyError) as error:
         click.echo(str(error), err=True)
-        if where is not None and not isinstance(error, _AlreadyRunningError):
-            last_exit.record(where.run, str(error))
+        if paths is not None and not isinstance(error, _AlreadyRunningError):
+            last_exit.record(paths.run, str(error))
         return EXIT_CONFIGURATION
-    last_exit.clear(where.run)
+    last_exit.clear(paths.run)
     realtime.name_process("quorate")
-    log = Log(chosen.node, "supervisor", chosen.log_file)
-    if warning := builds.pin():
+    log = Log(node_settings.node, "supervisor", node_settings.log_file)
+    if warning := builds.pin_to_copy():
         log.write("warning", "settings", {"advice": warning})
-    for warning in chosen.warnings():
+    for warning in node_settings.warnings():
         log.write("warning", "settings", {"advice": warning})
-    if not (where.state / "cib").exists():
-        _warn_on_first_start(chosen, log)
+    if not (paths.state / "cib").exists():
+        _warn_on_first_start(node_settings, log)
     os.chdir("/")
     try:
-        return _supervise(chosen, path, lock, log)
+        return _supervise(node_settings, path, lock_fd, log)
     finally:
-        os.close(lock)
+        os.close(lock_fd)
 
 
-def _supervise(node_settings: settings.Settings, config: Path, lock: int, log: Log) -> int:
+def _supervise(node_settings: settings.Settings, config: Path, lock_fd: int, log: Log) -> int:
     """Wait for a heartbeat link if there is none, and run the node. Return the exit code."""
     try:
-        started_with = wait_for_first_link(node_settings, config, log, Notifier(os.environ.get("NOTIFY_SOCKET")))
+        current_settings = wait_for_first_link(node_settings, config, log, Notifier(os.environ.get("NOTIFY_SOCKET")))
     except (LinkError, places.PlaceError, settings.SettingsError) as error:
-        return cannot_start(error, log, node_settings)
-    return EXIT_LEFT if started_with is None else build_supervisor(started_with, config, lock, log).run()
+        return report_start_failure(error, log, node_settings)
+    return EXIT_LEFT if current_settings is None else build_supervisor(current_settings, config, lock_fd, log).run()
 
 
 def build_supervisor(
-    node_settings: settings.Settings, config: Path, lock: int, log: Log, inherited: Handover | None = None
+    node_settings: settings.Settings, config: Path, lock_fd: int, log: Log, inherited: Handover | None = None
 ) -> Supervisor:
     """Build the supervisor of a node.
 
@@ -161,13 +161,13 @@ def build_supervisor(
     watcher = SettingsWatcher(node_settings, config, log, switch, notifier)
     run_dir = places.places(node_settings).run
     listeners = Listeners(run_dir, log, inherited.listeners if inherited is not None else ())
-    succession = Succession(run_dir, config, lock, notifier.socket_address, log, listeners, inherited)
+    succession = ReloadCoordinator(run_dir, config, lock_fd, notifier.socket_address, log, listeners, inherited)
     children = children_of(node_settings, config)
     return Supervisor(
         node_settings,
         log,
         children,
-        preloading.shared_by(node_settings),
+        preloading.shared_modules(node_settings),
         poll_children=watcher,
         switch=switch,
         notifier=notifier,

@@ -15,14 +15,14 @@ import msgspec
 
 from quorate import __version__
 from quorate.host.log import Log
-from quorate.host.spare import GO, WAIT, is_ready
+from quorate.host.spare import START_SIGNAL, WAIT, is_ready
 from quorate.host.stamp import StampReader
-from quorate.host.watchdog.device import HAND_OVER
+from quorate.host.watchdog.device import HANDOVER_SIGNAL
 from quorate.model import python
 from quorate.model.ids import MILLISECOND, SECOND
 
 from . import reloading
-from .children import Child, send
+from .children import Child, send_signal
 from .handover import BLOCKED_SIGNALS, Handover, child_record, hand_over
 from .listeners import Listeners
 
@@ -38,7 +38,7 @@ _SUCCESSOR_PREFIX = "next "
 _READY_NS = 120 * SECOND  # How long a program may take to load.
 _EXIT_WAIT_NS = {"engine": 800 * MILLISECOND}
 _EXIT_WAIT_NS_DEFAULT = 5 * SECOND
-_NOTICED_NS = 2 * SECOND  # By then the manager has noticed that its engine is gone.
+_ENGINE_LOSS_NOTICED_NS = 2 * SECOND  # By then the manager has noticed that its engine is gone.
 _REJOIN_NS = 60 * SECOND  # The longest wait for the old view to return; it may have changed for another reason.
 _REPLACEMENT_ORDER = ("engine", "manager", "disk-", "watchdog")
 
@@ -55,18 +55,18 @@ class Replacement:
     """Replaces the processes of the previous supervisor. Call `advance(now)` every `POLL_NS` until `is_finished`.
 
     `step` names the process that is being replaced, and `problems` lists what failed. While `is_between_engines` is
-    true, the old engine has been stopped and the new one is waiting for its `GO` signal. That step must be completed.
+    true, the old engine has been stopped and the new one is waiting for its `START_SIGNAL` signal. That step must be completed.
     """
 
-    def __init__(self, children: dict[str, Child], start: Callable[[Child], None], liveness: StampReader) -> None:
+    def __init__(self, children: dict[str, Child], start_child: Callable[[Child], None], liveness: StampReader) -> None:
         self.step = ""
         self.problems: list[str] = []
-        self.is_over = self.is_between_engines = False
-        self._children, self._start, self._liveness = children, start, liveness
+        self.is_finished = self.is_between_engines = False
+        self._children, self._start_child, self._liveness = children, start_child, liveness
         self._old_pids = {  # Corosync is not part of this package, so it is not replaced.
-            name: child.process
+            name: child.pid
             for name, child in children.items()
-            if child.process and not child.is_over and name != "corosync"
+            if child.pid and not child.is_final and name != "corosync"
         }
         self._now = 0
         self._steps = self._replace_all()
@@ -76,7 +76,7 @@ class Replacement:
         try:
             next(self._steps)
         except StopIteration:
-            self.is_over = True
+            self.is_finished = True
 
     def _replace_all(self) -> _Steps:
         for name in sorted(self._old_pids, key=_replacement_rank):
@@ -90,7 +90,7 @@ class Replacement:
             elif name == "manager":
                 yield from self._replace_manager()
             elif name == "watchdog":
-                yield from self._replace_program(name, HAND_OVER)
+                yield from self._replace_program(name, HANDOVER_SIGNAL)
             elif name.startswith("disk-"):
                 yield from self._replace_program(name)
             elif name != "scheduler":  # The scheduler is replaced together with the manager.
@@ -107,7 +107,7 @@ class Replacement:
     def _view(self) -> int:
         """Return the current manager's view, one bit per node; 0 if it has not published one."""
         record = self._liveness.read_all()
-        return 0 if record is None or record[0] != self._children["manager"].process else record[2]
+        return 0 if record is None or record[0] != self._children["manager"].pid else record[2]
 
     def _wait_until(self, condition: Callable[[], bool], timeout_ns: int) -> _Steps:
         until = self._now + timeout_ns
@@ -115,27 +115,27 @@ class Replacement:
             yield
 
     def _replace_engine(self) -> _Steps:
-        before = self._view()
+        old_view = self._view()
         yield from self._replace_program("engine")
         if self._is_new("engine"):
-            yield from self._wait_until(lambda: not self._view(), _NOTICED_NS)
-            yield from self._wait_until(lambda: not before & ~self._view(), _REJOIN_NS)
+            yield from self._wait_until(lambda: not self._view(), _ENGINE_LOSS_NOTICED_NS)
+            yield from self._wait_until(lambda: not old_view & ~self._view(), _REJOIN_NS)
 
     def _replace_manager(self) -> _Steps:
-        before = self._view()
+        old_view = self._view()
         for name in ("scheduler", "manager"):
             self._restart(name, signal.SIGKILL)
-        yield from self._wait_until(lambda: self._is_new("manager") and not before & ~self._view(), _REJOIN_NS)
+        yield from self._wait_until(lambda: self._is_new("manager") and not old_view & ~self._view(), _REJOIN_NS)
 
     def _is_new(self, name: str) -> bool:
-        return self._children[name].process not in (0, self._old_pids[name])
+        return self._children[name].pid not in (0, self._old_pids[name])
 
-    def _restart(self, name: str, number: signal.Signals) -> None:
+    def _restart(self, name: str, signal_number: signal.Signals) -> None:
         """Send a signal to an old process. When it has exited, the supervisor restarts it from the new files."""
         child = self._children.get(name)
-        if child is not None and child.process == self._old_pids.get(name):
-            child.is_renewed = True
-            send(child.process, number)
+        if child is not None and child.pid == self._old_pids.get(name):
+            child.is_restart_requested = True
+            send_signal(child.pid, signal_number)
 
     def _replace_fork(self, name: str) -> _Steps:
         self._restart(name, signal.SIGTERM)
@@ -144,50 +144,50 @@ class Replacement:
 
     def _replace_program(self, name: str, stop_signal: signal.Signals = signal.SIGTERM) -> _Steps:
         """Replace one separately executed program. `stop_signal` asks the old process to exit."""
-        old = self._children[name]
-        assert isinstance(old.program, list)
-        program = [*old.program, "--tolerant"] if name == "engine" else old.program
-        successor = Child(name, [*program, WAIT], is_over=True, waits_for=name)
+        old_child = self._children[name]
+        assert isinstance(old_child.program, list)
+        program = [*old_child.program, "--tolerant"] if name == "engine" else old_child.program
+        successor = Child(name, [*program, WAIT], is_final=True, standby_for=name)
         self._children[_SUCCESSOR_PREFIX + name] = successor
-        self._start(successor)
-        yield from self._wait_until(lambda: not successor.process or is_ready(successor.process), _READY_NS)
-        if self._children.get(name) is not old or old.process != self._old_pids[name]:
+        self._start_child(successor)
+        yield from self._wait_until(lambda: not successor.pid or is_ready(successor.pid), _READY_NS)
+        if self._children.get(name) is not old_child or old_child.pid != self._old_pids[name]:
             self._discard(successor)  # The old process has exited in the meantime, and has already been restarted.
             return
-        if not successor.process or not is_ready(successor.process):
+        if not successor.pid or not is_ready(successor.pid):
             self._discard(successor)
             self.problems.append(f"the new {name} process does not start, so the old one keeps running")
             return
         self.is_between_engines = name == "engine"
-        old.is_over = True
-        send(old.process, stop_signal)
-        yield from self._wait_until(lambda: not old.process, _EXIT_WAIT_NS.get(name, _EXIT_WAIT_NS_DEFAULT))
-        if old.process and stop_signal is HAND_OVER:
-            old.is_over = False
+        old_child.is_final = True
+        send_signal(old_child.pid, stop_signal)
+        yield from self._wait_until(lambda: not old_child.pid, _EXIT_WAIT_NS.get(name, _EXIT_WAIT_NS_DEFAULT))
+        if old_child.pid and stop_signal is HANDOVER_SIGNAL:
+            old_child.is_final = False
             self._discard(successor)
             self.problems.append(f"the old {name} process has not handed over, and keeps running")
             return
-        while old.process:
-            send(old.process, signal.SIGKILL)
+        while old_child.pid:
+            send_signal(old_child.pid, signal.SIGKILL)
             yield
         del self._children[_SUCCESSOR_PREFIX + name]
         self._children[name] = successor
-        successor.program, successor.is_over, successor.waits_for = program, False, ""
+        successor.program, successor.is_final, successor.standby_for = program, False, ""
         successor.started_at = self._now
-        successor.failed_at = [self._now]  # If it fails to start, that must not shut the node down.
-        send(successor.process, GO)
+        successor.failure_times = [self._now]  # If it fails to start, that must not shut the node down.
+        send_signal(successor.pid, START_SIGNAL)
         self.is_between_engines = False
 
     def _discard(self, successor: Child) -> None:
-        send(successor.process, signal.SIGKILL)
+        send_signal(successor.pid, signal.SIGKILL)
         self._children.pop(_SUCCESSOR_PREFIX + successor.name, None)
 
 
-_TRIAL = "trial"
-_TRIAL_NS = 180 * SECOND
+_TRIAL_CHILD = "trial"
+_TRIAL_TIMEOUT_NS = 180 * SECOND
 
 
-class Succession:
+class ReloadCoordinator:
     """Runs a reload in the supervisor: it hands over to the next supervisor, or takes over from the previous one.
 
     For `lock_fd` and `notify_socket`, see `Handover`. `inherited` is the state from the previous supervisor.
@@ -197,13 +197,19 @@ class Succession:
         self,
         run_dir: Path,
         config: Path,
-        lock: int,
-        notify: str,
+        lock_fd: int,
+        notify_socket: str,
         log: Log,
         listeners: Listeners,
         inherited: Handover | None = None,
     ) -> None:
-        self._run_dir, self._config, self._lock, self._notify, self._log = run_dir, config, lock, notify, log
+        self._run_dir, self._config, self._lock_fd, self._notify_socket, self._log = (
+            run_dir,
+            config,
+            lock_fd,
+            notify_socket,
+            log,
+        )
         self._listeners = listeners
         self._inherited = inherited
         self._reloads = reloading.Reloads(run_dir)
@@ -211,9 +217,11 @@ class Succession:
         self._replacement: Replacement | None = None
         self._children: dict[str, Child] = {}
 
-    def begin(self, children: dict[str, Child], start: Callable[[Child], None], liveness: StampReader) -> None:
+    def take_over(
+        self, children: dict[str, Child], start_child: Callable[[Child], None], liveness: StampReader
+    ) -> None:
         """Take over from the previous supervisor, if there was one, and record its running processes in `children`."""
-        self._children, self._start = children, start
+        self._children, self._start_child = children, start_child
         if self._inherited is not None:
             for record in self._inherited.children:
                 child = children.get(record.name)
@@ -221,13 +229,13 @@ class Succession:
                 if child is None and record.name == "corosync":
                     child = children[record.name] = Child(record.name, record.program)
                 elif child is None:  # The current settings do not need it.
-                    child = children[record.name] = Child(record.name, record.program, is_over=True)
-                    send(record.process, signal.SIGTERM)
-                child.process, child.started_at, child.node = record.process, record.started_at, record.node
-                child.failures, child.failed_at = record.failures, record.failed_at
-            self._replacement = Replacement(children, start, liveness)
+                    child = children[record.name] = Child(record.name, record.program, is_final=True)
+                    send_signal(record.pid, signal.SIGTERM)
+                child.pid, child.started_at, child.node = record.pid, record.started_at, record.node
+                child.failure_count, child.failure_times = record.failures, record.failed_at
+            self._replacement = Replacement(children, start_child, liveness)
             self._reloads.status = msgspec.structs.replace(
-                self._reloads.status, request=self._inherited.request, has_begun=True, is_over=False
+                self._reloads.status, request_id=self._inherited.request_id, has_begun=True, is_finished=False
             )
         try:
             self._reloads.write_initial_status()
@@ -247,9 +255,9 @@ class Succession:
         if self._replacement is not None:
             self._advance_replacement(self._replacement, now)
         elif self._request is not None:
-            self._check_trial(self._request, self._children[_TRIAL], now, blocker, are_signals_handled)
+            self._check_trial(self._request, self._children[_TRIAL_CHILD], now, blocker, are_signals_handled)
         elif (reload_request := self._reloads.poll_request()) is not None:
-            self._report_status(reload_request.request, step="testing the installed version", is_over=False)
+            self._report_status(reload_request.request_id, step="testing the installed version", is_finished=False)
             if blocker:
                 self._refuse(reload_request, blocker)
                 return
@@ -263,12 +271,14 @@ class Succession:
                 "quorate.host.supervisor.trial",
                 *options,
             ]
-            self._children[_TRIAL] = Child(_TRIAL, program, is_over=True)
-            self._start(self._children[_TRIAL])
+            self._children[_TRIAL_CHILD] = Child(_TRIAL_CHILD, program, is_final=True)
+            self._start_child(self._children[_TRIAL_CHILD])
         else:
             engine = self._children["engine"]
-            engine_at = engine.started_at if engine.failed_at else 0
-            self._reloads.update_status(msgspec.structs.replace(self._reloads.status, engine_at=engine_at))
+            engine_replaced_at = engine.started_at if engine.failure_times else 0
+            self._reloads.update_status(
+                msgspec.structs.replace(self._reloads.status, engine_replaced_at=engine_replaced_at)
+            )
 
     @property
     def is_replacing_engine(self) -> bool:
@@ -283,7 +293,7 @@ class Succession:
     def is_between_engines(self) -> bool:
         return self._replacement is not None and self._replacement.is_between_engines
 
-    def next_at(self, now: int) -> int | None:
+    def next_poll_at(self, now: int) -> int | None:
         return now + POLL_NS if self._replacement is not None or self._request is not None else None
 
     def _check_trial(
@@ -294,21 +304,21 @@ class Succession:
         blocker: str,
         are_signals_handled: Callable[[], bool],
     ) -> None:
-        if trial.process:
-            if now - trial.started_at > _TRIAL_NS:
-                send(trial.process, signal.SIGKILL)
+        if trial.pid:
+            if now - trial.started_at > _TRIAL_TIMEOUT_NS:
+                send_signal(trial.pid, signal.SIGKILL)
             return
-        if trial.code == 0 and not blocker:
+        if trial.exit_code == 0 and not blocker:
             if not are_signals_handled():
                 return  # Handle the signal first.
             blocker = self._hand_over(reload_request, are_signals_handled)
             if not blocker:
                 return
         self._request = None
-        del self._children[_TRIAL]
+        del self._children[_TRIAL_CHILD]
         self._refuse(
             reload_request,
-            blocker or f"the installed version cannot take over (exit code {trial.code}): the log says why",
+            blocker or f"the installed version cannot take over (exit code {trial.exit_code}): the log says why",
         )
 
     def _hand_over(self, reload_request: reloading.ReloadRequest, are_signals_handled: Callable[[], bool]) -> str:
@@ -319,17 +329,19 @@ class Succession:
         try:
             if not are_signals_handled():
                 return ""
-            self._report_status(reload_request.request, step="handing over to the installed version", is_over=False)
-            children = tuple(
-                child_record(child) for child in self._children.values() if child.process and not child.is_over
+            self._report_status(
+                reload_request.request_id, step="handing over to the installed version", is_finished=False
             )
-            config, notify = str(self._config), self._notify
-            listeners = self._listeners.handed() if reload_request.takes_sockets else ()
+            children = tuple(
+                child_record(child) for child in self._children.values() if child.pid and not child.is_final
+            )
+            config, notify_socket = str(self._config), self._notify_socket
+            listeners = self._listeners.sockets_to_hand_over() if reload_request.inherits_sockets else ()
             handover = Handover(
                 config=config,
-                lock=self._lock,
-                notify=notify,
-                request=reload_request.request,
+                lock_fd=self._lock_fd,
+                notify_socket=notify_socket,
+                request_id=reload_request.request_id,
                 children=children,
                 listeners=listeners,
             )
@@ -342,29 +354,34 @@ class Succession:
 
     def _refuse(self, reload_request: reloading.ReloadRequest, cause: str) -> None:
         self._log.write("warning", "reload-refused", {"cause": cause})
-        self._report_status(reload_request.request, problems=(cause,))
+        self._report_status(reload_request.request_id, problems=(cause,))
 
     def _advance_replacement(self, replacement: Replacement, now: int) -> None:
         replacement.advance(now)
-        request, problems = self._reloads.status.request, tuple(replacement.problems)
-        if not replacement.is_over:
+        request_id, problems = self._reloads.status.request_id, tuple(replacement.problems)
+        if not replacement.is_finished:
             self._report_status(
-                request, step=f"replacing the {replacement.step} process", problems=problems, is_over=False
+                request_id, step=f"replacing the {replacement.step} process", problems=problems, is_finished=False
             )
             return
         self._replacement = None
-        self._report_status(request, problems=problems)
+        self._report_status(request_id, problems=problems)
         if problems:
             self._log.write("error", "reload-incomplete", {"problems": "; ".join(problems)})
         else:
             self._log.write("notice", "reloaded", {"version": __version__})
 
     def _report_status(
-        self, request: str, *, step: str = "", problems: tuple[str, ...] = (), is_over: bool = True
+        self, request_id: str, *, step: str = "", problems: tuple[str, ...] = (), is_finished: bool = True
     ) -> None:
-        current = self._reloads.status
-        has_begun = current.has_begun and current.request == request
-        updated = msgspec.structs.replace(
-            current, request=request, step=step, problems=problems, has_begun=has_begun, is_over=is_over
+        old_status = self._reloads.status
+        has_begun = old_status.has_begun and old_status.request_id == request_id
+        new_status = msgspec.structs.replace(
+            old_status,
+            request_id=request_id,
+            step=step,
+            problems=problems,
+            has_begun=has_begun,
+            is_finished=is_finished,
         )
-        self._reloads.update_status(updated)
+        self._reloads.update_status(new_status)

@@ -37,20 +37,20 @@ from collections.abc import Callable, Collection
 from quorate import __version__
 from quorate.host import clock, last_exit, memory, places, realtime
 from quorate.host.log import STANDARD_ERROR, Log
-from quorate.host.spare import GO, WAIT
+from quorate.host.spare import START_SIGNAL, WAIT
 from quorate.host.stamp import StampReader
-from quorate.host.stop_signals import STOPS, StopSignals, forward_to_manager
-from quorate.host.watchdog.device import ORPHANED
+from quorate.host.stop_signals import STOP_SIGNALS, StopSignals, forward_to_manager
+from quorate.host.watchdog.device import ORPHANED_SIGNAL
 from quorate.model import settings
 from quorate.model.entries import StopSignal
 from quorate.model.ids import MILLISECOND, SECOND
 
 from . import engine_switch, preloading
-from .children import UNPRIVILEGED_LOGS, Child, restarts_on_settings_change, send
+from .children import UNPRIVILEGED_LOGS, Child, restarts_on_settings_change, send_signal
 from .handover import BLOCKED_SIGNALS
 from .listeners import Listeners
 from .notify import Notifier
-from .succession import Succession
+from .succession import ReloadCoordinator
 
 EXIT_LEFT = 0
 EXIT_NOT_EMPTIED = 3  # A manager's exit code: it has left the cluster, but services may still be running.
@@ -60,18 +60,18 @@ EXIT_CONFIGURATION = 78
 
 _EXIT_REASONS = {EXIT_INTERNAL: "the manager failed repeatedly", EXIT_NODE: "the node had to go down"}
 # The delays before successive restarts of a child.
-_PAUSES_NS = tuple(ms * MILLISECOND for ms in (0, 100, 250, 500, 1000, 2000, 5000))
+_RESTART_DELAYS_NS = tuple(ms * MILLISECOND for ms in (0, 100, 250, 500, 1000, 2000, 5000))
 _STEADY_NS = 30 * SECOND  # The restart delay is reset for a child that has run this long.
-_CHECK_NS = 500 * MILLISECOND
+_CHECK_INTERVAL_NS = 500 * MILLISECOND
 _STARTING_NS = 30 * SECOND  # The time limit for a manager that has not written a liveness timestamp yet.
 _OOM_SCORE = -900  # For the supervisor and the engine, so that the OOM killer picks other processes first.
 _SHUTDOWN_WAIT_NS = 2 * SECOND  # The time that the engine gets to announce that it is leaving.
-_SPARE = "spare engine"
+_SPARE_ENGINE = "spare engine"
 # The time that an engine gets to announce that it is leaving when another engine replaces it.
 _ENGINE_EXIT_NS = 800 * MILLISECOND
 _FORKS_THAT_OPEN_THE_LOG = ("scheduler", "courier", "store")
 # These reopen the log on SIGHUP.
-_OPENING_THE_LOG = ("engine", "manager", "watchdog", *_FORKS_THAT_OPEN_THE_LOG)
+_CHILDREN_THAT_OPEN_THE_LOG = ("engine", "manager", "watchdog", *_FORKS_THAT_OPEN_THE_LOG)
 _MANAGER_FAILURES_MAX = 5
 _MANAGER_FAILURES_NS = 60 * SECOND
 
@@ -90,24 +90,24 @@ class Supervisor:
         node_settings: settings.Settings,
         log: Log,
         children: list[Child],
-        shared: tuple[str, ...],
+        shared_modules: tuple[str, ...],
         poll_children: Callable[[], list[Child] | None] = lambda: None,
         switch: engine_switch.EngineSwitch | None = None,
         notifier: Notifier | None = None,
-        succession: Succession | None = None,
+        succession: ReloadCoordinator | None = None,
         listeners: Listeners | None = None,
         heartbeats: Callable[[], Collection[tuple[str, int]]] = tuple,
     ) -> None:
         self._notifier = notifier or Notifier(None)
         self._succession = succession
-        self._heartbeats = heartbeats
+        self._heartbeat_addresses = heartbeats
         self._listeners = listeners or Listeners(places.places(node_settings).run, log)
         self._switch = switch
         # Set during a switch: the old engine must exit before the new one starts.
         self._engine_exit_deadline: int | None = None
         self._poll_children = poll_children
         self._log = log
-        self._shared_modules = shared
+        self._shared_modules = shared_modules
         self._run_dir = places.places(node_settings).run
         self._liveness = StampReader(places.places(node_settings).stamp)
         self._stall_ns = node_settings.manager_stall_ms * MILLISECOND
@@ -118,9 +118,9 @@ class Supervisor:
         self._stop_signals = StopSignals()
         self._stop_signal: StopSignal | None = None  # The last one received.
         self._stop_count = 0
-        self._exit: int | None = None  # The supervisor's exit code, once it has decided to exit.
+        self._exit_code: int | None = None  # The supervisor's exit code, once it has decided to exit.
         self._is_emptied = False  # The manager's last exit code said that no service runs here.
-        self._wakeups, self._waker = socket.socketpair()
+        self._wakeup_reader, self._wakeup_writer = socket.socketpair()
         self._children = {child.name: child for child in children}
 
     def run(self) -> int:
@@ -130,27 +130,27 @@ class Supervisor:
         self._log.write("notice", "started", {"process": "The node", "version": __version__})
         # After a reload, the previous supervisor's children are already running.
         if self._succession is not None:
-            self._succession.begin(self._children, self._start, self._liveness)
+            self._succession.take_over(self._children, self._start_child, self._liveness)
         programs = [child.name for child in self._children.values() if isinstance(child.program, list)]
-        early = [
+        early_children = [
             self._children[name] for name in dict.fromkeys(("corosync", "engine", *programs)) if name in self._children
         ]
-        for child in early:
-            if not child.process:
-                self._start(child)
-        memory.keep_no_large_blocks()
+        for child in early_children:
+            if not child.pid:
+                self._start_child(child)
+        memory.set_mmap_threshold()
         preloading.load(self._shared_modules)
         for child in self._children.values():
-            if child not in early and not child.process:
-                self._start(child)
-        while self._exit is None:
+            if child not in early_children and not child.pid:
+                self._start_child(child)
+        while self._exit_code is None:
             self._run_once()
         self._notifier.report_stopping(
-            "Exiting" if self._exit == EXIT_LEFT else f"Exiting with code {self._exit}: see the log"
+            "Exiting" if self._exit_code == EXIT_LEFT else f"Exiting with code {self._exit_code}: see the log"
         )
         self._stop_children()
-        self._record_exit(self._exit)
-        return self._exit
+        self._record_exit(self._exit_code)
+        return self._exit_code
 
     def _record_exit(self, code: int) -> None:
         """Record the reason for the exit, for `quorate doctor`. A child that could not start has recorded its own."""
@@ -162,9 +162,9 @@ class Supervisor:
             )
 
     def _run_once(self) -> None:
-        select.select([self._wakeups.fileno(), self._stop_signals.fileno()], [], [], self._timeout())
+        select.select([self._wakeup_reader.fileno(), self._stop_signals.fileno()], [], [], self._timeout())
         try:
-            self._wakeups.recv(4096)
+            self._wakeup_reader.recv(4096)
         except BlockingIOError:
             pass  # The timeout expired.
         now = clock.now()
@@ -172,52 +172,52 @@ class Supervisor:
             self._awake_since = now
         while self._signals:
             self._on_signal(self._signals.pop(0))
-        for received in self._stop_signals.read():
-            self._on_stop_signal(received)
+        for stop_signal in self._stop_signals.read():
+            self._on_stop_signal(stop_signal)
         self._reap(now)
         for child in self._children.values():
             if child.start_at is not None and now >= child.start_at:
-                self._start(child)
+                self._start_child(child)
         is_replacing_engine = self._succession is not None and self._succession.is_replacing_engine
         if (
             self._succession is not None
-            and self._exit is None
+            and self._exit_code is None
             and (not self._stop_count or self._succession.is_between_engines)
         ):
             self._succession.advance(now, self._reload_blocker(), lambda: {*self._signals} <= {signal.SIGCHLD})
         if (
             self._switch is not None
-            and self._exit is None
+            and self._exit_code is None
             and not is_replacing_engine
             and (not self._stop_count or self._engine_exit_deadline is not None)
         ):
             self._change_engine(self._switch, now)
-        if now - self._checked_at >= _CHECK_NS:
+        if now - self._checked_at >= _CHECK_INTERVAL_NS:
             self._checked_at = now
             self._check_manager_liveness(now)
             self._check_sockets()
-            if (children := self._poll_children()) is not None and self._exit is None and not self._stop_count:
+            if (children := self._poll_children()) is not None and self._exit_code is None and not self._stop_count:
                 self._update_children(children)
 
     def _timeout(self) -> float:
         now = clock.now()
-        due = [child.start_at for child in self._children.values() if child.start_at is not None]
-        if self._switch is not None and (poll_at := self._switch.next_at(now)) is not None:
-            due.append(poll_at)
-        if self._succession is not None and (poll_at := self._succession.next_at(now)) is not None:
-            due.append(poll_at)
-        return max(0, min([self._checked_at + _CHECK_NS, *due]) - now) / SECOND
+        deadlines = [child.start_at for child in self._children.values() if child.start_at is not None]
+        if self._switch is not None and (poll_at := self._switch.next_poll_at(now)) is not None:
+            deadlines.append(poll_at)
+        if self._succession is not None and (poll_at := self._succession.next_poll_at(now)) is not None:
+            deadlines.append(poll_at)
+        return max(0, min([self._checked_at + _CHECK_INTERVAL_NS, *deadlines]) - now) / SECOND
 
     def _install_signal_handlers(self) -> None:
-        for end in (self._wakeups, self._waker):
-            end.setblocking(False)
-        signal.set_wakeup_fd(self._waker.fileno(), warn_on_full_buffer=False)
+        for wakeup_socket in (self._wakeup_reader, self._wakeup_writer):
+            wakeup_socket.setblocking(False)
+        signal.set_wakeup_fd(self._wakeup_writer.fileno(), warn_on_full_buffer=False)
         for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGCHLD):
             signal.signal(number, lambda received, _: self._signals.append(received))
         # Stop signals are read together with their sender. The handler is only for those that arrived earlier.
-        signal.pthread_sigmask(signal.SIG_BLOCK, STOPS)
+        signal.pthread_sigmask(signal.SIG_BLOCK, STOP_SIGNALS)
         # Signals that arrived during a handover from the previous supervisor are delivered now.
-        signal.pthread_sigmask(signal.SIG_UNBLOCK, BLOCKED_SIGNALS - STOPS)
+        signal.pthread_sigmask(signal.SIG_UNBLOCK, BLOCKED_SIGNALS - STOP_SIGNALS)
 
     def _reload_blocker(self) -> str:
         """Return why this supervisor cannot hand over to the next one now, or "" if it can."""
@@ -225,7 +225,7 @@ class Supervisor:
             return "this node is leaving the cluster"
         if self._engine_exit_deadline is not None or (self._switch is not None and self._switch.next_engine):
             return "the engine is being changed; try again when that has finished"
-        if not self._children["manager"].process:
+        if not self._children["manager"].pid:
             return "the manager has exited and is being restarted; try again in a moment, and see the log"
         return ""
 
@@ -235,23 +235,25 @@ class Supervisor:
             for child in self._children.values():
                 if child.name in UNPRIVILEGED_LOGS:
                     UNPRIVILEGED_LOGS[child.name].send_log(self._log)
-                elif (child.name in _OPENING_THE_LOG or child.name.startswith("disk-")) and not child.waits_for:
-                    send(child.process, signal.SIGHUP)
-        elif number in STOPS:
+                elif (
+                    child.name in _CHILDREN_THAT_OPEN_THE_LOG or child.name.startswith("disk-")
+                ) and not child.standby_for:
+                    send_signal(child.pid, signal.SIGHUP)
+        elif number in STOP_SIGNALS:
             self._on_stop_signal(StopSignal(name=signal.Signals(number).name))
 
-    def _on_stop_signal(self, received: StopSignal) -> None:
+    def _on_stop_signal(self, stop_signal: StopSignal) -> None:
         self._stop_count += 1
-        self._stop_signal = received
+        self._stop_signal = stop_signal
         manager = self._children["manager"]
-        if self._stop_count < 3 and manager.process:
-            forward_to_manager(received, manager.process)
+        if self._stop_count < 3 and manager.pid:
+            forward_to_manager(stop_signal, manager.pid)
         elif self._stop_count == 1 and manager.start_at is not None:
             # No manager is running: start the next one now, so that it moves the services away.
             manager.start_at = clock.now()
         else:
-            self._exit = EXIT_LEFT
-        self._log.write("notice", "stopping", {"process": "The node", "cause": received.format()})
+            self._exit_code = EXIT_LEFT
+        self._log.write("notice", "stopping", {"process": "The node", "cause": stop_signal.format()})
         self._notifier.report_stopping("Leaving the cluster: services are moving to other nodes")
 
     def _reap(self, now: int) -> None:
@@ -262,44 +264,46 @@ class Supervisor:
                 return
             if not pid:
                 return
-            child = next((child for child in self._children.values() if child.process == pid), None)
+            child = next((child for child in self._children.values() if child.pid == pid), None)
             if child is not None:
-                child.process = 0
+                child.pid = 0
                 self._on_child_exited(child, status, now)
 
     def _on_child_exited(self, child: Child, status: int, now: int) -> None:
-        child.code = code = os.waitstatus_to_exitcode(status)
-        if child.is_over:
+        child.exit_code = code = os.waitstatus_to_exitcode(status)
+        if child.is_final:
             return
-        if child.is_renewed:
-            child.is_renewed, child.start_at = False, now
+        if child.is_restart_requested:
+            child.is_restart_requested, child.start_at = False, now
             return
         if child.name == "manager" and self._exit_with_manager(code):
             return
         if child.name == "manager" and self._switch is not None:
             self._switch.on_manager_exited(now)
-        is_first_start = not child.failed_at and now - child.started_at < _STEADY_NS
+        is_first_start = not child.failure_times and now - child.started_at < _STEADY_NS
         if child.name == "engine" and code == EXIT_CONFIGURATION and is_first_start:
-            self._exit = EXIT_CONFIGURATION  # The engine has logged the reason.
+            self._exit_code = EXIT_CONFIGURATION  # The engine has logged the reason.
             return
         if now - child.started_at > _STEADY_NS:
-            child.failures = 0
-        delay_ns = _PAUSES_NS[min(child.failures, len(_PAUSES_NS) - 1)]
-        child.failures += 1
-        child.failed_at = [at for at in child.failed_at if now - at < _MANAGER_FAILURES_NS] + [now]
+            child.failure_count = 0
+        delay_ns = _RESTART_DELAYS_NS[min(child.failure_count, len(_RESTART_DELAYS_NS) - 1)]
+        child.failure_count += 1
+        child.failure_times = [at for at in child.failure_times if now - at < _MANAGER_FAILURES_NS] + [now]
         child.start_at = now + delay_ns
-        how = f"exit code {code}" if code >= 0 else f"signal {signal.Signals(-code).name}"
+        exit_reason = f"exit code {code}" if code >= 0 else f"signal {signal.Signals(-code).name}"
         self._log.write(
-            "error", "child-ended", {"child": f"The {child.name}", "how": how, "delay_ms": str(delay_ns // MILLISECOND)}
+            "error",
+            "child-ended",
+            {"child": f"The {child.name}", "how": exit_reason, "delay_ms": str(delay_ns // MILLISECOND)},
         )
         if child.name == "engine" and isinstance(child.program, list) and "--tolerant" not in child.program:
             child.program.append("--tolerant")
         if child.name == "manager":
             if "scheduler" in self._children:  # It may still be working for the manager that has exited.
-                send(self._children["scheduler"].process, signal.SIGKILL)
-            if len(child.failed_at) > _MANAGER_FAILURES_MAX:
-                self._log.write("critical", "manager-fails", {"times": str(len(child.failed_at))})
-                self._exit = EXIT_INTERNAL
+                send_signal(self._children["scheduler"].pid, signal.SIGKILL)
+            if len(child.failure_times) > _MANAGER_FAILURES_MAX:
+                self._log.write("critical", "manager-fails", {"times": str(len(child.failure_times))})
+                self._exit_code = EXIT_INTERNAL
 
     def _exit_with_manager(self, code: int) -> bool:
         """Set the supervisor's exit code if the manager's exit code means that the node stops. Return whether the
@@ -307,22 +311,22 @@ class Supervisor:
         """
         self._is_emptied = code == EXIT_LEFT
         if code in (EXIT_LEFT, EXIT_NOT_EMPTIED) or self._stop_count > 1:
-            self._exit = EXIT_LEFT
+            self._exit_code = EXIT_LEFT
         elif code == EXIT_NODE:
-            self._exit = EXIT_NODE
-        elif code == EXIT_CONFIGURATION and not self._children["manager"].failed_at:
-            self._exit = EXIT_CONFIGURATION
-        return self._exit is not None
+            self._exit_code = EXIT_NODE
+        elif code == EXIT_CONFIGURATION and not self._children["manager"].failure_times:
+            self._exit_code = EXIT_CONFIGURATION
+        return self._exit_code is not None
 
     def _check_manager_liveness(self, now: int) -> None:
         """Kill the manager if its liveness timestamp is too old, and report its membership to systemd."""
         manager = self._children["manager"]
-        if not manager.process:
+        if not manager.pid:
             if not self._stop_count:
                 self._notifier.report_waiting("Restarting the manager; services keep running")
             return
         record = self._liveness.read_all()  # (PID, liveness timestamp, view as one bit per node)
-        if record is not None and record[0] == manager.process:
+        if record is not None and record[0] == manager.pid:
             if not self._stop_count:
                 self._notifier.report_members(record[2])
             age_ns = now - max(record[1], self._awake_since)
@@ -331,46 +335,46 @@ class Supervisor:
             age_ns, limit = now - max(manager.started_at, self._awake_since), max(_STARTING_NS, self._stall_ns)
         if age_ns > limit:
             self._log.write("critical", "manager-killed", {"age_ms": str(age_ns // MILLISECOND)})
-            send(manager.process, signal.SIGKILL)
+            send_signal(manager.pid, signal.SIGKILL)
 
     def _check_sockets(self) -> None:
         """Bind the missing ports. A child whose port was in use by another program is restarted once the port is free."""
-        self._listeners.reserve_heartbeat_ports(self._heartbeats())
+        self._listeners.reserve_heartbeat_ports(self._heartbeat_addresses())
         if self._succession is not None and self._succession.is_replacing:
             return  # A process of an older release may have bound the port itself.
         for child in self._children.values():
-            if child.process and not child.is_renewed and self._listeners.keep(child.listens):
-                child.is_renewed = True
-                send(child.process, signal.SIGTERM)
+            if child.pid and not child.is_restart_requested and self._listeners.bind_missing(child.listen_addresses):
+                child.is_restart_requested = True
+                send_signal(child.pid, signal.SIGTERM)
 
     def _update_children(self, children: list[Child]) -> None:
         """Start, restart or stop children so that they match the list for new settings."""
         new_children = {child.name: child for child in children}
         for name, child in list(self._children.items()):
-            is_same = name in new_children and child.held == new_children[name].held
+            is_same = name in new_children and child.settings_snapshot == new_children[name].settings_snapshot
             if name in new_children:
                 is_renamed = child.node != new_children[name].node
-                child.program, child.node, child.held = (
+                child.program, child.node, child.settings_snapshot = (
                     new_children[name].program,
                     new_children[name].node,
-                    new_children[name].held,
+                    new_children[name].settings_snapshot,
                 )
-                child.modules, child.listens = new_children[name].modules, new_children[name].listens
+                child.modules, child.listen_addresses = new_children[name].modules, new_children[name].listen_addresses
                 # The next manager joins under the new name and adopts the services.
-                if is_renamed and child.process:
-                    child.is_renewed = True
-                    send(child.process, signal.SIGKILL)
+                if is_renamed and child.pid:
+                    child.is_restart_requested = True
+                    send_signal(child.pid, signal.SIGKILL)
             elif restarts_on_settings_change(name):
                 del self._children[name]
-            if restarts_on_settings_change(name) and child.process and not is_same:
-                child.is_renewed = True
-                send(child.process, signal.SIGTERM)
+            if restarts_on_settings_change(name) and child.pid and not is_same:
+                child.is_restart_requested = True
+                send_signal(child.pid, signal.SIGTERM)
         for name in new_children.keys() - self._children.keys():
             # The first arbiter needs a feeder. The feeder stays when the last arbiter is removed.
             if restarts_on_settings_change(name) or name == "watchdog":
                 self._children[name] = new_children[name]
-                self._start(new_children[name])
-        self._listeners.keep_only({name for child in self._children.values() for name in child.listens})
+                self._start_child(new_children[name])
+        self._listeners.keep_only({name for child in self._children.values() for name in child.listen_addresses})
 
     def _change_engine(self, switch: engine_switch.EngineSwitch, now: int) -> None:
         engines = [self._children[name] for name in ("engine", "corosync") if name in self._children]
@@ -381,48 +385,50 @@ class Supervisor:
                 return
             self._engine_exit_deadline = now + _ENGINE_EXIT_NS
             for child in engines:
-                child.is_over, child.start_at = True, None
-                send(child.process, signal.SIGTERM)
-        if any(child.process for child in engines):  # The old and the new engine use the same ports.
+                child.is_final, child.start_at = True, None
+                send_signal(child.pid, signal.SIGTERM)
+        if any(child.pid for child in engines):  # The old and the new engine use the same ports.
             if now > self._engine_exit_deadline:
                 for child in engines:
-                    send(child.process, signal.SIGKILL)
+                    send_signal(child.pid, signal.SIGKILL)
             return
         self._engine_exit_deadline = None
-        self._listeners.reserve_heartbeat_ports(self._heartbeats())
+        self._listeners.reserve_heartbeat_ports(self._heartbeat_addresses())
         for child in engines:
             del self._children[child.name]
-        spare = self._children.pop(_SPARE, None)
+        spare = self._children.pop(_SPARE_ENGINE, None)
         for name, program in switch.programs():
-            if name == "engine" and spare is not None and spare.process and spare.waits_for == switch.engine:
+            if name == "engine" and spare is not None and spare.pid and spare.standby_for == switch.engine:
                 child, spare = spare, None
-                child.program, child.is_over, child.waits_for = [*program, "--tolerant"], False, ""
+                child.program, child.is_final, child.standby_for = [*program, "--tolerant"], False, ""
                 child.started_at = now
                 self._children[name] = child
-                send(child.process, GO)
+                send_signal(child.pid, START_SIGNAL)
             else:
                 child = self._children[name] = Child(name, [*program, "--tolerant"] if name == "engine" else program)
-                self._start(child)
+                self._start_child(child)
             # If it fails to start, the node must not shut down: the old engine is restored.
-            child.failed_at = [now]
+            child.failure_times = [now]
         if spare is not None:
-            send(spare.process, signal.SIGKILL)
+            send_signal(spare.pid, signal.SIGKILL)
 
     def _keep_spare(self, switch: engine_switch.EngineSwitch) -> None:
         """Keep the next engine loaded on standby, because loading takes longer than the cluster should be without an
         engine.
         """
-        spare = self._children.get(_SPARE)
-        if spare is not None and spare.waits_for != switch.next_engine:
-            send(spare.process, signal.SIGKILL)
-            del self._children[_SPARE]
+        spare = self._children.get(_SPARE_ENGINE)
+        if spare is not None and spare.standby_for != switch.next_engine:
+            send_signal(spare.pid, signal.SIGKILL)
+            del self._children[_SPARE_ENGINE]
             spare = None
         if spare is None and switch.next_engine:
             program = [*switch.standby_program(), "--tolerant", WAIT]
-            spare = self._children[_SPARE] = Child("engine", program, is_over=True, waits_for=switch.next_engine)
-            self._start(spare)
+            spare = self._children[_SPARE_ENGINE] = Child(
+                "engine", program, is_final=True, standby_for=switch.next_engine
+            )
+            self._start_child(spare)
 
-    def _start(self, child: Child) -> None:
+    def _start_child(self, child: Child) -> None:
         child.start_at = None
         child.started_at = clock.now()
         sys.stdout.flush()
@@ -430,12 +436,12 @@ class Supervisor:
         if child.name in UNPRIVILEGED_LOGS:
             UNPRIVILEGED_LOGS[child.name].prepare()
         preloading.load_late(child.modules)
-        self._listeners.keep(child.listens)
+        self._listeners.bind_missing(child.listen_addresses)
         parent = os.getpid()
         pid = os.fork()
         if pid == 0:
             self._run_child(child, parent)
-        child.process = pid
+        child.pid = pid
         if child.name == "manager" and self._stop_signal is not None:
             forward_to_manager(self._stop_signal, pid)
 
@@ -448,21 +454,21 @@ class Supervisor:
                 signal.signal(number, signal.SIG_DFL)
             if child.name in _FORKS_THAT_OPEN_THE_LOG:
                 signal.signal(signal.SIGHUP, signal.SIG_IGN)  # Until it has opened the log.
-            if child.waits_for:
-                signal.pthread_sigmask(signal.SIG_BLOCK, {GO})
+            if child.standby_for:
+                signal.pthread_sigmask(signal.SIG_BLOCK, {START_SIGNAL})
             if child.name != "manager":
-                signal.pthread_sigmask(signal.SIG_UNBLOCK, STOPS)
-            self._wakeups.close()
-            self._waker.close()
+                signal.pthread_sigmask(signal.SIG_UNBLOCK, STOP_SIGNALS)
+            self._wakeup_reader.close()
+            self._wakeup_writer.close()
             self._stop_signals.close()
-            self._listeners.close_others(child.listens)
+            self._listeners.close_others(child.listen_addresses)
             # Each child opens the log itself, and closes it when the file is rotated.
-            self._log.use(STANDARD_ERROR)
+            self._log.set_descriptor(STANDARD_ERROR)
             if child.name not in ("corosync", "engine", "watchdog") and not child.name.startswith("disk-"):
                 # Processes that the manager starts must not inherit the OOM protection.
                 realtime.set_oom_score(0)
             # The parent-death signal is preserved across exec.
-            realtime.end_with_parent(parent, ORPHANED if child.name == "watchdog" else signal.SIGKILL)
+            realtime.end_with_parent(parent, ORPHANED_SIGNAL if child.name == "watchdog" else signal.SIGKILL)
             if isinstance(child.program, list):
                 os.execv(child.program[0], child.program)
             name = {"manager": "quorated"}.get(child.name, f"quorate-{child.name}")
@@ -474,7 +480,11 @@ class Supervisor:
                 *UNPRIVILEGED_LOGS,
             ):
                 memory.keep_small()
-            code = child.program(self._listeners.of(child.listens)) if child.listens else child.program()
+            code = (
+                child.program(self._listeners.sockets_for(child.listen_addresses))
+                if child.listen_addresses
+                else child.program()
+            )
         # The child must exit here in every case, and never return into the supervisor's code.
         except BaseException:
             traceback.print_exc()
@@ -492,26 +502,28 @@ class Supervisor:
         In any other case the engine is killed without notice, as on a failed node, and an armed watchdog resets the
         node. The exception is a node that could not start: its watchdog is disarmed.
         """
-        graceful = [child for child in self._children.values() if child.name in ("corosync", "engine", "watchdog")]
+        graceful_children = [
+            child for child in self._children.values() if child.name in ("corosync", "engine", "watchdog")
+        ]
         for child in self._children.values():
-            is_graceful = child in graceful and self._exit == EXIT_LEFT
+            is_graceful = child in graceful_children and self._exit_code == EXIT_LEFT
             if child.name == "watchdog":
-                is_graceful = is_graceful and self._is_emptied or self._exit == EXIT_CONFIGURATION
+                is_graceful = is_graceful and self._is_emptied or self._exit_code == EXIT_CONFIGURATION
             if child.name == "watchdog" and not is_graceful:
-                send(child.process, ORPHANED)
-                child.process = 0
-            send(child.process, signal.SIGTERM if is_graceful else signal.SIGKILL)
+                send_signal(child.pid, ORPHANED_SIGNAL)
+                child.pid = 0
+            send_signal(child.pid, signal.SIGTERM if is_graceful else signal.SIGKILL)
         until = clock.now() + _SHUTDOWN_WAIT_NS
-        while any(child.process for child in self._children.values()):
+        while any(child.pid for child in self._children.values()):
             if clock.now() > until:
-                for child in graceful:
-                    send(child.process, signal.SIGKILL)
+                for child in graceful_children:
+                    send_signal(child.pid, signal.SIGKILL)
                 break
-            select.select([self._wakeups], [], [], 0.02)
+            select.select([self._wakeup_reader], [], [], 0.02)
             try:
                 pid, _ = os.waitpid(-1, os.WNOHANG)
             except ChildProcessError:
                 break
             for child in self._children.values():
-                if pid and child.process == pid:
-                    child.process = 0
+                if pid and child.pid == pid:
+                    child.pid = 0

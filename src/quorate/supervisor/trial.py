@@ -24,7 +24,7 @@ from quorate.model.state.files import GENERATION_NAME, decode_generation
 from . import preloading, reloading
 
 EXIT_CONFIGURATION = 78
-_PROGRAMS = ("quorate.host.disk.service", "quorate.host.watchdog.feeder", "quorate.host.alerts.receiver")
+_PROGRAM_MODULES = ("quorate.host.disk.service", "quorate.host.watchdog.feeder", "quorate.host.alerts.receiver")
 _OLDEST_PYTHON = (3, 11)
 
 
@@ -32,7 +32,7 @@ class TrialError(Exception):
     """The installed version cannot take over. The message is one sentence that includes the remedy."""
 
 
-def examine(config: Path, format: int) -> settings.Settings:
+def check_can_take_over(config: Path, format: int) -> settings.Settings:
     """Check that this version can take over the node. `format` is the handover format of the running supervisor. Raises
     TrialError.
     """
@@ -46,22 +46,22 @@ def examine(config: Path, format: int) -> settings.Settings:
     try:
         node_settings = kept_settings.node_settings(config)
         paths = places.places(node_settings)
-        state_format.check(paths.state)
+        state_format.check_format(paths.state)
         if node_settings.engine == "heartbeat":
             keys.load_keys(Path(node_settings.key_file))
         else:
-            corosync_process.check(node_settings)
+            corosync_process.check_configuration(node_settings)
     except (places.PlaceError, settings.SettingsError, authkey.AuthKeyError) as error:
         raise TrialError(str(error)) from None
-    console = preloading.CONSOLE if node_settings.console.is_enabled else ()
-    store = preloading.STORE if node_settings.store.nodes else ()
+    console_modules = preloading.CONSOLE_MODULES if node_settings.console.is_enabled else ()
+    store_modules = preloading.STORE_MODULES if node_settings.store.nodes else ()
     _import_modules(
         (
-            *preloading.shared_by(node_settings),
+            *preloading.shared_modules(node_settings),
             f"quorate.host.engine.{node_settings.engine}",
-            *_PROGRAMS,
-            *console,
-            *store,
+            *_PROGRAM_MODULES,
+            *console_modules,
+            *store_modules,
         )
     )
     _read_state(paths.state / "cib")
@@ -108,9 +108,9 @@ def main(arguments: list[str] | None = None) -> int:
     options = parser.parse_args(arguments)
     # Copies the installed files while the running supervisor still guards the node. If that fails, the next supervisor
     # logs it.
-    builds.pin()
+    builds.pin_to_copy()
     try:
-        examine(Path(options.config), options.format)
+        check_can_take_over(Path(options.config), options.format)
     except TrialError as error:
         print(error, file=sys.stderr)
         return EXIT_CONFIGURATION

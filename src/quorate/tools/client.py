@@ -20,7 +20,7 @@ import msgspec
 
 from quorate.base import frames
 from quorate.base.locations import config_file
-from quorate.model.files.saved_text import text_of
+from quorate.model.files.saved_text import decode_configuration
 from quorate.model.messages import protocol
 
 from .failure import CommandFailed, Exit
@@ -56,14 +56,14 @@ def run_dir(environ: Mapping[str, str]) -> str:
 def raw_settings(path: str) -> dict[str, object]:
     """Return the content of a quorate.toml without validating it. Raises OSError, ValueError."""
     with open(path, "rb") as file:
-        return tomllib.loads(text_of(file.read(CONFIG_BYTES_MAX)))
+        return tomllib.loads(decode_configuration(file.read(CONFIG_BYTES_MAX)))
 
 
 def request_id() -> str:
     return secrets.token_hex(12)
 
 
-class Wire(Protocol):
+class ManagerTransport(Protocol):
     """The interface for sending requests to a manager. `Connection` implements it over the manager's socket."""
 
     client: str
@@ -132,7 +132,7 @@ class Connection:
         while True:
             self._reconnect(deadline)
             try:
-                fate = _expect(
+                outcome_reply = _expect(
                     self._roundtrip(
                         protocol.Fate(
                             serial=self.next_serial(), request=request_key, user=self.user, client=self.client
@@ -141,12 +141,12 @@ class Connection:
                     ),
                     protocol.Reply,
                 )
-                if fate.rc == 0 and isinstance(fate.data, dict) and fate.data.get("known"):
+                if outcome_reply.rc == 0 and isinstance(outcome_reply.data, dict) and outcome_reply.data.get("known"):
                     return protocol.Reply(
-                        serial=fate.serial,
-                        rc=int(fate.data.get("rc", 0)),
-                        message=str(fate.data.get("message", "")),
-                        data=fate.data.get("data"),
+                        serial=outcome_reply.serial,
+                        rc=int(outcome_reply.data.get("rc", 0)),
+                        message=str(outcome_reply.data.get("message", "")),
+                        data=outcome_reply.data.get("data"),
                     )
                 return _expect(self._roundtrip(request, timeout), protocol.Reply)
             except _ConnectionLost as error:
@@ -160,7 +160,7 @@ class Connection:
     def _connect(self) -> socket.socket:
         if self._socket is None:
             try:
-                return self._dial()
+                return self._open_socket()
             except ConnectionRefusedError:  # a crashed manager left the socket behind, and is being restarted
                 return self._reconnect(_boottime() + int(CONNECT_SECONDS * 1e9))
             except OSError as error:
@@ -174,13 +174,13 @@ class Connection:
         self.close()
         while True:
             try:
-                return self._dial()
+                return self._open_socket()
             except OSError as error:
                 if isinstance(error, PermissionError) or _boottime() > deadline:
                     raise self._connect_error(error) from None
             time.sleep(0.05)
 
-    def _dial(self) -> socket.socket:
+    def _open_socket(self) -> socket.socket:
         connection = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
         connection.settimeout(CONNECT_SECONDS)
         try:

@@ -80,9 +80,9 @@ def _interface_match(packet: Packet, name: str, wildcard: str) -> Match:
     return packet.interface.startswith(name[:-1]) if name.endswith(wildcard) else packet.interface == name
 
 
-def _is_dropped(chains: Mapping[str, Sequence[FirewallRule]], first: str, policy: str) -> bool:
+def _is_dropped(chains: Mapping[str, Sequence[FirewallRule]], first_chain: str, policy: str) -> bool:
     """Return whether the rules certainly drop the packet. `policy` is the default policy of `first_chain`."""
-    verdicts = _possible_verdicts(chains, first, 0, {})
+    verdicts = _possible_verdicts(chains, first_chain, 0, {})
     return "accept" not in verdicts and ("return" not in verdicts or policy.lower() == "drop")
 
 
@@ -98,13 +98,13 @@ def _possible_verdicts(
     for rule in chains.get(name, ()):
         if rule.matches is False or rule.verdict == "next":
             continue
-        reached = (
+        rule_verdicts = (
             _possible_verdicts(chains, rule.chain, depth + 1, verdicts_by_chain)
             if rule.verdict in ("jump", "goto")
             else {rule.verdict}
         )
-        may_return = rule.verdict == "jump" and "return" in reached
-        verdicts |= reached - {"return"} if may_return else reached
+        may_return = rule.verdict == "jump" and "return" in rule_verdicts
+        verdicts |= rule_verdicts - {"return"} if may_return else rule_verdicts
         if rule.matches and not may_return:
             break
     else:
@@ -120,7 +120,7 @@ Json = Any
 _FAMILIES = {4: ("inet", "ip"), 6: ("inet", "ip6")}
 _PROTOCOL_NUMBERS = {"tcp": 6, "udp": 17}
 _OTHER_PROTOCOLS = ("tcp", "udp", "icmp", "icmpv6", "igmp", "sctp", "dccp", "esp", "ah", "udplite")
-_WITHOUT_EFFECT = ("counter", "log", "mangle", "continue")
+_STATEMENTS_WITHOUT_EFFECT = ("counter", "log", "mangle", "continue")
 
 
 def _dropping_nftables_chain(ruleset: Sequence[Mapping[str, Json]], packet: Packet) -> tuple[str, str, str] | None:
@@ -167,15 +167,17 @@ def _nftables_rules(
             matches.append(_nftables_match(value["left"], value["right"], value["op"], packet, sets))
         elif kind == "vmap" and isinstance(value["data"], dict):
             for key, verdict in value["data"]["set"]:
-                yield _rule(_all_match([*matches, _nftables_match(value["key"], key, "==", packet, sets)]), verdict)
+                yield _rule_for_statement(
+                    _all_match([*matches, _nftables_match(value["key"], key, "==", packet, sets)]), verdict
+                )
         elif kind == "limit":
             matches.append(None)
-        elif kind not in _WITHOUT_EFFECT:
-            yield _rule(_all_match(matches), statement)
+        elif kind not in _STATEMENTS_WITHOUT_EFFECT:
+            yield _rule_for_statement(_all_match(matches), statement)
             matches.append(None)  # an unknown statement may also be a condition
 
 
-def _rule(matches: Match, statement: Mapping[str, Json]) -> FirewallRule:
+def _rule_for_statement(matches: Match, statement: Mapping[str, Json]) -> FirewallRule:
     ((kind, value),) = statement.items()
     if kind in ("jump", "goto"):
         return FirewallRule(matches, "jump" if kind == "jump" else "goto", value["target"])
@@ -258,11 +260,11 @@ _KNOWN_EXTENSIONS = (
 )  # match extensions that have no condition besides their options
 
 
-def _is_closed_by_iptables(saved: str, packet: Packet) -> bool:
+def _is_closed_by_iptables(saved_rules: str, packet: Packet) -> bool:
     """Return whether the saved rules certainly drop a packet. Raises ValueError if the text is not output of
     iptables-save.
     """
-    lines = saved.splitlines()
+    lines = saved_rules.splitlines()
     policies = {args[0][1:]: args[1] for args in (line.split() for line in lines if line.startswith(":"))}
     chains: dict[str, list[FirewallRule]] = {name: [] for name in policies}
     for _, chain, *args in (shlex.split(line) for line in lines if line.startswith("-A ")):
@@ -311,9 +313,9 @@ def _iptables_match(option: str, value: str, packet: Packet) -> Match:
     return None
 
 
-CODE = "port-closed"
+PROBLEM_CODE = "port-closed"
 SERVICES = {(5405, "udp"): "quorate", (7480, "tcp"): "quorate-console"}  # as in packages/firewall
-_FILES = {
+_SERVICE_FILES = {
     "firewalld": "/usr/lib/firewalld/services/quorate.xml",
     "ufw": "/etc/ufw/applications.d/quorate",
 }  # pip does not install them
@@ -323,7 +325,7 @@ _TIMEOUT_SECONDS = 5
 RunProgram = Callable[..., str]
 
 
-def _output(program: str, *args: str) -> str:
+def _program_output(program: str, *args: str) -> str:
     """Return the output of a program, or "" if it is not installed or fails."""
     try:
         argv = [shutil.which(program, path=_PROGRAM_SEARCH_PATH) or program, *args]
@@ -335,24 +337,24 @@ def _output(program: str, *args: str) -> str:
 
 
 def problems(
-    settings: Settings, interfaces: Mapping[str, NetworkInterface], run: RunProgram = _output
+    settings: Settings, interfaces: Mapping[str, NetworkInterface], run: RunProgram = _program_output
 ) -> Iterator[MachineProblem]:
     """Yield one problem for each port that the firewall blocks. `run` runs a program and returns its output."""
-    run, reported = cache(run), set()
+    run, reported_ports = cache(run), set()
     for purpose, packet in _expected_packets(settings, interfaces):
-        if (packet.protocol, packet.port) in reported:
+        if (packet.protocol, packet.port) in reported_ports:
             continue
         try:
             fix = _fix_for_blocked_port(packet, run)
         except (ValueError, LookupError, TypeError, AttributeError):
             continue  # rules in an unknown form allow no conclusion
         if fix is not None:
-            reported.add((packet.protocol, packet.port))
+            reported_ports.add((packet.protocol, packet.port))
             description = say(
                 "confinement.port-closed", protocol=packet.protocol.upper(), port=str(packet.port), purpose=purpose
             )
             yield MachineProblem(
-                code=CODE,
+                code=PROBLEM_CODE,
                 place=say("confinement.firewall"),
                 said=with_remedy(description, fix[0]),
                 lines=fix[1],
@@ -383,10 +385,10 @@ def _expected_packets(settings: Settings, interfaces: Mapping[str, NetworkInterf
 
     for link in settings.my_links:
         if not isinstance(link, SerialLink) and is_reachable(local_address := link.addresses[settings.node]):
-            others = (address for node, address in link.addresses.items() if node != settings.node)
+            peer_addresses = (address for node, address in link.addresses.items() if node != settings.node)
             yield from (
                 (say("confinement.for-link", name=link.name), packet("udp", local_address, link.port, other))
-                for other in others
+                for other in peer_addresses
             )
     listeners = (
         (say("confinement.for-console"), settings.console.listen),
@@ -401,22 +403,26 @@ def _expected_packets(settings: Settings, interfaces: Mapping[str, NetworkInterf
 def _fix_for_blocked_port(packet: Packet, run: RunProgram) -> tuple[Said, tuple[str, ...]] | None:
     """Return the remedy and its commands, or None if the packet is not blocked."""
     program = "iptables" if packet.version == 4 else "ip6tables"
-    saved = run(f"{program}-save", "-t", "filter")
-    by_iptables = _is_closed_by_iptables(saved, packet)
+    saved_rules = run(f"{program}-save", "-t", "filter")
+    is_closed_by_iptables = _is_closed_by_iptables(saved_rules, packet)
     chain = _dropping_nftables_chain(
         decode_json(run("nft", "--json", "list", "ruleset") or "{}").get("nftables", ()), packet
     )
     port, service = f"{packet.port}/{packet.protocol}", SERVICES.get((packet.port, packet.protocol))
-    if by_iptables and ":ufw" in saved:
+    if is_closed_by_iptables and ":ufw" in saved_rules:
         return say("confinement.open-port"), (
-            f"ufw allow {service if service and os.path.exists(_FILES['ufw']) else port}",
+            f"ufw allow {service if service and os.path.exists(_SERVICE_FILES['ufw']) else port}",
         )
-    if (chain is not None and chain[1] == "firewalld") or (by_iptables and ":INPUT_ZONES" in saved):
-        option = f"--add-service={service}" if service and os.path.exists(_FILES["firewalld"]) else f"--add-port={port}"
+    if (chain is not None and chain[1] == "firewalld") or (is_closed_by_iptables and ":INPUT_ZONES" in saved_rules):
+        option = (
+            f"--add-service={service}"
+            if service and os.path.exists(_SERVICE_FILES["firewalld"])
+            else f"--add-port={port}"
+        )
         # no --reload, which would discard the rules that are not permanent
         args = f"{_zone_option(packet, run)}{option}"
         return say("confinement.open-port"), (f"firewall-cmd {args}", f"firewall-cmd --permanent {args}")
-    if by_iptables:
+    if is_closed_by_iptables:
         return say("confinement.open-and-keep-port"), (
             f"{program} -I INPUT -p {packet.protocol} --dport {packet.port} -j ACCEPT",
         )

@@ -29,11 +29,11 @@ from .failure import CommandFailed
 from .invocation import Invocation
 
 REAL_COMMAND_DIRECTORIES = ("/usr/sbin", "/sbin", "/usr/bin", "/bin")  # where Corosync's own programs are searched
-REAL_SECONDS = 60  # the timeout for Corosync's real command
+REAL_COMMAND_TIMEOUT_SECONDS = 60  # the timeout for Corosync's real command
 PROVIDER = "quorate"
 MTU = {"serial": 256}  # link type -> MTU in bytes, where it differs from the default
 MTU_DEFAULT = 1400  # the size up to which the engine fills a datagram
-_ELF = b"\x7fELF"
+_ELF_MAGIC = b"\x7fELF"
 
 
 class GroupFacts(msgspec.Struct, frozen=True):
@@ -43,7 +43,7 @@ class GroupFacts(msgspec.Struct, frozen=True):
     status: protocol.StatusReply
 
     @property
-    def present(self) -> list[protocol.NodeFacts]:
+    def member_nodes(self) -> list[protocol.NodeInfo]:
         """Return the nodes of the current membership (the view), sorted by id."""
         return sorted((node for node in self.status.nodes if node.in_view), key=lambda node: node.id)
 
@@ -97,27 +97,32 @@ def query_facts(environ: Mapping[str, str], settings: Settings) -> GroupFacts | 
         return None
 
 
-def run_real_command(call: Invocation, watches: bool = False) -> int:
+def run_real_command(call: Invocation, runs_until_interrupted: bool = False) -> int:
     """Run Corosync's real command, pass on its output, and return its exit code.
 
     If the command `runs_until_interrupted` and this is the caller's own process, the command replaces this process.
     """
-    real = real_command(os.path.basename(call.name))
-    if real is None:
-        call.error(
+    real_path = real_command(os.path.basename(call.name))
+    if real_path is None:
+        call.print_error(
             f"{call.name}: this node does not use the embedded engine, and the real command is not installed: "
             "apt-get install corosync"
         )
         return 1
     environ = {**os.environ, **call.environ}
-    if watches and call.interactive:
-        os.execve(real, [real, *call.args], environ)
+    if runs_until_interrupted and call.interactive:
+        os.execve(real_path, [real_path, *call.args], environ)
     try:
         result = subprocess.run(
-            [real, *call.args], capture_output=True, text=True, errors="replace", env=environ, timeout=REAL_SECONDS
+            [real_path, *call.args],
+            capture_output=True,
+            text=True,
+            errors="replace",
+            env=environ,
+            timeout=REAL_COMMAND_TIMEOUT_SECONDS,
         )
     except subprocess.TimeoutExpired:
-        call.error(f"{call.name}: {real} did not finish within {REAL_SECONDS} s")
+        call.print_error(f"{call.name}: {real_path} did not finish within {REAL_COMMAND_TIMEOUT_SECONDS} s")
         return 1
     call.out.write(result.stdout)
     call.err.write(result.stderr)
@@ -132,7 +137,7 @@ def real_command(name: str, directories: tuple[str, ...] = REAL_COMMAND_DIRECTOR
         path = os.path.join(directory, name)
         try:
             with open(path, "rb") as file:
-                if file.read(len(_ELF)) == _ELF:
+                if file.read(len(_ELF_MAGIC)) == _ELF_MAGIC:
                     return path
         except OSError:
             continue
@@ -156,13 +161,13 @@ def cmap_keys(facts: GroupFacts) -> dict[str, tuple[str, str]]:
     cmap["quorum.two_node"] = ("u8", str(int(settings.quorum.two_node)))
     cmap["quorum.wait_for_all"] = ("u8", str(int(settings.quorum.wait_for_all)))
     cmap["runtime.config.totem.token"] = ("u32", str(settings.token_ms))
-    for fact in status.nodes:
+    for node_status in status.nodes:
         rings = "".join(
-            f"r({number}) ip({ring_address}) " for number, ring_address in enumerate(facts.addresses(fact.name))
+            f"r({number}) ip({ring_address}) " for number, ring_address in enumerate(facts.addresses(node_status.name))
         )
-        cmap[f"runtime.members.{fact.id}.ip"] = ("str", rings)
-        cmap[f"runtime.members.{fact.id}.status"] = ("str", "joined" if fact.in_view else "left")
-    ids = [node.id for node in facts.present] or [status.node_id]
+        cmap[f"runtime.members.{node_status.id}.ip"] = ("str", rings)
+        cmap[f"runtime.members.{node_status.id}.status"] = ("str", "joined" if node_status.in_view else "left")
+    ids = [node.id for node in facts.member_nodes] or [status.node_id]
     cmap["runtime.votequorum.highest_node_id"] = ("u32", str(max(ids)))
     cmap["runtime.votequorum.lowest_node_id"] = ("u32", str(min(ids)))
     cmap["runtime.votequorum.this_node_id"] = ("u32", str(status.node_id))

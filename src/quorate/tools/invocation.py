@@ -15,11 +15,11 @@ from typing import TYPE_CHECKING, BinaryIO, Protocol
 
 import msgspec
 
-from quorate.model.escaping import escape_for_terminal, escape_lines, one_line
+from quorate.model.escaping import escape_for_terminal, escape_lines, escape_one_line
 from quorate.model.zones import LocalTime, Zone, find_zone
 
 if TYPE_CHECKING:
-    from .client import Wire
+    from .client import ManagerTransport
 
 # The names under which the commands in `pacemaker_commands` are called and installed.
 COMMANDS = (
@@ -37,6 +37,7 @@ STDIN = "-"  # the file name that means standard input
 
 class Sink(Protocol):
     """An output stream for text."""
+
     def write(self, text: str, /) -> object: ...
 
 
@@ -69,26 +70,26 @@ class Invocation(msgspec.Struct, kw_only=True):
     out_is_tty: bool = False
     stdin_is_tty: bool = False
     interactive: bool = False  # runs in the caller's own process, so it may refresh the screen and prompt
-    wall: Callable[[], float] = time.time
-    wire: Wire | None = None  # the connection to a manager that is not reached through its socket
-    asks_agents: bool = (
+    wall_clock: Callable[[], float] = msgspec.field(default=time.time, name="wall")
+    wire: ManagerTransport | None = None  # the connection to a manager that is not reached through its socket
+    may_run_agents: bool = (
         # Agents may be run for their metadata. False for an untrusted configuration, of which nothing may be executed.
-        True
+        msgspec.field(default=True, name="asks_agents")
     )
 
     def now(self) -> LocalTime:
         """Return the wall-clock time in seconds with the caller's time zone, for date-based rules."""
-        return LocalTime(self.wall(), self.zone())
+        return LocalTime(self.wall_clock(), self.zone())
 
     @property
-    def wants_colours(self) -> bool:
+    def uses_colour(self) -> bool:
         """Return whether to colour the output: on a terminal that supports it, unless NO_COLOR is set
         (https://no-color.org).
         """
         return self.out_is_tty and not self.environ.get("NO_COLOR") and self.environ.get("TERM", "dumb") != "dumb"
 
     @property
-    def node_of_attributes(self) -> str | None:
+    def default_attribute_node(self) -> str | None:
         """Return the node whose attributes an agent means if it names none.
 
         That is the node on which it runs, or the host of its container (`container-attribute-target`).
@@ -100,7 +101,7 @@ class Invocation(msgspec.Struct, kw_only=True):
     def zone(self) -> Zone:
         return find_zone(self.environ.get("TZ"), _read_zone)
 
-    def path(self, name: str) -> str:
+    def resolve_path(self, name: str) -> str:
         return os.path.join(self.cwd, name)
 
     def read_file(self, name: str) -> bytes:
@@ -109,7 +110,7 @@ class Invocation(msgspec.Struct, kw_only=True):
         """
         if name == STDIN:
             return self.read_input()
-        with open(self.path(name), "rb") as file:
+        with open(self.resolve_path(name), "rb") as file:
             data = read_bounded(file, name)
         if is_bzip2(data):
             data = decompress_bzip2(data, name)
@@ -121,15 +122,15 @@ class Invocation(msgspec.Struct, kw_only=True):
         """Print text that may span several lines, with control characters escaped."""
         self.out.write(escape_lines(text) + "\n")
 
-    def line(self, text: str) -> None:
+    def print_line(self, text: str) -> None:
         """Print exactly one line. Use this for text that contains untrusted names or values."""
-        self.out.write(one_line(text) + "\n")
+        self.out.write(escape_one_line(text) + "\n")
 
-    def value(self, text: str) -> None:
+    def print_value(self, text: str) -> None:
         """Print a bare value for scripts. It is unchanged, except that on a terminal it is escaped to one line."""
-        self.out.write((one_line(text) if self.out_is_tty else text) + "\n")
+        self.out.write((escape_one_line(text) if self.out_is_tty else text) + "\n")
 
-    def error(self, text: str) -> None:
+    def print_error(self, text: str) -> None:
         self.err.write(escape_lines(text) + "\n")
 
     def for_command(
@@ -150,9 +151,9 @@ class Invocation(msgspec.Struct, kw_only=True):
             out_is_tty=self.out_is_tty and out is None,
             stdin_is_tty=self.stdin_is_tty,
             interactive=self.interactive,
-            wall=self.wall,
+            wall_clock=self.wall_clock,
             wire=self.wire,
-            asks_agents=self.asks_agents,
+            may_run_agents=self.may_run_agents,
         )
 
 

@@ -23,22 +23,22 @@ HIDDEN = MASKED
 PATTERN_CHARACTERS_MAX = 200
 NAMES_MAX = 500  # the most names that are counted separately
 NAME_CHARACTERS_MAX = 64
-OTHERS = "others"  # the name under which masked values are counted once NAMES_MAX is reached
+OVERFLOW_NAME = "others"  # the name under which masked values are counted once NAMES_MAX is reached
 
 # name=value, name: value, name => value, with or without quotes; and --name value
-_HEAD = lazy_pattern(
+_NAME_PREFIX = lazy_pattern(
     r"""(?<![\w.-])(?:((?:pass[ ](?=phrase))?[\w.-]++)\\?["']?[ \t]*(?:=>|[=:])[ \t]*|(--[\w.-]++)[ \t]+(?!-))""",
     re.IGNORECASE | re.ASCII,
 )
 # The opening quotes of a value, each with the pattern for the rest. A quote after a backslash does not end the value.
-_QUOTED = {
+_QUOTED_VALUE_PATTERNS = {
     '"""': lazy_pattern(r'[\s\S]*?"""'),
     "'''": lazy_pattern(r"[\s\S]*?'''"),
     '\\"': lazy_pattern(r'[\s\S]*?\\"'),  # a string within a string
     '"': lazy_pattern(r'(?:[^"\\]|\\[\s\S])*"|[^"]*"'),
     "'": lazy_pattern(r"(?:[^'\\]|\\[\s\S])*'|[^']*'"),
 }
-_BARE = lazy_pattern(r"\[[^\]\n]*(?:\]|$)|(?:Bearer|Basic|Digest)[ ]+\S+|\S+", re.IGNORECASE | re.MULTILINE)
+_UNQUOTED_VALUE = lazy_pattern(r"\[[^\]\n]*(?:\]|$)|(?:Bearer|Basic|Digest)[ ]+\S+|\S+", re.IGNORECASE | re.MULTILINE)
 _MASKED_IN_URL = (f"{HIDDEN}@", f"{HIDDEN}&")  # the rest of the URL stays readable
 _QUOTES = "\"'\\"
 _TRAILING_PUNCTUATION = "\"',;:)]}>"  # trailing punctuation that is not part of an unquoted value
@@ -46,14 +46,14 @@ _TAG = lazy_pattern(r"<[A-Za-z][^<]*")  # an attribute value cannot contain "<"
 _TAG_NAME = lazy_pattern(r"""\b(?:name|attribute)\s*=\s*\\?["']([^"'\\]*)""")
 _TAG_VALUE = lazy_pattern(r"""\bvalue\s*=\s*(?:\\"(?:(?!\\").)*(?:\\")?|"[^"]*"|'[^']*'|["'][^\n]*)""")
 # The form in which Pacemaker's log reports a changed value.
-_CHANGED = lazy_pattern(r"(\[@id='(?:[^'\n]*attributes-)?([^'\n]*)'\]:?[ \t]*@value=)([^\n]+)")
+_CHANGED_VALUE = lazy_pattern(r"(\[@id='(?:[^'\n]*attributes-)?([^'\n]*)'\]:?[ \t]*@value=)([^\n]+)")
 
 
 class MaskError(ValueError):
     """A pattern is not a valid regular expression, or is too long."""
 
 
-class Masks:
+class SecretMasker:
     """Masks the values of secrets in texts and documents.
 
     `names` are regular expressions for secret names in addition to the usual ones; each must match a whole name.
@@ -74,7 +74,7 @@ class Masks:
         self._is_secret_cache: dict[str, bool] = {}
         self.counts: Counter[str] = Counter()
 
-    def hides(self, name: str) -> bool:
+    def is_secret(self, name: str) -> bool:
         """Return whether values with this name are masked."""
         is_secret = self._is_secret_cache.get(name)
         if is_secret is None:
@@ -85,13 +85,13 @@ class Masks:
                 self._is_secret_cache[name] = is_secret
         return is_secret
 
-    def xml(self, data: bytes) -> bytes:
+    def mask_xml(self, data: bytes) -> bytes:
         """Return an XML document with its secrets masked. Data that is not XML is treated as text."""
         parser = etree.XMLParser(resolve_entities=False, no_network=True, load_dtd=False, huge_tree=True)
         try:
             root = etree.fromstring(data, parser)
         except etree.XMLSyntaxError:
-            return self.text(data.decode(errors="replace")).encode()
+            return self.mask_text(data.decode(errors="replace")).encode()
         tree = root.getroottree()
         tree.docinfo.clear()
         for element in (*root.itersiblings(preceding=True), *root.itersiblings(), *root.iter()):
@@ -103,56 +103,61 @@ class Masks:
         if (
             element.text is not None and not element.text.isspace()
         ):  # this includes comments, where people leave old fence devices
-            element.text = self.text(element.text)
+            element.text = self.mask_text(element.text)
         if element.tail is not None and not element.tail.isspace():
-            element.tail = self.text(element.tail)
+            element.tail = self.mask_text(element.tail)
         name = element.get("name") or element.get("attribute") or ""
         for attribute, value in ((str(key), str(value)) for key, value in element.attrib.items()):
-            value_name = name if attribute == "value" and self.hides(name) else attribute.rpartition("}")[2]
-            if self.hides(value_name):
+            value_name = name if attribute == "value" and self.is_secret(name) else attribute.rpartition("}")[2]
+            if self.is_secret(value_name):
                 element.set(attribute, self._mask_value(value_name, value))
             elif (
                 "=" in value or " " in value or "://" in value
             ):  # not an id or a reference, but perhaps a URL or several options in one string
-                element.set(attribute, self.text(value))
+                element.set(attribute, self.mask_text(value))
 
-    def text(self, text: str) -> str:
+    def mask_text(self, text: str) -> str:
         """Return a text with its secrets masked."""
-        text = mask_urls(_TAG.sub(self._mask_tag, text), self.hides, self._mask_value)
-        text = _CHANGED.sub(
-            lambda match: match[1] + self._mask_value(match[2], match[3]) if self.hides(match[2]) else match[0], text
+        text = mask_urls(_TAG.sub(self._mask_tag, text), self.is_secret, self._mask_value)
+        text = _CHANGED_VALUE.sub(
+            lambda match: match[1] + self._mask_value(match[2], match[3]) if self.is_secret(match[2]) else match[0],
+            text,
         )
         pieces: list[str] = []
         position = 0
-        for head in _HEAD.finditer(text):  # an ordinary name may precede a secret one: "failed: passwd=x"
-            name = head[1] or head[2]
-            if head.start() >= position and self.hides(name) and not text.startswith(_MASKED_IN_URL, head.end()):
-                end = _end_of_value(text, head.end())
-                pieces += [text[position : head.end()], self._mask_value(name, text[head.end() : end])]
+        for name_match in _NAME_PREFIX.finditer(text):  # an ordinary name may precede a secret one: "failed: passwd=x"
+            name = name_match[1] or name_match[2]
+            if (
+                name_match.start() >= position
+                and self.is_secret(name)
+                and not text.startswith(_MASKED_IN_URL, name_match.end())
+            ):
+                end = _end_of_value(text, name_match.end())
+                pieces += [text[position : name_match.end()], self._mask_value(name, text[name_match.end() : end])]
                 position = end
         return "".join((*pieces, text[position:]))
 
     def _mask_tag(self, match: re.Match[str]) -> str:
         name = _TAG_NAME.search(match[0])
-        if name is None or not self.hides(name[1]):
+        if name is None or not self.is_secret(name[1]):
             return match[0]
 
-        def hide(value: re.Match[str]) -> str:
+        def mask_attribute(value: re.Match[str]) -> str:
             quoted_value = value[0].partition("=")[2].strip()
             quote = '\\"' if quoted_value.startswith("\\") else '"'
             return f"value={quote}{self._mask_value(name[1], quoted_value.strip(_QUOTES))}{quote}"
 
-        return _TAG_VALUE.sub(hide, match[0])
+        return _TAG_VALUE.sub(mask_attribute, match[0])
 
     def _mask_value(self, name: str, value: str) -> str:
         """Return the replacement for a value, and count it. An empty or masked value, or a marker that it is stored
         elsewhere, is kept.
         """
-        bare = value.strip(_QUOTES)
-        if bare in ("", HIDDEN) or bare.startswith(MARK):
+        unquoted_value = value.strip(_QUOTES)
+        if unquoted_value in ("", HIDDEN) or unquoted_value.startswith(MARK):
             return value
         name = name.lstrip("-")[:NAME_CHARACTERS_MAX]
-        self.counts[name if name in self.counts or len(self.counts) < NAMES_MAX else OTHERS] += 1
+        self.counts[name if name in self.counts or len(self.counts) < NAMES_MAX else OVERFLOW_NAME] += 1
         return HIDDEN
 
 
@@ -162,15 +167,17 @@ def _end_of_value(text: str, start: int) -> int:
     A quoted value that is not closed on its line may extend to the maximum length of a secret. If it is not closed
     there either, it is the rest of the line.
     """
-    longest = min(len(text), start + VALUE_BYTES_MAX)
-    line = text.find("\n", start, longest)
-    line = longest if line < 0 else line
-    for opening, rest in _QUOTED.items():
+    max_end = min(len(text), start + VALUE_BYTES_MAX)
+    line_end = text.find("\n", start, max_end)
+    line_end = max_end if line_end < 0 else line_end
+    for opening, rest_pattern in _QUOTED_VALUE_PATTERNS.items():
         if text.startswith(opening, start):
-            begin = start + len(opening)
-            match = rest.match(text, begin, line) or rest.match(text, begin, longest)
-            return line if match is None else match.end()
-    match = _BARE.match(text, start, line)
+            content_start = start + len(opening)
+            match = rest_pattern.match(text, content_start, line_end) or rest_pattern.match(
+                text, content_start, max_end
+            )
+            return line_end if match is None else match.end()
+    match = _UNQUOTED_VALUE.match(text, start, line_end)
     if match is None:
         return start
     return match.end() if match[0][0] == "[" else start + len(match[0].rstrip(_TRAILING_PUNCTUATION))
@@ -179,7 +186,7 @@ def _end_of_value(text: str, start: int) -> int:
 # The command line of a change in the form that the configuration history stores: without values that look like secrets.
 
 
-CHARACTERS_MAX = 1_000
+COMMAND_LINE_CHARACTERS_MAX = 1_000
 
 
 def mask_command_line(name: str, args: Sequence[str]) -> str:
@@ -188,27 +195,27 @@ def mask_command_line(name: str, args: Sequence[str]) -> str:
     If an argument is itself the name of a secret, the value is somewhere among the other arguments, so all of them are
     dropped.
     """
-    masks, program = Masks(), os.path.basename(name)
+    masks, program = SecretMasker(), os.path.basename(name)
     # file names need not be UTF-8, but the history must be
     args = [arg.encode(errors="replace").decode() for arg in args]
     if program == "cibsecret" or any(_is_secret_name(part, masks) for arg in args for part in arg.split()):
         return f"{program} {HIDDEN}"
-    return " ".join((program, *(_mask_argument(arg, masks) for arg in args)))[:CHARACTERS_MAX]
+    return " ".join((program, *(_mask_argument(arg, masks) for arg in args)))[:COMMAND_LINE_CHARACTERS_MAX]
 
 
-def _is_secret_name(arg: str, masks: Masks) -> bool:
+def _is_secret_name(arg: str, masks: SecretMasker) -> bool:
     """Return whether an argument names a secret, as `passwd`, `--parameter=passwd` and `-ppasswd` do, but
     `passwd=VALUE` does not.
     """
     option, equals, value = arg.partition("=")
     if not equals:
-        return masks.hides(arg) or (arg.startswith("-") and masks.hides(arg[2:]))
-    return option.startswith("-") and masks.hides(value)
+        return masks.is_secret(arg) or (arg.startswith("-") and masks.is_secret(arg[2:]))
+    return option.startswith("-") and masks.is_secret(value)
 
 
-def _mask_argument(arg: str, masks: Masks) -> str:
+def _mask_argument(arg: str, masks: SecretMasker) -> str:
     name, equals, _ = mask_urls(arg).partition("=")  # The password of a URL can hold a "=".
-    if equals and masks.hides(name.lstrip("-")):
-        return f"{masks.text(name)}={HIDDEN}"  # What precedes the first "=" can be a URL with a password.
-    text = masks.text(arg)
+    if equals and masks.is_secret(name.lstrip("-")):
+        return f"{masks.mask_text(name)}={HIDDEN}"  # What precedes the first "=" can be a URL with a password.
+    text = masks.mask_text(arg)
     return text if text != arg else shlex.quote(arg)

@@ -61,7 +61,9 @@ def read_keys(path: Path) -> tuple[authkey.AuthKey, ...]:
         data = os.read(descriptor, authkey.FILE_BYTES_MAX + 1) if stat.S_ISREG(file_stat.st_mode) else b""
     finally:
         os.close(descriptor)
-    return authkey.accept(data, mode=file_stat.st_mode, owner=file_stat.st_uid, reader=os.geteuid(), source=str(path))
+    return authkey.check_and_parse(
+        data, mode=file_stat.st_mode, owner_uid=file_stat.st_uid, reader_uid=os.geteuid(), source=str(path)
+    )
 
 
 def write_atomically(target: Path, text: str | bytes, mode: int) -> None:
@@ -129,15 +131,17 @@ _POLL_SECONDS = 0.1
 
 
 def wait_for_nodes_to_leave(
-    leaving: Collection[str], present: Callable[[], Collection[str]], seconds: float = LEAVE_TIMEOUT_S
+    leaving_nodes: Collection[str],
+    query_members: Callable[[], Collection[str]],
+    timeout_seconds: float = LEAVE_TIMEOUT_S,
 ) -> list[str]:
     """Wait until `query_members()` returns none of `leaving_nodes`.
 
     Return an empty list on success, or the nodes that are still members after the timeout.
     """
-    deadline = time.clock_gettime(time.CLOCK_BOOTTIME) + seconds
-    while staying := sorted({*leaving} & {*present()}):
+    deadline = time.clock_gettime(time.CLOCK_BOOTTIME) + timeout_seconds
+    while remaining_nodes := sorted({*leaving_nodes} & {*query_members()}):
         if time.clock_gettime(time.CLOCK_BOOTTIME) > deadline:
-            return staying
+            return remaining_nodes
         time.sleep(_POLL_SECONDS)
     return []

@@ -15,7 +15,7 @@ import msgspec
 from .failure import CommandFailed, Exit
 from .invocation import Invocation
 
-VERSION = "2.1.5"  # the version of Pacemaker whose command-line interface is implemented
+PACEMAKER_VERSION = "2.1.5"  # the version of Pacemaker whose command-line interface is implemented
 
 
 class CommandOption(msgspec.Struct, frozen=True, kw_only=True):
@@ -23,8 +23,10 @@ class CommandOption(msgspec.Struct, frozen=True, kw_only=True):
 
     # without dashes; the first long name (or else the first name) is the `key` of the parsed value
     names: tuple[str, ...]
-    text: str
-    value: str = ""  # the placeholder for the value in the help; empty for a flag
+    help_text: str = msgspec.field(name="text")
+    metavar: str = msgspec.field(
+        default="", name="value"
+    )  # the placeholder for the value in the help; empty for a flag
     optional: bool = False  # the value may be omitted
     group: str = "Options"
     hidden: bool = False  # left out of the help; used for legacy aliases
@@ -39,7 +41,7 @@ def opt(
 ) -> CommandOption:
     """Declare an option. `names` is a space-separated list, such as "Q query"."""
     return CommandOption(
-        names=tuple(names.split()), text=text, value=value, optional=optional, group=group, hidden=hidden
+        names=tuple(names.split()), help_text=text, metavar=value, optional=optional, group=group, hidden=hidden
     )
 
 
@@ -48,7 +50,7 @@ class ParsedArgs(msgspec.Struct):
 
     # (key, value) in command-line order; "" for a flag or an omitted value
     items: list[tuple[str, str]] = msgspec.field(default_factory=list)
-    words: list[str] = msgspec.field(default_factory=list)
+    positionals: list[str] = msgspec.field(default_factory=list)
 
     def __contains__(self, key: str) -> bool:
         return any(k == key for k, _ in self.items)
@@ -60,11 +62,11 @@ class ParsedArgs(msgspec.Struct):
                 return value
         return default
 
-    def text(self, key: str, default: str = "") -> str:
+    def get_text(self, key: str, default: str = "") -> str:
         value = self.get(key)
         return default if value is None else value
 
-    def all(self, key: str) -> list[str]:
+    def get_all(self, key: str) -> list[str]:
         return [value for k, value in self.items if k == key]
 
     def count(self, key: str) -> int:
@@ -107,7 +109,7 @@ class OptionTable(msgspec.Struct, frozen=True):
         """Parse a command line. Raises CommandFailed with Exit.USAGE."""
         return _Parser(self).run(args)
 
-    def help(self) -> str:
+    def format_help(self) -> str:
         lines = ["Usage:", f"  {self.command} {self.usage}", "", self.summary, ""]
         groups: dict[str, list[CommandOption]] = {}
         for option in self.options:
@@ -130,23 +132,23 @@ class OptionTable(msgspec.Struct, frozen=True):
 
 
 def _format_option_help(option: CommandOption) -> list[str]:
-    shorts = [f"-{n}" for n in option.names if len(n) == 1]
-    longs = [f"--{n}" for n in option.names if len(n) > 1]
-    if option.value:
-        longs = [f"{n}={option.value}" for n in longs[:1]] or [f"{n}={option.value}" for n in longs]
-        shorts = shorts[:1] if longs else [f"{shorts[0]} {option.value}"]
-    head = "  " + ", ".join(shorts[:1] + longs[:1])
+    short_forms = [f"-{n}" for n in option.names if len(n) == 1]
+    long_forms = [f"--{n}" for n in option.names if len(n) > 1]
+    if option.metavar:
+        long_forms = [f"{n}={option.metavar}" for n in long_forms[:1]] or [f"{n}={option.metavar}" for n in long_forms]
+        short_forms = short_forms[:1] if long_forms else [f"{short_forms[0]} {option.metavar}"]
+    head = "  " + ", ".join(short_forms[:1] + long_forms[:1])
     lines: list[str] = []
-    words = option.text.split()
-    current = head.ljust(36) if len(head) < 36 else head + "\n" + " " * 36
+    words = option.help_text.split()
+    current_line = head.ljust(36) if len(head) < 36 else head + "\n" + " " * 36
     width = 36
     for word in words:
         if width + len(word) + 1 > 118:
-            lines.append(current.rstrip())
-            current, width = " " * 36, 36
-        current += word + " "
+            lines.append(current_line.rstrip())
+            current_line, width = " " * 36, 36
+        current_line += word + " "
         width += len(word) + 1
-    lines.append(current.rstrip())
+    lines.append(current_line.rstrip())
     return lines
 
 
@@ -162,14 +164,14 @@ class _Parser:
             arg = args[index]
             index += 1
             if arg == "--":
-                parsed.words += args[index:]
+                parsed.positionals += args[index:]
                 break
             if arg.startswith("--"):
                 index = self._parse_long(parsed, arg[2:], args, index)
             elif arg.startswith("-") and len(arg) > 1:
                 index = self._parse_short(parsed, arg[1:], args, index)
             else:
-                parsed.words.append(arg)
+                parsed.positionals.append(arg)
         return parsed
 
     def _parse_long(self, parsed: ParsedArgs, body: str, args: list[str], index: int) -> int:
@@ -180,7 +182,7 @@ class _Parser:
         option = self.by_name.get(name) if len(name) > 1 else None
         if option is None:
             option = self._resolve_abbreviation(name, body)
-        if not option.value:
+        if not option.metavar:
             if equals:
                 raise CommandFailed(Exit.USAGE, f"Option --{name} does not take a value")
             parsed.items.append((option.key, ""))
@@ -199,9 +201,11 @@ class _Parser:
             raise CommandFailed(Exit.USAGE, f"Option --{name} is ambiguous ({candidates})")
         import difflib  # imported lazily: only a mistyped option needs it
 
-        known = [n for n, o in self.by_name.items() if len(n) > 1 and not o.hidden]
-        near = difflib.get_close_matches(name, known, n=1, cutoff=0.6)
-        raise CommandFailed(Exit.USAGE, f"Unknown option --{body}" + (f"; did you mean --{near[0]}?" if near else ""))
+        visible_names = [n for n, o in self.by_name.items() if len(n) > 1 and not o.hidden]
+        close_matches = difflib.get_close_matches(name, visible_names, n=1, cutoff=0.6)
+        raise CommandFailed(
+            Exit.USAGE, f"Unknown option --{body}" + (f"; did you mean --{close_matches[0]}?" if close_matches else "")
+        )
 
     def _consume_value(
         self, parsed: ParsedArgs, option: CommandOption, spelling: str, args: list[str], index: int
@@ -214,10 +218,10 @@ class _Parser:
             return index
         raise CommandFailed(Exit.USAGE, f"Missing argument for {spelling}")
 
-    def _parse_short(self, parsed: ParsedArgs, cluster: str, args: list[str], index: int) -> int:
+    def _parse_short(self, parsed: ParsedArgs, option_chars: str, args: list[str], index: int) -> int:
         position = 0
-        while position < len(cluster):
-            char = cluster[position]
+        while position < len(option_chars):
+            char = option_chars[position]
             position += 1
             option = self.by_name.get(char)
             if option is None:
@@ -225,10 +229,10 @@ class _Parser:
                     parsed.items.append(("help", ""))
                     continue
                 raise CommandFailed(Exit.USAGE, f"Unknown option -{char}")
-            if not option.value:
+            if not option.metavar:
                 parsed.items.append((option.key, ""))
                 continue
-            rest = cluster[position:]
+            rest = option_chars[position:]
             if rest and not (option.optional and rest[0] in self.by_name and not rest[0].isdecimal()):
                 parsed.items.append((option.key, rest[1:] if rest.startswith("=") else rest))
                 return index
@@ -250,9 +254,9 @@ def with_options(
     def main(run: Callable[[Invocation, ParsedArgs], int], call: Invocation) -> int:
         parsed = table.parse(call.args)
         if "help" in parsed:
-            call.out.write(table.help())
+            call.out.write(table.format_help())
         elif "version" in parsed:
-            call.print(f"Pacemaker {VERSION}")
+            call.print(f"Pacemaker {PACEMAKER_VERSION}")
             call.print("Written by the quorate contributors (a replacement with Pacemaker's command line)")
         else:
             return run(call, parsed)

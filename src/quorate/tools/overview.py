@@ -11,7 +11,7 @@ from __future__ import annotations
 import json
 import time
 
-from quorate.model.escaping import one_line
+from quorate.model.escaping import escape_one_line
 from quorate.model.messages import protocol
 from quorate.model.promise_summary import summarize_promises
 
@@ -38,13 +38,13 @@ def headlines_of(reply: protocol.StatusReply) -> tuple[str, ...]:
     return () if reply.cib is None else headlines(etree.fromstring(reply.cib), int(time.time()), reply)
 
 
-def first_lines_of(reply: protocol.StatusReply) -> tuple[str, ...]:
+def top_lines_of(reply: protocol.StatusReply) -> tuple[str, ...]:
     """Return the headlines and banners that `crm_mon` shows at the top of the status."""
     from lxml import etree
 
-    from .monitor.headlines import first_lines
+    from .monitor.headlines import top_lines
 
-    return reply.banners if reply.cib is None else first_lines(etree.fromstring(reply.cib), int(time.time()), reply)
+    return reply.banners if reply.cib is None else top_lines(etree.fromstring(reply.cib), int(time.time()), reply)
 
 
 def format_promises(reply: protocol.StatusReply) -> list[str]:
@@ -55,43 +55,45 @@ def format_promises(reply: protocol.StatusReply) -> list[str]:
 
 
 def format_status(reply: protocol.StatusReply) -> str:
-    lines = [f"!! {banner}" for banner in first_lines_of(reply)]
+    lines = [f"!! {banner}" for banner in top_lines_of(reply)]
     if lines:
         lines.append("")
     quorum = "yes" if reply.quorate else "NO"
-    granted = [right for right in RIGHTS if right in reply.rights]
+    granted_rights = [right for right in RIGHTS if right in reply.rights]
     lines += [
         f"Cluster:  {reply.cluster}, engine {reply.engine}, version {reply.version}",
         f"Node:     {reply.node} (id {reply.node_id}), controller {reply.controller_state or 'not started'}",
         f"DC:       {reply.dc or 'none'}",
         f"Quorum:   {quorum}, {reply.votes} of {reply.expected_votes} votes",
-        f"Rights:   {', '.join(granted) or 'none'}",
+        f"Rights:   {', '.join(granted_rights) or 'none'}",
         f"View:     {'.'.join(str(part) for part in reply.view)}, epoch {reply.epoch}",
         "",
         "Nodes:",
     ]
     width = max((len(node.name) for node in reply.nodes), default=0)
     for node in sorted(reply.nodes, key=lambda n: n.id):
-        lines.append(f"  {node.id:>4}  {node.name:<{width}}  {node_state(node)}  votes {node.votes}")
+        lines.append(f"  {node.id:>4}  {node.name:<{width}}  {format_node_state(node)}  votes {node.votes}")
     if reply.promises:
         lines += ["", *(f"Promise:  {text}" for text in format_promises(reply))]
-    down = [link for link in reply.links if not link.up]
+    down_links = [link for link in reply.links if not link.up]
     if reply.links:
         lines += [
             "",
-            f"Links:    {len(reply.links) - len(down)} of {len(reply.links)} up"
-            + ("; see `quorate links`" if down else ""),
+            f"Links:    {len(reply.links) - len(down_links)} of {len(reply.links)} up"
+            + ("; see `quorate links`" if down_links else ""),
         ]
-    if reply.polled:
-        more = f" and {len(reply.polled) - POLLED_MAX} more" if len(reply.polled) > POLLED_MAX else ""
+    if reply.polled_services:
+        overflow_text = (
+            f" and {len(reply.polled_services) - POLLED_MAX} more" if len(reply.polled_services) > POLLED_MAX else ""
+        )
         lines += [
             "",
-            f"Polled:   {', '.join(reply.polled[:POLLED_MAX])}{more}; on this node, only the next monitor notices when they exit",
+            f"Polled:   {', '.join(reply.polled_services[:POLLED_MAX])}{overflow_text}; on this node, only the next monitor notices when they exit",
         ]
-    return "\n".join(map(one_line, lines)) + "\n"
+    return "\n".join(map(escape_one_line, lines)) + "\n"
 
 
-def node_state(node: protocol.NodeFacts) -> str:
+def format_node_state(node: protocol.NodeInfo) -> str:
     if not node.in_view:
         return "absent"
     if not node.manager:

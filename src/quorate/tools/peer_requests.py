@@ -30,20 +30,22 @@ _RETRY_EXIT_CODES = (Exit.TIMEOUT, Exit.PROTOCOL)
 _MARGIN_SECONDS = 10.0
 _UNCHANGED = peer_requests.encode(0)  # the answer of a node that did not store a secret
 
-Ask = Callable[..., peer_requests.PeerAnswers]  # a replacement for `ask_peers`
+SendRequest = Callable[..., peer_requests.PeerAnswers]  # a replacement for `ask_peers`
 
 
 def _boottime_s() -> float:
     return time.clock_gettime(time.CLOCK_BOOTTIME)
 
 
-def keep_secret(environ: Mapping[str, str], secret: Secret, ask: Ask | None = None) -> peer_requests.PeerAnswers:
+def store_secret(
+    environ: Mapping[str, str], secret: Secret, ask: SendRequest | None = None
+) -> peer_requests.PeerAnswers:
     """Change one secret on all nodes that are up, as `store_secrets` does."""
-    return keep_secrets(environ, [secret], ask)[0]
+    return store_secrets(environ, [secret], ask)[0]
 
 
-def keep_secrets(
-    environ: Mapping[str, str], secrets: Sequence[Secret], ask: Ask | None = None
+def store_secrets(
+    environ: Mapping[str, str], secrets: Sequence[Secret], ask: SendRequest | None = None
 ) -> list[peer_requests.PeerAnswers]:
     """Change secrets on all nodes that are up, and return the nodes' answers for each secret.
 
@@ -62,7 +64,7 @@ def keep_secrets(
     return outcomes
 
 
-def stored_secrets(environ: Mapping[str, str], ask: Ask | None = None) -> list[Secret]:
+def stored_secrets(environ: Mapping[str, str], ask: SendRequest | None = None) -> list[Secret]:
     """Return the secrets of all nodes that answer, including deletion records. A secret appears once for each node that
     has it.
     """
@@ -75,7 +77,7 @@ def _secrets_in(answer: peer_requests.NodeAnswer) -> list[Secret]:
 
 
 def _find_refusals(
-    environ: Mapping[str, str], change: Secret, outcome: peer_requests.PeerAnswers, ask: Ask | None
+    environ: Mapping[str, str], change: Secret, outcome: peer_requests.PeerAnswers, ask: SendRequest | None
 ) -> dict[str, peer_requests.NodeAnswer]:
     """Return a refusal for each node that dropped the change.
 
@@ -90,14 +92,17 @@ def _find_refusals(
         if answer.problem or [secret.value for secret in _secrets_in(answer) if secret.key == change.key] != [
             change.value
         ]:
-            refusals[node] = peer_requests.refusal(
+            refusals[node] = peer_requests.refusal_answer(
                 say(SUPERSEDED, parameter=change.parameter, resource=change.resource)
             )
     return refusals
 
 
 def ask_until_answered(
-    environ: Mapping[str, str], work: peer_requests.Work, nodes: tuple[str, ...] | None, ask: Ask | None = None
+    environ: Mapping[str, str],
+    request: peer_requests.Work,
+    nodes: tuple[str, ...] | None,
+    ask: SendRequest | None = None,
 ) -> peer_requests.PeerAnswers:
     """Send an idempotent request, and repeat it for nodes whose answer was lost.
 
@@ -108,7 +113,7 @@ def ask_until_answered(
     deadline = _boottime_s() + RETRY_SECONDS
     while True:
         try:
-            outcome = send_request(environ, work, nodes)
+            outcome = send_request(environ, request, nodes)
         except CommandFailed as failure:
             if failure.code not in _RETRY_EXIT_CODES or _boottime_s() > deadline:
                 raise
@@ -121,24 +126,32 @@ def ask_until_answered(
 
 
 def ask_peers(
-    environ: Mapping[str, str], work: peer_requests.Work, nodes: tuple[str, ...] | None, *, seconds: float = 30.0
+    environ: Mapping[str, str],
+    request: peer_requests.Work,
+    nodes: tuple[str, ...] | None,
+    *,
+    timeout_seconds: float = 30.0,
 ) -> peer_requests.PeerAnswers:
     """Send a request to `nodes` through the local peer RPC service, and return the answers by node.
 
     Raises CommandFailed(102) if the cluster is not running on this node, and CommandFailed(4) if permission is denied.
     """
     path = os.path.join(run_dir(environ), peer_requests.SOCKET_NAME)
-    body = peer_requests.encode(peer_requests.PeerRequest(work=work, nodes=nodes, timeout_ms=int(seconds * 1000)))
+    body = peer_requests.encode(
+        peer_requests.PeerRequest(work=request, nodes=nodes, timeout_ms=int(timeout_seconds * 1000))
+    )
     with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as connection:
-        connection.settimeout(seconds + _MARGIN_SECONDS)
+        connection.settimeout(timeout_seconds + _MARGIN_SECONDS)
         try:
             connection.connect(path)
             connection.sendall(frames.frame(body), socket.MSG_NOSIGNAL)  # SIGPIPE would kill the command
-            outcome = peer_requests.decode_outcome(frames.receive(connection, peer_requests.FRAME_BYTES_MAX))
+            outcome = peer_requests.decode_answers(frames.receive(connection, peer_requests.FRAME_BYTES_MAX))
         except PermissionError:
             raise CommandFailed(Exit.INSUFFICIENT_PRIV, f"No permission to connect to {path}: run as root") from None
         except TimeoutError:
-            raise CommandFailed(Exit.TIMEOUT, f"The peer RPC service of this node did not answer within {seconds:g} s") from None
+            raise CommandFailed(
+                Exit.TIMEOUT, f"The peer RPC service of this node did not answer within {timeout_seconds:g} s"
+            ) from None
         except (EOFError, frames.FrameTooLong, msgspec.MsgspecError) as error:
             raise CommandFailed(Exit.PROTOCOL, f"The peer RPC service sent an invalid answer: {error}") from None
         except OSError as error:

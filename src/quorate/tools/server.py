@@ -45,10 +45,10 @@ CALLS_MAX = TOOLS.limits[CONNECTIONS].root  # concurrent calls; further ones wai
 CALL_BYTES_MAX = 4 * 1024 * 1024
 OUTPUT_BYTES_MAX = 128 * 1024 * 1024
 FLUSH_BYTES = 32 * 1024
-CLIENT_SECONDS = 60.0  # a client that neither reads nor writes for this long is dropped
+CLIENT_TIMEOUT_SECONDS = 60.0  # a client that neither reads nor writes for this long is dropped
 UMASK = 0o022  # this process's umask; a caller with a different one writes its files itself
 SHUTDOWN_GRACE_SECONDS = 4.0  # time for running calls to finish at shutdown; the supervisor waits five seconds
-FRAME_SECONDS = 30.0  # time limit for receiving one frame; for the call frame it counts from the connection
+FRAME_TIMEOUT_SECONDS = 30.0  # time limit for receiving one frame; for the call frame it counts from the connection
 SOCKET_NAME = "tools.sock"
 _CREDENTIALS = struct.Struct("iII")
 
@@ -59,19 +59,19 @@ def installed_version() -> tuple[int, int]:
     An installation replaces every file, so the inode and modification time of one file are enough.
     """
     try:
-        file_stat = os.stat(_ANY_FILE)
+        file_stat = os.stat(_FINGERPRINT_FILE)
     except OSError:
         return (0, 0)
     return (file_stat.st_ino, file_stat.st_mtime_ns)
 
 
-_ANY_FILE = os.path.join(_build.installed_directory(), "__init__.py")
+_FINGERPRINT_FILE = os.path.join(_build.installed_directory(), "__init__.py")
 _LOADED_VERSION = (
     installed_version()
 )  # the supervisor imports this module at startup, and a restarted server is a fork of the supervisor
 
 
-class CallerGone(Exception):
+class CallerDisconnected(Exception):
     """The caller disconnected or violated the framing protocol, which aborts its call."""
 
 
@@ -100,7 +100,7 @@ def parse_call(body: bytes) -> ClientCall:
             raise ValueError(f"{len(fields)} fields")
         umask = int(flags[3:], 8) if flags[3:] else UMASK
     except (ValueError, IndexError) as error:
-        raise CallerGone(f"malformed call: {error}") from None
+        raise CallerDisconnected(f"malformed call: {error}") from None
     return ClientCall(
         name=argv[0],
         args=argv[1:],
@@ -120,34 +120,34 @@ class Channel:
         self._pending: list[bytes] = []
         self._pending_kind = b"1"
         self._pending_bytes = 0
-        self._sent = 0
+        self._sent_bytes = 0
 
-    def receive(self, limit: int, *, waits: bool = True) -> tuple[bytes, bytes]:
+    def receive(self, limit: int, *, allow_idle: bool = True) -> tuple[bytes, bytes]:
         """Read one frame and return its kind and data.
 
         With `allow_idle`, allow `CLIENT_TIMEOUT_SECONDS` for the first byte before the frame's own time limit starts,
         because a person may be typing.
         """
-        kind = self._read_exactly(1, _boottime() + CLIENT_SECONDS) if waits else b""
-        deadline = _boottime() + FRAME_SECONDS
+        kind = self._read_exactly(1, _boottime() + CLIENT_TIMEOUT_SECONDS) if allow_idle else b""
+        deadline = _boottime() + FRAME_TIMEOUT_SECONDS
         header = kind + self._read_exactly(5 - len(kind), deadline)
         length = int.from_bytes(header[1:], "big")
         if length > limit:
-            raise CallerGone(f"a frame of {length} bytes")
+            raise CallerDisconnected(f"a frame of {length} bytes")
         data = self._read_exactly(length, deadline)
-        self.connection.settimeout(CLIENT_SECONDS)
+        self.connection.settimeout(CLIENT_TIMEOUT_SECONDS)
         return header[:1], data
 
     def _read_exactly(self, count: int, deadline: float) -> bytes:
         data = bytearray()
         while len(data) < count:
-            left = deadline - _boottime()
-            if left <= 0:
-                raise CallerGone("too slow")
-            self.connection.settimeout(left)
+            seconds_left = deadline - _boottime()
+            if seconds_left <= 0:
+                raise CallerDisconnected("too slow")
+            self.connection.settimeout(seconds_left)
             piece = self.connection.recv(min(count - len(data), 1 << 20))
             if not piece:
-                raise CallerGone("closed")
+                raise CallerDisconnected("closed")
             data += piece
         return bytes(data)
 
@@ -166,9 +166,9 @@ class Channel:
             data = b"".join(self._pending)
             self._pending.clear()
             self._pending_bytes = 0
-            self._sent += len(data)
-            if self._sent > OUTPUT_BYTES_MAX:
-                raise CallerGone("too much output")
+            self._sent_bytes += len(data)
+            if self._sent_bytes > OUTPUT_BYTES_MAX:
+                raise CallerDisconnected("too much output")
             self._send(self._pending_kind, data)
 
     def read_input(self) -> bytes:
@@ -179,7 +179,7 @@ class Channel:
         while True:
             kind, data = self.receive(1 << 20)
             if kind != b"I":
-                raise CallerGone(f"frame {kind!r} instead of input")
+                raise CallerDisconnected(f"frame {kind!r} instead of input")
             if not data:
                 return b"".join(pieces)
             total += len(data)
@@ -196,7 +196,7 @@ class Channel:
             tail = _frame(self._pending_kind, data) + tail
         self._send_bytes(tail)
 
-    def refer_back(self) -> None:
+    def send_run_locally(self) -> None:
         """Tell the client to run the command itself."""
         self._send(b"X", b"")
 
@@ -207,7 +207,7 @@ class Channel:
         try:
             self.connection.sendall(data)
         except OSError as error:
-            raise CallerGone(str(error)) from None
+            raise CallerDisconnected(str(error)) from None
 
 
 class ChannelSink(msgspec.Struct, frozen=True):
@@ -242,19 +242,19 @@ class Server:
         self,
         directory: str,
         run: Callable[[Invocation], int],
-        local: Callable[[ClientCall], bool],
+        needs_client: Callable[[ClientCall], bool],
         *,
-        allowed: Callable[[int], bool] = lambda uid: TOOLS.allows(
+        is_allowed: Callable[[int], bool] = lambda uid: TOOLS.allows(
             Role.ROOT if uid == 0 else Role.OTHER, ClientCall.__name__
         ),
-        long: Callable[[ClientCall], bool] = lambda call: False,
+        needs_worker: Callable[[ClientCall], bool] = lambda call: False,
     ) -> None:
         self.directory = directory
         self.path = os.path.join(directory, SOCKET_NAME)
         self._run = run
-        self._local = local
-        self._allowed = allowed
-        self._long = long
+        self._needs_client = needs_client
+        self._is_allowed = is_allowed
+        self._needs_worker = needs_worker
         self._pool: WorkerPool | None = None
         self._slots = threading.BoundedSemaphore(CALLS_MAX)
         self._listener: socket.socket | None = None
@@ -265,18 +265,18 @@ class Server:
     def listen(self) -> None:
         directories.own(Path(self.directory), 0o755)
         listener = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
-        temporary = f"{self.path}.{os.getpid()}"
+        temporary_path = f"{self.path}.{os.getpid()}"
         try:
-            os.unlink(temporary)
+            os.unlink(temporary_path)
         except FileNotFoundError:
             pass
         old_umask = os.umask(0o177)  # users who would not be served must not occupy connection slots
         try:
-            listener.bind(temporary)
+            listener.bind(temporary_path)
         finally:
             os.umask(old_umask)
         listener.listen(128)
-        os.rename(temporary, self.path)  # atomically replaces the socket of a dead server
+        os.rename(temporary_path, self.path)  # atomically replaces the socket of a dead server
         self._listener = listener
 
     def serve(self) -> None:
@@ -307,7 +307,7 @@ class Server:
         try:
             with connection:
                 self._dispatch_call(connection)
-        except (CallerGone, OSError):
+        except (CallerDisconnected, OSError):
             pass  # the client is gone, so there is no one to report to
         except Exception:  # a bug: abort only this call, and send the traceback to the journal
             traceback.print_exc()
@@ -315,39 +315,39 @@ class Server:
             self._slots.release()
 
     def _dispatch_call(self, connection: socket.socket) -> None:
-        connection.settimeout(CLIENT_SECONDS)
+        connection.settimeout(CLIENT_TIMEOUT_SECONDS)
         _pid, uid, _gid = _CREDENTIALS.unpack(
             connection.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, _CREDENTIALS.size)
         )
         channel = Channel(connection)
-        kind, body = channel.receive(CALL_BYTES_MAX, waits=False)
+        kind, body = channel.receive(CALL_BYTES_MAX, allow_idle=False)
         if kind != b"C":
-            raise CallerGone(f"frame {kind!r} instead of a call")
+            raise CallerDisconnected(f"frame {kind!r} instead of a call")
         call = parse_call(body)
-        if not self._allowed(uid) or installed_version() != _LOADED_VERSION or self._local(call):
-            channel.refer_back()
+        if not self._is_allowed(uid) or installed_version() != _LOADED_VERSION or self._needs_client(call):
+            channel.send_run_locally()
             return
         # the time zone is process-wide, so another one needs a worker
-        if self._long(call) or call.environ.get("TZ") != os.environ.get("TZ"):
+        if self._needs_worker(call) or call.environ.get("TZ") != os.environ.get("TZ"):
             if self._pool is None or not self._pool.hand_over(connection, body):
-                channel.refer_back()
+                channel.send_run_locally()
             return
-        self.answer(channel, call)
+        self.run_call(channel, call)
 
-    def answer_in_worker(self, connection: socket.socket, body: bytes) -> None:
+    def run_call_in_worker(self, connection: socket.socket, body: bytes) -> None:
         """Run one call in a worker process dedicated to it, using the caller's time zone."""
-        connection.settimeout(CLIENT_SECONDS)
+        connection.settimeout(CLIENT_TIMEOUT_SECONDS)
         call = parse_call(body)
         os.environ.pop("TZ", None)
         if "TZ" in call.environ:
             os.environ["TZ"] = call.environ["TZ"]
         time.tzset()
         try:
-            self.answer(Channel(connection), call)
-        except (CallerGone, OSError):
+            self.run_call(Channel(connection), call)
+        except (CallerDisconnected, OSError):
             pass  # the client is gone, so there is no one to report to
 
-    def answer(self, channel: Channel, call: ClientCall) -> None:
+    def run_call(self, channel: Channel, call: ClientCall) -> None:
         """Run the call's command, and send its output and exit code to the client."""
         out = ChannelSink(channel, b"1")
         invocation = Invocation(
@@ -363,7 +363,7 @@ class Server:
         channel.finish(self._run(invocation))
 
 
-def run(environ: Mapping[str, str], directory: str = "", has_forked: Callable[[], None] = lambda: None) -> int:
+def run(environ: Mapping[str, str], directory: str = "", on_forked: Callable[[], None] = lambda: None) -> int:
     """Run the server in a newly forked or started process, and return its exit code.
 
     `directory` overrides the configured socket directory. `on_forked` is called after the worker pool has forked, when
@@ -382,13 +382,13 @@ def run(environ: Mapping[str, str], directory: str = "", has_forked: Callable[[]
         directory,
         cli.execute,
         lambda call: (
-            cli.is_local(call.name, call.args, call.stdout_tty)
+            cli.needs_caller_process(call.name, call.args, call.stdout_tty)
             or (call.umask != UMASK and cli.writes_file(call.name, call.args))
         ),
-        long=lambda call: cli.is_long(call.name, call.args),
+        needs_worker=lambda call: cli.is_cpu_heavy(call.name, call.args),
     )
-    server.use_pool(WorkerPool.start(server.answer_in_worker))
-    has_forked()
+    server.use_pool(WorkerPool.start(server.run_call_in_worker))
+    on_forked()
     try:
         server.listen()
     except OSError as error:

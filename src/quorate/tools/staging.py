@@ -14,7 +14,7 @@ from typing import ParamSpec
 
 import click
 
-from quorate.model.escaping import one_line
+from quorate.model.escaping import escape_one_line
 from quorate.model.settings import SettingsError
 
 from .failure import CommandFailed, Exit
@@ -26,7 +26,7 @@ def echo(lines: Sequence[str]) -> None:
     If the reader has closed the pipe, exit silently with status 141.
     """
     try:
-        click.echo("\n".join(map(one_line, lines)))
+        click.echo("\n".join(map(escape_one_line, lines)))
     except BrokenPipeError:
         os._exit(141)
 
@@ -73,7 +73,7 @@ def report_errors(command: Callable[_P, int]) -> Callable[_P, int]:
         except CommandFailed as error:
             message, code = error.message, error.code
         except SettingsError as error:
-            message, code = str(error.mistakes[0]), Exit.CONFIG
+            message, code = str(error.problems[0]), Exit.CONFIG
         click.echo(f"error: {message}", err=True)
         return code
 

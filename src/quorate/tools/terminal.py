@@ -24,16 +24,16 @@ class ColourRule(msgspec.Struct, frozen=True):
     style: str
 
 
-def rule(pattern: str, style: str) -> ColourRule:
+def make_colour_rule(pattern: str, style: str) -> ColourRule:
     return ColourRule(re.compile(pattern), style)
 
 
-def paint(text: str, rules: Sequence[ColourRule]) -> str:
+def colourize(text: str, rules: Sequence[ColourRule]) -> str:
     """Colour each line of a text by the first rule that matches it."""
-    return "\n".join(_paint_line(line, rules) for line in text.split("\n"))
+    return "\n".join(_colourize_line(line, rules) for line in text.split("\n"))
 
 
-def _paint_line(line: str, rules: Sequence[ColourRule]) -> str:
+def _colourize_line(line: str, rules: Sequence[ColourRule]) -> str:
     for colour_rule in rules:
         match = colour_rule.pattern.search(line)
         if match is not None:
@@ -42,7 +42,7 @@ def _paint_line(line: str, rules: Sequence[ColourRule]) -> str:
     return line
 
 
-_COMMAND = re.compile(r"`[^`]*`")
+_BACKQUOTED_SPAN = re.compile(r"`[^`]*`")
 _NO_BREAK_SPACE = "\0"  # placeholder for a space at which a line must not be broken
 
 
@@ -52,11 +52,11 @@ def wrap_paragraph(text: str, width: int, indent: str = "", commands: Iterable[s
     Spans in backquotes and the given `commands` are never broken, even if a line gets too long, because users copy
     them.
     """
-    protected = _COMMAND.sub(lambda command: command[0].replace(" ", _NO_BREAK_SPACE), text)
+    protected_text = _BACKQUOTED_SPAN.sub(lambda command: command[0].replace(" ", _NO_BREAK_SPACE), text)
     for command in commands:
-        protected = protected.replace(command, command.replace(" ", _NO_BREAK_SPACE))
+        protected_text = protected_text.replace(command, command.replace(" ", _NO_BREAK_SPACE))
     lines = textwrap.wrap(
-        protected,
+        protected_text,
         width,
         initial_indent=indent,
         subsequent_indent=indent,

@@ -10,9 +10,13 @@ import time
 
 from quorate.model.patterns import lazy_pattern
 
-_UNITS = {"s": 1, "m": 60, "h": 3600, "d": 86_400, "w": 7 * 86_400}
-_SPAN = lazy_pattern(r"-?(\d{1,9})\s*(s|sec|secs|seconds?|m|min|mins|minutes?|h|hours?|d|days?|w|weeks?)(?:\s+ago)?")
-_DAY = lazy_pattern(r"(today|yesterday|(?:last\s+)?(?:mon|tues|wednes|thurs|fri|satur|sun)day)(?:\s+(?:at\s+)?(\S+))?")
+_SECONDS_BY_UNIT = {"s": 1, "m": 60, "h": 3600, "d": 86_400, "w": 7 * 86_400}
+_TIME_AGO = lazy_pattern(
+    r"-?(\d{1,9})\s*(s|sec|secs|seconds?|m|min|mins|minutes?|h|hours?|d|days?|w|weeks?)(?:\s+ago)?"
+)
+_NAMED_DAY = lazy_pattern(
+    r"(today|yesterday|(?:last\s+)?(?:mon|tues|wednes|thurs|fri|satur|sun)day)(?:\s+(?:at\s+)?(\S+))?"
+)
 _WEEKDAYS = ("monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday")
 _DATE_FORMATS = ("%Y-%m-%d %H:%M:%S", "%Y-%m-%dT%H:%M:%S", "%Y-%m-%d %H:%M", "%Y-%m-%dT%H:%M", "%Y-%m-%d")
 _TIME_FORMATS = ("%H:%M:%S", "%H:%M")
@@ -27,9 +31,9 @@ def parse_time(text: str, now: float) -> int:
     lowercase = normalized.lower()
     if lowercase == "now":
         return int(now)
-    if span := _SPAN.fullmatch(lowercase):
-        return int(now) - int(span[1]) * _UNITS[span[2][0]]
-    if day_match := _DAY.fullmatch(lowercase):
+    if span := _TIME_AGO.fullmatch(lowercase):
+        return int(now) - int(span[1]) * _SECONDS_BY_UNIT[span[2][0]]
+    if day_match := _NAMED_DAY.fullmatch(lowercase):
         timestamp = _parse_time_of_day(_resolve_day(day_match[1], now), day_match[2] or "00:00")
     else:
         timestamp = _parse_time_of_day(datetime.date.fromtimestamp(now), lowercase)
@@ -41,12 +45,12 @@ def parse_time(text: str, now: float) -> int:
     return timestamp
 
 
-def _resolve_day(word: str, now: float) -> datetime.date:
+def _resolve_day(day_name: str, now: float) -> datetime.date:
     """Return the date of "today", "yesterday" or a weekday. A weekday means its most recent occurrence before today."""
     today = datetime.date.fromtimestamp(now)
-    if word in ("today", "yesterday"):
-        return today - datetime.timedelta(days=word == "yesterday")
-    days_ago = (today.weekday() - _WEEKDAYS.index(word.rpartition(" ")[2])) % 7 or 7
+    if day_name in ("today", "yesterday"):
+        return today - datetime.timedelta(days=day_name == "yesterday")
+    days_ago = (today.weekday() - _WEEKDAYS.index(day_name.rpartition(" ")[2])) % 7 or 7
     return today - datetime.timedelta(days=days_ago)
 
 

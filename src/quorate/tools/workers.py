@@ -76,20 +76,20 @@ def _run_fork_server(channel: socket.socket, serve: Callable[[socket.socket, byt
     signal.signal(signal.SIGTERM, signal.SIG_DFL)
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     gc.freeze()
-    running = 0
+    worker_count = 0
     while True:
         body, descriptors, _, _ = socket.recv_fds(channel, _BODY_BYTES_MAX, 1)
         if not descriptors:
             return 0  # the tool server has exited
-        while running:
-            exited_pid, _ = os.waitpid(-1, 0 if running >= PROCESSES_MAX else os.WNOHANG)
+        while worker_count:
+            exited_pid, _ = os.waitpid(-1, 0 if worker_count >= PROCESSES_MAX else os.WNOHANG)
             if not exited_pid:
                 break
-            running -= 1
+            worker_count -= 1
         if os.fork() == 0:
             channel.close()
             _run_worker(socket.socket(fileno=descriptors[0]), body, serve)
-        running += 1
+        worker_count += 1
         os.close(descriptors[0])
 
 

@@ -27,7 +27,7 @@ class Machines:
     def up(self) -> None:
         """Raises CalledProcessError."""
         shutil.copytree(HERE / "inside", self.shared)
-        (self.shared / "authkey").write_text(authkey.render([authkey.AuthKey(epoch=1, secret=os.urandom(32))]))
+        (self.shared / "authkey").write_text(authkey.format_key_file([authkey.AuthKey(epoch=1, secret=os.urandom(32))]))
         subprocess.run(["ip", "netns", "add", self._name], check=True)
         self._ip("link add switch type bridge", "link set switch up")
         for number, machine in enumerate(MODULES, 1):

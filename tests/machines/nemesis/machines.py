@@ -13,7 +13,7 @@ import shlex
 from pathlib import Path
 
 from quorate.core.arbitration import disk_format
-from quorate.host.disk.setup import make_disk
+from quorate.host.disk.setup import create_disk
 from quorate.lab import Laboratory, Plan
 from quorate.lab.stacks import FLOATING, Configuration, QuorateStack
 from quorate.lab.stacks.configuration import power, primitive
@@ -89,7 +89,7 @@ def make_shared_files(lab: Laboratory, recipe: Recipe) -> Path:
         keys = authkey.parse(lab.plan.files["/etc/quorate/authkey"][0], "authkey")
         disk_keys = tuple(disk_format.derive_key(key.secret) for key in keys)
         for device in DISKS:
-            make_disk(_share(lab, recipe, device, disk_cluster.DISK_BYTES), "laboratory", (1, 2), disk_keys)
+            create_disk(_share(lab, recipe, device, disk_cluster.DISK_BYTES), "laboratory", (1, 2), disk_keys)
     return shared_file
 
 

@@ -105,12 +105,14 @@ RECIPES = {
         _waiting(SIMULATED["lock-lapse"]),
         _waiting(SIMULATED["lock-eager"]),
         _waiting(
-            Defence(name="lock-bare", text="lock service only", arbiters=SIMULATED["lock"].arbiters, stonith=False)
+            Defence(
+                name="lock-bare", description="lock service only", arbiters=SIMULATED["lock"].arbiters, stonith=False
+            )
         ),
         _waiting(
             Defence(
                 name="three-lapse",
-                text="three nodes, watchdog, no fence device",
+                description="three nodes, watchdog, no fence device",
                 stonith=False,
                 watchdog=True,
                 sizes=(3,),
@@ -118,7 +120,10 @@ RECIPES = {
         ),
         _waiting(
             Defence(
-                name="three-dead-switch", text="three nodes, watchdog, a silent fence device", watchdog=True, sizes=(3,)
+                name="three-dead-switch",
+                description="three nodes, watchdog, a silent fence device",
+                watchdog=True,
+                sizes=(3,),
             )
         ),
         _fenced("lock-delay"),

@@ -115,7 +115,7 @@ class Databases:
         """Asked from here: a command would cost more than all the rest."""
         try:
             with StoreConnection({"QUORATE_RUN": f"/proc/{self._lab.state(node)['pid']}/root/run/quorate"}) as store:
-                looks = store.looks()
+                looks = store.query_state()
         except CommandFailed:
             return False
         return looks.mode == "both" and not looks.why

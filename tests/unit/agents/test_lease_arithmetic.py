@@ -8,8 +8,8 @@ from types import ModuleType
 import msgspec
 import pytest
 
-from quorate.core.doctor.services import LOCK
-from quorate.model.arbiters.lease import LeasePlan, longest_ms, problems, usable_ms
+from quorate.core.doctor.services import DEFAULT_LEASE_PLAN
+from quorate.model.arbiters.lease import LeasePlan, longest_ms, timing_problems, usable_ms
 from quorate.model.words import in_words
 from tests import REPO_ROOT
 
@@ -37,11 +37,16 @@ def test_a_slow_clock_stops_before_a_fast_one_grants():
 
 
 def told(made: LeasePlan) -> list[str]:
-    return ["; ".join(dict.fromkeys(map(in_words, pair))) for pair in problems(made)]
+    return ["; ".join(dict.fromkeys(map(in_words, pair))) for pair in timing_problems(made)]
 
 
 def test_the_default_leaves_time_for_three_tries():
-    assert (plan().usable_ms, plan().give_up_ms, plan().tries, problems(plan())) == (7_920, 4_420, 3, [])
+    assert (plan().usable_ms, plan().give_up_ms, plan().renewal_attempts, timing_problems(plan())) == (
+        7_920,
+        4_420,
+        3,
+        [],
+    )
 
 
 def test_what_does_not_fit_is_told_with_the_lease_that_would():
@@ -69,13 +74,15 @@ def test_tries_are_what_a_walk_through_time_finds():
         while begun + timeout <= made.give_up_ms:
             count += 1
             begun += max(interval, timeout)
-        assert made.tries == count
+        assert made.renewal_attempts == count
 
 
 def test_the_doctor_knows_the_agents_defaults(agent: ModuleType, monkeypatch: pytest.MonkeyPatch):
     monkeypatch.setenv("OCF_RESKEY_url", "https://arbiter:5480")
     read = agent.Configuration()
-    assert {field: getattr(read, field) for field in LOCK.__struct_fields__} == msgspec.structs.asdict(LOCK)
+    assert {field: getattr(read, field) for field in DEFAULT_LEASE_PLAN.__struct_fields__} == msgspec.structs.asdict(
+        DEFAULT_LEASE_PLAN
+    )
 
 
 def test_the_agent_reckons_alike(agent: ModuleType, monkeypatch: pytest.MonkeyPatch):
@@ -94,7 +101,7 @@ def test_the_agent_reckons_alike(agent: ModuleType, monkeypatch: pytest.MonkeyPa
         for name, value in fields.items():
             monkeypatch.setenv(f"OCF_RESKEY_{name}", str(value))
         made = plan(**fields)
-        if made.tries == 0:
+        if made.renewal_attempts == 0:
             with pytest.raises(agent.Failure) as failure:
                 agent.Configuration()
             assert (

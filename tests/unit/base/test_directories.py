@@ -118,12 +118,14 @@ def test_a_laboratory_of_another_user_is_not_entered(tmp_path: Path) -> None:
     """Root would run what that user has put into its nodes."""
     (tmp_path / "q-lab-x").mkdir()
     (tmp_path / "link").symlink_to("q-lab-x")
-    assert lab._is_own(str(tmp_path / "q-lab-x")) and not lab._is_own(str(tmp_path / "link"))
+    assert lab._is_private_directory(str(tmp_path / "q-lab-x")) and not lab._is_private_directory(
+        str(tmp_path / "link")
+    )
     (tmp_path / "q-lab-x").chmod(0o777)
-    assert not lab._is_own(str(tmp_path / "q-lab-x"))
+    assert not lab._is_private_directory(str(tmp_path / "q-lab-x"))
     (tmp_path / "q-lab-x").chmod(0o755)
     os.chown(tmp_path / "q-lab-x", 1, 1)
-    assert not lab._is_own(str(tmp_path / "q-lab-x"))
+    assert not lab._is_private_directory(str(tmp_path / "q-lab-x"))
 
 
 def test_nobody_makes_them_in_another_way() -> None:

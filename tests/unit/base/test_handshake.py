@@ -89,7 +89,7 @@ def test_remote_nodes_of_released_versions_understand_it(monkeypatch: pytest.Mon
 
     monkeypatch.setattr(handshake, "X25519PrivateKey", Chosen)
     key = AuthKey(epoch=3, secret=bytes(range(32)))
-    caller = link.ClusterSide(key)
+    caller = link.ClusterHandshake(key)
     reply, there = link.respond_to_hello(caller.hello, (key,))
     here = caller.finish(reply)
     assert [data.hex() for data in (caller.hello[-32:], reply[-32:], here.seal(b"status"), there.seal(b"served"))] == [

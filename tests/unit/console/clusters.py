@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import msgspec
 
-from quorate.console.metrics.page import MetricFacts
+from quorate.console.metrics.page import MetricInputs
 from quorate.model.messages import protocol
 from quorate.model.settings import Settings
 from quorate.tools.monitor.formatting import format_ctime
@@ -117,9 +117,9 @@ DATABASE_OFF = ON_DB1.replace(history("pg", *PROMOTED), history("pg", ("stop", 0
 ON_DB2 = history("pg", *STARTED) + history("ping", *STARTED)
 
 
-def nodes(*up: str) -> tuple[protocol.NodeFacts, ...]:
+def nodes(*up: str) -> tuple[protocol.NodeInfo, ...]:
     return tuple(
-        protocol.NodeFacts(
+        protocol.NodeInfo(
             id=number,
             name=name,
             in_view=name in up,
@@ -195,7 +195,7 @@ NODE_LOST = msgspec.structs.replace(
     rights=("keep", "fence", "write"),
     banners=("db2 IS LOST",),
     controller_state="S_TRANSITION_ENGINE",
-    waiting=(protocol.Waiting(code="fencing", text="db2 IS LOST"),),
+    waiting=(protocol.WaitReason(code="fencing", text="db2 IS LOST"),),
     cib=demo_cib(state(1, SITE_FAILED, pair("fail-count-site#monitor_10000", "2")) + state(2, ON_DB2, is_up=False)),
 )
 # `crm resource stop pg-clone`: two instances without a node
@@ -216,5 +216,5 @@ DRBD = b"""[{"name": "data", "node-id": 0, "role": "Primary", "suspended": false
    "pending": 3, "unacked": 4, "percent-in-sync": 87.5}]}]}]"""
 
 
-def facts(reply: protocol.StatusReply | None = HEALTHY, **more: object) -> MetricFacts:
-    return MetricFacts(**{"now": NOW, "reply": reply, "settings": demo_settings()} | more)  # type: ignore[arg-type]
+def facts(reply: protocol.StatusReply | None = HEALTHY, **more: object) -> MetricInputs:
+    return MetricInputs(**{"now": NOW, "reply": reply, "settings": demo_settings()} | more)  # type: ignore[arg-type]

@@ -45,7 +45,7 @@ def reply(
 <configuration><crm_config/><nodes>{nodes}</nodes><resources>{resources}</resources><constraints/></configuration>
 <status>{"".join(states)}</status></cib>"""
     facts = tuple(
-        protocol.NodeFacts(
+        protocol.NodeInfo(
             id=i,
             name=f"n{i}",
             in_view=True,

@@ -17,7 +17,7 @@ from quorate.host import places
 from quorate.host.listening import write_socket_id
 from quorate.host.log import Log
 from quorate.host.web.access import token_hash
-from quorate.model.state.console import BOOK, Book, Scope, Token
+from quorate.model.state.console import REGISTRY_FILE, Book, Scope, Token
 from quorate.peer_requests.visitors import sessions
 from quorate.peer_requests.visitors.judge import REVOKED_SESSIONS_FILE, Refused
 from quorate.peer_requests.visitors.sessions import RevokedSessions
@@ -28,7 +28,9 @@ from .visiting import Courier
 
 FORM = {"content-type": "application/x-www-form-urlencoded", "origin": "https://n1:7480"}
 HOURS = 3600
-PROGRAM = Token(name="watch", user="anna", scope="read", sha256=token_hash("qc_x"), created_at=0, ends_at=90 * 86_400)
+PROGRAM = Token(
+    name="watch", user="anna", scope="read", sha256=token_hash("qc_x"), created_at=0, expires_at=90 * 86_400
+)
 
 
 class House:
@@ -41,7 +43,7 @@ class House:
         self.directory = directory
         self.courier = Courier(directory, lambda: self.now)
         self.console = Console(chosen, places.places(chosen), Log("n1", "console", str(directory / "log")))
-        self.console.entry.ask = self.courier.ask
+        self.console.gate.ask = self.courier.ask
         self.say(Book(key="k" * 64, tokens=(PROGRAM,)))
         self.app = self.console.application([Route("/", self.page), Route("/broken", self.broken)])
 
@@ -49,7 +51,7 @@ class House:
         self.courier.say(book)
 
     def invite(self, user: str, scope: Scope) -> str:
-        return self.courier.judge.invite(user, scope, "root")
+        return self.courier.judge.create_login_code(user, scope, "root")
 
     async def page(self, request: Request) -> Response:
         visitor = request.state.visitor
@@ -111,7 +113,7 @@ def test_a_session_ends_after_twelve_hours(house: House) -> None:
 def test_closing_ends_the_sessions_and_the_links_of_one_user(house: House) -> None:
     anna, berta = (house.enter(house.invite(user, "read")).headers["set-cookie"] for user in ("anna", "berta"))
     link = house.invite("anna", "read")
-    house.say(Book(key="k" * 64, closed={"anna": house.now + 60}))
+    house.say(Book(key="k" * 64, revocations={"anna": house.now + 60}))
     assert house.look(anna).status == 401
     assert house.look(berta).status == 200
     assert house.enter(link).status == 410
@@ -121,7 +123,7 @@ def test_closing_ends_the_sessions_and_the_links_of_one_user(house: House) -> No
 
 def test_a_link_that_was_closed_is_void_also_for_who_comes_first(house: House) -> None:
     links = [house.invite("anna", "read") for _ in range(2)]
-    house.say(Book(key="k" * 64, closed={"anna": house.now + 60}))
+    house.say(Book(key="k" * 64, revocations={"anna": house.now + 60}))
     assert house.enter(links[0]).status == 410
     assert ask(house.app, "GET", f"/enter?code={links[1]}").status == 410
 
@@ -136,8 +138,10 @@ def test_what_a_proxy_asks_for_is_no_token(house: House) -> None:
 def test_leaving_ends_the_session_for_its_copies_too(house: House) -> None:
     cookie = house.enter(house.invite("anna", "read")).headers["set-cookie"]
     text = cookie.partition(";")[0]
-    session = sessions.read(text.partition("=")[2], house.courier.judge.key, "")
-    assert session is not None and sessions.read(text.partition("=")[2], "k" * 64, "") is None, "it belongs to one node"
+    session = sessions.read_session(text.partition("=")[2], house.courier.judge.key, "")
+    assert session is not None and sessions.read_session(text.partition("=")[2], "k" * 64, "") is None, (
+        "it belongs to one node"
+    )
     headers = FORM | {"cookie": text}
     assert ask(house.app, "POST", "/leave", headers=headers, body=b"form-token=x").status == 403
     body = urlencode({"form-token": form_token(f"session {text.partition('=')[2]}")}).encode()
@@ -170,10 +174,10 @@ def test_a_cookie_that_was_changed_is_none(house: House) -> None:
 
 def test_without_the_couriers_word_nobody_is_in(house: House) -> None:
     cookie = house.enter(house.invite("anna", "read")).headers["set-cookie"]
-    (house.directory / "console" / BOOK).unlink()
+    (house.directory / "console" / REGISTRY_FILE).unlink()
     assert house.look(cookie).status == 503
     session = sessions.Session(id="1", user="root", scope="read", began_at=0, ends_at=9**9)
-    assert sessions.read(sessions.sign_session(session, "", ""), "", "") is None
+    assert sessions.read_session(sessions.sign_session(session, "", ""), "", "") is None
 
 
 def test_a_token_counts_until_it_ends_or_is_revoked(house: House) -> None:
@@ -183,7 +187,7 @@ def test_a_token_counts_until_it_ends_or_is_revoked(house: House) -> None:
     assert answer().text == "anna read"
     assert (answer("qc_y").status, answer("qc_y").json["code"]) == (401, "unknown-token")
     assert answer("").status == 401
-    house.now = PROGRAM.ends_at
+    house.now = PROGRAM.expires_at
     assert (answer().status, answer().json["code"]) == (401, "old-token")
     house.now = 1_000
     house.say(Book(key="k" * 64))
@@ -207,9 +211,9 @@ def test_without_tls_a_session_ends_with_the_socket(tmp_path: Path) -> None:
     courier = Courier(tmp_path, lambda: 1_000, is_plain=True)
     courier.say(Book(key="k" * 64))
     with pytest.raises(Refused, match="does not listen"):
-        courier.judge.enter(courier.judge.invite("anna", "read", "root"))
+        courier.judge.log_in(courier.judge.create_login_code("anna", "read", "root"))
     write_socket_id(tmp_path)
-    proof = f"session {courier.judge.enter(courier.judge.invite('anna', 'read', 'root')).cookie}"
+    proof = f"session {courier.judge.log_in(courier.judge.create_login_code('anna', 'read', 'root')).cookie}"
     assert asyncio.run(courier.judge.authenticate(proof)).user == "anna"
     write_socket_id(tmp_path)
     with pytest.raises(Refused, match="no session"):
@@ -236,5 +240,5 @@ def test_closing_ends_a_session_that_began_while_the_clock_was_fast(house: House
     house.now += 600
     cookie = house.enter(house.invite("anna", "read")).headers["set-cookie"]
     house.now -= 600
-    house.say(Book(key="k" * 64, closed={"anna": house.now + 60}))
+    house.say(Book(key="k" * 64, revocations={"anna": house.now + 60}))
     assert house.look(cookie).status == 401

@@ -90,7 +90,7 @@ def test_an_act_is_refused_when_its_effects_have_become_others(tmp_path: Path) -
 def test_what_happens_beside_an_act_does_not_refuse_it(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Also when the configuration changes while the act is on its way."""
     standing = cluster(2)
-    patch = Submitter.patch
+    patch = Submitter.apply_patch
     beside = [
         b'<rsc_location id="m" rsc="db" node="n1" score="5"/>',
         b'<rsc_location id="l" rsc="db" node="n2" score="9"/>',
@@ -107,7 +107,7 @@ def test_what_happens_beside_an_act_does_not_refuse_it(tmp_path: Path, monkeypat
         standing.change(
             b'<constraints><rsc_location id="k" rsc="db" node="n2" score="5"/></constraints>', "constraints"
         )
-        monkeypatch.setattr(Submitter, "patch", overtaken)
+        monkeypatch.setattr(Submitter, "apply_patch", overtaken)
         done = await post(
             found, "/resources/web/move", {"node": "n2"}, if_match=effects.headers["etag"], idempotency_key="k"
         )

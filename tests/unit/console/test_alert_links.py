@@ -23,7 +23,7 @@ from quorate.host.alerts import answering
 from quorate.host.alerts.alert_links import Links
 from quorate.model.alerts import AlertEvent, answers
 from quorate.model.messages import protocol
-from quorate.model.state.console import BOOK, DAY, Book
+from quorate.model.state.console import DAY, REGISTRY_FILE, Book
 
 from .asking import Answer, ask
 from .visiting import Courier
@@ -55,7 +55,7 @@ class House:
         self.now = AT + 10
         self.courier = Courier(directory, lambda: self.now)
         self.courier.say(Book(key=KEY, url="https://n1:7480"))
-        self.book = self.courier.where.console / BOOK
+        self.book = self.courier.where.console / REGISTRY_FILE
         self.entry = SessionGate(self.courier.ask, "n1", is_plain=False)
         self.links = Links("demo", directory / "authkey", registry_path=self.book)
         routes = [

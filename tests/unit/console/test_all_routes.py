@@ -8,7 +8,7 @@ import pytest
 from starlette.routing import Route
 
 from quorate.console.access.entry import PUBLIC_PATHS, SessionGate
-from quorate.console.process import Console, parts
+from quorate.console.process import Console, build_routes
 from quorate.console.web.guard import Guard
 from quorate.host import places
 from quorate.host.log import Log
@@ -28,14 +28,14 @@ async def nobody(request: visits.Request) -> protocol.Answer:
 
 
 ENTRY = SessionGate(nobody, "n1", is_plain=False)
-ROUTES = [each for each in parts(ENTRY, CHOSEN, places.places(CHOSEN), {})[0] if isinstance(each, Route)]
+ROUTES = [each for each in build_routes(ENTRY, CHOSEN, places.places(CHOSEN), {})[0] if isinstance(each, Route)]
 BEHIND = [
     (method, each.path)
     for each in ROUTES
     for method in sorted(each.methods or ())
     if not each.path.startswith(PUBLIC_PATHS)
 ]
-ANNA = Token(name="t", user="anna", scope="read", sha256=token_hash("qc_t"), created_at=0, ends_at=9**12)
+ANNA = Token(name="t", user="anna", scope="read", sha256=token_hash("qc_t"), created_at=0, expires_at=9**12)
 
 
 @pytest.fixture(scope="module")
@@ -45,8 +45,8 @@ def console(tmp_path_factory: pytest.TempPathFactory) -> tuple[Guard, str]:
     courier = Courier(place, lambda: 1_000)
     courier.say(Book(key="k" * 64, tokens=(ANNA,)))
     made = Console(CHOSEN, courier.where, Log("n1", "console", str(place / "log")))
-    made.entry.ask = courier.ask
-    return made.application(list(ROUTES)), courier.cookie(made.entry, "root")
+    made.gate.ask = courier.ask
+    return made.application(list(ROUTES)), courier.cookie(made.gate, "root")
 
 
 def test_there_are_pages_an_api_and_metrics() -> None:

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from quorate.console.api.reference import is_allowed, openapi_json, updated_page
-from quorate.console.api.routes import ROWS
+from quorate.console.api.routes import ENDPOINTS
 from quorate.console.cluster import Principal, Scope
 from quorate.console.manager import LiveCluster
 from quorate.model.messages import protocol
@@ -60,7 +60,7 @@ def test_each_role_at_each_route(tmp_path: Path, who: Principal) -> None:
     standing = cluster(2)
 
     async def work(found: LiveCluster) -> None:
-        for row in ROWS:
+        for row in ENDPOINTS:
             path = "/api/v1" + row.path.format(**NAMES) + ("?dry_run=true" if row.is_action else "")
             body = (
                 b'{"word": "now"}' if row.path.endswith("answer") else b"<cib/>" if row.request_type is bytes else b""
@@ -75,7 +75,7 @@ def test_each_role_at_each_route(tmp_path: Path, who: Principal) -> None:
 
 def _may(who: Principal, scope: Scope, path: str) -> bool:
     if who.user == ROOT.user:
-        row = next(row for row in ROWS if row.path == path and row.scope == scope)
+        row = next(row for row in ENDPOINTS if row.path == path and row.scope == scope)
         return is_allowed(row, who.scope)
     if who.user == "guest":  # he reads all; what he stages or acts is judged by what it would change
         is_judged = path.startswith(("/changes", "/proofs")) or path.endswith(

@@ -152,7 +152,7 @@ def test_a_stranger_is_told_what_to_do_as_a_page_or_as_json(house: House) -> Non
 def test_requests_that_are_never_finished_count_by_what_they_have_sent(
     house: House, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(guards, "BODIES_BYTES_MAX", 40)
+    monkeypatch.setattr(guards, "TOTAL_BODY_BYTES_MAX", 40)
     monkeypatch.setattr(guards, "SMALL_BODY_BYTES", 2)
     sent = asyncio.Event()
 
@@ -213,7 +213,7 @@ def test_strangers_of_an_address_take_nothing_from_those_whom_the_cluster_knows(
 
 def test_streams_are_counted_and_end_with_the_session(house: House, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(guards, "STREAMS_MAX", 2)
-    monkeypatch.setattr(guards, "SESSION_SECONDS", 0.01)
+    monkeypatch.setattr(guards, "SESSION_CHECK_SECONDS", 0.01)
 
     async def run() -> None:
         streams = [asyncio.ensure_future(asked(house.app, "GET", "/events", headers=ANNA)) for _ in range(2)]

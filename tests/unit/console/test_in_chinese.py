@@ -184,7 +184,14 @@ def test_an_arbiter_that_postpones_a_takeover() -> None:
 
 def test_a_node_that_is_lost_without_fencing() -> None:
     loss = Loss(
-        node="n2", boot_id="boot-2-long", loss=1, lost_at=AT, word="now", by="anna", said_at=AT + 5, lapsed_at=AT + 6
+        node="n2",
+        boot_id="boot-2-long",
+        loss_number=1,
+        lost_at=AT,
+        decision="now",
+        decided_by="anna",
+        decided_at=AT + 5,
+        presumed_off_at=AT + 6,
     )
     assert read_all(Seen(reply(TAKEN_OVER, node(2, state=GONE), presences=("online", "lapsed"), losses=(loss,)))) == []
 

@@ -20,7 +20,7 @@ from .visiting import Courier
 PROGRAM = (
     "import sys, quorate.console.process; print([name for name in sys.modules if name.startswith(tuple(sys.argv[1:]))])"
 )
-TOKEN = Token(name="t", user="root", scope="read", sha256=token_hash("qc_t"), created_at=0, ends_at=9**12)
+TOKEN = Token(name="t", user="root", scope="read", sha256=token_hash("qc_t"), created_at=0, expires_at=9**12)
 
 # The console, as the supervisor forks it, under several requests. Prints what it has imported itself.
 CONSOLE = """
@@ -94,7 +94,7 @@ async def _imported(run: Path) -> tuple[int | None, str, str]:
     courier.say(Book(key="k" * 64, tokens=(TOKEN,)))
     servers = [
         await asyncio.start_unix_server(manager.client, str(courier.where.manager_socket)),
-        await asyncio.start_unix_server(courier.porter.connected, str(courier.where.console_socket)),
+        await asyncio.start_unix_server(courier.porter.on_connection, str(courier.where.console_socket)),
     ]
     process = await asyncio.create_subprocess_exec(
         sys.executable,

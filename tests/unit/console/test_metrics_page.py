@@ -22,8 +22,8 @@ from quorate.host import clock
 from quorate.model.cib import parse_fragment
 from quorate.model.messages.protocol import StatusReply
 from quorate.model.sentences import say
-from quorate.model.store.won import Won
-from quorate.tools.monitor.status import build
+from quorate.model.store.won import WonKeysReport
+from quorate.tools.monitor.status import build_status
 from tests import REPO_ROOT
 from tests.build import monitored
 from tests.unit.core.doctor.states import AT
@@ -80,14 +80,14 @@ def test_what_is_stopped_has_one_row_without_a_node() -> None:
 
 
 def test_the_node_of_a_primary_by_the_store_has_a_row() -> None:
-    reply = msgspec.structs.replace(HEALTHY, won=(("db1", Won(keys=1)), ("db2", Won(claims=1))))
+    reply = msgspec.structs.replace(HEALTHY, won=(("db1", WonKeysReport(keys=1)), ("db2", WonKeysReport(claims=1))))
     assert rows(reply)["quorate_store_keys_won"] == {("shop", "db1"): 1}
 
 
 def test_a_closed_store_has_a_row_with_its_reason() -> None:
     said = say("manager.store-closed", node="db1", why=say("store.may-be-old", node="db2"))
     assert "quorate_store_closed" not in rows()
-    assert rows(msgspec.structs.replace(HEALTHY, sentences=(said,)))["quorate_store_closed"] == {
+    assert rows(msgspec.structs.replace(HEALTHY, banner_messages=(said,)))["quorate_store_closed"] == {
         ("shop", "db1", "may-be-old"): 1
     }
 
@@ -162,7 +162,7 @@ def test_the_warnings_are_those_of_crm_mon() -> None:
     down = msgspec.structs.replace(
         HEALTHY, cib=demo_cib(state(1, both) + state(2, both)), banners=("FENCING IS SWITCHED OFF",)
     )
-    found = build(parse_fragment(down.cib or b""), clusters.NOW, reply=down)
+    found = build_status(parse_fragment(down.cib or b""), clusters.NOW, reply=down)
     assert any("pg-clone" in line for line in found.headlines)
     assert rows(down)["quorate_warnings"] == {("shop",): len(found.headlines) + 1}
 
@@ -217,7 +217,7 @@ def test_a_quorum_disk_that_is_missing_or_silent_is_unhealthy(more: dict[str, ob
 
 
 def test_without_a_manager_the_node_tells_what_it_knows() -> None:
-    known = drbd.Drbd(resources=drbd.parse_resources(clusters.DRBD), split_brains=(("data", "0"),))
+    known = drbd.DrbdState(resources=drbd.parse_resources(clusters.DRBD), split_brains=(("data", "0"),))
     found = rows(None, drbd=known)
     assert found["quorate_up"] == {("shop", "db1"): 0}
     assert found["ha_cluster_scrape_success"] == {("corosync",): 0, ("pacemaker",): 0, ("drbd",): 1}
@@ -237,7 +237,9 @@ def test_a_configuration_that_cannot_be_read_fails_alone(document: bytes | None)
 
 @pytest.mark.parametrize("output", [b"", b"no resources defined!", b'{"name": 1}'])
 def test_other_output_of_drbdsetup_is_a_failure(output: bytes) -> None:
-    assert rows(drbd=drbd.Drbd(resources=drbd.parse_resources(output)))["ha_cluster_scrape_success"][("drbd",)] == 0
+    assert (
+        rows(drbd=drbd.DrbdState(resources=drbd.parse_resources(output)))["ha_cluster_scrape_success"][("drbd",)] == 0
+    )
 
 
 class FakeCluster:
@@ -354,10 +356,10 @@ def test_drbd_is_asked_where_it_is_installed(tmp_path: Path, monkeypatch: pytest
         and found.split_brains == (("my-data", "0"),)
     )
     program.write_text("#!/bin/sh\nexit 10\n")
-    assert asyncio.run(module.read_drbd()) == drbd.Drbd(split_brains=(("my-data", "0"),))
+    assert asyncio.run(module.read_drbd()) == drbd.DrbdState(split_brains=(("my-data", "0"),))
     monkeypatch.setattr(module, "PROGRAM_SECONDS", 0.05)
     program.write_text("#!/bin/sh\nexec sleep 60\n")
-    assert asyncio.run(module.read_drbd()) == drbd.Drbd(split_brains=(("my-data", "0"),))
+    assert asyncio.run(module.read_drbd()) == drbd.DrbdState(split_brains=(("my-data", "0"),))
 
 
 def test_texts_and_numbers_are_read_as_they_were() -> None:
@@ -365,7 +367,7 @@ def test_texts_and_numbers_are_read_as_they_were() -> None:
     family = Family(name="x", text="first\nsecond \\", labels=("name", "at"))
     for number, value in enumerate((float("inf"), -float("inf"), 1_797_856_063, 0.1)):
         sheet.put(family, value, name=hostile, at=str(number))
-    (found,) = text_string_to_metric_families(sheet.page().decode())
+    (found,) = text_string_to_metric_families(sheet.render().decode())
     assert found.documentation == "first\nsecond \\" and {each.labels["name"] for each in found.samples} == {hostile}
     assert [each.value for each in found.samples] == [float("inf"), -float("inf"), 1_797_856_063, 0.1]
 

@@ -88,7 +88,9 @@ def test_what_a_lost_node_had_begun_keeps_no_incident_open() -> None:
 
 
 def test_a_loss_without_fencing_is_remembered_with_what_was_said() -> None:
-    loss = protocol.Loss(node="n2", boot_id="boot-2-long", loss=1, lost_at=AT, word="no", by="anna", said_at=AT + 5)
+    loss = protocol.Loss(
+        node="n2", boot_id="boot-2-long", loss_number=1, lost_at=AT, decision="no", decided_by="anna", decided_at=AT + 5
+    )
     back = msgspec.structs.replace(loss, back_at=AT + 9)
     seen = build_snapshot(reply(RUNNING, node(2), losses=(back,)), LocalTime(AT + 60, UTC))
     (case,) = incident_records(seen, tuple(resources(seen)))
@@ -99,7 +101,7 @@ def test_a_loss_without_fencing_is_remembered_with_what_was_said() -> None:
         (5, "decision"),
         (9, "return"),
     ]
-    taken = msgspec.structs.replace(loss, word="", lapsed_at=AT + 1)
+    taken = msgspec.structs.replace(loss, decision="", presumed_off_at=AT + 1)
     (found,) = read(reply(TAKEN_OVER, node(2, state=GONE), presences=("online", "lapsed"), losses=(taken,))).incidents
     assert found.text.text == "n2 was lost, and counts as off without fencing" and found.resources == ("ip", "server")
 
@@ -210,7 +212,7 @@ def test_nobody_misses_a_fence_device() -> None:
         etree.fromstring('<instance_attributes id="s"><nvpair id="p" name="standby" value="on"/></instance_attributes>')
     )
     found = predict(whole.root, LocalTime(AT, UTC))
-    assert set(found.away_s) == {"ip", "server"} and any("power" in text.text for text in found.actions)
+    assert set(found.downtime_s) == {"ip", "server"} and any("power" in text.text for text in found.actions)
 
 
 def test_a_document_with_everything_in_it_can_be_read() -> None:

@@ -14,7 +14,7 @@ import pytest
 from starlette.requests import Request
 
 from quorate.console import manager
-from quorate.console.api.reads import events
+from quorate.console.api.reads import on_get_events
 from quorate.console.cluster import Principal, Refused
 from quorate.console.live.workers import WAITING_MAX
 from quorate.console.manager import LiveCluster
@@ -155,7 +155,7 @@ def test_many_questions_for_reasons_do_not_hold_up_an_act(tmp_path: Path, monkey
         names = [f"/api/v1/resources/r{number}/why" for number in range(WAITING_MAX)]
         waiting = [asyncio.create_task(asked(app(found), "GET", name)) for name in names]
         try:
-            while found._viewer._unrestricted._scheduler_queue.waiting(ROOT.user) < WAITING_MAX:
+            while found._viewer._unrestricted_cache._scheduler_queue.job_count(ROOT.user) < WAITING_MAX:
                 await asyncio.sleep(0.01)
             one_more = await asked(app(found), "GET", "/api/v1/resources/web/why")
             assert (one_more.status, one_more.json["code"]) == (503, "busy")
@@ -218,7 +218,7 @@ def test_the_stream_of_events(tmp_path: Path) -> None:
 
     async def work(found: LiveCluster) -> None:
         request = Request({"type": "http", "state": {"visitor": ROOT}})
-        pieces = (await events(found, request)).body_iterator
+        pieces = (await on_get_events(found, request)).body_iterator
         first = await anext(pieces)
         etag = (await found.status(ROOT)).etag
         assert first == b'retry: 1000\n\nevent: changed\ndata: {"etag":"' + etag.encode() + b'"}\n\n'
@@ -227,6 +227,6 @@ def test_the_stream_of_events(tmp_path: Path) -> None:
         assert (await asyncio.wait_for(anext(pieces), 30)).startswith(b"event: changed")  # type: ignore[arg-type]
         await pieces.aclose()  # type: ignore[attr-defined]
         with pytest.raises(Refused):
-            await events(found, Request({"type": "http", "state": {"visitor": Principal(user="stranger")}}))
+            await on_get_events(found, Request({"type": "http", "state": {"visitor": Principal(user="stranger")}}))
 
     run(standing, tmp_path, work)

@@ -40,7 +40,7 @@ def test_a_staged_change_is_there_after_a_restart(tmp_path: Path) -> None:
             assert (await again.commit(ROOT, kept.id, etag=kept.effects.etag)).text.code == "effects.done"
 
     asyncio.run(work())
-    assert path.stat().st_mode & 0o777 == 0o600 and StagedStore(path).loaded == {}
+    assert path.stat().st_mode & 0o777 == 0o600 and StagedStore(path).loaded_changes == {}
     db = standing.nodes.managers["n1"].state.cib.find_id("db")
     assert db is not None and db.get("description") == "x"
 
@@ -48,9 +48,9 @@ def test_a_staged_change_is_there_after_a_restart(tmp_path: Path) -> None:
 def test_the_file_of_an_earlier_version_is_read(tmp_path: Path) -> None:
     path = tmp_path / "staged"
     path.write_bytes(FORMAT_1)
-    (found,) = StagedStore(path).loaded.values()
+    (found,) = StagedStore(path).loaded_changes.values()
     assert (found.id, found.by, found.patch, found.epoch) == ("a1", "anna", b"<diff/>", (0, 7))
-    assert found.shown is not None and found.shown.text.text == "Done"
+    assert found.staged_effects is not None and found.staged_effects.text.text == "Done"
 
 
 @pytest.mark.parametrize("text", [b"quorate-staged 2\n{}\n", b"something else\n"])
@@ -59,7 +59,7 @@ def test_the_file_of_a_later_version_stays_as_it_is(tmp_path: Path, text: bytes)
     path.write_bytes(text)
     store = StagedStore(path, told.append)
     store.drop("a")
-    assert store.loaded == {} and path.read_bytes() == text and "reads format 1" in told[0]
+    assert store.loaded_changes == {} and path.read_bytes() == text and "reads format 1" in told[0]
 
 
 def test_a_full_disk_takes_nothing_that_was_kept(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -73,9 +73,9 @@ def test_a_full_disk_takes_nothing_that_was_kept(tmp_path: Path, monkeypatch: py
 
     monkeypatch.setattr(os, "write", full)
     begins = b"{"  # there is room for the first line only
-    assert [*StagedStore(path, told.append).loaded] == ["a1"] and path.read_bytes() == FORMAT_1
+    assert [*StagedStore(path, told.append).loaded_changes] == ["a1"] and path.read_bytes() == FORMAT_1
     begins = b"nothing"
     store = StagedStore(path, told.append)
     begins = b"quorate-staged"
-    store.rewrite(store.loaded.values())
+    store.rewrite(store.loaded_changes.values())
     assert len(told) == 2 and all("No space left" in text for text in told)

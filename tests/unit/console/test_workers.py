@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from quorate.console.actions.changes import BYTES_MAX, KEPT_MAX, StagedChange, StagedChanges, StagedStore
+from quorate.console.actions.changes import BYTES_MAX, COUNT_MAX, StagedChange, StagedChanges, StagedStore
 from quorate.console.cluster import Principal, Refused
 from quorate.console.live import workers as module
 from quorate.console.live.workers import Workers
@@ -43,7 +43,7 @@ def greedy() -> int:
 
 def run(work: Callable[[Workers], Coroutine[Any, Any, None]]) -> None:
     workers = Workers()
-    workers.begin()
+    workers.start()
     with closing(workers):
         asyncio.run(asyncio.wait_for(work(workers), PATIENCE_SECONDS))
 
@@ -63,15 +63,15 @@ async def until(is_so: Callable[[], object]) -> None:
 
 def test_work_comes_back_from_its_process(tmp_path: Path) -> None:
     async def work(workers: Workers) -> None:
-        assert await workers.do(workers.actions, "anna", os.getpid) != os.getpid()
-        assert await workers.do(workers.actions, "anna", max, 3, 2**100) == 2**100
+        assert await workers.run_job(workers.actions, "anna", os.getpid) != os.getpid()
+        assert await workers.run_job(workers.actions, "anna", max, 3, 2**100) == 2**100
         with pytest.raises(CommandFailed, match="not so") as caught:
-            await workers.do(workers.actions, "anna", refused, "not so")
+            await workers.run_job(workers.actions, "anna", refused, "not so")
         assert caught.value.code == 78
         with pytest.raises(RuntimeError, match="KeyError"):
-            await workers.do(workers.actions, "anna", failed)
+            await workers.run_job(workers.actions, "anna", failed)
         with pytest.raises(Refused, match="too much memory"):
-            await workers.do(workers.actions, "anna", greedy)
+            await workers.run_job(workers.actions, "anna", greedy)
 
     run(work)
 
@@ -79,16 +79,16 @@ def test_work_comes_back_from_its_process(tmp_path: Path) -> None:
 def test_endless_work_holds_up_only_who_has_asked_for_it(tmp_path: Path) -> None:
     async def work(workers: Workers) -> None:
         file = tmp_path / "process"
-        busy = [asyncio.ensure_future(workers.do(workers.documents, "anna", endless, str(file))) for _ in range(3)]
+        busy = [asyncio.ensure_future(workers.run_job(workers.documents, "anna", endless, str(file))) for _ in range(3)]
         await until(lambda: file.exists() and file.read_text())
-        assert await workers.do(workers.actions, "anna", len, "abc") == 3, "an act of hers, too"
-        assert await workers.do(workers.actions, "root", len, "abc") == 3
-        assert await workers.do(workers.decisions, "root", len, "abc") == 3
+        assert await workers.run_job(workers.actions, "anna", len, "abc") == 3, "an act of hers, too"
+        assert await workers.run_job(workers.actions, "root", len, "abc") == 3
+        assert await workers.run_job(workers.decisions, "root", len, "abc") == 3
         for each in busy:
             each.cancel()
         await asyncio.wait(busy)
         await until(lambda: not is_there(int(file.read_text())))
-        assert await workers.do(workers.documents, "root", len, "abc") == 3
+        assert await workers.run_job(workers.documents, "root", len, "abc") == 3
 
     run(work)
 
@@ -97,7 +97,7 @@ def test_work_is_given_up_when_its_time_is_over(tmp_path: Path) -> None:
     async def work(workers: Workers) -> None:
         workers.documents.seconds = 1
         with pytest.raises(Refused, match="more than 1 s") as caught:
-            await workers.do(workers.documents, "anna", endless, str(tmp_path / "a"))
+            await workers.run_job(workers.documents, "anna", endless, str(tmp_path / "a"))
         assert caught.value.status == 503
         await until(lambda: not is_there(int((tmp_path / "a").read_text())))
 
@@ -109,12 +109,13 @@ def test_one_person_has_so_much_waiting_and_no_more(monkeypatch: pytest.MonkeyPa
 
     async def work(workers: Workers) -> None:
         busy = [
-            asyncio.ensure_future(workers.do(workers.documents, "anna", endless, str(tmp_path / "a"))) for _ in range(2)
+            asyncio.ensure_future(workers.run_job(workers.documents, "anna", endless, str(tmp_path / "a")))
+            for _ in range(2)
         ]
         await asyncio.sleep(0)
         with pytest.raises(Refused, match="Too many"):
-            await workers.do(workers.documents, "anna", len, "")
-        assert await workers.do(workers.actions, "berta", len, "") == 0
+            await workers.run_job(workers.documents, "anna", len, "")
+        assert await workers.run_job(workers.actions, "berta", len, "") == 0
         for each in busy:
             each.cancel()
         await asyncio.wait(busy)
@@ -152,7 +153,7 @@ def test_who_stages_most_loses_his_oldest() -> None:
         return id
 
     own = stage("own", "root")
-    many = [stage(f"many-{number}", "anna") for number in range(2 * KEPT_MAX)]
-    assert list(changes._by_id) == [own, *many[1 - KEPT_MAX :]]
+    many = [stage(f"many-{number}", "anna") for number in range(2 * COUNT_MAX)]
+    assert list(changes._by_id) == [own, *many[1 - COUNT_MAX :]]
     large = [stage(f"large-{number}", "anna", BYTES_MAX // 2) for number in range(3)]
     assert own in changes._by_id and large[-1] in changes._by_id and large[0] not in changes._by_id

@@ -11,10 +11,10 @@ import msgspec
 
 from quorate.base.frames import frame
 from quorate.console.access.entry import SessionGate
-from quorate.host.accounts import Gone
+from quorate.host.accounts import NoSuchUser
 from quorate.host.places import Places
 from quorate.model.messages import protocol, visits
-from quorate.model.state.console import BOOK, Book, Scope
+from quorate.model.state.console import REGISTRY_FILE, Book, Scope
 from quorate.peer_requests.visitors.console_socket import ConsoleSocket
 from quorate.peer_requests.visitors.judge import Accounts, Authenticator
 
@@ -34,7 +34,7 @@ class Courier:
         if self.users is None:
             return ()
         if user not in self.users:
-            raise Gone
+            raise NoSuchUser
         return self.users[user]
 
     def say(self, book: Book) -> None:
@@ -42,12 +42,12 @@ class Courier:
         self.where.console.mkdir(exist_ok=True)
         new = self.where.console / "new"
         new.write_bytes(msgspec.json.encode(book))
-        new.replace(self.where.console / BOOK)
+        new.replace(self.where.console / REGISTRY_FILE)
 
     async def ask(self, request: visits.Request) -> protocol.Answer:
         """As the console does over its socket."""
         near, far = socket.socketpair()
-        porter = asyncio.create_task(self.porter.connected(*await asyncio.open_unix_connection(sock=far)))
+        porter = asyncio.create_task(self.porter.on_connection(*await asyncio.open_unix_connection(sock=far)))
         reader, writer = await asyncio.open_unix_connection(sock=near)
         writer.write(frame(visits.encode(request)))
         try:
@@ -58,5 +58,5 @@ class Courier:
 
     def cookie(self, entry: SessionGate, user: str, scope: Scope = "configure") -> str:
         """Of a browser that this user has opened."""
-        code = self.judge.invite(user, scope, "root")
-        return asyncio.run(entry.enter(code)).partition(";")[0]
+        code = self.judge.create_login_code(user, scope, "root")
+        return asyncio.run(entry.redeem_link(code)).partition(";")[0]

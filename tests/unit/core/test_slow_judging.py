@@ -6,16 +6,16 @@ import msgspec
 import pytest
 
 from quorate.core.slowness import diagnose_wait
-from quorate.model.agents.waits import BlockDevice, FilePlace, ProcessSample, Socket, WaitSample
+from quorate.model.agents.waits import BlockDevice, FileSystem, ProcessSample, Socket, WaitSample
 from quorate.model.words import in_words
 
-DISK = FilePlace(point="/srv", type="ext4", source="/dev/mapper/data", device="253:0")
-NFS = FilePlace(point="/mnt", type="nfs4", source="10.0.0.1:/srv/n")
+DISK = FileSystem(point="/srv", type="ext4", source="/dev/mapper/data", device="253:0")
+NFS = FileSystem(point="/mnt", type="nfs4", source="10.0.0.1:/srv/n")
 SHELL = ProcessSample(pid=1, parent=0, name="sh", states="SSSS", call="wait4")
 CAT = ProcessSample(
-    pid=2, parent=1, name="cat", states="DDDD", call="read", file="/srv/x", place=DISK, functions=("io_schedule",)
+    pid=2, parent=1, name="cat", states="DDDD", call="read", file="/srv/x", file_system=DISK, functions=("io_schedule",)
 )
-DATABASE = Socket(kind="unix", state="open", peer="/run/pg", ends=(9,))
+DATABASE = Socket(kind="unix", state="open", peer="/run/pg", peer_pids=(9,))
 PSQL = ProcessSample(pid=2, parent=1, name="psql", states="SSSS", call="poll", sockets=(DATABASE,))
 CURL = ProcessSample(
     pid=2,
@@ -34,7 +34,7 @@ def changed(process: ProcessSample, **fields: object) -> ProcessSample:
 
 def look(*processes: ProcessSample, **device: object) -> WaitSample:
     found = msgspec.structs.replace(BlockDevice(name="/dev/mapper/data", completed=9), **device)
-    return WaitSample(first=1, window_ms=1000, processes=(SHELL, *processes), devices={"253:0": found})
+    return WaitSample(main_pid=1, window_ms=1000, processes=(SHELL, *processes), devices={"253:0": found})
 
 
 @pytest.mark.parametrize(
@@ -82,7 +82,7 @@ def test_the_cause_of_slowness_has_its_sentence(seen: WaitSample, text: str) -> 
 def readers(*more: ProcessSample) -> WaitSample:
     """Twenty of a service that all read from one pipe, into which each of them may write, as of `make -j`."""
     everybody = [*range(10, 30), *(each.pid for each in more)]
-    first = ProcessSample(pid=2, parent=1, name="make", states="SSSS", call="read", ends=tuple(everybody))
+    first = ProcessSample(pid=2, parent=1, name="make", states="SSSS", call="read", awaited_pids=tuple(everybody))
     many = [
         ProcessSample(
             pid=pid,
@@ -90,7 +90,7 @@ def readers(*more: ProcessSample) -> WaitSample:
             name="make",
             states="SSSS",
             call="read",
-            ends=(2, *(each for each in everybody if each != pid)),
+            awaited_pids=(2, *(each for each in everybody if each != pid)),
         )
         for pid in range(10, 30)
     ]
@@ -126,8 +126,8 @@ def test_a_process_of_which_not_all_moments_are_known() -> None:
         look(changed(CAT, place=None)),
         look(changed(CURL, call="futex", sockets=())),
         look(changed(CURL, sockets=(Socket(kind="tcp", state="closing", peer="10.0.0.9:80"),))),
-        look(changed(PSQL, sockets=(Socket(kind="unix", state="open", peer="", ends=(2,)),))),  # with itself
-        WaitSample(first=99, window_ms=1000, processes=(SHELL, CURL)),
+        look(changed(PSQL, sockets=(Socket(kind="unix", state="open", peer="", peer_pids=(2,)),))),  # with itself
+        WaitSample(main_pid=99, window_ms=1000, processes=(SHELL, CURL)),
     ],
 )
 def test_no_cause_is_named_without_evidence(seen: WaitSample) -> None:
@@ -161,7 +161,7 @@ def test_a_wait_that_may_be_that_of_an_idle_thread_ends_the_sentence(server: Pro
 
 
 def test_the_sleeping_parent_of_workers_is_not_blamed() -> None:
-    client = changed(PSQL, sockets=(msgspec.structs.replace(DATABASE, ends=(9, 10)),))
+    client = changed(PSQL, sockets=(msgspec.structs.replace(DATABASE, peer_pids=(9, 10)),))
     worker = changed(SERVER, pid=10, parent=9, sleeps_s=0, call="futex")
     assert (
         in_words(diagnose_wait(look(client, SERVER, worker)).said) == "psql (PID 2) waited for an answer from /run/pg"

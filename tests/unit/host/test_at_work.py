@@ -29,12 +29,12 @@ def work_until(is_so: Callable[[], bool]) -> None:
 def test_signs_are_given_while_it_works() -> None:
     signs: list[int] = []
     at_work = BusyHeartbeat(lambda: signs.append(1), 1_000 * SECOND)
-    at_work.begin()
+    at_work.start()
     try:
         at_work.on_loop_iteration()
         work_until(lambda: len(signs) >= 4)
     finally:
-        at_work.end()
+        at_work.stop()
     given = len(signs)
     work(0.1)
     assert len(signs) == given
@@ -43,7 +43,7 @@ def test_signs_are_given_while_it_works() -> None:
 def test_none_is_given_when_one_turn_has_taken_too_long() -> None:
     signs: list[int] = []
     at_work = BusyHeartbeat(lambda: signs.append(1), 100 * MILLISECOND)
-    at_work.begin()
+    at_work.start()
     try:
         at_work.on_loop_iteration()
         work(0.5)
@@ -52,14 +52,14 @@ def test_none_is_given_when_one_turn_has_taken_too_long() -> None:
         at_work.on_loop_iteration()  # the next turn has its own time
         work_until(lambda: at_work.on_loop_iteration() or len(signs) > given)
     finally:
-        at_work.end()
+        at_work.stop()
 
 
 def test_a_signal_that_comes_late_does_no_harm() -> None:
     signs: list[int] = []
     at_work = BusyHeartbeat(lambda: signs.append(1), SECOND)
-    at_work.begin()
-    at_work.end()
+    at_work.start()
+    at_work.stop()
     assert callable(signal.getsignal(signal.SIGPROF))  # else the next line would end this process
     work(0.01)
     signal.raise_signal(signal.SIGPROF)

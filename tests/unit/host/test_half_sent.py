@@ -63,8 +63,8 @@ async def trickle(
 
 
 def test_the_tool_server_cuts_off_a_request_that_trickles(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(tools, "FRAME_SECONDS", SHORT)
-    server = tools.Server(str(tmp_path), lambda call: 0, lambda call: False, allowed=lambda uid: True)
+    monkeypatch.setattr(tools, "FRAME_TIMEOUT_SECONDS", SHORT)
+    server = tools.Server(str(tmp_path), lambda call: 0, lambda call: False, is_allowed=lambda uid: True)
     server.listen()
     thread = threading.Thread(target=server.serve, daemon=True)
     thread.start()
@@ -109,7 +109,7 @@ def test_the_courier_cuts_off_a_request_that_trickles(tmp_path: Path, monkeypatc
         service = courier.PeerRpcService(
             tmp_path / "quorate.toml", chosen, places.places(chosen), Log("n1", "courier", str(tmp_path / "log"))
         )
-        async with await asyncio.start_unix_server(service._serve, path):
+        async with await asyncio.start_unix_server(service._on_client_connection, path):
             return await trickle(lambda: asyncio.open_unix_connection(path), struct.pack(">I", 100_000))
 
     assert asyncio.run(run()) == b""
@@ -121,7 +121,9 @@ def test_the_scheduler_goes_on_with_the_next_one(tmp_path: Path, monkeypatch: py
     listener = sockets.listen(tmp_path / "s.sock")
 
     def serve() -> None:
-        worker.serve(listener, lambda cib, wall: (Graph(synapses=()), ()), worker.Inputs(tmp_path / "pengine"), log)
+        worker.serve(
+            listener, lambda cib, wall: (Graph(synapses=()), ()), worker.InputArchive(tmp_path / "pengine"), log
+        )
 
     threading.Thread(target=serve, daemon=True).start()
     with socket.socket(socket.AF_UNIX) as half, socket.socket(socket.AF_UNIX) as whole:

@@ -77,7 +77,7 @@ def test_corosyncs_numbers_are_in_the_order_of_the_machine(order: Order, monkeyp
 
     monkeypatch.setattr(corosync, "sys", SimpleNamespace(byteorder=order))
     reader = SimpleNamespace(_library=SimpleNamespace(cmap_get=cmap_get), _handle=0)
-    assert corosync.MapHandle._value(reader, b"totem.token", 4, 6) == 1000  # type: ignore[arg-type]
+    assert corosync.MapHandle._read_value(reader, b"totem.token", 4, 6) == 1000  # type: ignore[arg-type]
 
 
 @pytest.mark.parametrize("order", ["little", "big"])
@@ -88,7 +88,7 @@ def test_the_hop_limit_of_a_neighbour_is_in_the_order_of_the_machine(
     limits = []
     monkeypatch.setattr(neighbour, "sys", SimpleNamespace(byteorder=order))
     monkeypatch.setattr(neighbour.network, "parse_advertisement", lambda message, hops: limits.append(hops))
-    neighbour._Discovery._receive(
+    neighbour._NeighbourDiscoveryProbe._receive(
         SimpleNamespace(_socket=SimpleNamespace(recvmsg=lambda *_: (b"", ancillary, 0, None)))
     )  # type: ignore[arg-type]
     assert limits == [255]

@@ -6,8 +6,8 @@ import msgspec
 import pytest
 
 from quorate.host.kept_settings import (
-    NAME,
-    SUPERSEDED,
+    AGREED_FILE,
+    SUPERSEDED_FILE,
     apply_agreed,
     load_agreed,
     matches_agreed,
@@ -70,10 +70,10 @@ def test_what_was_agreed_counts_and_links_are_the_files(config: Path) -> None:
 
 
 def test_an_edited_file_that_is_no_wish_any_more_is_remembered(config: Path) -> None:
-    assert load_agreed(config.parent, SUPERSEDED) is None
+    assert load_agreed(config.parent, SUPERSEDED_FILE) is None
     for passed in (agreed_of(config, token_ms=700), None, None):
-        store_agreed(config.parent, passed, SUPERSEDED)
-        assert load_agreed(config.parent, SUPERSEDED) == passed
+        store_agreed(config.parent, passed, SUPERSEDED_FILE)
+        assert load_agreed(config.parent, SUPERSEDED_FILE) == passed
 
 
 def test_the_engine_is_the_files(config: Path) -> None:
@@ -106,7 +106,7 @@ def test_a_node_finds_its_new_name_by_its_id(config: Path) -> None:
 
 def test_a_damaged_copy_is_none_and_a_newer_one_is_refused(config: Path) -> None:
     store_agreed(config.parent, agreed_of(config))
-    path = config.parent / NAME
+    path = config.parent / AGREED_FILE
     data = path.read_bytes()
     path.write_bytes(data[:-9] + b"x" + data[-8:])
     assert load_agreed(config.parent) is None
@@ -122,6 +122,6 @@ def test_version_1_is_read(tmp_path: Path) -> None:
     )
     text += '"epoch":7,"identity":"c0ffee"}\n'
     digest = "7c650f9c14c104e2ac9d092d52b0e6cf6a34bff5da909734e92322c220910e98"
-    (tmp_path / NAME).write_text(f"quorate-settings 1 sha256={digest}\n{text}")
+    (tmp_path / AGREED_FILE).write_text(f"quorate-settings 1 sha256={digest}\n{text}")
     agreed = load_agreed(tmp_path)
     assert agreed is not None and (agreed.cluster, agreed.epoch, agreed.identity) == ("web", 7, "c0ffee")

@@ -14,7 +14,7 @@ from quorate.host import clock
 from quorate.host.services import groups, watching
 from quorate.host.services.watching import KernelWatch
 from quorate.model.ids import SECOND
-from quorate.model.mounts import on_disks
+from quorate.model.mounts import disk_mounts
 
 NAMES = [b"caf\xe9", b"a\rb", b"a\x0cb", "a\u2028b".encode()]
 
@@ -36,12 +36,12 @@ def test_a_mount_point_does_not_keep_a_manager_from_starting(
     monkeypatch.setattr(io, "open", open_table)
     monkeypatch.setattr(builtins, "open", open_table)
     monkeypatch.setattr(clock, "in_own_pid_namespace", lambda: True)
-    assert groups.directory_of("/quorate") == Path("/sys/fs/cgroup/quorate")
+    assert groups.cgroup_directory("/quorate") == Path("/sys/fs/cgroup/quorate")
     assert not clock._has_mounted_boot_id()
 
 
 def test_a_line_end_in_a_mount_point_does_not_hide_a_disk() -> None:
-    assert [mount.place for mount in on_disks(mountinfo(b"a\rb").decode())] == ["/tmp/a\rb"]
+    assert [mount.mount_point for mount in disk_mounts(mountinfo(b"a\rb").decode())] == ["/tmp/a\rb"]
 
 
 def test_an_unmount_is_reported_with_a_name_that_can_be_recorded(tmp_path: Path) -> None:
@@ -49,7 +49,7 @@ def test_an_unmount_is_reported_with_a_name_that_can_be_recorded(tmp_path: Path)
     watch = KernelWatch(mock.Mock(), mock.Mock(), mock.Mock(), places.append)
     (tmp_path / "mountinfo").write_bytes(b"")
     with open(tmp_path / "mountinfo", "rb") as table, watch._poll:
-        watch._mount_table, watch._mounts = table.fileno(), frozenset({b"/tmp/caf\xe9"})
+        watch._mount_table_fd, watch._mounts = table.fileno(), frozenset({b"/tmp/caf\xe9"})
         watch._check_mounts()
     assert [place.encode() for place in places] == [rb"/tmp/caf\xe9"]
 
@@ -65,4 +65,7 @@ def test_mounts_are_still_known_while_events_are_disabled(tmp_path: Path, monkey
         for name in (b"old", b"new"):
             table.write_bytes(mountinfo(name))
             now[0] += 2 * SECOND
-            assert (watch.has("/tmp/old"), watch.has("/tmp/new")) == (name == b"old", name == b"new")
+            assert (watch.is_address_or_mount("/tmp/old"), watch.is_address_or_mount("/tmp/new")) == (
+                name == b"old",
+                name == b"new",
+            )

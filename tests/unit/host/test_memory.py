@@ -23,7 +23,7 @@ def test_free_pages_go_back_though_later_ones_are_in_use() -> None:
     last = blocks[-1]
     del blocks
     before = resident()
-    memory.give_back()
+    memory.trim_heap()
     assert before - resident() > 20_000_000
     assert last.endswith(b"19999")
 

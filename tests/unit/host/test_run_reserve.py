@@ -14,9 +14,9 @@ import pytest
 from quorate.base import atomic_file
 from quorate.core import events
 from quorate.host import places, run_reserve
-from quorate.host.agents.agents_log import VARIABLE, AgentsLog
+from quorate.host.agents.agents_log import DEBUG_LOG_VARIABLE, AgentsLog
 from quorate.host.manager.reserve import Reserve
-from quorate.host.manager.run_directory import EVERY_NS, RECOVERED_NS, RunDirectoryCheck
+from quorate.host.manager.run_directory import CHECK_INTERVAL_NS, RECOVERED_NS, RunDirectoryCheck
 from quorate.host.shared_record import RecordWriter
 from quorate.host.stamp import StampReader, StampWriter
 from quorate.model.messages import protocol
@@ -54,7 +54,7 @@ def drain(run: Path) -> None:
 @pytest.mark.parametrize("what", ["space", "inodes", "space and inodes"])
 def test_the_restart_facts_are_saved_any_number_of_times_under_a_flood(run: Path, what: str) -> None:
     run_reserve.fill(run)
-    for number in range(3 * len(run_reserve.SIZES)):
+    for number in range(3 * len(run_reserve.SPARE_FILE_SIZES)):
         flood(run, what)
         facts = bytes([number]) * (30_000 + number)
         places.save_facts(run / "facts", facts)
@@ -70,19 +70,19 @@ def test_a_write_that_exceeds_the_reserve_leaves_the_old_file(run: Path) -> None
     run_reserve.write(run / "file", b"old", 0o600)
     flood(run, "space")
     with pytest.raises(OSError) as raised:
-        run_reserve.write(run / "file", bytes(2 * sum(run_reserve.SIZES)), 0o600)
+        run_reserve.write(run / "file", bytes(2 * sum(run_reserve.SPARE_FILE_SIZES)), 0o600)
     assert raised.value.errno == errno.ENOSPC and (run / "file").read_bytes() == b"old"
 
 
 def test_agents_get_their_log_only_while_it_has_room(run: Path) -> None:
-    log, environment = AgentsLog(run / "agents.log"), {VARIABLE: str(run / "agents.log"), "A": "b"}
-    assert log.without_if_full(environment) == environment and log.end_offset() == 0
+    log, environment = AgentsLog(run / "agents.log"), {DEBUG_LOG_VARIABLE: str(run / "agents.log"), "A": "b"}
+    assert log.environment_for_agent(environment) == environment and log.end_offset() == 0
     flood(run, "space")
     with open(log.path, "ab") as file:
         file.write(bytes(100_000))  # an action that has begun can still log
-    assert log.without_if_full(environment) == {"A": "b"}
+    assert log.environment_for_agent(environment) == {"A": "b"}
     drain(run)
-    assert log.without_if_full(environment) == environment
+    assert log.environment_for_agent(environment) == environment
 
 
 @pytest.mark.parametrize("what", ["space", "inodes"])
@@ -91,14 +91,14 @@ def test_a_full_run_directory_is_reported_once_and_so_is_its_recovery(run: Path,
     codes: list[str] = []
     check = RunDirectoryCheck(run, posted.append, lambda severity, code, fields: codes.append(code))
     check.check(0)
-    check.check(EVERY_NS)
+    check.check(CHECK_INTERVAL_NS)
     flood(run, what)
-    check.check(2 * EVERY_NS)
-    check.check(3 * EVERY_NS)
+    check.check(2 * CHECK_INTERVAL_NS)
+    check.check(3 * CHECK_INTERVAL_NS)
     drain(run)
-    check.check(4 * EVERY_NS)
+    check.check(4 * CHECK_INTERVAL_NS)
     assert codes == ["run-directory-full"]
-    check.check(3 * EVERY_NS + RECOVERED_NS)
+    check.check(3 * CHECK_INTERVAL_NS + RECOVERED_NS)
     assert codes == ["run-directory-full", "run-directory-room"]
     requests = [event.request for event in posted if isinstance(event, events.Asked)]
     assert [request.task for request in requests if isinstance(request, protocol.AlertRaised)] == codes

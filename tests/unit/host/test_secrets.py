@@ -38,9 +38,9 @@ def test_the_later_change_counts_in_whatever_order_they_come(store: SecretStore)
     assert store.merge([secret("old", 6_000), secret(None, 6_500)]) == 0
     assert store.get("fence1", "password") == "new"
     assert store.merge([secret(None, 8_000), secret("older", 7_500)]) == 1
-    assert store.all() == [secret(None, 8_000)]
+    assert store.all_secrets() == [secret(None, 8_000)]
     assert store.merge([secret("again", 9_000)]) == 1
-    assert store.all() == [secret("again", 9_000)]
+    assert store.all_secrets() == [secret("again", 9_000)]
 
 
 def test_what_is_damaged_is_not_used_and_does_not_spread(store: SecretStore) -> None:
@@ -49,7 +49,7 @@ def test_what_is_damaged_is_not_used_and_does_not_spread(store: SecretStore) -> 
     with pytest.raises(SecretError, match="digest differs") as failure:
         store.get("fence1", "password")
     assert "hush" not in str(failure.value) and "hash" not in str(failure.value)
-    assert store.all() == []
+    assert store.all_secrets() == []
 
 
 @pytest.mark.parametrize("name", ["..", ".", "", "a/b", "a\0b", ".hidden", "x" * 200])

@@ -8,7 +8,7 @@ import pytest
 from quorate.host.kept_settings import update_config_file
 from quorate.model.settings import Settings, SettingsError
 from quorate.model.settings.agreed import Agreed
-from quorate.model.settings.changes import options_set
+from quorate.model.settings.changes import set_options
 
 FILE = 'cluster = "demo"  # ours\nnode = "n1"\n[[nodes]]\nname = "n1"\nid = 1\n'
 AGREED = Agreed.from_settings(Settings.parse(FILE, ""))
@@ -20,7 +20,7 @@ def test_it_is_written_whole_with_its_rights_and_the_former_one_is_kept(tmp_path
     target.chmod(0o640)
     link.symlink_to(target)
     assert not update_config_file(link, AGREED)
-    assert update_config_file(link, options_set(AGREED, {"token_ms": "2000"}))
+    assert update_config_file(link, set_options(AGREED, {"token_ms": "2000"}))
     assert link.is_symlink() and 'node = "n1"\ntoken_ms = 2000\n' in target.read_text()
     assert stat.S_IMODE(target.stat().st_mode) == 0o640
     assert (tmp_path / "real.toml.old").read_text() == FILE
@@ -39,7 +39,7 @@ def test_what_cannot_be_written_leaves_the_file(tmp_path, monkeypatch):
 
     monkeypatch.setattr(os, "fsync", full)
     with pytest.raises(OSError, match="No space left"):
-        update_config_file(target, options_set(AGREED, {"token_ms": "2000"}))
+        update_config_file(target, set_options(AGREED, {"token_ms": "2000"}))
     assert target.read_text() == FILE and os.listdir(tmp_path) == ["quorate.toml"]
 
 
@@ -48,6 +48,6 @@ def test_a_file_that_was_saved_elsewhere_stays_what_it_is(tmp_path):
     target = tmp_path / "quorate.toml"
     target.write_bytes(FILE.replace("\n", "\r\n").encode("utf-8-sig"))
     assert not update_config_file(target, AGREED)
-    assert update_config_file(target, options_set(AGREED, {"token_ms": "2000"}))
+    assert update_config_file(target, set_options(AGREED, {"token_ms": "2000"}))
     assert Settings.parse_bytes(target.read_bytes(), "").token_ms == 2000
     assert target.read_bytes().startswith(b'cluster = "demo"  # ours\r\n')

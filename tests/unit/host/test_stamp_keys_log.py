@@ -59,7 +59,7 @@ def test_a_stamp_file_that_is_none_counts_as_none(tmp_path: Path) -> None:
 
 def key_file(directory: Path, mode: int = 0o600) -> Path:
     path = directory / "authkey"
-    path.write_text(authkey.render([KEY]))
+    path.write_text(authkey.format_key_file([KEY]))
     path.chmod(mode)
     return path
 
@@ -170,7 +170,7 @@ def test_a_reader_that_does_not_read_costs_lines_not_time(monkeypatch: pytest.Mo
     monkeypatch.setattr("quorate.host.log.STANDARD_ERROR", second)
     for _ in range(1000):
         log.write("notice", "x", {"text": "y" * 1000})
-    lost = log._dropped
+    lost = log._dropped_lines
     assert lost > 800
     while len(os.read(reading, 1 << 20)) == 1 << 20:
         pass

@@ -29,7 +29,7 @@ def test_a_node_is_off_when_nothing_of_it_is_left(monkeypatch: pytest.MonkeyPatc
         await cutting
         return [*found, await switch.answer("n2", ["status", "n1"])]
 
-    monkeypatch.setattr(Machine, "_unplug", nothing)
+    monkeypatch.setattr(Machine, "_delete_interfaces", nothing)
     assert asyncio.run(asked()) == ["off", "on", "off"]
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from lxml import etree
 
-from quorate.cli.lab import RehearsalError, nodes_of, rehearsed
+from quorate.cli.lab import RehearsalError, adapt_for_lab, nodes_of
 
 CIB = etree.fromstring("""\
 <cib><configuration><crm_config/>
@@ -26,7 +26,7 @@ def agent(tree: etree._Element, name: str) -> tuple[str | None, ...]:
 
 
 def test_devices_become_the_power_switch_and_services_stand_ins() -> None:
-    made = etree.fromstring(rehearsed(CIB, ("a", "b"), real_agents=False))
+    made = etree.fromstring(adapt_for_lab(CIB, ("a", "b"), real_agents=False))
     assert agent(made, "off") == ("stonith", None, "fence_laboratory")
     given = {pair.get("name"): pair.get("value") for pair in made.findall(".//primitive[@id='off']//nvpair")}
     assert given == {"pcmk_host_list": "a b", "pcmk_delay_base": "3s"}
@@ -37,7 +37,7 @@ def test_devices_become_the_power_switch_and_services_stand_ins() -> None:
 
 
 def test_services_run_themselves_when_asked_for() -> None:
-    made = etree.fromstring(rehearsed(CIB, ("a", "b"), real_agents=True))
+    made = etree.fromstring(adapt_for_lab(CIB, ("a", "b"), real_agents=True))
     assert agent(made, "off")[2] == "fence_laboratory"
     assert agent(made, "db") == ("systemd", None, "postgresql")
 
@@ -46,6 +46,6 @@ def test_nodes_are_those_of_the_file() -> None:
     assert nodes_of(CIB) == ("a", "b")
     assert nodes_of(None) == ()
     with pytest.raises(RehearsalError, match="has a node b, but --nodes does not"):
-        rehearsed(CIB, ("a",), real_agents=False)
+        adapt_for_lab(CIB, ("a",), real_agents=False)
     with pytest.raises(RehearsalError, match="no <configuration> in the file, but <html>"):
         nodes_of(etree.fromstring("<html/>"))

@@ -54,8 +54,8 @@ def test_only_the_first_mistakes_of_a_file_are_listed(count: int, last: str) -> 
     text = f'addresses = [{{ address = "127.0.0.2" }}]\nnodes = [{{ name = "n1", address = "127.0.0.1", macs = {["a"] * count} }}]'
     with pytest.raises(SettingsError) as refusal:
         detector.parse(text.encode(), "detect.toml")
-    assert len(refusal.value.mistakes) == min(count, 101)
-    assert last in str(refusal.value.mistakes[-1])
+    assert len(refusal.value.problems) == min(count, 101)
+    assert last in str(refusal.value.problems[-1])
 
 
 def test_a_line_of_the_shell_has_a_limited_number_of_words() -> None:

@@ -58,7 +58,7 @@ def test_a_hypervisor_has_its_own_letters() -> None:
 def test_bans_mean_the_node() -> None:
     ban = '<rsc_location id="ban" rsc="{}" node="N1" score="-INFINITY"/>'
     (found,) = read_devices(cib_with(resources=device("f"), constraints=ban.format("f")))
-    assert found.banned == {"n1"}
+    assert found.banned_nodes == {"n1"}
     by_name = scheduled(primitive("web"), '<rsc_location id="ban" rsc="web" node="N1" score="-INFINITY"/>', nodes=2)
     assert ("web_start_0", "n2") in actions(by_name)
 

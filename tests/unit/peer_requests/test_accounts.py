@@ -8,9 +8,9 @@ from typing import NoReturn
 
 import pytest
 
-from quorate.host.accounts import Gone, Silent, groups_of, name_of
+from quorate.host.accounts import DirectoryUnavailable, NoSuchUser, groups_of, name_of
 from quorate.peer_requests.visitors import judge
-from quorate.peer_requests.visitors.judge import FALLBACK_NS, FRESH_NS, Accounts
+from quorate.peer_requests.visitors.judge import FALLBACK_NS, LOOKUP_INTERVAL_NS, Accounts
 
 
 class Directory:
@@ -31,20 +31,20 @@ class Directory:
 
 
 def gone() -> NoReturn:
-    raise Gone
+    raise NoSuchUser
 
 
 def silent() -> NoReturn:
-    raise Silent
+    raise DirectoryUnavailable
 
 
 def test_who_is_gone_has_no_rights_until_he_is_there_again() -> None:
     directory = Directory()
     assert directory.groups() == directory.groups() == ("ops",) and directory.asked == 1
-    directory.now += FRESH_NS
+    directory.now += LOOKUP_INTERVAL_NS
     directory.says = gone
     for _ in range(2):
-        with pytest.raises(Gone):
+        with pytest.raises(NoSuchUser):
             directory.groups()
     directory.says = lambda: ()
     assert directory.groups() == ()
@@ -57,9 +57,9 @@ def test_a_silent_directory_takes_nothing_from_who_was_known_lately() -> None:
     directory.now += FALLBACK_NS - 1
     assert directory.groups() == ("ops",)
     directory.now += 1
-    with pytest.raises(Silent):
+    with pytest.raises(DirectoryUnavailable):
         directory.groups()
-    with pytest.raises(Silent):
+    with pytest.raises(DirectoryUnavailable):
         directory.groups("berta")
 
 
@@ -73,7 +73,7 @@ def test_a_directory_that_hangs_is_asked_once_and_holds_up_nobody_else(monkeypat
         directory.says = lambda: asyncio.run_coroutine_threadsafe(never.wait(), loop).result() and ("ops",)
         asked = [directory.accounts.groups_of("anna") for _ in range(40)]
         assert {type(each) for each in await asyncio.gather(*asked, return_exceptions=True)} == {
-            Silent
+            DirectoryUnavailable
         } and directory.asked == 1
         assert await directory.accounts.groups_of("root") == () and await directory.accounts.groups_of("12345") == ()
         never.set()
@@ -87,7 +87,7 @@ def test_a_directory_that_hangs_is_asked_once_and_holds_up_nobody_else(monkeypat
 def test_this_machine_knows_who_has_an_account() -> None:
     assert "root" in groups_of("root") and name_of(0) == "root"
     for name in ("no-such-user", "a\0b"):
-        with pytest.raises(Gone):
+        with pytest.raises(NoSuchUser):
             groups_of(name)
-    with pytest.raises(Gone):
+    with pytest.raises(NoSuchUser):
         name_of(4_200_000_000)

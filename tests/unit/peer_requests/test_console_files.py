@@ -12,8 +12,8 @@ import pytest
 from quorate.host import clock, places
 from quorate.host.arbiters.tls import TlsError
 from quorate.host.secrets import SecretStore
-from quorate.host.web.certificate import make
-from quorate.model.state.console import AUTHORITY_FILE, BOOK, CERTIFICATE, Book, Closed, Token
+from quorate.host.web.certificate import create_certificate
+from quorate.model.state.console import AUTHORITY_FILE, CERTIFICATE_FILE, REGISTRY_FILE, Book, SessionRevocation, Token
 from quorate.peer_requests import console as courier_console
 from quorate.peer_requests.console import ConsoleFiles
 from tests import build
@@ -32,7 +32,7 @@ class Node:
         return (self.place / name).read_text()
 
     def book(self) -> Book:
-        return msgspec.json.decode(self.read(BOOK), type=Book)
+        return msgspec.json.decode(self.read(REGISTRY_FILE), type=Book)
 
 
 def test_all_nodes_have_certificates_of_one_authority(tmp_path: Path) -> None:
@@ -43,29 +43,29 @@ def test_all_nodes_have_certificates_of_one_authority(tmp_path: Path) -> None:
     second.store.merge(keys)
     assert second.files.refresh()
     assert first.read(AUTHORITY_FILE) == second.read(AUTHORITY_FILE)
-    assert "PRIVATE" not in first.read(AUTHORITY_FILE) and first.read(CERTIFICATE) != second.read(CERTIFICATE)
+    assert "PRIVATE" not in first.read(AUTHORITY_FILE) and first.read(CERTIFICATE_FILE) != second.read(CERTIFICATE_FILE)
     assert first.book().key == second.book().key
-    assert stat.S_IMODE((first.place / CERTIFICATE).stat().st_mode) == 0o640
+    assert stat.S_IMODE((first.place / CERTIFICATE_FILE).stat().st_mode) == 0o640
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-    context.load_cert_chain(first.place / CERTIFICATE)
+    context.load_cert_chain(first.place / CERTIFICATE_FILE)
 
 
 def test_a_certificate_stays_until_it_is_due(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     node = Node(tmp_path)
     node.files.make_keys()
     node.files.refresh()
-    former = node.read(CERTIFICATE)
-    (node.place / CERTIFICATE).unlink()  # the machine has booted
+    former = node.read(CERTIFICATE_FILE)
+    (node.place / CERTIFICATE_FILE).unlink()  # the machine has booted
     node.files.refresh()
-    assert node.read(CERTIFICATE) == former
+    assert node.read(CERTIFICATE_FILE) == former
     now = clock.wall()
     monkeypatch.setattr(clock, "wall", lambda: now + 370 * 86_400)
     node.files.refresh()
-    renewed = node.read(CERTIFICATE)
+    renewed = node.read(CERTIFICATE_FILE)
     assert renewed != former
     named = Node(tmp_path, 'listen = "0.0.0.0:7480"\nnames = ["db1.example.org"]\n')
     named.files.refresh()
-    assert named.read(CERTIFICATE) != renewed
+    assert named.read(CERTIFICATE_FILE) != renewed
     authority = node.read(AUTHORITY_FILE)
     monkeypatch.setattr(clock, "wall", lambda: now + (courier_console.AUTHORITY_DAYS - 100) * 86_400)
     assert not node.files.refresh(), "the authority itself ends"
@@ -76,11 +76,11 @@ def test_a_certificate_stays_until_it_is_due(tmp_path: Path, monkeypatch: pytest
 def test_the_book_has_tokens_and_closings_and_no_key_of_the_authority(tmp_path: Path) -> None:
     node = Node(tmp_path)
     node.files.make_keys()
-    token = Token(name="watch", user="anna", scope="read", sha256="00", created_at=1, ends_at=2)
-    node.store.merge((token.secret(5), Closed(user="DOMAIN\\berta", at=7).secret(5)))
+    token = Token(name="watch", user="anna", scope="read", sha256="00", created_at=1, expires_at=2)
+    node.store.merge((token.to_secret(5), SessionRevocation(user="DOMAIN\\berta", at=7).to_secret(5)))
     node.files.refresh()
-    assert (node.book().tokens, node.book().closed) == ((token,), {"DOMAIN\\berta": 7})
-    assert "PRIVATE" not in node.read(BOOK)
+    assert (node.book().tokens, node.book().revocations) == ((token,), {"DOMAIN\\berta": 7})
+    assert "PRIVATE" not in node.read(REGISTRY_FILE)
 
 
 def test_the_administrators_certificate_takes_its_place(tmp_path: Path) -> None:
@@ -90,11 +90,11 @@ def test_the_administrators_certificate_takes_its_place(tmp_path: Path) -> None:
     with pytest.raises(TlsError, match="cannot be read"):
         node.files.refresh()
     assert node.book().key
-    made, other = (make("db1", 30, clock.wall(), names=("db1",), signs_others=True) for _ in range(2))
+    made, other = (create_certificate("db1", 30, clock.wall(), names=("db1",), is_authority=True) for _ in range(2))
     own.write_text(made.certificate)
     key.write_text(other.key)
     with pytest.raises(TlsError, match="is not the key of"):
         node.files.refresh()
     key.write_text(made.key)
-    assert node.files.refresh() and made.certificate in node.read(CERTIFICATE)
+    assert node.files.refresh() and made.certificate in node.read(CERTIFICATE_FILE)
     assert not (node.place / AUTHORITY_FILE).exists()

@@ -43,7 +43,7 @@ def token(user: str, scope: Scope) -> Token:
         scope=scope,
         sha256=token_hash(f"{user}-{scope}"),
         created_at=0,
-        ends_at=9**12,
+        expires_at=9**12,
     )
 
 
@@ -76,7 +76,7 @@ async def live(standing: Standing, directory: Path) -> AsyncIterator[tuple[Couri
     courier = Courier(directory, lambda: BEGAN)
     courier.say(BOOK)
     manager = await asyncio.start_unix_server(standing.client, str(courier.where.manager_socket))
-    door = await asyncio.start_unix_server(courier.porter.connected, str(courier.where.console_socket))
+    door = await asyncio.start_unix_server(courier.porter.on_connection, str(courier.where.console_socket))
     found = LiveCluster(courier.where.console_socket)
     try:
         yield courier, found
@@ -215,7 +215,7 @@ def test_the_link_of_an_alert_gives_the_one_answer(tmp_path: Path) -> None:
         )
         assert (await found.incident(who, incident.id)).questions
         for request in (
-            protocol.TakeoverAsked(serial=1, request="t", node="n2", word="now"),
+            protocol.TakeoverAsked(serial=1, request="t", node="n2", decision="now"),
             ADDED,
             protocol.StatusQuery(serial=1),
         ):
@@ -297,7 +297,7 @@ def test_the_end_of_a_session_is_not_told_to_others(tmp_path: Path) -> None:
 def test_what_the_console_sends_does_not_fill_the_memory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """One that was taken over could have the machine end other processes."""
     standing = cluster(2)
-    monkeypatch.setattr("quorate.peer_requests.visitors.console_socket.HELD_BYTES_MAX", 3_000_000)
+    monkeypatch.setattr("quorate.peer_requests.visitors.console_socket.IN_FLIGHT_BYTES_MAX", 3_000_000)
 
     async def work(courier: Courier, found: LiveCluster) -> None:
         half = (1_000_000).to_bytes(4, "big") + b"x" * 70_000
@@ -309,7 +309,7 @@ def test_what_the_console_sends_does_not_fill_the_memory(tmp_path: Path, monkeyp
         assert isinstance(await courier.ask(protocol.StatusQuery(serial=1)), protocol.StatusReply)
         for _, writer in connections:
             writer.close()
-        while courier.porter._held_bytes:
+        while courier.porter._in_flight_bytes:
             await asyncio.sleep(0.001)
 
     run(standing, tmp_path, work)

@@ -13,7 +13,7 @@ from quorate.analysis.drill.services import find_services
 from quorate.host.secrets import SecretStore
 from quorate.model.messages import peer_requests
 from quorate.model.messages.peer_requests import PeerAnswers
-from quorate.model.messages.protocol import NodeFacts, StatusReply
+from quorate.model.messages.protocol import NodeInfo, StatusReply
 from quorate.model.readiness import CouldStart, Look, Readiness, decode_readiness
 from quorate.peer_requests import readiness
 from quorate.peer_requests.work import Worker
@@ -30,7 +30,7 @@ DUMMY = """<group id="shop"><primitive id="goods" class="ocf" provider="heartbea
 
 def told() -> StatusReply:
     nodes = tuple(
-        NodeFacts(
+        NodeInfo(
             id=n,
             name=f"n{n}",
             in_view=True,
@@ -39,7 +39,7 @@ def told() -> StatusReply:
             boot_id="",
             feature_set="",
             votes=1,
-            knows_drills=n < 3,
+            supports_drills=n < 3,
         )
         for n in (1, 2, 3)
     )
@@ -74,10 +74,10 @@ def worker(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Worker:
 
 
 def test_a_node_tells_its_facts(worker: Worker) -> None:
-    answer = worker.do(CouldStart(services=("goods", "gone"), salt=b"salt"))
+    answer = worker.execute_request(CouldStart(services=("goods", "gone"), salt=b"salt"))
     assert answer.problem == ""
     found = decode_readiness(answer.data).services
-    assert found["goods"].is_active and found["goods"].unseen == ()  # by the status, n2 has it
+    assert found["goods"].is_active and found["goods"].not_inspected == ()  # by the status, n2 has it
     says = {(fact.kind, fact.name): fact.value for fact in found["goods"].facts}
     assert says["agent", "ocf:Dummy"] == "present" and says["agent-says", "Dummy"] == "0"
     assert {fact.name: fact.value for fact in found["gone"].facts if fact.kind == "agent"} == {"ocf:NoSuchAgent": ""}
@@ -108,22 +108,22 @@ def test_the_names_of_a_node_differ_by_nature_although_a_fence_device_has_them(
         CouldStart(services=("goods",), salt=b"s"),
         CouldStart(services=(), salt=b"s", also={"goods": (("path", "/etc/x"),)}),
     ):
-        assert worker.do(asked).problem == ""
+        assert worker.execute_request(asked).problem == ""
     first, second = (look.marks for look in looks)
     assert first == second and "n2" in first and "127.0.0.2" not in first
 
 
 def test_the_command_compares_the_nodes_that_can_answer(worker: Worker, monkeypatch: pytest.MonkeyPatch) -> None:
     def ask_peers(environ: object, work: peer_requests.Work, nodes: tuple[str, ...], **_: Any) -> PeerAnswers:  # noqa: ANN401
-        return PeerAnswers(node="n1", answers={name: worker.do(work) for name in nodes})
+        return PeerAnswers(node="n1", answers={name: worker.execute_request(work) for name in nodes})
 
     monkeypatch.setattr(checking, "ask_peers", ask_peers)
     status = told()
-    checked = checking.check({}, status, pair_cib(POWER, DUMMY, status=started("power")))
+    checked = checking.check_readiness({}, status, pair_cib(POWER, DUMMY, status=started("power")))
     assert [service.id for service in checked.services] == ["shop"]
-    found = [(lack.node, lack.services, lack.said.code) for lack in checked.lacks]
+    found = [(lack.node, lack.services, lack.said.code) for lack in checked.problems]
     assert found == [(name, ("gone",), "drill.no-agent") for name in ("n1", "n2")]
-    assert checked.unseen == ("n3: its release is too old to answer; upgrade it",)
+    assert checked.unchecked == ("n3: its release is too old to answer; upgrade it",)
 
 
 def test_services_are_named_by_their_parts() -> None:

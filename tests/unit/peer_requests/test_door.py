@@ -20,7 +20,7 @@ from quorate.cli import console
 from quorate.host.listening import remove_socket_id, write_socket_id
 from quorate.host.places import Places
 from quorate.model.access.table import CONNECTIONS, LOGIN
-from quorate.model.state.console import AUTHORITY_FILE, BOOK, CERTIFICATE, Book
+from quorate.model.state.console import AUTHORITY_FILE, CERTIFICATE_FILE, REGISTRY_FILE, Book
 from quorate.peer_requests.visitors import login_socket
 from quorate.peer_requests.visitors.judge import Authenticator, Refused
 from quorate.peer_requests.visitors.login_socket import LoginSocket
@@ -39,9 +39,9 @@ def house(directory: Path, table: str = TABLE) -> LoginSocket:
     chosen = build.settings(table)
     where = Places(run=directory, state=directory)
     where.console.mkdir(exist_ok=True)
-    (where.console / CERTIFICATE).write_text(PEM)
+    (where.console / CERTIFICATE_FILE).write_text(PEM)
     (where.console / AUTHORITY_FILE).write_text(PEM)
-    (where.console / BOOK).write_bytes(msgspec.json.encode(Book(key="k")))
+    (where.console / REGISTRY_FILE).write_bytes(msgspec.json.encode(Book(key="k")))
     write_socket_id(directory)
     return LoginSocket(Authenticator(where, is_plain=False), chosen, where)
 
@@ -50,7 +50,7 @@ def opened(directory: Path, *words: str, made: LoginSocket | None = None) -> Res
     """The command, and the desk that answers it."""
 
     async def run() -> Result:
-        async with await asyncio.start_unix_server((made or house(directory)).connected, directory / "door.sock"):
+        async with await asyncio.start_unix_server((made or house(directory)).on_connection, directory / "door.sock"):
             return await asyncio.to_thread(RUNNER.invoke, console.console, ["open", *words], standalone_mode=False)
 
     return asyncio.run(asyncio.wait_for(run(), PATIENCE_SECONDS))
@@ -65,7 +65,7 @@ def node(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 def be(monkeypatch: pytest.MonkeyPatch, uid: int, *, member: bool) -> None:
     monkeypatch.setattr(login_socket, "peer_of", lambda connection: (1, uid, uid))
     monkeypatch.setattr(login_socket, "is_in_group", lambda *given: member)
-    monkeypatch.setattr(login_socket, "_name_of", lambda uid: "anna")
+    monkeypatch.setattr(login_socket, "_user_name", lambda uid: "anna")
 
 
 def test_root_gets_a_link_for_everybody(node: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -91,7 +91,7 @@ def test_a_member_gets_one_for_himself_and_a_stranger_none(node: Path, monkeypat
 
 def test_what_is_not_ready_says_so(node: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     made = house(node)
-    (node / "console" / BOOK).unlink()
+    (node / "console" / REGISTRY_FILE).unlink()
     assert "has not given this console its keys yet" in opened(node, made=made).stderr
     assert "listen is not set" in opened(node, made=house(node, '[console]\nmetrics_listen = "0.0.0.0:9664"\n')).stderr
     made = house(node)
@@ -108,10 +108,10 @@ def test_what_is_not_ready_says_so(node: Path, monkeypatch: pytest.MonkeyPatch) 
 
 def test_many_links_of_one_make_none_of_another_void(node: Path) -> None:
     judge = Authenticator(Places(run=node, state=node), is_plain=False)
-    code = judge.invite("root", "configure", "root")
+    code = judge.create_login_code("root", "configure", "root")
     for _ in range(300):
-        judge.invite("rita", "read", "rita")
-    assert judge.enter(code)
+        judge.create_login_code("rita", "read", "rita")
+    assert judge.log_in(code)
     with pytest.raises(Refused):
         judge.check_code(code)  # it opens once
 
@@ -121,7 +121,7 @@ def test_half_questions_of_one_keep_no_other_out(node: Path, monkeypatch: pytest
     made = house(node)
 
     async def run() -> tuple[int, Result]:
-        async with await asyncio.start_unix_server(made.connected, node / "door.sock"):
+        async with await asyncio.start_unix_server(made.on_connection, node / "door.sock"):
             half = [
                 await asyncio.open_unix_connection(node / "door.sock")
                 for _ in range(2 * LOGIN.limits[CONNECTIONS].each)
@@ -142,11 +142,11 @@ def test_a_directory_that_hangs_holds_up_no_work_of_the_courier(node: Path, monk
     """Any member can ask for many links meanwhile."""
     be(monkeypatch, 4242, member=True)
     answers = threading.Event()
-    monkeypatch.setattr(login_socket, "_name_of", lambda uid: "anna" if answers.wait(PATIENCE_SECONDS) else "")
+    monkeypatch.setattr(login_socket, "_user_name", lambda uid: "anna" if answers.wait(PATIENCE_SECONDS) else "")
     made = house(node)
 
     async def run() -> None:
-        async with await asyncio.start_unix_server(made.connected, node / "door.sock"):
+        async with await asyncio.start_unix_server(made.on_connection, node / "door.sock"):
             asking = [
                 await asyncio.open_unix_connection(node / "door.sock") for _ in range(LOGIN.limits[CONNECTIONS].each)
             ]

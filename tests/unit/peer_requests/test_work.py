@@ -6,7 +6,7 @@ from quorate.host import kept_settings
 from quorate.host.secrets import SecretStore
 from quorate.model.messages.peer_requests import Fit
 from quorate.model.settings.agreed import Agreed
-from quorate.model.settings.changes import options_set
+from quorate.model.settings.changes import set_options
 from quorate.peer_requests.work import Worker
 from quorate.tools.node_files import read_settings
 
@@ -18,9 +18,9 @@ def test_a_file_is_edited_only_if_it_says_something_else_than_it_was_written_fro
     config.write_text(FILE.format(home=tmp_path))
     state.mkdir()
     written = Agreed.from_settings(read_settings(config))
-    following = options_set(written, {"token_ms": "2000"})
+    following = set_options(written, {"token_ms": "2000"})
     worker = Worker(config, SecretStore(tmp_path / "secrets"))
     kept_settings.store_agreed(state, written)
-    assert worker._do(Fit(agreed=following)).is_behind
+    assert worker._dispatch(Fit(agreed=following)).is_behind
     config.write_text(FILE.format(home=tmp_path).replace("two_node", "wait_for_all = false\ntwo_node"))
-    assert not worker._do(Fit(agreed=following)).is_behind
+    assert not worker._dispatch(Fit(agreed=following)).is_behind

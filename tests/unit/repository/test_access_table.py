@@ -12,7 +12,7 @@ from typing import Any, get_args, get_type_hints
 import pytest
 
 from quorate.console.api.endpoint import ROOT
-from quorate.console.api.routes import ROWS
+from quorate.console.api.routes import ENDPOINTS
 from quorate.core.plain_locks import PlainOperation
 from quorate.host.sockets import admission, credentials
 from quorate.model.access import table
@@ -79,8 +79,8 @@ def test_every_listening_socket_is_in_the_table() -> None:
 
 
 def test_every_request_type_is_in_the_table() -> None:
-    store = names_of(get_type_hints(requests.StoreQuestion)["request"])
-    api = {ROOT + row.path for row in ROWS} | {f"{ROOT}/events", f"{ROOT}/openapi.json"}
+    store = names_of(get_type_hints(requests.NumberedRequest)["request"])
+    api = {ROOT + row.path for row in ENDPOINTS} | {f"{ROOT}/events", f"{ROOT}/openapi.json"}
     expected = (
         (table.MANAGER, names_of(protocol.Request)),
         (table.STORE, store),

@@ -7,7 +7,7 @@ import re
 import tomllib
 from collections.abc import Iterator
 
-from quorate._former_names import present_name
+from quorate._former_names import current_name
 from quorate.cli.main import SUBCOMMANDS
 from tests import REPO_ROOT
 
@@ -33,7 +33,7 @@ LAYERS = layer_numbers()
 
 def is_forbidden(package: str, name: str) -> bool:
     """Whether `package` may not name the module `name`: it is a campaign, or in another package of the same or a higher layer."""
-    name = present_name(name) or name
+    name = current_name(name) or name
     target = name.split(".")[1]
     if target == package or target not in LAYERS:
         return False

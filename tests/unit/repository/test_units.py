@@ -84,4 +84,4 @@ def test_services_have_the_directories_that_they_use() -> None:
         text = next(unit for unit in UNITS if unit.stem == name).read_text()
         assert f"StateDirectory={Path(directory).name}\n" in text and "RuntimeDirectoryPreserve=yes\n" in text
     text = next(unit for unit in UNITS if unit.stem == "quorate-arbiter").read_text()
-    assert f"RestartPreventExitStatus={server.EXIT_TAKEN}\n" in text
+    assert f"RestartPreventExitStatus={server.EXIT_STORE_TAKEN}\n" in text

@@ -23,9 +23,9 @@ from quorate.host import clock
 from quorate.host.web.server import bind, make_server
 from quorate.model.ids import SECOND
 from quorate.model.store.entries import Image
-from quorate.store.etcd.application import Application, Users
+from quorate.store.etcd.application import Application, UserAuthorizer
 from quorate.store.etcd.link import StoreLink
-from quorate.store.programs import StorePrograms
+from quorate.store.programs import ClientServer
 
 ME = pwd.getpwuid(os.getuid()).pw_name
 
@@ -35,7 +35,7 @@ class Alone:
 
     def __init__(self, image: Image = Image()) -> None:
         self.node = Store("n1", "n2", "b1", "d1", image, None, seed=7, now=clock.now())
-        self.programs = StorePrograms(self.node, "n2", self.happens, lambda request, writer: None)
+        self.programs = ClientServer(self.node, "n2", self.happens, lambda request, writer: None)
 
     def open(self) -> None:
         self.happens(ev.ManagerReport(boot="b2", is_off=True, may_take_over=True))
@@ -119,7 +119,11 @@ def served(store: Alone, directory: Path, allow: dict[str, str] | None = None) -
         link, lease_link = StoreLink(directory / "store"), StoreLink(directory / "store")
         server = make_server(
             Application(
-                "n1", f"http://127.0.0.1:{port}", link, lease_link, Users(allow or {ME: "/"}, lambda user: None)
+                "n1",
+                f"http://127.0.0.1:{port}",
+                link,
+                lease_link,
+                UserAuthorizer(allow or {ME: "/"}, lambda user: None),
             )
         )
         linked = {asyncio.create_task(link.run()), asyncio.create_task(lease_link.run())}

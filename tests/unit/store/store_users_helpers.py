@@ -16,7 +16,7 @@ from quorate.model.access.rules import Role
 from quorate.model.ids import SECOND
 from quorate.model.store import requests
 from quorate.model.store.entries import Put, Transaction
-from quorate.store.programs import StorePrograms
+from quorate.store.programs import ClientServer
 
 from .alone import Alone
 
@@ -29,7 +29,7 @@ class Client:
 
     async def ask(self, request: Any, uid: int | None = None) -> Any:
         self._number += 1
-        self.writer.write(frames.frame(requests.encode(requests.StoreQuestion(self._number, request, uid))))
+        self.writer.write(frames.frame(requests.encode(requests.NumberedRequest(self._number, request, uid))))
         return await self.answer()
 
     async def answer(self) -> Any:
@@ -61,7 +61,7 @@ class Rig:
             credentials, "is_in_group", lambda connection, *_: self._uids[connection.fileno()] != OUTSIDER
         )
         self.store = Alone()
-        self.store.programs = StorePrograms(
+        self.store.programs = ClientServer(
             self.store.node, "n2", self.store.happens, lambda request, writer: None, self._role_of
         )
         self.store.open()

@@ -10,17 +10,17 @@ import pytest
 from quorate.core.store.effects import Replace, Save
 from quorate.core.store.events import NotSaved, Saved
 from quorate.model.store.entries import EntryRecord, Image, ReplicaSet, ReplicaSetRecord
-from quorate.store.files import Files, StoreWriter, Writer
+from quorate.store.files import StoreFiles, StoreWriter, Writer
 
-IMAGE = Image(cluster=9, crew=ReplicaSet(1, ("d1", "d2")))
-NEWER = Image(cluster=9, crew=ReplicaSet(7, ("d1",)))
+IMAGE = Image(cluster=9, replica_set=ReplicaSet(1, ("d1", "d2")))
+NEWER = Image(cluster=9, replica_set=ReplicaSet(7, ("d1",)))
 
 
 @pytest.fixture
 def directory(tmp_path: Path) -> Path:
     """With an image and a journal of two entries and a crew."""
     found = tmp_path / "store"
-    writer = Writer(found, Files(found).number)
+    writer = Writer(found, StoreFiles(found).image_number)
     writer.replace(IMAGE, 1)
     writer.append([EntryRecord(1, b"one"), ReplicaSetRecord(ReplicaSet(2, ("d1",)))])
     writer.append([EntryRecord(2, b"two")])
@@ -29,29 +29,31 @@ def directory(tmp_path: Path) -> Path:
 
 
 def test_what_was_written_is_there_again(directory: Path) -> None:
-    files = Files(directory)
+    files = StoreFiles(directory)
     assert (
-        files.image.tail == (b"one", b"two") and files.image.crew == ReplicaSet(2, ("d1",)) and not files.damaged_path
+        files.image.tail == (b"one", b"two")
+        and files.image.replica_set == ReplicaSet(2, ("d1",))
+        and not files.damaged_path
     )
 
 
 def test_a_torn_last_record_is_cut_off_and_the_journal_goes_on(directory: Path) -> None:
     journal = directory / "journal-1"
     journal.write_bytes(journal.read_bytes()[:-2])
-    files = Files(directory)
+    files = StoreFiles(directory)
     assert files.image.tail == (b"one",)
-    Writer(directory, files.number).append([EntryRecord(2, b"other")])
-    assert Files(directory).image.tail == (b"one", b"other")
+    Writer(directory, files.image_number).append([EntryRecord(2, b"other")])
+    assert StoreFiles(directory).image.tail == (b"one", b"other")
 
 
 @pytest.mark.parametrize("name", ["image-1", "journal-1", "disk"])
 def test_a_damaged_file_makes_it_a_new_disk_and_is_kept(directory: Path, name: str) -> None:
-    former = Files(directory).disk
+    former = StoreFiles(directory).disk_id
     data = bytearray((directory / name).read_bytes())
     data[9] ^= 0xFF
     (directory / name).write_bytes(data)
-    files = Files(directory)
-    assert files.image == Image() and files.disk != former
+    files = StoreFiles(directory)
+    assert files.image == Image() and files.disk_id != former
     assert (Path(files.damaged_path) / "image-1").exists()
 
 
@@ -60,7 +62,7 @@ def test_a_damaged_length_does_not_cut_off_the_records_behind_it(directory: Path
     data = bytearray((directory / "journal-1").read_bytes())
     data[place] ^= 0x81
     (directory / "journal-1").write_bytes(data)
-    assert (Path(Files(directory).damaged_path) / "journal-1").read_bytes() == data
+    assert (Path(StoreFiles(directory).damaged_path) / "journal-1").read_bytes() == data
 
 
 @pytest.mark.parametrize(("cut", "tail"), [(0, (b"one", b"two")), (2, (b"one",))])
@@ -68,23 +70,23 @@ def test_zeros_at_the_end_of_the_journal_are_a_torn_record(directory: Path, cut:
     """The file had grown, and the power failed before the data were written."""
     data = (directory / "journal-1").read_bytes()
     (directory / "journal-1").write_bytes(data[: len(data) - cut] + bytes(4096))
-    files = Files(directory)
+    files = StoreFiles(directory)
     assert files.image.tail == tail and not files.damaged_path
 
 
 def test_a_disk_whose_image_is_missing_is_no_member_any_more(directory: Path) -> None:
     """With its former identity, the other node would take it for the disk that has the newest values."""
-    former = Files(directory).disk
+    former = StoreFiles(directory).disk_id
     (directory / "image-1").unlink()
-    files = Files(directory)
-    assert files.disk != former and files.damaged_path
+    files = StoreFiles(directory)
+    assert files.disk_id != former and files.damaged_path
 
 
 def after_a_late_write(directory: Path) -> Image:
     late = Writer(directory, 1)
     Writer(directory, 0).replace(NEWER, 3)
     late.append([ReplicaSetRecord(ReplicaSet(3, ("d1", "d2")))])
-    return Files(directory).image
+    return StoreFiles(directory).image
 
 
 def test_a_late_write_of_a_hanging_writer_lands_in_an_old_file(directory: Path) -> None:
@@ -100,7 +102,7 @@ def test_the_planted_bug_late_write_in_new_file_is_caught(directory: Path, monke
 
 def test_after_an_error_nothing_is_appended_until_all_is_written_anew(tmp_path: Path) -> None:
     directory = tmp_path / "store"
-    Files(directory)
+    StoreFiles(directory)
     answers: list[Saved | NotSaved] = []
     arrived = threading.Semaphore(0)
 
@@ -116,4 +118,4 @@ def test_after_an_error_nothing_is_appended_until_all_is_written_anew(tmp_path: 
     for _ in range(4):
         assert arrived.acquire(timeout=30)
     assert [type(answer) for answer in answers] == [NotSaved, NotSaved, Saved, Saved]
-    assert Files(directory).image.tail == (b"one",)
+    assert StoreFiles(directory).image.tail == (b"one",)

@@ -64,9 +64,9 @@ def test_nothing_is_deleted_before_it_is_known_what_counts() -> None:
 
 def test_an_attribute_comes_and_goes_with_its_key() -> None:
     shown, manager = PublishedKeys(), Manager()
-    shown.desired = frozenset({LEADER})
+    shown.desired_names = frozenset({LEADER})
     assert tell(shown, manager) == {LEADER: "1", INDEX_ATTRIBUTE: LEADER}
-    shown.desired = frozenset()
+    shown.desired_names = frozenset()
     assert tell(shown, manager) == {}
 
 
@@ -74,16 +74,16 @@ def test_the_next_process_deletes_what_has_gone_meanwhile() -> None:
     """Else the address would stay where the primary was."""
     manager = Manager()
     former = PublishedKeys()
-    former.desired = frozenset({LEADER})
+    former.desired_names = frozenset({LEADER})
     tell(former, manager)
     later = PublishedKeys()
-    later.desired = frozenset()
+    later.desired_names = frozenset()
     assert tell(later, manager) == {}
 
 
 def test_what_was_refused_is_tried_again() -> None:
     shown, manager = PublishedKeys(), Manager()
-    shown.desired, manager.refused = frozenset({LEADER}), LEADER
+    shown.desired_names, manager.refused = frozenset({LEADER}), LEADER
     assert tell(shown, manager) == {INDEX_ATTRIBUTE: LEADER}
     manager.refused = ""
     assert tell(shown, manager) == {LEADER: "1", INDEX_ATTRIBUTE: LEADER}

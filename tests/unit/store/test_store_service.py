@@ -11,9 +11,9 @@ from quorate import group
 from quorate.core.store.machine import Store
 from quorate.model.store import requests as rq
 from quorate.model.store.entries import Image
-from quorate.model.store.peer_messages import HaveUpTo
+from quorate.model.store.peer_messages import EntriesAck
 from quorate.store import service as module
-from quorate.store.service import group_of
+from quorate.store.service import group_name
 
 from .store_service_helpers import made
 
@@ -37,8 +37,8 @@ class Members(group.Group):
 
 def test_two_nodes_have_a_group_of_their_own() -> None:
     """Where a third node, whose quorate.toml is older, was in it too, two nodes got the same claim."""
-    assert group_of("n1", "n2") == group_of("n2", "n1") != group_of("n1", "n3")
-    assert len(group_of("n" * 200, "m" * 200)) <= 64
+    assert group_name("n1", "n2") == group_name("n2", "n1") != group_name("n1", "n3")
+    assert len(group_name("n" * 200, "m" * 200)) <= 64
 
 
 @pytest.mark.parametrize(("present", "is_left"), [(VIEW, True), ((2, 1, 1, 1), False)])
@@ -49,7 +49,7 @@ def test_the_two_meet_anew_when_a_message_was_lost_without_a_new_view(
     monkeypatch.setattr(module, "LOST_SECONDS", 0.0)
     service, members = made(), Members(present)
     service._group = members
-    asyncio.run(service._send(HaveUpTo(view=VIEW, length=1)))
+    asyncio.run(service._send(EntriesAck(view=VIEW, length=1)))
     assert members.is_left is is_left
 
 
@@ -68,7 +68,7 @@ def test_a_process_that_applies_a_long_journal_is_not_taken_for_stalled(monkeypa
 
     def sleep(seconds: float) -> None:
         now[0] += int(seconds * 1e9)
-        service._store.log.count = min(100, service._store.log.count + 1)
+        service._store.log.committed_count = min(100, service._store.log.committed_count + 1)
 
     monkeypatch.setattr(module.clock, "now", lambda: now[0])
     monkeypatch.setattr(module.time, "sleep", sleep)

@@ -18,7 +18,7 @@ from quorate.model.access import table as access
 from quorate.model.access.rules import Limit, Role
 from quorate.model.messages import protocol
 from quorate.model.store import entries, requests
-from quorate.model.store.entries import Delete, Put, Refill, Transaction
+from quorate.model.store.entries import Delete, Put, RestorePart, Transaction
 from quorate.store import acls
 from quorate.store.etcd import entrance
 
@@ -29,7 +29,7 @@ EXAMPLES = (
     requests.AskState(),
     requests.Read(b"/k"),
     requests.Do(Transaction(then=(Delete(b"/k"),))),
-    requests.Restore(Refill(1, (), 0, True)),
+    requests.Restore(RestorePart(1, (), 0, True)),
     requests.Watch(b"/k"),
     requests.Unwatch(1),
     requests.Grant(5_000),
@@ -133,7 +133,13 @@ def test_a_user_who_fills_the_store_leaves_room_for_claims_of_root(rig: Rig) -> 
 
 
 def test_the_limits_of_root_are_those_of_the_store() -> None:
-    whole = (entries.LEASES_MAX, entries.KEYS_MAX, entries.BYTES_MAX, clients.PER_SECOND_MAX, clients.OPEN_MAX)
+    whole = (
+        entries.LEASES_MAX,
+        entries.KEYS_MAX,
+        entries.BYTES_MAX,
+        clients.CHANGES_PER_SECOND_MAX,
+        clients.PENDING_CHANGES_MAX,
+    )
     assert (
         tuple(
             LIMITS[what].root
@@ -152,7 +158,7 @@ def test_silent_connections_keep_nobody_else_out(monkeypatch: pytest.MonkeyPatch
         crowd = [await rig.connect(ANNA) for _ in range(5)]
         assert (await crowd[-1].ask(requests.Claims())).code == "many-programs"
         for uid in (0, BERT):
-            assert await (await rig.connect(uid)).ask(requests.Claims()) == requests.Held(())
+            assert await (await rig.connect(uid)).ask(requests.Claims()) == requests.ClaimList(())
         assert await crowd[3].reader.read() == b""
 
     rig.run(test)
@@ -178,7 +184,7 @@ def test_the_gateway_counts_silent_connections_by_user(monkeypatch: pytest.Monke
     uids = iter((0, *crowd, BERT, 0))
     monkeypatch.setattr(entrance, "_LIMIT", Limit(root=2, each=2, others=2))
     monkeypatch.setattr(entrance, "socket_owner", lambda *_: next(uids))
-    with entrance.UserEntrance(bound("127.0.0.1", 0), {ANNA, BERT}) as listener:
+    with entrance.PerUserListener(bound("127.0.0.1", 0), {ANNA, BERT}) as listener:
         listener.setblocking(True)
         pairs = [(socket.create_connection(listener.getsockname()), listener.accept()[0]) for _ in range(6)]
         is_open = []

@@ -81,7 +81,7 @@ def test_answers_and_quiet_watches_do_not_wait_for_the_busy_watches_of_the_gatew
         for _ in range(12):  # more than a new watch can begin with
             commit(rig, put(0, 1_000))
         commit(rig, requests.Do(Transaction(then=(Put(b"/leader", b"n1"),))))
-        gateway.writer.write(frames.frame(requests.encode(requests.StoreQuestion(102, requests.Grant(5_000), ANNA))))
+        gateway.writer.write(frames.frame(requests.encode(requests.NumberedRequest(102, requests.Grant(5_000), ANNA))))
         numbers = [(await next_answer(gateway)).number for _ in range(102)]
         assert 102 in numbers[:30] and 101 in numbers
 
@@ -93,7 +93,7 @@ def test_a_watch_gets_its_events_while_other_users_keep_the_gateway_connection_f
         def read_everything() -> None:
             gateway.writer.write(
                 frames.frame(
-                    requests.encode(requests.StoreQuestion(2, requests.Read(b"/", b"0", is_fresh=False), BERT))
+                    requests.encode(requests.NumberedRequest(2, requests.Read(b"/", b"0", is_fresh=False), BERT))
                 )
             )
 
@@ -107,13 +107,13 @@ def test_a_watch_gets_its_events_while_other_users_keep_the_gateway_connection_f
         for value in (b"n1", b"n2"):
             commit(rig, requests.Do(Transaction(then=(Put(b"/leader", value),))))
             for _ in range(50):
-                if isinstance(answer := await gateway.answer(), requests.Seen):
+                if isinstance(answer := await gateway.answer(), requests.WatchEvents):
                     break
                 read_everything()
                 await asyncio.sleep(RETRY_SECONDS)
-            assert isinstance(answer, requests.Seen) and [event.row and event.row.value for event in answer.events] == [
-                value
-            ]
+            assert isinstance(answer, requests.WatchEvents) and [
+                event.row and event.row.value for event in answer.events
+            ] == [value]
 
     rig.run(test)
 
@@ -127,7 +127,7 @@ def test_a_watch_that_is_not_read_is_cancelled_without_a_gap_and_its_connection_
             revisions.append(commit(rig, put(0, size=59_000)))
             await asyncio.sleep(0)
         received = list[int]()
-        while isinstance(answer := await slow.answer(), requests.Seen):
+        while isinstance(answer := await slow.answer(), requests.WatchEvents):
             received += [event.revision for event in answer.events]
         assert (
             isinstance(answer, requests.WatchEnded)
@@ -142,8 +142,8 @@ def test_a_watch_that_is_not_read_is_cancelled_without_a_gap_and_its_connection_
 
 
 def test_the_gateway_cancels_the_watch_with_the_most_unread_events(tmp_path: Path) -> None:
-    def seen(revision: int, size: int) -> requests.Seen:
-        return requests.Seen((Event(revision, b"/k", KeyValue(bytes(size), revision, revision, 1, 0)),))
+    def seen(revision: int, size: int) -> requests.WatchEvents:
+        return requests.WatchEvents((Event(revision, b"/k", KeyValue(bytes(size), revision, revision, 1, 0)),))
 
     async def test() -> None:
         accepted = asyncio.Queue[Client]()
@@ -169,7 +169,7 @@ def test_the_gateway_cancels_the_watch_with_the_most_unread_events(tmp_path: Pat
                 send(2, seen(40, 1))
                 assert (await anext(other)).answer == seen(40, 1)
                 assert type((await anext(slow)).answer) is requests.WatchEnded
-                assert requests.decode_question(await frames.read(store.reader, 1_000)).request == requests.Unwatch(1)
+                assert requests.decode_request(await frames.read(store.reader, 1_000)).request == requests.Unwatch(1)
             finally:
                 linked.cancel()
                 await asyncio.wait({linked})
@@ -181,13 +181,13 @@ def test_the_gateway_cancels_the_watch_with_the_most_unread_events(tmp_path: Pat
 def test_the_gateway_asks_for_leases_on_a_connection_without_transactions(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    ask, links = StoreLink.ask, dict[type, StoreLink]()
+    ask, links = StoreLink.send_request, dict[type, StoreLink]()
 
     async def record_link(link: StoreLink, request: requests.Request, uid: int | None = None) -> requests.Answered:
         links[type(request)] = link
         return await ask(link, request, uid)
 
-    monkeypatch.setattr(StoreLink, "ask", record_link)
+    monkeypatch.setattr(StoreLink, "send_request", record_link)
     store = Alone()
     store.open()
     with served(store, tmp_path) as client:

@@ -45,11 +45,11 @@ def test_only_the_table_starts_it_and_a_change_counts_at_once(config: Path) -> N
         new.write_text(text)
         os.replace(new, config)
         children = renewal()
-        return None if children is None else {child.name: child.held for child in children}
+        return None if children is None else {child.name: child.settings_snapshot for child in children}
 
     assert rewritten(text.replace("[[nodes]]", "# a remark\n[[nodes]]", 1)) is None
     held = rewritten(text + TABLE)
-    assert held is not None and "console" in held and held["courier"] != former["courier"].held
+    assert held is not None and "console" in held and held["courier"] != former["courier"].settings_snapshot
     assert rewritten(text + TABLE + "wrong = 1\n") is None
     assert "wrong" in config.with_name("log").read_text()
     assert "console" not in (rewritten(text) or {"console": 1})
@@ -59,7 +59,8 @@ def test_a_quorum_disk_does_not_mind(tmp_path: Path) -> None:
     disk = '[[arbiters]]\nname = "d"\nkind = "disk"\noptions = { device = "/dev/null" }\n'
     with_it, without = (Settings.parse(build.settings_toml() + disk + table, "f") for table in (TABLE, ""))
     held = [
-        {child.name: child.held for child in children_of(chosen, tmp_path)}["disk-d"] for chosen in (with_it, without)
+        {child.name: child.settings_snapshot for child in children_of(chosen, tmp_path)}["disk-d"]
+        for chosen in (with_it, without)
     ]
     assert held[0] == held[1]
 

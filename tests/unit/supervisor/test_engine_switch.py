@@ -36,7 +36,7 @@ def test_the_next_engine_is_ready_before_its_time(config: Path) -> None:
     switch = switch_of(config)
     assert not switch.is_due(10), "a word of a former run"
     request_engine(run, EngineRequest("corosync", 100))
-    assert (switch.is_due(50), switch.next_engine, switch.next_at(50)) == (False, "corosync", 100)
+    assert (switch.is_due(50), switch.next_engine, switch.next_poll_at(50)) == (False, "corosync", 100)
     assert "quorate.host.engine.corosync" in switch.standby_program()
     assert switch.is_due(100)
 

@@ -13,7 +13,7 @@ import pytest
 
 from quorate.host.engine.adapters import LinkError
 from quorate.host.engine.adapters.udp import UdpLink
-from quorate.host.listening import METRICS, PAGES, place_of
+from quorate.host.listening import METRICS, PAGES, read_socket_id
 from quorate.host.log import Log
 from quorate.supervisor.listeners import Handed, Listeners
 from tests.ports import free_port
@@ -39,12 +39,12 @@ def listeners(tmp_path: Path) -> Listeners:
 
 def test_a_socket_and_its_name_stay_until_the_address_changes(listeners: Listeners, tmp_path: Path) -> None:
     first, second = {PAGES: ("127.0.0.1", free_port())}, {PAGES: ("127.0.0.1", free_port())}
-    assert place_of(tmp_path) == "" and listeners.keep(first) == {PAGES}
-    name = place_of(tmp_path)
-    assert name and listeners.keep(first) == frozenset() and place_of(tmp_path) == name
-    assert listeners.keep(second) == {PAGES} and place_of(tmp_path) not in ("", name)
+    assert read_socket_id(tmp_path) == "" and listeners.bind_missing(first) == {PAGES}
+    name = read_socket_id(tmp_path)
+    assert name and listeners.bind_missing(first) == frozenset() and read_socket_id(tmp_path) == name
+    assert listeners.bind_missing(second) == {PAGES} and read_socket_id(tmp_path) not in ("", name)
     listeners.keep_only(())
-    assert place_of(tmp_path) == "" and listeners.of(second) == {}
+    assert read_socket_id(tmp_path) == "" and listeners.sockets_for(second) == {}
 
 
 def test_a_port_that_another_program_has_is_told_once_and_taken_when_it_is_free(
@@ -54,8 +54,8 @@ def test_a_port_that_another_program_has_is_told_once_and_taken_when_it_is_free(
         other.bind(("127.0.0.1", 0))
         other.listen()
         wanted = {METRICS: ("127.0.0.1", other.getsockname()[1])}
-        assert listeners.keep(wanted) == listeners.keep(wanted) == frozenset()
-    assert listeners.keep(wanted) == {METRICS}
+        assert listeners.bind_missing(wanted) == listeners.bind_missing(wanted) == frozenset()
+    assert listeners.bind_missing(wanted) == {METRICS}
     log = (tmp_path / "log").read_text()
     assert log.count("Address already in use") == 1 and f"port {wanted[METRICS][1]}" in log
     listeners.keep_only(())
@@ -63,17 +63,17 @@ def test_a_port_that_another_program_has_is_told_once_and_taken_when_it_is_free(
 
 def test_the_next_supervisor_goes_on_with_them(listeners: Listeners, tmp_path: Path) -> None:
     address = ("127.0.0.1", free_port())
-    listeners.keep({PAGES: address})
-    handed = listeners.handed()
-    assert handed == (Handed(name=PAGES, address=address, number=handed[0].number),)
-    name = place_of(tmp_path)
+    listeners.bind_missing({PAGES: address})
+    handed = listeners.sockets_to_hand_over()
+    assert handed == (Handed(name=PAGES, address=address, fd=handed[0].fd),)
+    name = read_socket_id(tmp_path)
     with socket.create_connection(address) as visitor:
         visitor.sendall(b"meanwhile")
-        listeners.of({PAGES: address})[PAGES].setblocking(True)
-        os.set_inheritable(handed[0].number, True)
+        listeners.sockets_for({PAGES: address})[PAGES].setblocking(True)
+        os.set_inheritable(handed[0].fd, True)
         argv = [sys.executable, "-c", NEXT, str(tmp_path), msgspec.json.encode(handed).decode()]
         done = subprocess.run(argv, capture_output=True, text=True, close_fds=False, check=False)
-    assert (done.stdout, done.stderr) == ("frozenset() b'meanwhile'\n", "") and place_of(tmp_path) == name
+    assert (done.stdout, done.stderr) == ("frozenset() b'meanwhile'\n", "") and read_socket_id(tmp_path) == name
     listeners.keep_only(())
 
 

@@ -62,7 +62,7 @@ def said(config: Path) -> str:
 
 
 def test_a_sound_installation_can_take_over(config: Path) -> None:
-    assert trial.examine(config, reloading.FORMAT).node == "n1"
+    assert trial.check_can_take_over(config, reloading.FORMAT).node == "n1"
 
 
 @pytest.mark.parametrize(
@@ -107,22 +107,24 @@ def test_a_node_that_is_too_old_and_one_that_does_not_run(config: Path) -> None:
 
 
 def test_a_newer_state_is_refused_and_an_older_one_is_marked(tmp_path: Path) -> None:
-    state_format.check(tmp_path)
-    state_format.mark(tmp_path)
-    state_format.check(tmp_path)
+    state_format.check_format(tmp_path)
+    state_format.write_format(tmp_path)
+    state_format.check_format(tmp_path)
     assert (tmp_path / "format").read_text() == "2\n"
     for is_bound, written in ((True, "3\n"), (False, "2\n")):
-        state_format.bind(tmp_path, is_bound=is_bound)
-        state_format.mark(tmp_path)
-        state_format.check(tmp_path)
+        state_format.set_bound(tmp_path, is_bound=is_bound)
+        state_format.write_format(tmp_path)
+        state_format.check_format(tmp_path)
         assert (tmp_path / "format").read_text() == written
     (tmp_path / "format").write_text(f"{state_format.FORMAT + 1}\n")
     with pytest.raises(places.PlaceError, match="newer release"):
-        state_format.check(tmp_path)
+        state_format.check_format(tmp_path)
 
 
 def handed(place: Path, lock: int) -> handover.Handover:
-    return handover.Handover(config=str(place / "quorate.toml"), lock=lock, notify="", request="r", children=())
+    return handover.Handover(
+        config=str(place / "quorate.toml"), lock_fd=lock, notify_socket="", request_id="r", children=()
+    )
 
 
 def test_a_supervisor_that_cannot_start_the_next_one_goes_on_as_it_was(tmp_path: Path) -> None:
@@ -190,16 +192,16 @@ class House:
     def run(self, child: Child, program: list[str] | Callable[[], int]) -> None:
         made = subprocess.Popen(program if isinstance(program, list) else ["sleep", "600"])
         self.processes.append(made)
-        child.process = made.pid
+        child.pid = made.pid
 
     def reap(self) -> None:
         """As the supervisor does."""
         ended = {made.pid for made in self.processes if made.poll() is not None}
         for child in list(self.children.values()):
-            if child.process in ended:
-                child.process = 0
-                if child.is_renewed:
-                    child.is_renewed = False
+            if child.pid in ended:
+                child.pid = 0
+                if child.is_restart_requested:
+                    child.is_restart_requested = False
                     self.run(child, child.program)
 
     def close(self) -> None:
@@ -211,7 +213,7 @@ class House:
 def test_an_engine_that_does_not_start_leaves_the_former_one_alone(tmp_path: Path) -> None:
     house = House(tmp_path, ["false"])
     try:
-        former = house.children["engine"].process
+        former = house.children["engine"].pid
 
         def is_past() -> bool:
             house.reap()
@@ -220,7 +222,7 @@ def test_an_engine_that_does_not_start_leaves_the_former_one_alone(tmp_path: Pat
 
         until(is_past)
         assert house.replacement.problems == ["the new engine process does not start, and the former one goes on"]
-        assert house.children["engine"].process == former and "next engine" not in house.children
+        assert house.children["engine"].pid == former and "next engine" not in house.children
         os.kill(former, 0)
     finally:
         house.close()
@@ -231,24 +233,22 @@ def test_an_engine_ends_only_when_the_next_one_is_ready(tmp_path: Path) -> None:
     program += "if '--wait' in sys.argv: spare.wait_for_go()\ntime.sleep(600)"
     house = House(tmp_path, [sys.executable, "-c", program])
     try:
-        former = house.children["engine"].process
+        former = house.children["engine"].pid
 
         def is_replaced() -> bool:
             house.reap()
             following = house.children.get("next engine")
-            if house.children["engine"].process == 0:
-                assert (
-                    following is not None and Path(f"/proc/{following.process}/comm").read_text() == "quorate-ready\n"
-                )
+            if house.children["engine"].pid == 0:
+                assert following is not None and Path(f"/proc/{following.pid}/comm").read_text() == "quorate-ready\n"
                 assert house.replacement.is_between_engines
             house.replacement.advance(clock.now())
-            return house.children["engine"].process not in (0, former)
+            return house.children["engine"].pid not in (0, former)
 
         until(is_replaced, pause=0.002)
         engine = house.children["engine"]
         assert isinstance(engine.program, list) and "--wait" not in engine.program
         assert not house.replacement.is_between_engines and house.replacement.problems == []
-        until(lambda: Path(f"/proc/{engine.process}/comm").read_text() != "quorate-ready\n")
+        until(lambda: Path(f"/proc/{engine.pid}/comm").read_text() != "quorate-ready\n")
         assert house.processes[0].wait(PATIENCE_SECONDS) == -signal.SIGTERM
     finally:
         house.close()

@@ -169,7 +169,7 @@ def alive(process: int) -> bool:
 
 
 def test_a_killed_manager_is_back_at_once_and_nothing_else_is_touched(house: House) -> None:
-    assert supervisor._PAUSES_NS[0] == 0
+    assert supervisor._RESTART_DELAYS_NS[0] == 0
     house.start("returns once")  # any later pause is an hour
     house.all_started()
     os.kill(house.pid("manager started"), signal.SIGKILL)

@@ -75,8 +75,8 @@ def test_what_serves_remote_nodes_is_loaded_where_there_are_some(tmp_path: Path)
     chosen = Settings.parse(f'state_dir = "{tmp_path}"\n{SETTINGS}', "test")
     (tmp_path / "cib").mkdir()
     (tmp_path / "cib" / "cib-1.xml").write_bytes(CIB)
-    assert "quorate.host.remote.calls" not in preloading.shared_by(chosen)
+    assert "quorate.host.remote.calls" not in preloading.shared_modules(chosen)
     (tmp_path / "cib" / "journal-1").write_bytes(
         b'<primitive id="far" class="ocf" provider="pacemaker" type="remote"/>'
     )
-    assert "quorate.host.remote.calls" in preloading.shared_by(chosen)
+    assert "quorate.host.remote.calls" in preloading.shared_modules(chosen)

@@ -38,7 +38,7 @@ class Shell:
             stdin=stdin,
             cwd=str(self.path.parent),
         )
-        call.wall = lambda: 1_800_000_000.0
+        call.wall_clock = lambda: 1_800_000_000.0
         return pacemaker_commands.execute(call), out.getvalue(), err.getvalue()
 
     def ok(self, name: str, *args: str, stdin: bytes = b"") -> str:

@@ -110,7 +110,7 @@ class FakeManager:
 
     def _status(self, request: protocol.StatusQuery) -> protocol.StatusReply:
         facts = tuple(
-            protocol.NodeFacts(
+            protocol.NodeInfo(
                 id=number,
                 name=f"node{number}",
                 in_view=True,

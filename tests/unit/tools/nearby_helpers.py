@@ -14,6 +14,6 @@ NOW = 1_700_000_000
 def places(text: bytes, name: str, *, narrowed: bool) -> list[resources.Location]:
     root = etree.fromstring(text)
     if narrowed:
-        resource_request.narrow(root, name)
+        resource_request.narrow_cib(root, name)
     ws = unpack(root, NOW)
     return resources.locations(resources.require(ws, name, anonymous=True), name)

@@ -21,9 +21,9 @@ from quorate.tools.invocation import COMMANDS
 from quorate.tools.shell import levels
 from quorate.tools.shell.agents import AgentRegistry
 from quorate.tools.shell.language.parse import keyword_of, parse
-from quorate.tools.shell.language.sets import Context
+from quorate.tools.shell.language.sets import ParseContext
 from quorate.tools.shell.main import parse_command_line
-from quorate.tools.shell.navigator import BUILTIN
+from quorate.tools.shell.navigator import BUILTIN_COMMANDS
 from tests import REPO_ROOT
 
 SOURCE = REPO_ROOT / "src" / "quorate"
@@ -68,7 +68,7 @@ NAMED = {
     "quorate init": "answers with an example",
     "quorate init --engine corosync": "answers with an example",
 }
-CONTEXT = Context(find=lambda name: None, agent=AgentRegistry({}).resolve)
+CONTEXT = ParseContext(find_element=lambda name: None, resolve_agent=AgentRegistry({}).resolve)
 
 
 class Printed(msgspec.Struct, frozen=True):
@@ -174,26 +174,26 @@ def _parse_click(command: click.Command, words: list[str]) -> None:
 
 
 def _parse_crm(arguments: list[str]) -> None:
-    words = parse_command_line(arguments).words
-    level = levels.level(levels.ROOT)
+    words = parse_command_line(arguments).command_args
+    level = levels.load_level(levels.ROOT)
     while words:
         word = words.pop(0)
         if word == "...":
             return
         command = level.find(word)
         if command is not None:
-            if word in command.older:
+            if word in command.deprecated_names:
                 raise ValueError(f"{word} is an old word")
             if level.name == "configure" and word in ("commit", "refresh", "diff"):
                 raise ValueError(f"nothing is staged when `crm configure {word}` begins")
             if level.name == "configure" and keyword_of(word) is not None:
                 parse([word, *words], CONTEXT, nodes=["n1"])
             return
-        if word in BUILTIN:
+        if word in BUILTIN_COMMANDS:
             return
         if word not in (levels.top_levels() if level.name == levels.ROOT else level.sublevels):
             raise ValueError(f"there is no {word}")
-        level = levels.level(word)
+        level = levels.load_level(word)
 
 
 def documented(page: Path) -> Iterator[Printed]:

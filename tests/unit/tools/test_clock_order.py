@@ -15,7 +15,7 @@ from quorate.host.secrets import SecretStore
 from quorate.model.messages import peer_requests as courier
 from quorate.model.secrets import Secret
 from quorate.model.state import fencings
-from quorate.model.state.console import Closed, Token, book_of
+from quorate.model.state.console import SessionRevocation, Token, build_registry
 from quorate.model.state.drills import DrillRecord, ServiceCheck
 from quorate.tools import peer_requests
 from quorate.tools.pacemaker_commands import cibsecret
@@ -34,7 +34,7 @@ def nodes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Nodes:
 
 
 def values(nodes: Nodes) -> list[str | None]:
-    return [secret.value for store in nodes.stores.values() for secret in store.all()]
+    return [secret.value for store in nodes.stores.values() for secret in store.all_secrets()]
 
 
 @pytest.mark.parametrize(
@@ -53,8 +53,8 @@ def test_a_node_that_returns_does_not_bring_the_old_value_back(nodes: Nodes) -> 
         store.merge([OLD])
     nodes.down.add("n3")
     assert nodes.run("set", "f", "passwd", "new")[0] == 0
-    nodes.stores["n1"].merge(nodes.stores["n3"].all())
-    nodes.stores["n3"].merge(nodes.stores["n1"].all())
+    nodes.stores["n1"].merge(nodes.stores["n3"].all_secrets())
+    nodes.stores["n3"].merge(nodes.stores["n1"].all_secrets())
     assert values(nodes) == ["new"] * 3
 
 
@@ -84,24 +84,26 @@ def test_a_change_that_is_overtaken_fails(nodes: Nodes, monkeypatch: pytest.Monk
 
 
 def test_a_token_from_the_future_is_revoked(nodes: Nodes) -> None:
-    token = Token(name="ci", user="root", scope="read", sha256="0" * 64, created_at=1, ends_at=2**40)
+    token = Token(name="ci", user="root", scope="read", sha256="0" * 64, created_at=1, expires_at=2**40)
     for store in nodes.stores.values():
-        store.merge([token.secret(FUTURE_NS)])
+        store.merge([token.to_secret(FUTURE_NS)])
     CliRunner().invoke(token_command.token, ["revoke", "ci"], catch_exceptions=False)
     assert values(nodes) == [None] * 3
 
 
 def test_closing_follows_a_closing_from_the_future(nodes: Nodes) -> None:
-    nodes.stores["n2"].merge([Closed(user="anna", at=FUTURE_NS // 10**9).secret(FUTURE_NS)])
+    nodes.stores["n2"].merge([SessionRevocation(user="anna", at=FUTURE_NS // 10**9).to_secret(FUTURE_NS)])
     CliRunner().invoke(access.console, ["close", "anna"], catch_exceptions=False)
-    assert [book_of(store.all()).closed for store in nodes.stores.values()] == [{"anna": FUTURE_NS // 10**9 + 1}] * 3
+    assert [build_registry(store.all_secrets()).revocations for store in nodes.stores.values()] == [
+        {"anna": FUTURE_NS // 10**9 + 1}
+    ] * 3
 
 
 def test_overwriting_follows_what_is_stored(tmp_path: Path) -> None:
     store = SecretStore(tmp_path / "secrets")
     store.merge([OLD])
     (stored,) = store.overwrite([Secret(resource="f", parameter="passwd", value="new", changed_at=1)])
-    assert store.all() == [stored] and stored.value == "new" and stored.changed_at > FUTURE_NS
+    assert store.all_secrets() == [stored] and stored.value == "new" and stored.changed_at > FUTURE_NS
 
 
 def test_the_check_that_comes_later_counts() -> None:
@@ -114,5 +116,5 @@ def test_the_fencing_that_comes_later_counts(tmp_path: Path, first: str, second:
     record = FencingRecord(tmp_path)
     for code, wall in ((first, 2000), (second, 1000)):
         record.on_report(code, {"target": "n2", "action": "off", "device": "bmc"}, wall)
-    tried = (fencings.parse((tmp_path / fencings.NAME).read_bytes()) or {})["n2"]
-    assert (tried.failed_at > tried.worked_at) == (second == "fencing-failed")
+    tried = (fencings.parse((tmp_path / fencings.FILE_NAME).read_bytes()) or {})["n2"]
+    assert (tried.failed_at > tried.succeeded_at) == (second == "fencing-failed")

@@ -20,11 +20,11 @@ from quorate.tools import overview, pacemaker_commands
 from quorate.tools.doctor.text import COLOURS as DOCTOR
 from quorate.tools.invocation import capturing_invocation
 from quorate.tools.monitor import options
-from quorate.tools.monitor.options import ShownParts
+from quorate.tools.monitor.options import DisplayOptions
 from quorate.tools.monitor.screen import truncate_to_screen
 from quorate.tools.pacemaker_commands import crm_mon
 from quorate.tools.pacemaker_commands.crm_mon import _COLOUR_RULES
-from quorate.tools.terminal import ALARM, BOLD, GREEN, RED, YELLOW, paint
+from quorate.tools.terminal import ALARM, BOLD, GREEN, RED, YELLOW, colourize
 from tests.waiting import PATIENCE_SECONDS, until
 
 from .fake_manager import FakeManager
@@ -34,7 +34,7 @@ STYLE = re.compile(r"\033\[([\d;]*)m(.*?)\033\[0m")
 
 def styled(line: str, rules: object = _COLOUR_RULES) -> tuple[str, str] | None:
     """What is painted, and how."""
-    painted = paint(line, rules)  # type: ignore[arg-type]
+    painted = colourize(line, rules)  # type: ignore[arg-type]
     assert re.sub(r"\033\[[\d;]*m", "", painted) == line
     found = STYLE.search(painted)
     return (found[2], found[1]) if found else None
@@ -151,7 +151,7 @@ def test_crm_can_be_told_to_be_plain(tmp_path: Path) -> None:
 
 def test_each_key_switches_its_part_and_back() -> None:
     for key in options.KEYS:
-        shown = ShownParts()
+        shown = DisplayOptions()
         first = key.is_on(shown), set(shown.sections), shown.fence_level
         assert options.on_key(shown, key.letter)
         assert (key.is_on(shown), set(shown.sections), shown.fence_level) != first
@@ -159,15 +159,15 @@ def test_each_key_switches_its_part_and_back() -> None:
             options.on_key(shown, key.letter)
         if key.letter not in "tm":  # these bring sections that stay
             assert (key.is_on(shown), shown.sections) == first[:2]
-    assert not options.on_key(ShownParts(), "x")
+    assert not options.on_key(DisplayOptions(), "x")
 
 
 def test_times_come_with_the_operations_and_go_with_them() -> None:
-    shown = ShownParts()
+    shown = DisplayOptions()
     options.on_key(shown, "t")
-    assert shown.timing and shown.has("operations")
+    assert shown.timing and shown.has_section("operations")
     options.on_key(shown, "o")
-    assert not shown.timing and not shown.has("operations")
+    assert not shown.timing and not shown.has_section("operations")
 
 
 def test_what_has_no_room_is_counted() -> None:
@@ -263,5 +263,5 @@ def test_without_its_terminal_the_live_display_ends(tmp_path: Path) -> None:
 
 
 def test_every_key_has_a_text() -> None:
-    page = options.help_page(ShownParts(), crm_mon._KEY_TEXTS)
+    page = options.format_help_page(DisplayOptions(), crm_mon._KEY_TEXTS)
     assert len(re.findall(r"^[ *\d] \w: \t\w", page, re.MULTILINE)) == len(options.KEYS)

@@ -98,7 +98,7 @@ def test_a_validation_does_not_run_the_agent_of_a_user(ocf_environ: dict[str, st
         action="validate", standard="ocf", provider="vendor", agent="App", resource=None, parameters={}
     )
     with pytest.raises(CommandFailed, match=f"belongs to the user {USER}"):
-        agent_actions.run(call, ocf_environ, timeout_s=60)
+        agent_actions.run_agent(call, ocf_environ, timeout_s=60)
     assert not (tmp_path / "ran").exists()
     os.chown(tmp_path / "resource.d/vendor/App", 0, 0)
-    assert agent_actions.run(call, ocf_environ, timeout_s=60).code == 0 and (tmp_path / "ran").exists()
+    assert agent_actions.run_agent(call, ocf_environ, timeout_s=60).code == 0 and (tmp_path / "ran").exists()

@@ -11,7 +11,7 @@ from quorate.cli.status import status as status_command
 from quorate.model.cib import Cib
 from quorate.model.zones import UTC, LocalTime
 from quorate.tools.monitor.headlines import headlines
-from quorate.tools.monitor.status import build
+from quorate.tools.monitor.status import build_status
 from quorate.tools.monitor.text import format_simple_status
 from tests.unit.core.doctor.states import AT, NOW
 from tests.unit.core.doctor.verdict_helpers import MATRIX
@@ -75,7 +75,7 @@ def test_monitoring_is_warned_of_what_is_down_and_not_of_a_node_in_standby() -> 
         ("a service has failed on every node", "CLUSTER WARN: app is down"),
     ):
         state, more, _ = MATRIX[name]
-        status = build(state.cib.root, LocalTime(NOW, UTC), reply=state.reply(**more))
+        status = build_status(state.cib.root, LocalTime(NOW, UTC), reply=state.reply(**more))
         assert status.headlines and format_simple_status(status).startswith(line)
 
 
@@ -91,7 +91,7 @@ def test_both_commands_begin_with_it(tmp_path: Path) -> None:
 
 def test_what_is_waited_for_stands_above_what_the_next_loss_would_cost() -> None:
     state, more, _ = MATRIX["a node is lost with its services"]
-    first, second = build(state.cib.root, LocalTime(NOW, UTC), reply=state.reply(**more)).first_lines
+    first, second = build_status(state.cib.root, LocalTime(NOW, UTC), reply=state.reply(**more)).top_lines
     assert first.startswith("n2 was lost and is not fenced") and second.startswith(
         "n2 is away. If one more node is lost"
     )

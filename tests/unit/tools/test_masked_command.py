@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.tools.masks import CHARACTERS_MAX, mask_command_line
+from quorate.tools.masks import COMMAND_LINE_CHARACTERS_MAX, mask_command_line
 
 
 @pytest.mark.parametrize(
@@ -35,4 +35,4 @@ def test_it_says_what_was_done_and_no_secret(words: str, kept: str | None) -> No
 
 
 def test_a_long_command_line_is_cut() -> None:
-    assert len(mask_command_line("crm", ["x" * 10_000])) == CHARACTERS_MAX
+    assert len(mask_command_line("crm", ["x" * 10_000])) == COMMAND_LINE_CHARACTERS_MAX

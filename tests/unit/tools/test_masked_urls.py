@@ -15,7 +15,7 @@ from quorate.tools.apply.settings import next_settings
 from quorate.tools.failure import CommandFailed
 from quorate.tools.history import reader
 from quorate.tools.history.incidents import entries as incident_entries
-from quorate.tools.masks import Masks, mask_command_line
+from quorate.tools.masks import SecretMasker, mask_command_line
 
 
 @pytest.mark.parametrize(
@@ -40,9 +40,9 @@ from quorate.tools.masks import Masks, mask_command_line
 )
 def test_a_secret_in_a_url_is_masked(form: str, secret: str) -> None:
     url, shown = form.format(secret), form.format("******")
-    assert Masks().text(f'to "{url}" now') == f'to "{shown}" now'
-    assert Masks().text(shown) == shown
-    assert shown.replace("&", "&amp;").encode() in Masks().xml(
+    assert SecretMasker().mask_text(f'to "{url}" now') == f'to "{shown}" now'
+    assert SecretMasker().mask_text(shown) == shown
+    assert shown.replace("&", "&amp;").encode() in SecretMasker().mask_xml(
         f'<recipient value="{url.replace("&", "&amp;")}"/>'.encode()
     )
     assert secret not in mask_command_line("crm", ["configure", "alert", "a", "/bin/true", "to", url])
@@ -52,7 +52,7 @@ def test_a_secret_in_a_url_is_masked(form: str, secret: str) -> None:
     "text", ["https://example.org:8443/a?to=anna@example.org", "ssh://anna@[::1]:22/", "lrm://", "anna@example.org"]
 )
 def test_a_url_without_a_secret_stays(text: str) -> None:
-    assert Masks().text(text) == text
+    assert SecretMasker().mask_text(text) == text
 
 
 def test_the_history_masks_a_command_that_an_earlier_release_recorded() -> None:
@@ -88,7 +88,7 @@ def test_a_recorded_command_has_no_part_of_a_password_with_an_equals_sign(passwo
 def test_the_log_has_no_password_of_a_url(tmp_path: Path) -> None:
     log = Log("n1", "manager", str(tmp_path / "log"))
     log.write("error", "cannot-start", {"error": "https://anna:tiger@example.org/ does not answer"})
-    log.use(2)
+    log.set_descriptor(2)
     assert "https://anna:******@example.org/ does not answer" in (tmp_path / "log").read_text()
 
 

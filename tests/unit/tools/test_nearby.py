@@ -52,7 +52,7 @@ def test_a_narrowed_cib_gives_the_same_places(name: str) -> None:
 
 def test_the_others_are_left_out() -> None:
     root = etree.fromstring(CIB)
-    assert resource_request.narrow(root, "single")
+    assert resource_request.narrow_cib(root, "single")
     assert [str(top.get("id")) for top in root.iterfind("configuration/resources/*")] == ["single", "far"]
     assert {str(entry.get("id")) for entry in root.iter("lrm_resource")} == {"single", "far"}
 
@@ -60,5 +60,5 @@ def test_the_others_are_left_out() -> None:
 @pytest.mark.parametrize("name", ["nosuch", "borrows"])
 def test_the_whole_stays_where_something_else_may_bear_on_it(name: str) -> None:
     root = etree.fromstring(CIB)
-    assert not resource_request.narrow(root, name)
+    assert not resource_request.narrow_cib(root, name)
     assert etree.tostring(root) == etree.tostring(etree.fromstring(CIB))

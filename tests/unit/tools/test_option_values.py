@@ -9,7 +9,7 @@ import pytest
 from quorate.model.cib import Cib, options_at
 from quorate.tools.invocation import capturing_invocation
 from quorate.tools.pacemaker_commands import execute
-from quorate.tools.pacemaker_commands.crm_verify import findings
+from quorate.tools.pacemaker_commands.crm_verify import verify_cib
 
 from .bad_input_helpers import A, a_with, option, two_nodes, verify
 from .fake_manager import FakeManager
@@ -114,7 +114,7 @@ def test_a_misspelt_meta_attribute_is_set_and_told(path: Path) -> None:
         "crm_resource", "-r", "a", "--meta", "-p", "is-managed", "-v", "ture", environ=environ
     )
     assert execute(call) == 0 and told in err.getvalue()
-    assert told in findings(path.read_bytes(), 0)[1]
+    assert told in verify_cib(path.read_bytes(), 0)[1]
     call, out, err = capturing_invocation(
         "crm", "configure", "clone", "c", "a", "meta", "interleave=yse", environ=environ
     )

@@ -26,7 +26,7 @@ TABLE = OptionTable(
 def test_short_options_cluster_and_carry_their_value() -> None:
     parsed = TABLE.parse(["-Ql", "-oresources", "-o", "nodes"])
     assert "query" in parsed and "local" in parsed
-    assert parsed.all("scope") == ["resources", "nodes"]
+    assert parsed.get_all("scope") == ["resources", "nodes"]
     assert parsed.get("scope") == "nodes"
 
 
@@ -50,7 +50,7 @@ def test_a_required_value_may_begin_with_a_dash() -> None:
 def test_an_optional_value_does_not_swallow_options(args: list[str], value: str, words: list[str]) -> None:
     parsed = TABLE.parse(args)
     assert parsed.get("level") == value
-    assert parsed.words == words
+    assert parsed.positionals == words
 
 
 def test_long_options_may_be_abbreviated_while_unambiguous() -> None:
@@ -69,11 +69,11 @@ def test_mistakes_are_usage_errors(args: list[str]) -> None:
 
 def test_words_after_two_dashes_are_no_options() -> None:
     parsed = TABLE.parse(["-Q", "--", "-l"])
-    assert parsed.words == ["-l"] and "local" not in parsed
+    assert parsed.positionals == ["-l"] and "local" not in parsed
 
 
 def test_help_shows_what_is_not_hidden() -> None:
-    text = TABLE.help()
+    text = TABLE.format_help()
     assert "--query" in text and "old-name" not in text and "-o, --scope=NAME" in text
 
 

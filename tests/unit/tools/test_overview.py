@@ -39,9 +39,9 @@ def test_status_and_links_show_what_the_manager_says(tmp_path: Path) -> None:
 
 def test_the_status_names_services_that_are_only_polled() -> None:
     assert "Polled" not in overview.format_status(protocol.StatusReply(serial=1))
-    assert "Polled:   d0, d1;" in overview.format_status(protocol.StatusReply(serial=1, polled=("d0", "d1")))
+    assert "Polled:   d0, d1;" in overview.format_status(protocol.StatusReply(serial=1, polled_services=("d0", "d1")))
     assert "d9 and 2 more;" in overview.format_status(
-        protocol.StatusReply(serial=1, polled=tuple(f"d{number}" for number in range(12)))
+        protocol.StatusReply(serial=1, polled_services=tuple(f"d{number}" for number in range(12)))
     )
 
 

@@ -15,7 +15,7 @@ from quorate.tools.shell import levels
 from tests import REPO_ROOT
 
 SHARE = REPO_ROOT / "share"
-FILES = man_pages.files()
+FILES = man_pages.generate_files()
 
 
 def test_every_command_has_a_page_and_completions() -> None:
@@ -60,7 +60,7 @@ def test_the_shell_has_every_level_and_command_and_quorate_every_subcommand() ->
         FILES["fish/vendor_completions.d/crm.fish"],
     ]
     for name in levels.top_levels():
-        for command in levels.level(name).commands:
+        for command in levels.load_level(name).commands:
             if not command.hidden:
                 assert all(command.name in text and name in text for text in texts), (name, command.name)
     for name in SUBCOMMANDS:

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 import pytest
 
 from quorate.model.messages import peer_requests as courier
-from quorate.model.messages.peer_requests import NodeAnswer, PeerAnswers, refusal
+from quorate.model.messages.peer_requests import NodeAnswer, PeerAnswers, refusal_answer
 from quorate.model.secrets import Secret
 from quorate.tools import peer_requests
 from quorate.tools.failure import CommandFailed, Exit
@@ -28,7 +28,9 @@ def test_a_node_whose_answer_was_lost_is_asked_again_for_the_same() -> None:
 
     def ask(_: object, work: courier.Work, nodes: tuple[str, ...] | None) -> PeerAnswers:
         asked.append((work, nodes))
-        return PeerAnswers(answers={"n1": KEPT, "n2": refusal(courier.WENT_AWAY)} if nodes is None else {"n2": KEPT})
+        return PeerAnswers(
+            answers={"n1": KEPT, "n2": refusal_answer(courier.WENT_AWAY)} if nodes is None else {"n2": KEPT}
+        )
 
     assert peer_requests.ask_until_answered({}, WORK, None, ask).answers == {"n1": KEPT, "n2": KEPT}
     assert asked == [(courier.KeepSecrets(secrets=(SECRET,)), None), (courier.KeepSecrets(secrets=(SECRET,)), ("n2",))]
@@ -48,7 +50,7 @@ def test_the_answer_of_this_node_can_be_lost_too() -> None:
     assert peer_requests.ask_until_answered({}, WORK, None, ask).answers == {"n1": KEPT}
 
 
-@pytest.mark.parametrize("reason", [refusal(courier.NOT_UP), NodeAnswer(problem="the disk is full")])
+@pytest.mark.parametrize("reason", [refusal_answer(courier.NOT_UP), NodeAnswer(problem="the disk is full")])
 def test_what_will_not_change_is_told_at_once(reason: NodeAnswer) -> None:
     asked = []
 

@@ -90,7 +90,9 @@ def test_the_banner_says_whether_a_promise_replaces_fencing() -> None:
             serial=1, request="r", kind="modify", section="crm_config", xml=xml + b"</crm_config>", allow_create=True
         )
         assert node.ask(change).rc == 0
-        return {said.code for said in node.ask(StatusQuery(serial=2)).sentences if said.code.endswith("fencing-off")}
+        return {
+            said.code for said in node.ask(StatusQuery(serial=2)).banner_messages if said.code.endswith("fencing-off")
+        }
 
     assert banners() == {"manager.fencing-off"}
     assert banners(watchdog_ms=15_000) == {"promise.fencing-off"}

@@ -22,7 +22,7 @@ from quorate.tools.failure import CommandFailed
     ],
 )
 def test_the_tool_server_gives_them_a_process(args: list[str], is_long: bool) -> None:
-    assert pacemaker_commands.is_long("cibadmin", args) is is_long
+    assert pacemaker_commands.is_cpu_heavy("cibadmin", args) is is_long
 
 
 def test_a_search_ends_with_its_time() -> None:

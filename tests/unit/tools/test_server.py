@@ -18,7 +18,7 @@ from quorate.model.messages import protocol
 from quorate.tools import pacemaker_commands
 from quorate.tools import server as module
 from quorate.tools.invocation import COMMANDS, Invocation
-from quorate.tools.server import CallerGone, ClientCall, Server, parse_call
+from quorate.tools.server import CallerDisconnected, ClientCall, Server, parse_call
 from quorate.tools.workers import WorkerPool
 from tests import REPO_ROOT
 from tests.waiting import PATIENCE_SECONDS
@@ -43,7 +43,7 @@ def echo(call: Invocation) -> int:
         call.print(repr((call.name, call.args, sorted(call.environ.items()), call.cwd, call.out_is_tty)))
         return 0
     call.print(" ".join([call.name, *call.args]))
-    call.error(call.cwd)
+    call.print_error(call.cwd)
     if "-p" in call.args:
         call.out.write(call.read_input().decode())
     if "--big" in call.args:
@@ -54,7 +54,7 @@ def echo(call: Invocation) -> int:
 
 @pytest.fixture
 def server(tmp_path: Path) -> Iterator[Server]:
-    instance = Server(str(tmp_path), echo, lambda call: "--local" in call.args, allowed=lambda uid: True)
+    instance = Server(str(tmp_path), echo, lambda call: "--local" in call.args, is_allowed=lambda uid: True)
     instance.listen()
     thread = threading.Thread(target=instance.serve, daemon=True)
     thread.start()
@@ -216,7 +216,7 @@ def test_after_an_upgrade_callers_run_the_new_version(
     monkeypatch.setenv("QUORATE_PYTHON", str(python))
     file = tmp_path / "server.py"
     file.touch()
-    monkeypatch.setattr(module, "_ANY_FILE", str(file))
+    monkeypatch.setattr(module, "_FINGERPRINT_FILE", str(file))
     monkeypatch.setattr(module, "_LOADED_VERSION", module.installed_version())
     assert run(server, "-n").stdout == b"crm_node -n\n"
     (tmp_path / "new").touch()
@@ -238,7 +238,7 @@ def test_who_has_called_before_the_server_ends_gets_an_answer(tmp_path: Path) ->
         assert goes_on.wait(PATIENCE_SECONDS)
         return echo(call)
 
-    instance = Server(str(tmp_path), slow, lambda call: False, allowed=lambda uid: True)
+    instance = Server(str(tmp_path), slow, lambda call: False, is_allowed=lambda uid: True)
     instance.listen()
     serving = threading.Thread(target=instance.serve, daemon=True)
     serving.start()
@@ -286,7 +286,7 @@ def test_garbage_ends_the_connection_and_nothing_else(server: Server) -> None:
     "body", [b"", b"x", b"1\0a", b"0\x000\0/\x00000", b"1\0a\x005\0k=v\0/\x00000", b"-1\x000\0/\x00000"]
 )
 def test_malformed_calls_are_refused(body: bytes) -> None:
-    with pytest.raises(CallerGone):
+    with pytest.raises(CallerDisconnected):
         parse_call(body)
 
 
@@ -315,7 +315,7 @@ def test_without_a_server_the_whole_program_runs(tmp_path: Path) -> None:
 
 
 def test_only_trusted_users_are_served(tmp_path: Path) -> None:
-    instance = Server(str(tmp_path), echo, lambda call: False, allowed=lambda uid: False)
+    instance = Server(str(tmp_path), echo, lambda call: False, is_allowed=lambda uid: False)
     instance.listen()
     threading.Thread(target=instance.serve, daemon=True).start()
     with socket.socket(socket.AF_UNIX) as client:
@@ -349,12 +349,12 @@ def test_every_command_has_its_link() -> None:
     ],
 )
 def test_what_owns_the_screen_runs_at_the_caller(name: str, args: list[str], local: bool) -> None:
-    assert pacemaker_commands.is_local(name, args, True) is local
+    assert pacemaker_commands.needs_caller_process(name, args, True) is local
 
 
 def test_the_real_commands_through_the_server(tmp_path: Path) -> None:
     with FakeManager(str(tmp_path)):
-        instance = Server(str(tmp_path), pacemaker_commands.execute, lambda call: False, allowed=lambda uid: True)
+        instance = Server(str(tmp_path), pacemaker_commands.execute, lambda call: False, is_allowed=lambda uid: True)
         instance.listen()
         threading.Thread(target=instance.serve, daemon=True).start()
         assert run(instance, "-n").stdout == b"node1\n"
@@ -386,7 +386,7 @@ def test_the_real_commands_through_the_server(tmp_path: Path) -> None:
 
 def test_words_that_are_not_utf_8(tmp_path: Path) -> None:
     with FakeManager(str(tmp_path)) as manager:
-        instance = Server(str(tmp_path), pacemaker_commands.execute, lambda call: False, allowed=lambda uid: True)
+        instance = Server(str(tmp_path), pacemaker_commands.execute, lambda call: False, is_allowed=lambda uid: True)
         instance.listen()
         threading.Thread(target=instance.serve, daemon=True).start()
         name = os.fsdecode(b"a b\xff.xml")
@@ -428,9 +428,13 @@ def server_with_aside(tmp_path: Path) -> Iterator[Server]:
         return 3
 
     instance = Server(
-        str(tmp_path), run_call, lambda call: False, allowed=lambda uid: True, long=lambda call: "--long" in call.args
+        str(tmp_path),
+        run_call,
+        lambda call: False,
+        is_allowed=lambda uid: True,
+        needs_worker=lambda call: "--long" in call.args,
     )
-    instance.use_pool(WorkerPool.start(instance.answer_in_worker))
+    instance.use_pool(WorkerPool.start(instance.run_call_in_worker))
     instance.listen()
     thread = threading.Thread(target=instance.serve, daemon=True)
     thread.start()

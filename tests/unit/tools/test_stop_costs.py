@@ -12,7 +12,7 @@ import pytest
 
 from quorate.cli.stop import stop
 from quorate.model.messages import protocol
-from quorate.model.store.won import Won
+from quorate.model.store.won import WonKeysReport
 from quorate.tools import pacemaker_commands
 from quorate.tools.invocation import capturing_invocation
 from tests.unit.core.doctor.clusters import SETTINGS
@@ -25,7 +25,7 @@ class Manager(FakeManager):
     """Its nodes leave when they are asked to, are seen to be gone, and come back."""
 
     arbiters: tuple[protocol.ArbiterState, ...] = ()
-    won: tuple[tuple[str, Won], ...] = ()
+    won: tuple[tuple[str, WonKeysReport], ...] = ()
 
     def _answer(self, request: protocol.Request) -> protocol.Answer:
         answer = super()._answer(request)
@@ -108,7 +108,7 @@ def test_quorate_stop_says_it_too(manager: Manager, capsys: pytest.CaptureFixtur
 def test_a_primary_by_the_store_is_a_cost_and_a_claim_is_none(
     manager: Manager, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    manager.won = (("node1", Won(claims=1)), ("node2", Won(keys=1)))
+    manager.won = (("node1", WonKeysReport(claims=1)), ("node2", WonKeysReport(keys=1)))
     assert stop.callback is not None
     assert stop.callback(config=None, node="node2", timeout_s=9, force=False) == 107
     assert "patronictl switchover" in capsys.readouterr().err

@@ -15,14 +15,14 @@ import msgspec
 import pytest
 from lxml import etree
 
-from quorate.cli.arbiters import describe
-from quorate.cli.wrapper import carry_out
-from quorate.model.escaping import UNSEEN, escape_for_terminal, escape_lines, escape_xml, one_line
+from quorate.cli.arbiters import format_status
+from quorate.cli.wrapper import run_and_exit
+from quorate.model.escaping import UNSAFE_CHARACTERS, escape_for_terminal, escape_lines, escape_one_line, escape_xml
 from quorate.model.messages import protocol
 from quorate.model.words.reports import format_report
 from quorate.tools import pacemaker_commands
 from quorate.tools.history import text as history_text
-from quorate.tools.history.reader import Entry
+from quorate.tools.history.reader import HistoryEntry
 from quorate.tools.invocation import Terminal, capturing_invocation
 from tests.unit.tools.monitor.monitor_helpers import history, lrm, state, two_nodes
 
@@ -113,7 +113,9 @@ def shown(file: Path, command: str, *, at_a_terminal: bool = False) -> tuple[str
 
 
 def forges(text: str) -> bool:
-    return bool(UNSEEN.search(text)) or any(line.startswith((FORGED, "primitive db")) for line in text.splitlines())
+    return bool(UNSAFE_CHARACTERS.search(text)) or any(
+        line.startswith((FORGED, "primitive db")) for line in text.splitlines()
+    )
 
 
 def without_documents(text: str) -> str:
@@ -138,7 +140,7 @@ def test_the_text_itself_is_still_there(file: Path) -> None:
 )
 def test_a_terminal_gets_a_document_that_says_the_same(file: Path, command: str) -> None:
     plain, there = shown(file, command)[0], shown(file, command, at_a_terminal=True)[0]
-    assert UNSEEN.search(plain) and not UNSEEN.search(there)
+    assert UNSAFE_CHARACTERS.search(plain) and not UNSAFE_CHARACTERS.search(there)
     if plain.startswith("<"):
         parsed = [etree.canonicalize(text.partition("?>")[2] or text) for text in (plain, there)]
         assert parsed[0] == parsed[1]
@@ -156,7 +158,7 @@ def test_a_terminal_gets_a_document_that_says_the_same(file: Path, command: str)
 )
 def test_scripts_get_a_value_as_it_is(file: Path, command: str) -> None:
     assert shown(file, command)[0] == f"{HOSTILE}\n"
-    assert shown(file, command, at_a_terminal=True)[0] == f"{one_line(HOSTILE)}\n"
+    assert shown(file, command, at_a_terminal=True)[0] == f"{escape_one_line(HOSTILE)}\n"
 
 
 def test_json_is_exact(file: Path) -> None:
@@ -166,7 +168,7 @@ def test_json_is_exact(file: Path) -> None:
 
 def test_a_page_has_text_as_text(file: Path) -> None:
     page = shown(file, "crm_mon -1 --output-as=html -A")[0]
-    assert not UNSEEN.search(page) and "<li>db" not in page
+    assert not UNSAFE_CHARACTERS.search(page) and "<li>db" not in page
 
 
 def test_a_listing_that_is_loaded_again_says_the_same(file: Path, tmp_path: Path) -> None:
@@ -246,7 +248,7 @@ def test_what_an_arbiter_says_is_one_line() -> None:
         "words": {},
         "lapses": [],
     }
-    assert not forges(describe(facts))
+    assert not forges(format_status(facts))
 
 
 def test_a_report_in_the_log_is_one_line() -> None:
@@ -255,8 +257,8 @@ def test_a_report_in_the_log_is_one_line() -> None:
 
 
 def test_the_history_shows_who_changed_what_in_one_line() -> None:
-    entry = Entry(number="1", at=0, node="n1", user=HOSTILE, command=HOSTILE)
-    assert one_line(history_text.format_heading(entry)).count("\n") == 0
+    entry = HistoryEntry(number="1", at=0, node="n1", user=HOSTILE, command=HOSTILE)
+    assert escape_one_line(history_text.format_heading(entry)).count("\n") == 0
 
 
 def streams() -> Iterator[tuple[bool, io.TextIOWrapper]]:
@@ -275,16 +277,20 @@ def test_every_subcommand_of_quorate_writes_to_a_stream_that_looks(monkeypatch: 
     for is_terminal, stream in streams():
         monkeypatch.setattr("sys.stdout", cast(TextIO, stream))
         with pytest.raises(SystemExit):
-            carry_out(command, [])
+            run_and_exit(command, [])
         stream.flush()
         data = cast(io.BytesIO, stream.buffer).getvalue().decode()
         text = data.removesuffix(f"{HOSTILE}\n")
-        assert text != data and ("\x1b[31mred" in text) == is_terminal and not UNSEEN.search(text.replace("\x1b", ""))
+        assert (
+            text != data
+            and ("\x1b[31mred" in text) == is_terminal
+            and not UNSAFE_CHARACTERS.search(text.replace("\x1b", ""))
+        )
 
 
 def test_what_is_written_out() -> None:
-    assert one_line("Grüße, 東京, שלום\tü") == "Grüße, 東京, שלום\tü"
-    assert one_line("a\nb\rc\x1b[2J\x9b\u202e") == r"a\nb\rc\x1b[2J\x9b\u202e"
+    assert escape_one_line("Grüße, 東京, שלום\tü") == "Grüße, 東京, שלום\tü"
+    assert escape_one_line("a\nb\rc\x1b[2J\x9b\u202e") == r"a\nb\rc\x1b[2J\x9b\u202e"
     assert escape_lines("a\n\x00b") == "a\n\\x00b"
     assert escape_for_terminal("\x1b[1;31mred\x1b[0m \x1b[2J\x1b[8m") == "\x1b[1;31mred\x1b[0m \\x1b[2J\\x1b[8m"
     assert escape_xml('<a b="\x85\u202e"/>') == '<a b="&#x85;&#x202E;"/>'

@@ -87,8 +87,8 @@ def test_the_tool_server_shows_times_in_the_callers_zone(tmp_path: Path) -> None
         call.print(time.strftime("%z"))
         return 0
 
-    server = Server(str(tmp_path), show, lambda call: False, allowed=lambda uid: True)
-    server.use_pool(WorkerPool.start(server.answer_in_worker))
+    server = Server(str(tmp_path), show, lambda call: False, is_allowed=lambda uid: True)
+    server.use_pool(WorkerPool.start(server.run_call_in_worker))
     server.listen()
     thread = threading.Thread(target=server.serve, daemon=True)
     thread.start()

@@ -105,8 +105,8 @@ def test_copies_of_the_configuration_are_private(tmp_path: Path, umask: int) -> 
 def test_inputs_of_the_scheduler_are_private(tmp_path: Path) -> None:
     former = os.umask(0o022)
     try:
-        inputs = worker.Inputs(tmp_path)
-        inputs.keep(b"<cib/>")
+        inputs = worker.InputArchive(tmp_path)
+        inputs.save(b"<cib/>")
         inputs.wait()
     finally:
         os.umask(former)

@@ -2,7 +2,7 @@
 stopping anything.
 
 Each node reports what the services need and what it has, and the reports are compared. A service is a top-level
-resource, and its *parts* are its primitives. A `Lack` is a problem that could keep a node from starting a service.
+resource, and its *parts* are its primitives. A `ReadinessProblem` is a problem that could keep a node from starting a service.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from quorate.model.messages.peer_requests import PIECE_BYTES
 from quorate.model.messages.protocol import StatusReply
 from quorate.model.readiness import CouldStart, Readiness, decode_readiness
 from quorate.model.sentences import Sentence
-from quorate.model.state.drills import DrillRecord, Lack, ServiceCheck
+from quorate.model.state.drills import DrillRecord, ReadinessProblem, ServiceCheck
 from quorate.model.words import in_words
 from quorate.tools import drills
 from quorate.tools.peer_requests import ask_peers
@@ -28,7 +28,7 @@ from .services import DrilledService, find_services
 
 INSPECT_TIMEOUT_S = 300.0
 FOLLOW_UP_TIMEOUT_S = 60.0
-KEPT_MAX = 50  # problems that are stored per service
+STORED_PROBLEMS_MAX = 50  # problems that are stored per service
 ON_OTHER_NODE = "drill.on-other-node"  # the message code for something that is on another node's disk
 
 
@@ -41,52 +41,62 @@ class CheckResult(msgspec.Struct, frozen=True, kw_only=True):
 
     services: tuple[DrilledService, ...]
     nodes: tuple[str, ...]
-    lacks: tuple[Lack, ...]  # what each node lacks to start the services
-    unseen: tuple[str, ...]  # what could not be inspected, with the node
+    problems: tuple[ReadinessProblem, ...] = msgspec.field(name="lacks")  # what each node lacks to start the services
+    unchecked: tuple[str, ...] = msgspec.field(name="unseen")  # what could not be inspected, with the node
     at: int  # when the check started, in seconds since the epoch
     took_s: float
     notes: tuple[str, ...] = ()  # what can never be compared, because it is on a disk that another node has
     ports: tuple[int, ...] = ()  # the TCP ports on which the services listen
 
-    def problems_of(self, service: DrilledService, node: str | None = None) -> tuple[Lack, ...]:
+    def problems_of(self, service: DrilledService, node: str | None = None) -> tuple[ReadinessProblem, ...]:
         """Return the problems that affect a service, optionally only on one node."""
-        parts = {*service.parts}
-        return tuple(lack for lack in self.lacks if parts & {*lack.services} and (node is None or lack.node == node))
+        primitive_ids = {*service.parts}
+        return tuple(
+            lack for lack in self.problems if primitive_ids & {*lack.services} and (node is None or lack.node == node)
+        )
 
 
-def check(
+def check_readiness(
     environ: Mapping[str, str], status: StatusReply, cib: Cib, service_names: tuple[str, ...] = ()
 ) -> CheckResult:
     """Ask the nodes whether they could start the services. Raises CommandFailed."""
     started_at, now = _now(), int(time.time())
-    selected = find_services(cib, now, service_names)
-    online = [node for node in status.nodes if node.manager and node.synced]
-    unseen = [f"{node.name}: its release is too old to answer; upgrade it" for node in online if not node.knows_drills]
-    unseen += [f"{node.name}: it is not in the cluster" for node in status.nodes if node not in online]
-    nodes = tuple(node.name for node in online if node.knows_drills)
-    parts = tuple(dict.fromkeys(part for service in selected for part in service.parts))
+    services = find_services(cib, now, service_names)
+    online_nodes = [node for node in status.nodes if node.manager and node.synced]
+    unchecked = [
+        f"{node.name}: its release is too old to answer; upgrade it"
+        for node in online_nodes
+        if not node.supports_drills
+    ]
+    unchecked += [f"{node.name}: it is not in the cluster" for node in status.nodes if node not in online_nodes]
+    nodes = tuple(node.name for node in online_nodes if node.supports_drills)
+    parts = tuple(dict.fromkeys(part for service in services for part in service.parts))
     salt = os.urandom(32)
     answers = (
-        _ask_nodes(environ, {node: CouldStart(services=parts, salt=salt) for node in nodes}, INSPECT_TIMEOUT_S, unseen)
+        _ask_nodes(
+            environ, {node: CouldStart(services=parts, salt=salt) for node in nodes}, INSPECT_TIMEOUT_S, unchecked
+        )
         if parts
         else {}
     )
-    answers = {node: _without_banned(answer, selected) for node, answer in answers.items()}
+    answers = {node: _without_banned(answer, services) for node, answer in answers.items()}
     follow_ups = {
         node: CouldStart(services=(), salt=salt, also=paths) for node, paths in follow_up_questions(answers).items()
     }
-    details = _ask_nodes(environ, follow_ups, FOLLOW_UP_TIMEOUT_S, unseen)
+    details = _ask_nodes(environ, follow_ups, FOLLOW_UP_TIMEOUT_S, unchecked)
     notes: list[str] = []
     for node, answer in answers.items():
-        for message in dict.fromkeys(message for report in answer.services.values() for message in report.unseen):
-            names = ", ".join(name for name, report in answer.services.items() if message in report.unseen)
+        for message in dict.fromkeys(
+            message for report in answer.services.values() for message in report.not_inspected
+        ):
+            names = ", ".join(name for name, report in answer.services.items() if message in report.not_inspected)
             is_elsewhere = isinstance(message, Sentence) and message.code == ON_OTHER_NODE
-            (notes if is_elsewhere else unseen).append(f"{node}, {names}: {in_words(message)}")
+            (notes if is_elsewhere else unchecked).append(f"{node}, {names}: {in_words(message)}")
     return CheckResult(
-        services=selected,
+        services=services,
         nodes=tuple(answers),
-        lacks=find_problems(answers, details, now),
-        unseen=tuple(unseen),
+        problems=find_problems(answers, details, now),
+        unchecked=tuple(unchecked),
         at=now,
         took_s=_now() - started_at,
         ports=tuple(dict.fromkeys(_ports(answers))),
@@ -104,16 +114,16 @@ def _ports(answers: Mapping[str, Readiness]) -> Iterator[int]:
                     yield int(port.rpartition(" ")[2])
 
 
-def _without_banned(answer: Readiness, selected: tuple[DrilledService, ...]) -> Readiness:
+def _without_banned(answer: Readiness, services: tuple[DrilledService, ...]) -> Readiness:
     """Return a node's reply without the services that may not run on that node."""
-    allowed = {part for service in selected if answer.node in service.nodes for part in service.parts}
+    allowed_parts = {part for service in services if answer.node in service.nodes for part in service.parts}
     return msgspec.structs.replace(
-        answer, services={name: report for name, report in answer.services.items() if name in allowed}
+        answer, services={name: report for name, report in answer.services.items() if name in allowed_parts}
     )
 
 
 def _ask_nodes(
-    environ: Mapping[str, str], requests: Mapping[str, CouldStart], seconds: float, unseen: list[str]
+    environ: Mapping[str, str], requests: Mapping[str, CouldStart], timeout_s: float, unchecked: list[str]
 ) -> dict[str, Readiness]:
     """Send each node its request and return the replies. Identical requests are sent only once. Failures are appended
     to `unchecked`.
@@ -121,21 +131,21 @@ def _ask_nodes(
     replies: dict[str, Readiness] = {}
     groups: list[tuple[CouldStart, list[str]]] = []
     for node, request in requests.items():
-        same = next((names for other, names in groups if other == request), None)
-        if same is None:
+        group_nodes = next((names for other, names in groups if other == request), None)
+        if group_nodes is None:
             groups.append((request, [node]))
         else:
-            same.append(node)
+            group_nodes.append(node)
     for request, names in groups:
-        outcome = ask_peers(environ, request, tuple(names), seconds=seconds)
+        outcome = ask_peers(environ, request, tuple(names), timeout_seconds=timeout_s)
         for node, answer in outcome.answers.items():
             if answer.problem:
-                unseen.append(f"{node}: {answer.problem}")
+                unchecked.append(f"{node}: {answer.problem}")
                 continue
             try:
                 replies[node] = decode_readiness(answer.data)
             except msgspec.MsgspecError:
-                unseen.append(f"{node}: its reply comes from a different release")
+                unchecked.append(f"{node}: its reply comes from a different release")
     return replies
 
 
@@ -146,31 +156,31 @@ def store_result(environ: Mapping[str, str], result: CheckResult) -> tuple[str, 
             service=part,
             at=result.at,
             nodes=result.nodes,
-            lacks=tuple(
+            problems=tuple(
                 msgspec.structs.replace(lack, services=(part,))
-                for lack in result.lacks
+                for lack in result.problems
                 if part in lack.services and lack.severity == "error"
-            )[:KEPT_MAX],
+            )[:STORED_PROBLEMS_MAX],
         )
         for service in result.services
         for part in service.parts
     )
     failed_nodes: dict[str, None] = {}
-    for piece in split_checks(checks):
-        failed_nodes |= dict.fromkeys(drills.broadcast_update(environ, DrillRecord(checks=piece), result.nodes))
+    for batch in split_checks(checks):
+        failed_nodes |= dict.fromkeys(drills.broadcast_update(environ, DrillRecord(checks=batch), result.nodes))
     return tuple(failed_nodes)
 
 
 def split_checks(checks: tuple[ServiceCheck, ...]) -> Iterator[tuple[ServiceCheck, ...]]:
     """Split the checks into batches that each fit into one group message."""
-    piece: list[ServiceCheck] = []
+    batch: list[ServiceCheck] = []
     size = 0
     for check in checks:
         check_size = len(msgspec.msgpack.encode(check))
-        if piece and size + check_size > PIECE_BYTES:
-            yield tuple(piece)
-            piece, size = [], 0
-        piece.append(check)
+        if batch and size + check_size > PIECE_BYTES:
+            yield tuple(batch)
+            batch, size = [], 0
+        batch.append(check)
         size += check_size
-    if piece:
-        yield tuple(piece)
+    if batch:
+        yield tuple(batch)

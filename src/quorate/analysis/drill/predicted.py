@@ -25,7 +25,10 @@ SEEDS = (1,)  # a requested move or power cut has no races, so one seed is enoug
 
 
 def predicted_ms(
-    inputs: Inputs, service: DrilledService, begin: Callable[[ProvedCluster], None], hits: tuple[str, ...] = ()
+    inputs: Inputs,
+    service: DrilledService,
+    start_scenario: Callable[[ProvedCluster], None],
+    affected_nodes: tuple[str, ...] = (),
 ) -> int:
     """Return the longest outage of any of the service's primitives.
 
@@ -33,17 +36,24 @@ def predicted_ms(
     """
     outages_ms = []
     for seed in SEEDS:
-        cluster, is_formed = form_cluster(inputs.settings, inputs.cib, inputs.recorded)
+        cluster, is_formed = form_cluster(inputs.settings, inputs.cib, inputs.recorded_durations)
         if not is_formed:
             return -1
         run = simulate_case(
-            cluster, Case(said=say("proving.nothing-fails"), kind="planned", begin=begin, hits=hits), seed
+            cluster,
+            Case(
+                description=say("proving.nothing-fails"),
+                kind="planned",
+                inject=start_scenario,
+                downed_nodes=affected_nodes,
+            ),
+            seed,
         )
         if run.problem:
             return -1
         if set(run.down) & set(service.parts):
             return DOWN
-        outages_ms.append(max((run.away_ms.get(part, 0) for part in service.parts), default=0))
+        outages_ms.append(max((run.outage_ms.get(part, 0) for part in service.parts), default=0))
     return max(outages_ms)
 
 
@@ -53,7 +63,7 @@ def move_step(service: DrilledService, home: str, target: str) -> Callable[[Prov
     if service.is_promotable:
         constraint.set("role", "Promoted")
 
-    def begin(cluster: ProvedCluster) -> None:
+    def request_move(cluster: ProvedCluster) -> None:
         cluster.watch.begin()
         serial, request = cluster.new_request("drill")
         data = etree.tostring(constraint)
@@ -61,15 +71,15 @@ def move_step(service: DrilledService, home: str, target: str) -> Callable[[Prov
             home, protocol.CibChange(serial=serial, request=request, kind="create", section="constraints", xml=data)
         )
 
-    return begin
+    return request_move
 
 
 def power_cut_step(home: str, requester: str) -> Callable[[ProvedCluster], None]:
     """Return the simulator step in which `requester` has the fence device cut the power of `home`."""
 
-    def begin(cluster: ProvedCluster) -> None:
+    def request_fencing(cluster: ProvedCluster) -> None:
         cluster.watch.begin()
         serial, request = cluster.new_request("drill")
         cluster.ask(requester, protocol.FenceAsked(serial=serial, request=request, target=home, action="reboot"))
 
-    return begin
+    return request_fencing

@@ -13,7 +13,7 @@ from copy import deepcopy
 import msgspec
 from lxml import etree
 
-from quorate.core.doctor import cost_of_leaving
+from quorate.core.doctor import impact_of_leaving
 from quorate.core.doctor.fencing import TEST_DAYS_MAX
 from quorate.core.doctor.next_loss import constrained_working_set
 from quorate.core.scheduler import WorkingSet, schedule, unpack
@@ -21,7 +21,7 @@ from quorate.core.scheduler.outcome import primitives, will_run
 from quorate.core.scheduler.working_set import Resource, Role
 from quorate.core.scheduler.working_set.reasons import Cause
 from quorate.model.cib import Cib, options_at
-from quorate.model.cib.detour import detour
+from quorate.model.cib.detour import build_detour_constraint
 from quorate.model.cib.status import find_history
 from quorate.model.messages.protocol import StatusReply
 from quorate.model.settings import Settings
@@ -52,12 +52,12 @@ def find_services(cib: Cib, now: int, names: tuple[str, ...] = ()) -> tuple[Dril
     Raises CommandFailed for an unknown name.
     """
     ws = constrained_working_set(cib, now)
-    tops = [
+    top_resources = [
         top for top in ws.resources if not top.removed and not top.is_fencing_device and not top.is_remote_connection
     ]
     candidates = []
     top_ids: dict[str, str] = {}
-    for top in tops:
+    for top in top_resources:
         parts = tuple(dict.fromkeys(part.history_id for part in primitives(top) if part.agent_class != "stonith"))
         top_ids |= {name: top.id for name in (top.id, *parts, *(child.id for child in top.children))}
         if parts:
@@ -66,7 +66,7 @@ def find_services(cib: Cib, now: int, names: tuple[str, ...] = ()) -> tuple[Dril
         if name not in top_ids:
             available = ", ".join(top.id for top, _ in candidates) or "none"
             raise CommandFailed(Exit.NOSUCH, f"There is no service {name}; there are: {available}")
-    selected = {top_ids[name] for name in names}
+    selected_ids = {top_ids[name] for name in names}
     return tuple(
         DrilledService(
             id=top.id,
@@ -77,7 +77,7 @@ def find_services(cib: Cib, now: int, names: tuple[str, ...] = ()) -> tuple[Dril
             is_promotable=top.promotable,
         )
         for top, parts in candidates
-        if not selected or top.id in selected
+        if not selected_ids or top.id in selected_ids
     )
 
 
@@ -142,8 +142,7 @@ def _allowed_nodes(ws: WorkingSet, top: Resource) -> Iterator[str]:
 
 
 def _is_banned(part: Resource, node: int) -> bool:
-    """Return whether a location constraint, other than a manual ban, bans the primitive from the node with this index.
-    """
+    """Return whether a location constraint, other than a manual ban, bans the primitive from the node with this index."""
     bans = (
         reason
         for reason in part.reasons
@@ -156,7 +155,7 @@ def _is_banned(part: Resource, node: int) -> bool:
 # progress.
 
 
-_DAY = 86_400
+_DAY_SECONDS = 86_400
 
 
 def objections(service: DrilledService, status: StatusReply, cib: Cib, now: int) -> Iterator[str]:
@@ -166,9 +165,9 @@ def objections(service: DrilledService, status: StatusReply, cib: Cib, now: int)
     options = options_at(cib, now)
     if options.maintenance_mode:
         yield "the cluster is in maintenance mode and moves nothing: crm configure property maintenance-mode=false"
-    absent = [node.name for node in status.nodes if not (node.manager and node.synced)]
-    if absent:
-        yield f"{' and '.join(absent)} is not in the cluster; begin when all nodes are there"
+    offline_nodes = [node.name for node in status.nodes if not (node.manager and node.synced)]
+    if offline_nodes:
+        yield f"{' and '.join(offline_nodes)} is not in the cluster; begin when all nodes are there"
     if any(fence.state == "pending" for fence in status.fences):
         yield "a node is being fenced; wait until that is over"
     if service.is_clone and not service.is_promotable:
@@ -193,9 +192,9 @@ def power_cut_objections(
     if home == local_node:
         yield f"--hard would cut the power of this node, and nobody would be left to measure: run it on another node than {home}"
     attempts = fencings.get(home, FencingAttempts())
-    if not attempts.worked_at or attempts.failed_at > attempts.worked_at:
+    if not attempts.succeeded_at or attempts.failed_at > attempts.succeeded_at:
         yield f"nobody has seen {home} being fenced, so --hard could leave the service down; test it first: stonith_admin --reboot {home}"
-    elif now - attempts.worked_at > TEST_DAYS_MAX * _DAY:
+    elif now - attempts.succeeded_at > TEST_DAYS_MAX * _DAY_SECONDS:
         yield f"{home} was last fenced more than {TEST_DAYS_MAX} days ago; test it first: stonith_admin --reboot {home}"
 
 
@@ -211,20 +210,20 @@ def possible_targets(service: DrilledService, home: str, cib: Cib, now: int) -> 
 
 
 def _would_move_to(service: DrilledService, home: str, node: str, cib: Cib, now: int) -> bool:
-    after = deepcopy(cib.root)
-    constraints = after.find("configuration/constraints")
+    modified_cib = deepcopy(cib.root)
+    constraints = modified_cib.find("configuration/constraints")
     if constraints is None:
         return False
-    constraint = detour(
+    constraint = build_detour_constraint(
         service.id,
         home,
         node,
-        turn=now + _PREFERENCE_SECONDS,
+        return_at=now + _PREFERENCE_SECONDS,
         end=now + 2 * _PREFERENCE_SECONDS,
         promoted=service.is_promotable,
     )
     constraints.append(etree.fromstring(constraint))
-    ws = schedule(after, now).working_set
+    ws = schedule(modified_cib, now).working_set
     top = next((resource for resource in ws.resources if resource.id == service.id), None) if ws is not None else None
     parts = [part for part in primitives(top) if part.target_role is not Role.STOPPED] if top is not None else []
     if service.is_promotable:
@@ -248,8 +247,8 @@ def move_objections(
         yield f"no other node can run {service.id} at present; `quorate explain {service.id}` says why"
     elif settings is not None:
         # what the cluster would lose without `home`
-        cost = cost_of_leaving(cib, status, settings, (home,), now)
+        cost = impact_of_leaving(cib, status, settings, (home,), now)
         if cost.arbiters:
-            cost = cost_of_leaving(cib, status, settings, (home,), now, silent=faulty_arbiters(settings))
+            cost = impact_of_leaving(cib, status, settings, (home,), now, silent_arbiters=faulty_arbiters(settings))
         if not cost.is_harmless:
             yield f"--hard would cut the power of {home}, and {in_words(cost.message)}"

@@ -16,34 +16,47 @@ from quorate.tools.history.text import format_time
 
 from .check import CheckResult
 
-READY, WARNED, LACKING, UNSEEN = 0, 1, 2, 3  # exit codes, the same as those of `quorate doctor`
+EXIT_READY, EXIT_WARNING, EXIT_NOT_READY, EXIT_UNCHECKED = (
+    0,
+    1,
+    2,
+    3,
+)  # exit codes, the same as those of `quorate doctor`
 SEVERITY_LABELS = {"error": "CANNOT START", "warning": "MAY FAIL"}
 
 
 def exit_code(result: CheckResult) -> int:
-    severities = {lack.severity for lack in result.lacks}
-    return LACKING if "error" in severities else UNSEEN if result.unseen else WARNED if severities else READY
+    severities = {lack.severity for lack in result.problems}
+    return (
+        EXIT_NOT_READY
+        if "error" in severities
+        else EXIT_UNCHECKED
+        if result.unchecked
+        else EXIT_WARNING
+        if severities
+        else EXIT_READY
+    )
 
 
 def format_check(result: CheckResult) -> Iterator[str]:
-    for node in dict.fromkeys(lack.node for lack in result.lacks):
+    for node in dict.fromkeys(lack.node for lack in result.problems):
         for severity, label in SEVERITY_LABELS.items():
-            for lack in result.lacks:
+            for lack in result.problems:
                 if (lack.node, lack.severity) == (node, severity):
                     yield f"{label:<13} {' '.join(lack.services)} on {node}: {in_words(lack.said)}"
-    for item in result.unseen:
+    for item in result.unchecked:
         yield f"{'NOT CHECKED':<13} {item}"
     yield from (f"{'NOTE':<13} {note}" for note in result.notes)
-    yield verdict(result)
+    yield format_summary(result)
 
 
-def verdict(result: CheckResult) -> str:
+def format_summary(result: CheckResult) -> str:
     """Return the one-line conclusion of a readiness check."""
     names = [service.id for service in result.services]
     plural = "s" if len(names) != 1 else ""
     if not names:
         return "There is no service to check"
-    failing_nodes = sorted({lack.node for lack in result.lacks if lack.severity == "error"})
+    failing_nodes = sorted({lack.node for lack in result.problems if lack.severity == "error"})
     if failing_nodes:
         failing_services = [
             service.id
@@ -54,16 +67,16 @@ def verdict(result: CheckResult) -> str:
     if len(result.nodes) < 2:
         return f"UNKNOWN: only {' and '.join(result.nodes) or 'no node'} answered, so nothing was compared"
     node_names = " and ".join(result.nodes)
-    if result.lacks:
+    if result.problems:
         return f"PERHAPS: {node_names} differ, so a failover may fail. Nothing was started or stopped"
     return f"READY: nothing was found that would keep {node_names} from starting {len(names)} service{plural} ({result.took_s:.0f} s)"
 
 
-def as_json(result: CheckResult) -> str:
+def format_json(result: CheckResult) -> str:
     return json.dumps(
         {
             "exit_code": exit_code(result),
-            "verdict": verdict(result),
+            "verdict": format_summary(result),
             "nodes": result.nodes,
             "services": [service.id for service in result.services],
             "lacks": [
@@ -74,9 +87,9 @@ def as_json(result: CheckResult) -> str:
                     "code": lack.said.code,
                     "text": in_words(lack.said),
                 }
-                for lack in result.lacks
+                for lack in result.problems
             ],
-            "not_checked": result.unseen,
+            "not_checked": result.unchecked,
             "notes": result.notes,
         },
         indent=2,
@@ -88,7 +101,7 @@ def as_json(result: CheckResult) -> str:
 
 
 _STYLE = "body{font:16px sans-serif;max-width:50em;margin:2em auto}td,th{text-align:left;padding:.3em 1em .3em 0}"
-_HEAD = ("Step", "From", "To", "Predicted", "Measured", "Until the cluster reported it")
+_COLUMN_TITLES = ("Step", "From", "To", "Predicted", "Measured", "Until the cluster reported it")
 
 
 def format_seconds(ms: int) -> str:
@@ -96,7 +109,7 @@ def format_seconds(ms: int) -> str:
 
 
 def format_row(step: DrillStep) -> tuple[str, ...]:
-    label = "takeover" if step.what == "take-over" else "return"
+    label = "takeover" if step.kind == "take-over" else "return"
     return (
         label,
         step.origin,
@@ -107,55 +120,55 @@ def format_row(step: DrillStep) -> tuple[str, ...]:
     )
 
 
-def facts(drill: Drill, cluster: str, result: CheckResult) -> Iterator[tuple[str, str]]:
+def report_fields(drill: Drill, cluster: str, result: CheckResult) -> Iterator[tuple[str, str]]:
     """Yield the label and value of each field at the top of the report."""
     yield "Cluster", cluster
     yield "Service", drill.service
     yield "Begun", format_time(drill.at)
-    yield "By", drill.by
+    yield "By", drill.user
     yield "Kind", "the fence device cut the power of the active node" if drill.is_hard else "planned move"
     yield "Configuration", f"version {drill.version}"
     yield "Result", "the service was taken over and went back" if drill.is_done else drill.outcome
     yield "Client", drill.client or "no client could ask the service, so no outage was measured"
-    yield "Check before", verdict(result)
+    yield "Check before", format_summary(result)
 
 
-def differences(drill: Drill, result: CheckResult) -> Iterator[str]:
+def format_deviations(drill: Drill, result: CheckResult) -> Iterator[str]:
     """Yield a line for each result that was not as expected."""
     for step in drill.steps:
         if step.predicted_ms >= 0 and step.measured_ms > 2 * max(step.predicted_ms, 500):
             yield f"The {format_row(step)[0]} took {format_seconds(step.measured_ms)}; {format_seconds(step.predicted_ms)} was predicted"
-    for lack in result.lacks:
+    for lack in result.problems:
         yield f"{lack.node}: {in_words(lack.said)}"
 
 
-def as_text(drill: Drill, cluster: str, result: CheckResult) -> str:
-    table: Sequence[tuple[str, ...]] = (_HEAD, *map(format_row, drill.steps))
-    widths = [max(len(line[column]) for line in table) for column in range(len(_HEAD))]
+def format_text_report(drill: Drill, cluster: str, result: CheckResult) -> str:
+    table: Sequence[tuple[str, ...]] = (_COLUMN_TITLES, *map(format_row, drill.steps))
+    widths = [max(len(line[column]) for line in table) for column in range(len(_COLUMN_TITLES))]
     lines = [
         "Drill of a takeover",
         "",
-        *(f"{name + ':':<15}{value}" for name, value in facts(drill, cluster, result)),
+        *(f"{name + ':':<15}{value}" for name, value in report_fields(drill, cluster, result)),
         "",
     ]
     lines += ["  ".join(cell.ljust(width) for cell, width in zip(line, widths, strict=True)).rstrip() for line in table]
     lines += (
-        ["", "Not as expected:", *(f"- {difference}" for difference in differences(drill, result))]
-        if any(differences(drill, result))
+        ["", "Not as expected:", *(f"- {difference}" for difference in format_deviations(drill, result))]
+        if any(format_deviations(drill, result))
         else []
     )
     return "\n".join(lines) + "\n"
 
 
-def as_html(drill: Drill, cluster: str, result: CheckResult) -> str:
+def format_html_report(drill: Drill, cluster: str, result: CheckResult) -> str:
     def format_cells(tag: str, values: Sequence[str]) -> str:
         return "<tr>" + "".join(f"<{tag}>{html.escape(value)}</{tag}>" for value in values) + "</tr>"
 
-    unexpected = "".join(f"<li>{html.escape(difference)}</li>" for difference in differences(drill, result))
+    deviation_items = "".join(f"<li>{html.escape(difference)}</li>" for difference in format_deviations(drill, result))
     return (
         f'<!DOCTYPE html><html lang="en"><meta charset="utf-8"><title>Drill of {html.escape(drill.service)}</title><style>{_STYLE}</style>'
-        f"<h1>Drill of a takeover</h1><table>{''.join(format_cells('td', field) for field in facts(drill, cluster, result))}</table>"
-        f"<h2>Steps</h2><table>{format_cells('th', _HEAD)}{''.join(format_cells('td', format_row(step)) for step in drill.steps)}</table>"
-        + (f"<h2>Not as expected</h2><ul>{unexpected}</ul>" if unexpected else "")
+        f"<h1>Drill of a takeover</h1><table>{''.join(format_cells('td', field) for field in report_fields(drill, cluster, result))}</table>"
+        f"<h2>Steps</h2><table>{format_cells('th', _COLUMN_TITLES)}{''.join(format_cells('td', format_row(step)) for step in drill.steps)}</table>"
+        + (f"<h2>Not as expected</h2><ul>{deviation_items}</ul>" if deviation_items else "")
         + "</html>\n"
     )

@@ -21,7 +21,7 @@ import msgspec
 from quorate.checks.programs import NotChecked, run
 from quorate.checks.trusted_paths import command_paths
 from quorate.model.cib import Cib
-from quorate.model.cib.detour import PREFERENCE, RULES, detour
+from quorate.model.cib.detour import PREFER_ID_PREFIX, RULE_ID_PREFIX, build_detour_constraint
 from quorate.model.state.drills import Drill, DrillStep
 from quorate.tools.backends import Backend
 from quorate.tools.commands import fencing
@@ -35,9 +35,9 @@ from .services import DrilledService, current_node, intermediate_node
 # any extra time that it spends waiting for the service is.
 
 
-INTERVAL_SECONDS = 0.1
-ANSWER_SECONDS = 1.0
-PROGRAM_SECONDS = 10.0
+PROBE_INTERVAL_SECONDS = 0.1
+CONNECT_TIMEOUT_SECONDS = 1.0
+PROGRAM_TIMEOUT_SECONDS = 10.0
 _CLOSED_PORT = 9  # "discard", which is normally closed; a refusal shows that the address is up
 
 
@@ -54,12 +54,12 @@ class ProbingClient:
         self._ports = ports
         self._needs_port = True  # if False, a refused connection counts as an answer
         self._lock = threading.Lock()
-        self._end = threading.Event()
+        self._stop_event = threading.Event()
         self._answered_at = 0.0  # when the last answer arrived
         self._is_served = False  # the last probe succeeded
-        self._asked_at: float | None = None  # when the probe in flight started
+        self._probe_started_at: float | None = None  # when the probe in flight started
         self._usual_seconds = 0.0  # the normal duration of a probe
-        self._longest = 0.0
+        self._longest_outage_s = 0.0
         self._thread = threading.Thread(target=self._probe_loop, daemon=True, name="client")
 
     @property
@@ -85,51 +85,57 @@ class ProbingClient:
         self._thread.start()
         return True
 
-    def reset_longest(self) -> None:
+    def reset_longest_outage(self) -> None:
         """Start the measurement for the next step."""
         with self._lock:
-            self._longest = 0.0
+            self._longest_outage_s = 0.0
 
-    def longest_ms(self) -> int:
+    def longest_outage_ms(self) -> int:
         """Return the longest outage since `reset_longest_outage`, including one that is still going on."""
         with self._lock:
-            longest = max(self._longest, self._silence(_now()))
-        return 0 if longest <= 2 * INTERVAL_SECONDS else int(longest * 1000)
+            longest_s = max(self._longest_outage_s, self._outage_seconds(_now()))
+        return 0 if longest_s <= 2 * PROBE_INTERVAL_SECONDS else int(longest_s * 1000)
 
     def is_served(self, since: float = 0.0) -> bool:
         """Return whether the service answers. Answers that arrived before `since` do not count."""
         with self._lock:
-            is_late = self._asked_at is not None and _now() - self._asked_at > self._usual_seconds + ANSWER_SECONDS
+            is_late = (
+                self._probe_started_at is not None
+                and _now() - self._probe_started_at > self._usual_seconds + CONNECT_TIMEOUT_SECONDS
+            )
             return self._is_served and self._answered_at >= since and not is_late
 
     def close(self) -> None:
-        self._end.set()
+        self._stop_event.set()
         if self._thread.is_alive():
-            self._thread.join(PROGRAM_SECONDS + ANSWER_SECONDS)
+            self._thread.join(PROGRAM_TIMEOUT_SECONDS + CONNECT_TIMEOUT_SECONDS)
 
     def _probe_loop(self) -> None:
-        while not self._end.wait(INTERVAL_SECONDS):
+        while not self._stop_event.wait(PROBE_INTERVAL_SECONDS):
             with self._lock:
-                self._asked_at = _now()
+                self._probe_started_at = _now()
             is_served = self._probe()
             with self._lock:
                 now = _now()
                 if is_served:
-                    self._longest = max(self._longest, self._silence(now))
+                    self._longest_outage_s = max(self._longest_outage_s, self._outage_seconds(now))
                     self._answered_at = now
-                self._is_served, self._asked_at = is_served, None
+                self._is_served, self._probe_started_at = is_served, None
 
-    def _silence(self, now: float) -> float:
+    def _outage_seconds(self, now: float) -> float:
         """Return the seconds since the last answer, minus the normal duration of a probe."""
-        asked_at = now if self._asked_at is None else self._asked_at
-        return max(asked_at - self._answered_at, now - self._answered_at - self._usual_seconds)
+        probe_started_at = now if self._probe_started_at is None else self._probe_started_at
+        return max(probe_started_at - self._answered_at, now - self._answered_at - self._usual_seconds)
 
     def _probe(self) -> bool:
         if self._program:
             try:
                 return (
                     run(
-                        self._program, loads=command_paths(self._program), environ=os.environ, seconds=PROGRAM_SECONDS
+                        self._program,
+                        loads=command_paths(self._program),
+                        environ=os.environ,
+                        seconds=PROGRAM_TIMEOUT_SECONDS,
                     ).code
                     == 0
                 )
@@ -140,7 +146,7 @@ class ProbingClient:
 
     def _can_connect(self, address: str, port: int) -> bool:
         try:
-            with socket.create_connection((address, port), timeout=ANSWER_SECONDS):
+            with socket.create_connection((address, port), timeout=CONNECT_TIMEOUT_SECONDS):
                 return True
         except ConnectionRefusedError:
             return not self._needs_port
@@ -149,9 +155,9 @@ class ProbingClient:
 
 
 POLL_SECONDS = 0.5
-SETTLED_SECONDS = 2.0  # how long to wait, once the client gets answers, before moving back
-SILENT_SECONDS = 30.0  # how long the service may run without answering the client
-HOME_SECONDS = 86_400  # how long the service prefers its home afterwards, because a machine may boot late
+SETTLE_SECONDS = 2.0  # how long to wait, once the client gets answers, before moving back
+UNRESPONSIVE_MAX_SECONDS = 30.0  # how long the service may run without answering the client
+HOME_PREFERENCE_SECONDS = 86_400  # how long the service prefers its home afterwards, because a machine may boot late
 STOPPED_BY_USER = "stopped by hand"
 DOWN = -2  # the predicted outage of a service that stays down
 
@@ -168,8 +174,8 @@ class DrillPlan(msgspec.Struct, frozen=True, kw_only=True):
     target: str
     is_hard: bool  # cut the power of `home` instead of moving the service
     limit_s: int  # after this time, the service returns home automatically
-    there_ms: int = -1  # the predicted outage of the failover; -1: unknown
-    back_ms: int = -1  # the predicted outage of the return; -1: unknown
+    failover_ms: int = -1  # the predicted outage of the failover; -1: unknown
+    failback_ms: int = -1  # the predicted outage of the return; -1: unknown
 
 
 class Trial:
@@ -185,7 +191,7 @@ class Trial:
         self._client = client
         self._report = report
         self._failover_node = ""  # the node that has taken over the service
-        self._mark = ""  # the name of a node attribute that is set on the home node until its power is cut
+        self._marker_attribute = ""  # the name of a node attribute that is set on the home node until its power is cut
 
     def run(self, drill: Drill) -> Drill:
         """Execute the drill and return its record.
@@ -195,7 +201,7 @@ class Trial:
         """
         plan = self._plan
         steps: list[DrillStep] = []
-        self._mark = f"{RULES}{drill.id}" if plan.is_hard else ""
+        self._marker_attribute = f"{RULE_ID_PREFIX}{drill.id}" if plan.is_hard else ""
         try:
             self._commit_constraint()
             outcome = self._run_move(self._fail_over, steps)
@@ -216,7 +222,7 @@ class Trial:
         """Return a message about what the cluster will do after this program exits."""
         name, home = self._plan.service.id, self._plan.home
         try:
-            has_constraint = self._backend.cib().find_id(PREFERENCE + name) is not None
+            has_constraint = self._backend.cib().find_id(PREFER_ID_PREFIX + name) is not None
         except CommandFailed:
             return f"Whether {name} still goes back to {home} is not known; `crm status` shows where it runs"
         if has_constraint:
@@ -240,36 +246,36 @@ class Trial:
     def _commit_constraint(self) -> None:
         """Commit the constraint, including the return, before anything moves. A second concurrent drill is refused."""
         plan, now = self._plan, int(time.time())
-        if self._mark:
-            self._backend.set_attribute(self._mark, plan.service.id, node=plan.home)
+        if self._marker_attribute:
+            self._backend.set_attribute(self._marker_attribute, plan.service.id, node=plan.home)
         try:
             self._backend.change("create", section="constraints", xml=self._constraint(plan.target, now + plan.limit_s))
         except CommandFailed:
-            self._unmark()
+            self._remove_marker()
             raise
 
-    def _unmark(self) -> None:
+    def _remove_marker(self) -> None:
         """Remove the marker attribute from the home node if its power was not cut.
 
         A leftover marker has no effect without its rule, and disappears at the next boot.
         """
-        if self._mark and not self._failover_node:
+        if self._marker_attribute and not self._failover_node:
             with suppress(CommandFailed):
-                self._backend.set_attribute(self._mark, None, node=self._plan.home)
+                self._backend.set_attribute(self._marker_attribute, None, node=self._plan.home)
 
-    def _constraint(self, target: str | None, turn: int) -> bytes:
+    def _constraint(self, target: str | None, return_at: int) -> bytes:
         """Return the XML of the constraint that prefers `target` until the time `return_at`, and the home node after
         that.
         """
         plan = self._plan
-        return detour(
+        return build_detour_constraint(
             plan.service.id,
             plan.home,
             target,
-            turn=turn,
-            end=turn + HOME_SECONDS,
+            return_at=return_at,
+            end=return_at + HOME_PREFERENCE_SECONDS,
             promoted=plan.service.is_promotable,
-            mark=self._mark,
+            marker_attribute=self._marker_attribute,
         )
 
     def _fail_over(self) -> DrillStep:
@@ -286,7 +292,7 @@ class Trial:
             before,
         )
         self._failover_node = node
-        return self._measure_step("take-over", plan.home, node, plan.there_ms, started_at)
+        return self._measure_step("take-over", plan.home, node, plan.failover_ms, started_at)
 
     def _verify_service(self) -> str:
         """Check that the service answers after the move. Return "done" if it does, or else a message that failover
@@ -295,22 +301,22 @@ class Trial:
         if self._client is not None:
             if not self._client.is_served():
                 return f"{self._plan.service.id} runs on {self._failover_node}, and a client gets no answer there"
-            time.sleep(SETTLED_SECONDS)
-            self._client.reset_longest()
+            time.sleep(SETTLE_SECONDS)
+            self._client.reset_longest_outage()
         return "done"
 
     def _move_back(self) -> DrillStep:
         plan, started_at = self._plan, _now()
         constraint = self._constraint(None, int(time.time()) - 1)
         self._backend.change("replace", section="constraints", xml=constraint)
-        self._unmark()
+        self._remove_marker()
         origin = self._failover_node or self._current_node() or plan.target
         if plan.is_hard:
             self._report(f"Waiting until {plan.home} is back; {plan.service.id} then moves there")
         else:
             self._report(f"{plan.service.id} moves back to {plan.home}")
         self._wait_for_node(lambda node: node == plan.home, f"{plan.home} has not taken {plan.service.id} back")
-        step = self._measure_step("return", origin, plan.home, plan.back_ms, started_at)
+        step = self._measure_step("return", origin, plan.home, plan.failback_ms, started_at)
         self._backend.change("delete", section="constraints", xml=constraint)
         return step
 
@@ -319,11 +325,11 @@ class Trial:
         took_ms = int((_now() - started_at) * 1000)
         if self._client is not None:
             arrived_at = _now()  # a probe may still be in flight; its answer ends the outage
-            while not self._client.is_served(since=arrived_at) and _now() < arrived_at + SILENT_SECONDS:
+            while not self._client.is_served(since=arrived_at) and _now() < arrived_at + UNRESPONSIVE_MAX_SECONDS:
                 time.sleep(POLL_SECONDS / 5)
-        measured_ms = self._client.longest_ms() if self._client is not None else -1
+        measured_ms = self._client.longest_outage_ms() if self._client is not None else -1
         return DrillStep(
-            what=kind,  # type: ignore[arg-type]
+            kind=kind,  # type: ignore[arg-type]
             origin=origin,
             target=target,
             predicted_ms=predicted_ms,

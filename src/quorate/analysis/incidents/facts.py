@@ -29,54 +29,54 @@ from quorate.core.scheduler import unpack
 from quorate.model import entries
 from quorate.model.cib import Cib, CibError, CibVersion
 from quorate.model.cib.document import parse_fragment
-from quorate.model.cib.private import known_attribute
+from quorate.model.cib.private import get_any_attribute
 from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.state import link_faults
 from quorate.tools.history.incidents.entries import STATE_CHANGING_OPERATIONS as STATE_CHANGING_OPERATIONS
-from quorate.tools.history.incidents.entries import EntryKind as EntryKind
 from quorate.tools.history.incidents.entries import Fact as Fact
+from quorate.tools.history.incidents.entries import FactKind as FactKind
 from quorate.tools.history.incidents.entries import facts_of, primitive_name, summarize_configuration
 
 STATE_BYTES_MAX = 64 * 1024 * 1024  # a recording may come from an untrusted source
-SOON_NS = 5 * SECOND  # a link failure at most this long before a node is lost gives the time of the loss
+LINK_FAILURE_WINDOW_NS = 5 * SECOND  # a link failure at most this long before a node is lost gives the time of the loss
 
 
 class FactReader:
     """Extracts the facts about incidents from the segments of one node's recording, in order."""
 
     def __init__(self) -> None:
-        self._names: dict[int, str] = {}
+        self._node_names: dict[int, str] = {}
         self._members: tuple[int, ...] = ()
-        self._leaving: set[str] = set()
-        self._boots: dict[str, str] = {}  # boot ids by node name
-        self._returned: dict[str, int] = {}  # nodes that have rejoined the view, and when
+        self._nodes_shutting_down: set[str] = set()
+        self._boot_ids: dict[str, str] = {}  # boot ids by node name
+        self._rejoined_at: dict[str, int] = {}  # nodes that have rejoined the view, and when
         self._lost_at: dict[str, int] = {}
         # For each peer: when it fell silent, and whether its machine still answered.
-        self._silent: dict[int, tuple[int, bool]] = {}
+        self._link_failures: dict[int, tuple[int, bool]] = {}
         self._token_ns = 0
         self._local_node = ""
         self._last_event_at = 0
         self._cib: Cib | None = None
         self._envelopes = Envelopes()
-        self._mtu = MtuHistory()
+        self._mtu_history = MtuHistory()
         # (node, boot id) that a device has confirmed as fenced -> the id of the fencing
-        self._fenced: dict[tuple[str, str], str] = {}
+        self._confirmed_fencings: dict[tuple[str, str], str] = {}
         # the ids of fencings whose target came back without a reboot; only used with `in`, so the order does not matter
-        self._refuted: set[str] = set()
+        self._refuted_fencings: set[str] = set()
         self.starts_healthy = True  # everything that should run was running at the start of the first segment
 
     def read_all(self, segments: Iterable[RecordingSegment]) -> list[Fact]:
         """Return the facts of all segments, corrected in hindsight: a fencing after which the node kept running gets
         the reason `RAN_ON`.
         """
-        facts = [fact for segment in segments for fact in self.facts(segment)]
+        facts = [fact for segment in segments for fact in self.read_segment(segment)]
         return [
-            replace(fact, why=RAN_ON) if fact.kind is EntryKind.FENCED and fact.key in self._refuted else fact
+            replace(fact, why=RAN_ON) if fact.kind is FactKind.FENCED and fact.key in self._refuted_fencings else fact
             for fact in facts
         ]
 
-    def facts(self, segment: RecordingSegment) -> Iterator[Fact]:
+    def read_segment(self, segment: RecordingSegment) -> Iterator[Fact]:
         self._local_node = segment.opening.node
         try:
             manager = restore(segment.opening.checkpoint)
@@ -99,56 +99,59 @@ class FactReader:
                 self._last_event_at = at
 
     def _on_checkpoint(self, manager: Manager, at: int) -> Iterator[Fact]:
-        self._names |= {number: name for name, number, _ in manager.configuration.nodes}
+        self._node_names |= {number: name for name, number, _ in manager.configuration.nodes}
         self._token_ns = manager.configuration.token_ms * MILLISECOND
         view = manager.situation.view
         self._members = view.members if view is not None else self._members
         if manager.replication is not None:
-            self._boots |= {name: record.boot_id for name, record in manager.state.nodes.items() if record.boot_id}
+            self._boot_ids |= {name: record.boot_id for name, record in manager.state.nodes.items() if record.boot_id}
             for name in manager.state.nodes:
-                self._mtu.on_attribute(name, known_attribute(manager.state.cib, name, link_faults.ATTRIBUTE))
-            yield self._configuration_fact(manager.state.cib, at, with_places=self._cib is None)
+                self._mtu_history.on_attribute(name, get_any_attribute(manager.state.cib, name, link_faults.ATTRIBUTE))
+            yield self._configuration_fact(manager.state.cib, at, with_placements=self._cib is None)
 
-    def _configuration_fact(self, cib: Cib, at: int, *, with_places: bool) -> Fact:
-        configuration = summarize_configuration(unpack(cib.root, at // SECOND), with_placements=with_places)
-        if self._cib is None and configuration.runs is not None:
+    def _configuration_fact(self, cib: Cib, at: int, *, with_placements: bool) -> Fact:
+        configuration = summarize_configuration(unpack(cib.root, at // SECOND), with_placements=with_placements)
+        if self._cib is None and configuration.placements is not None:
             self.starts_healthy = self.starts_healthy and configuration.wanted <= {
-                primitive_name(placement.resource) for placement in configuration.runs
+                primitive_name(placement.resource) for placement in configuration.placements
             }
         self._cib = cib
-        return Fact(at=at, kind=EntryKind.CONFIGURED, configured=configuration)
+        return Fact(at=at, kind=FactKind.CONFIGURED, configured=configuration)
 
     def _on_manager_started(self, at: int, boot_id: str) -> Iterator[Fact]:
         """Handle a start of this node's manager. After a reboot, nothing is known about what happened in between."""
-        previous_boot = self._boots.get(self._local_node)
+        previous_boot = self._boot_ids.get(self._local_node)
         if previous_boot is not None and previous_boot != boot_id:
             self._cib = None
             self._members = ()
-            if self._local_node not in self._leaving:
-                others = ", ".join(name for name in sorted(self._names.values()) if name != self._local_node)
+            if self._local_node not in self._nodes_shutting_down:
+                others = ", ".join(name for name in sorted(self._node_names.values()) if name != self._local_node)
                 yield Fact(
                     at=at,
-                    kind=EntryKind.UNRECORDED,
+                    kind=FactKind.UNRECORDED,
                     node=self._local_node,
-                    took=at - self._last_event_at,
+                    duration_ns=at - self._last_event_at,
                     by=others,
-                    well_at=self._last_event_at,
+                    last_healthy_at=self._last_event_at,
                 )
-        self._leaving.discard(self._local_node)
-        self._boots[self._local_node] = boot_id
+        self._nodes_shutting_down.discard(self._local_node)
+        self._boot_ids[self._local_node] = boot_id
 
-    def _name(self, number: int) -> str:
-        return self._names.get(number, f"node {number}")
+    def _node_name(self, node_id: int) -> str:
+        return self._node_names.get(node_id, f"node {node_id}")
 
     def _on_engine_event(self, at: int, event: group.EngineEvent) -> Iterator[Fact]:
         match event:
             case group.LinkChanged(up=False):
-                self._silent[event.peer] = at, event.cause in group.ENGINE_ENDED
+                self._link_failures[event.peer] = at, event.cause in group.ENGINE_EXIT_CAUSES
                 yield Fact(
-                    at=at, kind=EntryKind.UNHEARD, node=self._name(event.peer), why=f"{event.link}: {event.cause}"
+                    at=at,
+                    kind=FactKind.LINK_SILENT,
+                    node=self._node_name(event.peer),
+                    why=f"{event.link}: {event.cause}",
                 )
             case group.Diagnosis() if event.peer is not None:
-                self._mtu.on_diagnosis(at, event, self._name(event.peer))
+                self._mtu_history.on_diagnosis(at, event, self._node_name(event.peer))
             case group.ViewChanged():
                 yield from self._on_view_changed(at, event.view)
             case group.Delivered():
@@ -159,20 +162,27 @@ class FactReader:
                 return
 
     def _on_view_changed(self, at: int, view: group.View) -> Iterator[Fact]:
-        for number in self._members:
-            name = self._name(number)
-            if number not in view.members and name not in self._leaving:
-                silent_at, has_ended = self._silent.get(number, (0, False))
-                is_recent = at - silent_at < SOON_NS
-                is_alive = number in view.nodes or (is_recent and has_ended)
-                well_at = at if is_alive else (silent_at if is_recent else at) - self._token_ns
+        for node_id in self._members:
+            name = self._node_name(node_id)
+            if node_id not in view.members and name not in self._nodes_shutting_down:
+                silent_at, has_engine_exited = self._link_failures.get(node_id, (0, False))
+                is_recent = at - silent_at < LINK_FAILURE_WINDOW_NS
+                is_alive = node_id in view.nodes or (is_recent and has_engine_exited)
+                last_healthy_at = at if is_alive else (silent_at if is_recent else at) - self._token_ns
                 self._lost_at[name] = at
-                paths = self._mtu.on_node_lost(at, name, self._local_node)
-                yield Fact(at=at, kind=EntryKind.LOST, node=name, well_at=well_at, is_alive=is_alive, why=paths)
-        for number in view.members:
-            if self._members and number not in self._members:
-                self._leaving.discard(self._name(number))
-                self._returned[self._name(number)] = at
+                path_faults = self._mtu_history.on_node_lost(at, name, self._local_node)
+                yield Fact(
+                    at=at,
+                    kind=FactKind.LOST,
+                    node=name,
+                    last_healthy_at=last_healthy_at,
+                    is_alive=is_alive,
+                    why=path_faults,
+                )
+        for node_id in view.members:
+            if self._members and node_id not in self._members:
+                self._nodes_shutting_down.discard(self._node_name(node_id))
+                self._rejoined_at[self._node_name(node_id)] = at
         self._members = view.members
 
     def _on_message(self, at: int, message: entries.Message) -> Iterator[Fact]:
@@ -183,9 +193,9 @@ class FactReader:
                 yield from self._on_snapshot(at, message)
         else:
             if isinstance(message, entries.AttributeUpdate) and message.name == link_faults.ATTRIBUTE:
-                self._mtu.on_attribute(message.node, message.value)
+                self._mtu_history.on_attribute(message.node, message.value)
             if isinstance(message, entries.ShutdownAsked):
-                self._leaving.add(message.node)
+                self._nodes_shutting_down.add(message.node)
             if (
                 isinstance(message, entries.FenceResult)
                 and message.confirmed
@@ -193,25 +203,25 @@ class FactReader:
                 and message.action != "on"
             ):
                 if self._cib is None or stops_node_immediately(self._cib, message.device):
-                    self._fenced[message.target, message.boot_id] = message.id
+                    self._confirmed_fencings[message.target, message.boot_id] = message.id
             if isinstance(message, entries.Change) and not message.is_of_status:
                 yield from self._on_change(at, message)
-            yield from facts_of(at, message, {str(number): name for number, name in self._names.items()})
+            yield from facts_of(at, message, {str(number): name for number, name in self._node_names.items()})
 
     def _on_hello(self, at: int, message: entries.Hello) -> Iterator[Fact]:
-        self._names[message.node_id] = message.node
-        previous_boot = self._boots.get(message.node)
-        self._boots[message.node] = message.boot_id
-        if (fencing := self._fenced.pop((message.node, message.boot_id), None)) is not None:
-            self._refuted.add(fencing)
-        if self._returned.pop(message.node, None) is not None:
+        self._node_names[message.node_id] = message.node
+        previous_boot = self._boot_ids.get(message.node)
+        self._boot_ids[message.node] = message.boot_id
+        if (fencing := self._confirmed_fencings.pop((message.node, message.boot_id), None)) is not None:
+            self._refuted_fencings.add(fencing)
+        if self._rejoined_at.pop(message.node, None) is not None:
             lost_at = self._lost_at.pop(message.node, 0)
             yield Fact(
                 at=at,
-                kind=EntryKind.BACK,
+                kind=FactKind.REJOINED,
                 node=message.node,
                 is_booted=previous_boot not in (None, message.boot_id),
-                well_at=lost_at,
+                last_healthy_at=lost_at,
             )
 
     def _on_snapshot(self, at: int, message: entries.Snapshot) -> Iterator[Fact]:
@@ -221,7 +231,7 @@ class FactReader:
             state = ReplicatedState.decode(data, message.position)
         except (zlib.error, msgspec.MsgspecError, CibError, ValueError):
             return
-        yield self._configuration_fact(state.cib, at, with_places=True)
+        yield self._configuration_fact(state.cib, at, with_placements=True)
 
     def _on_change(self, at: int, message: entries.Change) -> Iterator[Fact]:
         """Apply a change to the CIB, and yield the new configuration as a fact.
@@ -234,7 +244,7 @@ class FactReader:
         if message.kind == "patch" and (source := _source_version(message.xml)) is not None:
             self._cib.version = source  # the version also depends on the status, which is not tracked here
         if not apply_stored_change(self._cib, message):
-            yield self._configuration_fact(self._cib, at, with_places=False)
+            yield self._configuration_fact(self._cib, at, with_placements=False)
 
 
 def _source_version(patch: bytes | None) -> CibVersion | None:

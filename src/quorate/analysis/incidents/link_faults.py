@@ -9,7 +9,7 @@ from quorate.model.state import link_faults
 from quorate.model.state.link_faults import KnownLinkFault
 from quorate.model.words import in_words, problem_and_remedy
 
-_DIAGNOSIS_LIFE_NS = 5 * group.DIAGNOSIS_GAP_NS // 2  # the engine repeats a diagnosis as long as it applies
+_DIAGNOSIS_TTL_NS = 5 * group.DIAGNOSIS_INTERVAL_NS // 2  # the engine repeats a diagnosis as long as it applies
 
 
 class MtuHistory:
@@ -19,30 +19,32 @@ class MtuHistory:
     """
 
     def __init__(self) -> None:
-        self._published: dict[str, tuple[KnownLinkFault, ...]] = {}
-        self._diagnosed: dict[tuple[str, str, str], tuple[int, KnownLinkFault]] = {}  # by code, link and peer
+        self._published_faults: dict[str, tuple[KnownLinkFault, ...]] = {}
+        self._diagnosed_faults: dict[tuple[str, str, str], tuple[int, KnownLinkFault]] = {}  # by code, link and peer
 
     def on_attribute(self, node: str, value: str | None) -> None:
-        self._published[node] = link_faults.decode(value)
+        self._published_faults[node] = link_faults.decode(value)
 
     def on_diagnosis(self, at: int, diagnosis: group.Diagnosis, peer: str) -> None:
         link = diagnosis.link or ""
         if diagnosis.code in (link_faults.SMALL_MTU, link_faults.LARGE_LOST):
-            self._diagnosed[diagnosis.code, link, peer] = (
+            self._diagnosed_faults[diagnosis.code, link, peer] = (
                 at,
-                link_faults.fault_of(diagnosis.code, link, peer, diagnosis.fields),
+                link_faults.fault_from_diagnosis(diagnosis.code, link, peer, diagnosis.fields),
             )
         elif diagnosis.code == group.MTU_RESTORED:
-            self._diagnosed.pop((diagnosis.fields.get("ended", ""), link, peer), None)
+            self._diagnosed_faults.pop((diagnosis.fields.get("ended", ""), link, peer), None)
 
     def on_node_lost(self, at: int, node: str, local_node: str) -> str:
         """Forget what a lost node has published, and describe the faults of the paths from and to it.
 
         Return "" if there are none. `local_node` is the recording node.
         """
-        recent = tuple(fault for seen_at, fault in self._diagnosed.values() if at - seen_at <= _DIAGNOSIS_LIFE_NS)
-        faults = {**self._published, local_node: (*self._published.get(local_node, ()), *recent)}
-        self._published.pop(node, None)
+        recent_faults = tuple(
+            fault for seen_at, fault in self._diagnosed_faults.values() if at - seen_at <= _DIAGNOSIS_TTL_NS
+        )
+        faults = {**self._published_faults, local_node: (*self._published_faults.get(local_node, ()), *recent_faults)}
+        self._published_faults.pop(node, None)
         return ". ".join(
             in_words(problem_and_remedy(message)[0]) for message in link_faults.format_mtu_faults(faults, node)
         )

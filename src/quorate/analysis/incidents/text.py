@@ -20,13 +20,13 @@ from quorate.core.replication.refuted import RAN_ON
 from quorate.model.entries import ServiceEvent
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.tools.history.incidents.availability import Interruption
-from quorate.tools.history.incidents.entries import EntryKind, Fact, is_operator_request, primitive_name
+from quorate.tools.history.incidents.entries import Fact, FactKind, is_operator_request, primitive_name
 from quorate.tools.history.incidents.grouping import Incident, IncidentCause
 
-AGENT_OUTPUT_LINES = 8
-COMMAND_CHARACTERS = 100
+AGENT_OUTPUT_LINES_MAX = 8
+COMMAND_LENGTH_MAX = 100
 REPEATS_MAX = 3  # more repeats of an attempt are collapsed, with their count
-EXACT_NS = 200 * MILLISECOND  # two estimates of an outage that differ by no more than this are shown as one
+OUTAGE_TOLERANCE_NS = 200 * MILLISECOND  # two estimates of an outage that differ by no more than this are shown as one
 _PAST_TENSE = {
     "start": "started",
     "stop": "stopped",
@@ -35,7 +35,7 @@ _PAST_TENSE = {
     "migrate_to": "left by migration",
     "migrate_from": "came by migration",
 }
-_EVENTS = {
+_EVENT_TEMPLATES = {
     "process": "a process of {resource} ended on {node}",
     "unit": "the systemd unit {name} of {resource} ended on {node}",
     "service": "{resource} ended on {node}",
@@ -45,44 +45,48 @@ _EVENTS = {
 _ACTIVATING_OPERATIONS = frozenset({"start", "promote", "migrate_from"})
 
 
-def format_account(incident: Incident, recording_node: str) -> Iterator[str]:
+def format_incident(incident: Incident, recording_node: str) -> Iterator[str]:
     """Yield the lines of the report on an incident. Times are by the clock of `recording_node`."""
-    begins = incident.begins
-    yield f"Incident of {format_date_time(begins)}, {_format_state(incident)}, as {recording_node} has recorded it"
+    started_at = incident.started_at
+    yield f"Incident of {format_date_time(started_at)}, {_format_state(incident)}, as {recording_node} has recorded it"
     yield ""
     timeline = incident.timeline
-    if begins < timeline[0].at and incident.cause is IncidentCause.NODE:
-        yield _format_line(begins, begins, f"{incident.first.node} was heard for the last time")
+    if started_at < timeline[0].at and incident.cause is IncidentCause.NODE:
+        yield _format_line(started_at, started_at, f"{incident.cause_fact.node} was heard for the last time")
     fence_targets: set[str] = set()  # nodes that are to be fenced; used only for membership tests
-    last = ""
+    previous_step = ""
     for fact, count in _without_repeats(timeline):
-        if fact.kind is EntryKind.FENCING:
+        if fact.kind is FactKind.FENCING:
             fence_targets.add(fact.node)
         step = _format_step(
             _without_unused_delay(fact, incident),
             is_fence_target=fact.node in fence_targets,
-            is_cause=fact is incident.first,
+            is_cause=fact is incident.cause_fact,
         )
         step += "" if fact.node in fence_targets else _format_pending_actions(fact, timeline)
-        if step and step != last:  # one command may change several things
-            yield _format_line(fact.at, begins, f"{step} ({count} times until now)" if count else step)
+        if step and step != previous_step:  # one command may change several things
+            yield _format_line(fact.at, started_at, f"{step} ({count} times until now)" if count else step)
             yield from (f"{'':27}output: {line}" for line in _agent_output(fact))
-            last = step
+            previous_step = step
     if incident.interruptions:
         yield ""
         yield "Unavailable: " + "; ".join(_format_outages(incident.interruptions))
-        reported = {(primitive_name(fact.resource), fact.at) for fact in timeline if fact.kind is EntryKind.REPORTED}
-        vague = [(gap.resource, gap.since) in reported for gap in incident.interruptions if _has_uncertain_start(gap)]
-        if any(vague):
+        reported = {(primitive_name(fact.resource), fact.at) for fact in timeline if fact.kind is FactKind.REPORTED}
+        starts_at_event = [
+            (outage.resource, outage.since) in reported
+            for outage in incident.interruptions
+            if _has_uncertain_start(outage)
+        ]
+        if any(starts_at_event):
             yield "Two times: the longer one counts from the event, the shorter one from the monitor that failed."
-        if not all(vague):
+        if not all(starts_at_event):
             yield "Two times: the service failed at an unknown time between two runs of its monitor."
     yield ""
     yield "In short: " + ", then ".join(_summary_clauses(incident))
 
 
-def _format_line(at: int, begins: int, text: str) -> str:
-    return f"  {format_time_of_day(at)}  {'+' + _format_seconds(at - begins):>9}  {text}"
+def _format_line(at: int, started_at: int, text: str) -> str:
+    return f"  {format_time_of_day(at)}  {'+' + _format_seconds(at - started_at):>9}  {text}"
 
 
 def _format_seconds(ns: int) -> str:
@@ -96,24 +100,24 @@ def _format_subject(names: Sequence[str]) -> str:
 
 def _format_state(incident: Incident) -> str:
     if incident.cause is IncidentCause.UNRECORDED:
-        return f"while {incident.first.node} was off"
-    if incident.ends is not None:
-        return f"over after {_format_seconds(incident.ends - incident.begins)}"
-    if incident.is_cut:
+        return f"while {incident.cause_fact.node} was off"
+    if incident.ended_at is not None:
+        return f"over after {_format_seconds(incident.ended_at - incident.started_at)}"
+    if incident.is_truncated:
         return "whose end is not known"
     return "NOT OVER: " + "; ".join(_ongoing_reasons(incident))
 
 
 def _ongoing_reasons(incident: Incident) -> Iterator[str]:
-    down = incident.down
-    if down:
-        names = list(dict.fromkeys(_service_label(outage) for outage in down))
-        yield f"{_format_subject(names)} down since {format_time_of_day(min(outage.noticed for outage in down))}"
-    if incident.owed:
-        yield f"{_format_subject(incident.owed)} lost and not fenced"
-    if incident.works and not down:
+    open_outages = incident.open_interruptions
+    if open_outages:
+        names = list(dict.fromkeys(_service_label(outage) for outage in open_outages))
+        yield f"{_format_subject(names)} down since {format_time_of_day(min(outage.noticed for outage in open_outages))}"
+    if incident.unfenced_nodes:
+        yield f"{_format_subject(incident.unfenced_nodes)} lost and not fenced"
+    if incident.has_work_in_flight and not open_outages:
         yield "the cluster is still running actions"
-    if not (down or incident.owed or incident.works):
+    if not (open_outages or incident.unfenced_nodes or incident.has_work_in_flight):
         yield "a fence device does not work"
 
 
@@ -123,28 +127,28 @@ def _without_repeats(facts: Sequence[Fact]) -> Iterator[tuple[Fact, int]]:
     Of many identical attempts, only the first and the last are kept. The last has their number as its count, and all
     other facts have 0.
     """
-    total = Counter(map(_attempt, facts))
-    seen: Counter[tuple[EntryKind, str, str, str]] = Counter()
+    total_counts = Counter(map(_attempt_key, facts))
+    seen_counts: Counter[tuple[FactKind, str, str, str]] = Counter()
     for fact in facts:
-        attempt = _attempt(fact)
-        seen[attempt] += 1
-        if total[attempt] <= REPEATS_MAX or seen[attempt] == 1:
+        attempt = _attempt_key(fact)
+        seen_counts[attempt] += 1
+        if total_counts[attempt] <= REPEATS_MAX or seen_counts[attempt] == 1:
             yield fact, 0
-        elif seen[attempt] == total[attempt]:
-            yield fact, total[attempt]
+        elif seen_counts[attempt] == total_counts[attempt]:
+            yield fact, total_counts[attempt]
 
 
 def _without_unused_delay(fact: Fact, incident: Incident) -> Fact:
     """Return a fencing fact without its delay if the node was fenced before the delay ended, because that wait explains
     nothing.
     """
-    if fact.kind is not EntryKind.FENCING:
+    if fact.kind is not FactKind.FENCING:
         return fact
-    fenced = (other.at for other in incident.facts if other.kind is EntryKind.FENCED and other.node == fact.node)
-    return replace(fact, delay=0) if any(fact.at <= at < fact.at + fact.delay for at in fenced) else fact
+    fenced_times = (other.at for other in incident.facts if other.kind is FactKind.FENCED and other.node == fact.node)
+    return replace(fact, delay=0) if any(fact.at <= at < fact.at + fact.delay for at in fenced_times) else fact
 
 
-def _attempt(fact: Fact) -> tuple[EntryKind, str, str, str]:
+def _attempt_key(fact: Fact) -> tuple[FactKind, str, str, str]:
     """Return the key under which facts count as repeats of the same attempt."""
     return fact.kind, fact.node, fact.resource, fact.operation or fact.why
 
@@ -155,76 +159,76 @@ def _format_step(fact: Fact, *, is_fence_target: bool, is_cause: bool) -> str:
     `is_fence_target` means that the node is to be fenced, so that its silence is expected.
     """
     match fact.kind:
-        case EntryKind.UNHEARD:
+        case FactKind.LINK_SILENT:
             return "" if is_fence_target else f"{fact.node} is not heard on {fact.why}"
-        case EntryKind.LOST if fact.is_alive:
+        case FactKind.LOST if fact.is_alive:
             return f"quorate has exited on {fact.node}, but the machine is still running"
-        case EntryKind.LOST:
+        case FactKind.LOST:
             return (
                 f"{fact.node} is silent"
                 if is_fence_target
                 else f"{fact.node} IS LOST" + (f". {fact.why}" if fact.why else "")
             )
-        case EntryKind.BACK:
+        case FactKind.REJOINED:
             return f"{fact.node} is a member again" + (", after a boot" if fact.is_booted else "")
-        case EntryKind.FAILED:
-            return f"{fact.operation} of {fact.resource} on {fact.node} FAILED after {_format_seconds(fact.took)}: {fact.why}"
-        case EntryKind.REPORTED if fact.event is not None:
+        case FactKind.FAILED:
+            return f"{fact.operation} of {fact.resource} on {fact.node} FAILED after {_format_seconds(fact.duration_ns)}: {fact.why}"
+        case FactKind.REPORTED if fact.event is not None:
             return _format_event(fact, fact.event) + (
                 "" if fact.event.is_confirmed else "; no monitor ran at once to confirm a failure"
             )
-        case EntryKind.DONE:
+        case FactKind.DONE:
             return (
                 ""
                 if fact.is_device
-                else f"{fact.resource} {_PAST_TENSE[fact.operation]} on {fact.node} (it took {_format_seconds(fact.took)})"
+                else f"{fact.resource} {_PAST_TENSE[fact.operation]} on {fact.node} (it took {_format_seconds(fact.duration_ns)})"
             )
-        case EntryKind.TWICE:
+        case FactKind.MULTIPLE_ACTIVE:
             return f"{fact.resource} WAS FOUND RUNNING on {fact.why} at once"
-        case EntryKind.FENCING:
+        case FactKind.FENCING:
             delay_text = (
                 f". {fact.by} waits up to {_format_seconds(fact.delay)} first, unless it finds {fact.node} off: "
                 "they must not fence each other"
             )
-            waits = delay_text if fact.delay > 0 else ""
-            return f"{fact.node} is to be fenced ({fact.operation}) by {fact.by}, because {fact.why}{waits}"
-        case EntryKind.FENCED if fact.why == RAN_ON:
+            delay_suffix = delay_text if fact.delay > 0 else ""
+            return f"{fact.node} is to be fenced ({fact.operation}) by {fact.by}, because {fact.why}{delay_suffix}"
+        case FactKind.FENCED if fact.why == RAN_ON:
             return f"the device {fact.by} REPORTED THAT {fact.node} IS OFF, BUT {fact.node} KEPT RUNNING"
-        case EntryKind.FENCED if fact.by == WATCHDOG:
+        case FactKind.FENCED if fact.by == WATCHDOG:
             return f"{fact.node} HAS SELF-FENCED: the time in which its watchdog resets it is over"
-        case EntryKind.FENCED | EntryKind.LAPSED if fact.is_promise_expired:
+        case FactKind.FENCED | FactKind.WAIT_EXPIRED if fact.is_promise_expired:
             return f"THE PROMISE OF {fact.node} HAS EXPIRED: it has stopped its services or self-fenced"
-        case EntryKind.FENCED:
+        case FactKind.FENCED:
             return f"{fact.node} IS FENCED ({fact.operation}{f', by the device {fact.by}' if fact.by else ''})"
-        case EntryKind.NOT_FENCED:
+        case FactKind.NOT_FENCED:
             return f"fencing of {fact.node}{f' with {fact.by}' if fact.by else ''} FAILED: {fact.why or 'no reason was given'}"
-        case EntryKind.CONFIRMED:
+        case FactKind.CONFIRMED:
             return f"a person has confirmed that {fact.node} is off"
-        case EntryKind.WORD:
+        case FactKind.FAILOVER_DECISION:
             return _format_operator_decision(fact)
-        case EntryKind.LAPSED if fact.why == "stonith-disabled":
+        case FactKind.WAIT_EXPIRED if fact.why == "stonith-disabled":
             return f"{fact.node} is assumed to be off without proof, because fencing is disabled"
-        case EntryKind.LAPSED:
+        case FactKind.WAIT_EXPIRED:
             return f"{fact.node} counts as lost: {fact.why}"
-        case EntryKind.LEAVES:
-            return f"{fact.node} is to be stopped{_format_stopper(fact)}"
-        case EntryKind.COMMAND:
+        case FactKind.SHUTDOWN_REQUESTED:
+            return f"{fact.node} is to be stopped{_format_stop_cause(fact)}"
+        case FactKind.COMMAND:
             return f"{fact.by} typed: {_shorten(fact.why)}"
-        case EntryKind.ATTRIBUTE if is_cause or is_operator_request(fact):
+        case FactKind.ATTRIBUTE if is_cause or is_operator_request(fact):
             return _format_attribute(fact) + (f", by {fact.by}" if fact.by else "")
-        case EntryKind.UNRECORDED:
+        case FactKind.UNRECORDED:
             hint = f". To see what happened, run this command on {fact.by}" if fact.by else ""
-            return f"{fact.node} has booted. It has no record of the last {_format_seconds(fact.took)}{hint}"
+            return f"{fact.node} has booted. It has no record of the last {_format_seconds(fact.duration_ns)}{hint}"
         case _:
             return ""
 
 
 def _format_event(fact: Fact, event: ServiceEvent) -> str:
-    template = _EVENTS.get(event.kind, _EVENTS["service"])  # A later release may know more kinds.
+    template = _EVENT_TEMPLATES.get(event.kind, _EVENT_TEMPLATES["service"])  # A later release may know more kinds.
     return template.format(name=event.name, resource=fact.resource, node=fact.node)
 
 
-def _format_stopper(fact: Fact) -> str:
+def _format_stop_cause(fact: Fact) -> str:
     """Describe what made a node leave. Log entries from earlier releases do not record it."""
     if fact.signal is not None:
         return f" by a signal, {fact.signal.format()}"
@@ -233,19 +237,19 @@ def _format_stopper(fact: Fact) -> str:
 
 def _format_pending_actions(fact: Fact, timeline: Sequence[Fact]) -> str:
     """Name the actions that were in flight on a node when it got a signal or was lost. One of them may be the cause."""
-    if fact.signal is None and fact.kind is not EntryKind.LOST:
+    if fact.signal is None and fact.kind is not FactKind.LOST:
         return ""
-    pending: dict[tuple[str, str], None] = {}
-    for earlier in takewhile(lambda other: other is not fact, timeline):
-        if earlier.node != fact.node or earlier.is_device:
+    pending_actions: dict[tuple[str, str], None] = {}
+    for earlier_fact in takewhile(lambda other: other is not fact, timeline):
+        if earlier_fact.node != fact.node or earlier_fact.is_device:
             continue
-        if earlier.kind is EntryKind.BEGUN:
-            pending[earlier.operation, earlier.resource] = None
-        elif earlier.kind in (EntryKind.DONE, EntryKind.FAILED):
-            pending.pop((earlier.operation, earlier.resource), None)
-        elif earlier.kind in (EntryKind.FENCED, EntryKind.BACK):
-            pending.clear()
-    actions = [f"the {operation} of {resource}" for operation, resource in pending]
+        if earlier_fact.kind is FactKind.BEGUN:
+            pending_actions[earlier_fact.operation, earlier_fact.resource] = None
+        elif earlier_fact.kind in (FactKind.DONE, FactKind.FAILED):
+            pending_actions.pop((earlier_fact.operation, earlier_fact.resource), None)
+        elif earlier_fact.kind in (FactKind.FENCED, FactKind.REJOINED):
+            pending_actions.clear()
+    actions = [f"the {operation} of {resource}" for operation, resource in pending_actions]
     if len(actions) > REPEATS_MAX + 1:
         actions[REPEATS_MAX:] = [f"{len(actions) - REPEATS_MAX} more actions"]
     return f", during {' and '.join(actions)}" if actions else ""
@@ -261,14 +265,14 @@ def _format_attribute(fact: Fact) -> str:
 
 
 def _shorten(command: str) -> str:
-    return command if len(command) <= COMMAND_CHARACTERS else f"{command[: COMMAND_CHARACTERS - 3]}..."
+    return command if len(command) <= COMMAND_LENGTH_MAX else f"{command[: COMMAND_LENGTH_MAX - 3]}..."
 
 
 def _agent_output(fact: Fact) -> list[str]:
     """Return the last lines of a failed action's output, which are the most informative."""
     return (
-        [line.strip() for line in fact.said.splitlines() if line.strip()][-AGENT_OUTPUT_LINES:]
-        if fact.kind is EntryKind.FAILED
+        [line.strip() for line in fact.agent_output.splitlines() if line.strip()][-AGENT_OUTPUT_LINES_MAX:]
+        if fact.kind is FactKind.FAILED
         else []
     )
 
@@ -278,27 +282,29 @@ def _service_label(outage: Interruption) -> str:
 
 
 def _has_uncertain_start(outage: Interruption) -> bool:
-    return outage.noticed - outage.since > EXACT_NS
+    return outage.noticed - outage.since > OUTAGE_TOLERANCE_NS
 
 
 def _format_outages(interruptions: Sequence[Interruption]) -> Iterator[str]:
     """Yield each service once, with the total length of its outages."""
     for service in dict.fromkeys(map(_service_label, interruptions)):
         outages = [outage for outage in interruptions if _service_label(outage) == service]
-        finished = [
+        duration_bounds = [
             (outage.until - outage.noticed, outage.until - outage.since)
             for outage in outages
             if outage.until is not None
         ]
         parts = []
-        if finished:
-            least, most = (sum(lengths) for lengths in zip(*finished, strict=True))
-            time = (
-                _format_seconds(most)
-                if most - least <= EXACT_NS * len(finished)
-                else f"{least / SECOND:.1f} to {_format_seconds(most)}"
+        if duration_bounds:
+            min_ns, max_ns = (sum(lengths) for lengths in zip(*duration_bounds, strict=True))
+            duration_text = (
+                _format_seconds(max_ns)
+                if max_ns - min_ns <= OUTAGE_TOLERANCE_NS * len(duration_bounds)
+                else f"{min_ns / SECOND:.1f} to {_format_seconds(max_ns)}"
             )
-            parts.append(f"for {time}" + (f" in {len(finished)} parts" if len(finished) > 1 else ""))
+            parts.append(
+                f"for {duration_text}" + (f" in {len(duration_bounds)} parts" if len(duration_bounds) > 1 else "")
+            )
         parts += [f"since {format_time_of_day(outage.noticed)}" for outage in outages if outage.until is None]
         yield f"{service} {', and '.join(parts)}"
 
@@ -309,15 +315,17 @@ def _summary_clauses(incident: Incident) -> Iterator[str]:
     fence_targets: set[str] = set()  # their loss is a result of the fencing
     timeline = incident.timeline
     for fact in timeline:
-        if fact.kind is EntryKind.FENCING:
+        if fact.kind is FactKind.FENCING:
             fence_targets.add(fact.node)
-        if clause := _summary_clause(fact, is_fence_target=fact.node in fence_targets, is_cause=fact is incident.first):
+        if clause := _summary_clause(
+            fact, is_fence_target=fact.node in fence_targets, is_cause=fact is incident.cause_fact
+        ):
             clauses[clause + _format_pending_actions(fact, timeline)] = None
     yield from clauses
-    by_node: dict[str, list[str]] = {}
+    resources_by_node: dict[str, list[str]] = {}
     for name, node in _final_locations(incident).items():
-        by_node.setdefault(node, []).append(name)
-    for node, resources in by_node.items():
+        resources_by_node.setdefault(node, []).append(name)
+    for node, resources in resources_by_node.items():
         if node:
             yield f"{', '.join(resources)} {'runs' if len(resources) == 1 else 'run'} on {node}"
         else:
@@ -326,37 +334,37 @@ def _summary_clauses(incident: Incident) -> Iterator[str]:
 
 def _summary_clause(fact: Fact, *, is_fence_target: bool, is_cause: bool) -> str:
     match fact.kind:
-        case EntryKind.COMMAND:
+        case FactKind.COMMAND:
             return f"{fact.by} typed `{_shorten(fact.why)}`"
-        case EntryKind.LEAVES:
-            return f"{fact.node} was stopped{_format_stopper(fact) if fact.signal else ''}"
-        case EntryKind.ATTRIBUTE if is_cause or is_operator_request(fact):
+        case FactKind.SHUTDOWN_REQUESTED:
+            return f"{fact.node} was stopped{_format_stop_cause(fact) if fact.signal else ''}"
+        case FactKind.ATTRIBUTE if is_cause or is_operator_request(fact):
             return _format_attribute(fact)
-        case EntryKind.BACK if not is_fence_target:
+        case FactKind.REJOINED if not is_fence_target:
             return f"{fact.node} came back"
-        case EntryKind.REPORTED if fact.event is not None and fact.event.is_confirmed:
+        case FactKind.REPORTED if fact.event is not None and fact.event.is_confirmed:
             return _format_event(fact, fact.event)
-        case EntryKind.FAILED:
+        case FactKind.FAILED:
             return f"{fact.operation} of {fact.resource} failed on {fact.node}"
-        case EntryKind.TWICE:
+        case FactKind.MULTIPLE_ACTIVE:
             return f"{fact.resource} was found running on {fact.why} at once"
-        case EntryKind.LOST if not is_fence_target:
+        case FactKind.LOST if not is_fence_target:
             return f"{fact.node} was lost"
-        case EntryKind.FENCED if fact.why == RAN_ON:
+        case FactKind.FENCED if fact.why == RAN_ON:
             return f"the device {fact.by} reported that {fact.node} was off, but it kept running"
-        case EntryKind.FENCED if fact.by == WATCHDOG:
+        case FactKind.FENCED if fact.by == WATCHDOG:
             return f"{fact.node} self-fenced"
-        case EntryKind.FENCED | EntryKind.LAPSED if fact.is_promise_expired:
+        case FactKind.FENCED | FactKind.WAIT_EXPIRED if fact.is_promise_expired:
             return f"the promise of {fact.node} to self-fence expired"
-        case EntryKind.FENCED:
+        case FactKind.FENCED:
             return f"{fact.node} was fenced"
-        case EntryKind.NOT_FENCED:
+        case FactKind.NOT_FENCED:
             return f"{fact.node} could not be fenced"
-        case EntryKind.CONFIRMED:
+        case FactKind.CONFIRMED:
             return f"a person confirmed that {fact.node} is off"
-        case EntryKind.WORD:
+        case FactKind.FAILOVER_DECISION:
             return _format_operator_decision(fact)
-        case EntryKind.UNRECORDED:
+        case FactKind.UNRECORDED:
             return f"{fact.node} had booted"
         case _:
             return ""
@@ -372,11 +380,11 @@ def _final_locations(incident: Incident) -> dict[str, str]:
         return {
             name: node
             for name, node in locations.items()
-            if node or any(outage.resource == name for outage in incident.down)
+            if node or any(outage.resource == name for outage in incident.open_interruptions)
         }
-    started = (
+    start_facts = (
         fact
         for fact in incident.facts
-        if fact.kind is EntryKind.DONE and fact.operation in _ACTIVATING_OPERATIONS and not fact.is_device
+        if fact.kind is FactKind.DONE and fact.operation in _ACTIVATING_OPERATIONS and not fact.is_device
     )
-    return {primitive_name(fact.resource): fact.node for fact in started}
+    return {primitive_name(fact.resource): fact.node for fact in start_facts}

@@ -26,18 +26,18 @@ from quorate.simulation.services import (
 )
 
 from .configured import ProvedService, ServingMode
-from .times import Times
+from .times import ActionDurations
 
 FAILS, HANGS = "fails", "times out"
-IDLE_NS = 20 * MILLISECOND  # the duration of an action that has nothing to do
+NO_OP_NS = 20 * MILLISECOND  # the duration of an action that has nothing to do
 # Agents whose demote succeeds even if the database has died. Those of mysql and redis fail.
-DEMOTES_DEAD = (
+AGENTS_THAT_DEMOTE_WHEN_DEAD = (
     "pgsql",
     "pgsqlms",
     "galera",
 )
 CLEANUP_NS = SECOND  # the longest stop of a service that has already died; it has nothing to wait for
-_PLAIN, _PROMOTABLE = AgentKind(), AgentKind(is_promotable=True)
+_PLAIN_KIND, _PROMOTABLE_KIND = AgentKind(), AgentKind(is_promotable=True)
 _FULL_METADATA = AgentKind(is_promotable=True, migrates=True).metadata("agent")
 _BMC_METADATA = b"""<resource-agent name="controller"><parameters><parameter name="ip"><content type="string"/></parameter></parameters>
 <actions><action name="on" automatic="0"/><action name="off"/><action name="reboot"/><action name="status"/><action name="monitor"/>
@@ -47,7 +47,9 @@ _BMC_METADATA = b"""<resource-agent name="controller"><parameters><parameter nam
 class ConfiguredAgents(SimulatedAgents):
     """Simulated agents for the services of a user's configuration."""
 
-    def __init__(self, between: Callable[[int, int], int], services: Mapping[str, ProvedService], times: Times) -> None:
+    def __init__(
+        self, between: Callable[[int, int], int], services: Mapping[str, ProvedService], times: ActionDurations
+    ) -> None:
         super().__init__(between)
         self._services = services
         self._times = times
@@ -56,11 +58,11 @@ class ConfiguredAgents(SimulatedAgents):
         self.injected_faults: dict[tuple[str, str, str], str] = {}  # (node, primitive, operation) -> FAILS or HANGS
         # The (node, primitive) of each service that died and still needs a stop to clean up. Used only for membership
         # tests.
-        self.dead: set[tuple[str, str]] = set()
+        self.dead_services: set[tuple[str, str]] = set()
 
     def kind(self, resource: str, agent: str) -> AgentKind:
         service = self._services.get(primitive_id(resource))
-        return _PROMOTABLE if service is not None and service.manner is ServingMode.PROMOTED else _PLAIN
+        return _PROMOTABLE_KIND if service is not None and service.serving_mode is ServingMode.PROMOTED else _PLAIN_KIND
 
     def metadata(self, agent: str) -> bytes:
         agent_class, _, rest = agent.partition(":")
@@ -75,25 +77,27 @@ class ConfiguredAgents(SimulatedAgents):
         )
         if fault == HANGS:
             return SimulatedResult(OCF_ERROR, effect.timeout_ms * MILLISECOND + SECOND)
-        ns = self._times.ns(resource, operation, effect.agent)
+        duration_ns = self._times.duration_ns(resource, operation, effect.agent)
         if fault == FAILS:
-            return SimulatedResult(OCF_ERROR, ns)
+            return SimulatedResult(OCF_ERROR, duration_ns)
         match operation:
             case "monitor":
-                active = OCF_PROMOTED if service is not None and service.is_promoted else OCF_OK
-                return SimulatedResult(OCF_NOT_RUNNING if service is None else active, ns)
+                running_rc = OCF_PROMOTED if service is not None and service.is_promoted else OCF_OK
+                return SimulatedResult(OCF_NOT_RUNNING if service is None else running_rc, duration_ns)
             case "start":
-                return SimulatedResult(OCF_OK, ns if service is None else IDLE_NS)
+                return SimulatedResult(OCF_OK, duration_ns if service is None else NO_OP_NS)
             case "stop":
                 if service is not None:
-                    return SimulatedResult(OCF_OK, ns)
-                needs_cleanup = (node, resource) in self.dead
-                self.dead.discard((node, resource))
-                return SimulatedResult(OCF_OK, min(ns, CLEANUP_NS) if needs_cleanup else IDLE_NS)
+                    return SimulatedResult(OCF_OK, duration_ns)
+                needs_cleanup = (node, resource) in self.dead_services
+                self.dead_services.discard((node, resource))
+                return SimulatedResult(OCF_OK, min(duration_ns, CLEANUP_NS) if needs_cleanup else NO_OP_NS)
             case "notify":
-                return SimulatedResult(OCF_OK, ns)
-        succeeds = service is not None or (operation == "demote" and self._agent_of(resource) in DEMOTES_DEAD)
-        return SimulatedResult(OCF_OK if succeeds else OCF_NOT_RUNNING, ns)
+                return SimulatedResult(OCF_OK, duration_ns)
+        succeeds = service is not None or (
+            operation == "demote" and self._agent_of(resource) in AGENTS_THAT_DEMOTE_WHEN_DEAD
+        )
+        return SimulatedResult(OCF_OK if succeeds else OCF_NOT_RUNNING, duration_ns)
 
     def _agent_of(self, resource: str) -> str:
         service = self._services.get(resource)
@@ -105,6 +109,6 @@ class ConfiguredAgents(SimulatedAgents):
         Without its server, a file system can be neither monitored nor unmounted.
         """
         service = self._services.get(resource)
-        if service is None or not service.needs or not self.is_dependency_down(node, service):
+        if service is None or not service.required_hosts or not self.is_dependency_down(node, service):
             return ""
         return HANGS if operation == "start" or instance is not None else ""

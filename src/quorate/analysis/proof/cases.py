@@ -38,36 +38,36 @@ from quorate.simulation.observers import Observer
 from quorate.simulation.services import primitive_id
 
 from .agents import FAILS, HANGS
-from .networks import ELSEWHERE, NetworkSegment
+from .networks import UNKNOWN_NETWORK, NetworkSegment
 from .proved_cluster import ProvedCluster
 
 Injector = Callable[[ProvedCluster], None]  # injects a fault into the cluster
 # how many runs, each with its own seed, a fencing race and a one-way cut get
 RACE_SEEDS, ONE_WAY_SEEDS = 8, 4
 MANY_SERVICES = 15  # with more services than this, the death of each is simulated only once
-SLOW_NS = (SECOND, 4 * SECOND)  # the range of the duration of each write to a slow disk
+SLOW_WRITE_NS = (SECOND, 4 * SECOND)  # the range of the duration of each write to a slow disk
 HOUR_S = 3_600
 PAUSE_NS = 30 * SECOND  # the longest pause between the two faults of a pair
-PAIRS_MAX = 5  # with more nodes than this, one-way and pairwise cuts show nothing new
+PAIRWISE_NODES_MAX = 5  # with more nodes than this, one-way and pairwise cuts show nothing new
 
 
 class Case(msgspec.Struct, frozen=True, kw_only=True):
     """One fault to simulate, which becomes one row of the result."""
 
-    said: Sentence  # the localized description
-    begin: Injector  # injects the fault, at once or soon after (`ServiceWatch.began`)
+    description: Sentence  # the localized description
+    inject: Injector  # injects the fault, at once or soon after (`ServiceWatch.fault_started_at`)
     id: str = ""
     key: str = ""  # identifies the same case under another configuration; "": use the text
     kind: str
-    hits: tuple[str, ...] = ()  # the nodes that the fault itself takes down
-    hides: str = ""  # a node that becomes unreachable
+    downed_nodes: tuple[str, ...] = ()  # the nodes that the fault itself takes down
+    isolated_node: str = ""  # a node that becomes unreachable
     service: str = ""  # the service that fails
-    count: int = 1  # the number of independent faults
+    fault_count: int = 1  # the number of independent faults
     seeds: int = 2  # how often it is simulated; more often if two partitions race
 
     @property
     def text(self) -> str:
-        return in_words(self.said)
+        return in_words(self.description)
 
 
 def all_cases(cluster: ProvedCluster) -> tuple[Case, ...]:
@@ -91,75 +91,91 @@ def pair_cases(cases: Iterable[Case], nodes: Collection[str]) -> tuple[Case, ...
 
     The second fault occurs while the cluster may still be handling the first.
     """
-    single = [fault for fault in cases if fault.count == 1 and not fault.service and fault.kind != "planned"]
+    single_faults = [
+        fault for fault in cases if fault.fault_count == 1 and not fault.service and fault.kind != "planned"
+    ]
     return tuple(
         Case(
             id=f"{first.id}-{second.id}",
-            said=say("proving.then", first=first.said, second=second.said),
+            description=say("proving.then", first=first.description, second=second.description),
             key=f"{first.key}, then {second.key}",
             kind="pair",
-            begin=_in_sequence(first, second),
-            hits=tuple(dict.fromkeys((*first.hits, *second.hits))),
-            count=2,
+            inject=_in_sequence(first, second),
+            downed_nodes=tuple(dict.fromkeys((*first.downed_nodes, *second.downed_nodes))),
+            fault_count=2,
             seeds=1,
         )
-        for first, second in itertools.permutations(single, 2)
-        if set(nodes) - {*first.hits, *second.hits, first.hides, second.hides}
+        for first, second in itertools.permutations(single_faults, 2)
+        if set(nodes) - {*first.downed_nodes, *second.downed_nodes, first.isolated_node, second.isolated_node}
     )
 
 
 def _in_sequence(first: Case, second: Case) -> Injector:
-    def begin(cluster: ProvedCluster) -> None:
-        first.begin(cluster)
+    def inject(cluster: ProvedCluster) -> None:
+        first.inject(cluster)
         cluster.world.run_until(cluster.world.now + cluster.between(SECOND, PAUSE_NS))
-        second.begin(cluster)
+        second.inject(cluster)
 
-    return begin
+    return inject
 
 
 def _injector_for(fault: Fault) -> Injector:
-    return _at_once(fault.inject)
+    return _immediate_injector(fault.inject)
 
 
-def _at_once(action: Injector) -> Injector:
+def _immediate_injector(action: Injector) -> Injector:
     """Return an injector that marks the start of the fault and runs `action` at once."""
 
-    def begin(cluster: ProvedCluster) -> None:
+    def inject(cluster: ProvedCluster) -> None:
         cluster.watch.begin()
         action(cluster)
 
-    return begin
+    return inject
 
 
 def _node_cases(cluster: ProvedCluster) -> Iterator[Case]:
     for name in cluster.nodes:
         yield Case(
-            kind="node", said=say("proving.loses-power", node=name), hits=(name,), begin=_injector_for(_power_cut(name))
+            kind="node",
+            description=say("proving.loses-power", node=name),
+            downed_nodes=(name,),
+            inject=_injector_for(_power_cut(name)),
         )
     for name in cluster.nodes:
-        yield Case(kind="node", said=say("proving.hangs", node=name), hits=(name,), begin=_freeze(name))
-    for name in cluster.nodes:
-        yield Case(
-            kind="process", said=say("proving.manager-killed", node=name), begin=_injector_for(KillManager(node=name))
-        )
-    for name in cluster.nodes:
-        yield Case(
-            kind="process", said=say("proving.engine-killed", node=name), begin=_injector_for(KillEngine(node=name))
-        )
+        yield Case(kind="node", description=say("proving.hangs", node=name), downed_nodes=(name,), inject=_freeze(name))
     for name in cluster.nodes:
         yield Case(
-            kind="disk", said=say("proving.disk-full", node=name), begin=_injector_for(DiskFull(node=name)), seeds=1
+            kind="process",
+            description=say("proving.manager-killed", node=name),
+            inject=_injector_for(KillManager(node=name)),
         )
-        slow = SlowDisk(nodes=(name,), write_ns=SLOW_NS)
-        yield Case(kind="disk", said=say("proving.disk-slow", node=name), begin=_injector_for(slow), seeds=1)
+    for name in cluster.nodes:
+        yield Case(
+            kind="process",
+            description=say("proving.engine-killed", node=name),
+            inject=_injector_for(KillEngine(node=name)),
+        )
+    for name in cluster.nodes:
+        yield Case(
+            kind="disk",
+            description=say("proving.disk-full", node=name),
+            inject=_injector_for(DiskFull(node=name)),
+            seeds=1,
+        )
+        slow_disk = SlowDisk(nodes=(name,), write_ns=SLOW_WRITE_NS)
+        yield Case(
+            kind="disk", description=say("proving.disk-slow", node=name), inject=_injector_for(slow_disk), seeds=1
+        )
         yield Case(
             kind="clock",
-            said=say("proving.clock", node=name),
-            begin=_injector_for(ClockAhead(node=name, ahead_s=HOUR_S)),
+            description=say("proving.clock", node=name),
+            inject=_injector_for(ClockAhead(node=name, ahead_s=HOUR_S)),
             seeds=1,
         )
     for name in cluster.nodes if len(cluster.nodes) > 1 else ():
-        yield Case(kind="planned", said=say("proving.standby", node=name), begin=_at_once(_standby(name)))
+        yield Case(
+            kind="planned", description=say("proving.standby", node=name), inject=_immediate_injector(_standby(name))
+        )
 
 
 def _power_cut(name: str) -> PowerCut:
@@ -168,7 +184,7 @@ def _power_cut(name: str) -> PowerCut:
 
 
 def _freeze(name: str) -> Injector:
-    return _at_once(lambda cluster: cluster.freeze(name))
+    return _immediate_injector(lambda cluster: cluster.freeze(name))
 
 
 def _standby(name: str) -> Injector:
@@ -194,25 +210,30 @@ def _remote_cases(cluster: ProvedCluster) -> Iterator[Case]:
         if name not in cluster.guest_names:
             yield Case(
                 kind="node",
-                said=say("proving.loses-power", node=name),
-                hits=(name,),
-                begin=_injector_for(_power_cut(name)),
+                description=say("proving.loses-power", node=name),
+                downed_nodes=(name,),
+                inject=_injector_for(_power_cut(name)),
             )
-        yield Case(kind="node", said=say("proving.hangs", node=name), hits=(name,), begin=_freeze(name))
+        yield Case(kind="node", description=say("proving.hangs", node=name), downed_nodes=(name,), inject=_freeze(name))
         yield Case(
             kind="process",
-            said=say("proving.remote-killed", node=name),
-            begin=_injector_for(KillRemoteDaemon(node=name)),
+            description=say("proving.remote-killed", node=name),
+            inject=_injector_for(KillRemoteDaemon(node=name)),
             seeds=1,
         )
         if name not in cluster.guest_names:
-            yield Case(kind="network", said=say("proving.cut", node=name), hides=name, begin=_at_once(_unplug(name)))
+            yield Case(
+                kind="network",
+                description=say("proving.cut", node=name),
+                isolated_node=name,
+                inject=_immediate_injector(_unplug(name)),
+            )
 
 
 def _unplug(name: str) -> Injector:
     def inject(cluster: ProvedCluster) -> None:
         RemoteCut(node=name).inject(cluster)
-        cluster.watch.hide(name)
+        cluster.watch.mark_unreachable(name)
 
     return inject
 
@@ -220,8 +241,10 @@ def _unplug(name: str) -> Injector:
 def _network_cases(cluster: ProvedCluster) -> Iterator[Case]:
     if len(cluster.nodes) < 2:
         return
-    heartbeat_networks = [network for network in cluster.switches if network.links]
-    other_networks = [network for network in cluster.switches if not network.links and network.name != ELSEWHERE]
+    heartbeat_networks = [network for network in cluster.network_segments if network.links]
+    other_networks = [
+        network for network in cluster.network_segments if not network.links and network.name != UNKNOWN_NETWORK
+    ]
     significant_networks = [network for network in other_networks if network.hosts or len(_attached_names(network)) > 1]
     for network in [*heartbeat_networks, *significant_networks]:
         key = f"network of {network.links[0] if network.links else network.name}"
@@ -229,30 +252,30 @@ def _network_cases(cluster: ProvedCluster) -> Iterator[Case]:
         description = say(
             "proving.place-fail" if len(network.links) > 1 else "proving.place-fails", place=_describe_network(network)
         )
-        yield Case(kind="network", said=description, key=key, begin=_switch_off([network]), seeds=seeds)
-    for host in dict.fromkeys(host for network in cluster.switches for host in network.hosts):
-        yield Case(kind="outside", said=say("proving.silent", host=host), begin=_silence(host))
+        yield Case(kind="network", description=description, key=key, inject=_fail_networks([network]), seeds=seeds)
+    for host in dict.fromkeys(host for network in cluster.network_segments for host in network.hosts):
+        yield Case(kind="outside", description=say("proving.silent", host=host), inject=_silence_host(host))
     for pair in itertools.combinations(heartbeat_networks, 2) if len(heartbeat_networks) > 2 else ():
         description = say("proving.both-fail", one=_describe_network(pair[0]), other=_describe_network(pair[1]))
-        yield Case(kind="network", said=description, begin=_switch_off(pair), count=2)
+        yield Case(kind="network", description=description, inject=_fail_networks(pair), fault_count=2)
     if len(heartbeat_networks) > 1:
         yield Case(
             kind="network",
-            said=say("proving.links-fail"),
-            begin=_switch_off(heartbeat_networks),
+            description=say("proving.links-fail"),
+            inject=_fail_networks(heartbeat_networks),
             seeds=RACE_SEEDS,
-            count=len(heartbeat_networks),
+            fault_count=len(heartbeat_networks),
         )
-    if len(heartbeat_networks) < len(cluster.switches):
+    if len(heartbeat_networks) < len(cluster.network_segments):
         yield Case(
             kind="network",
-            said=say("proving.networks-fail"),
-            begin=_switch_off(cluster.switches),
-            count=len(cluster.switches),
+            description=say("proving.networks-fail"),
+            inject=_fail_networks(cluster.network_segments),
+            fault_count=len(cluster.network_segments),
         )
     names = list(cluster.nodes)
     for name in names:
-        yield Case(kind="network", said=say("proving.cut", node=name), hides=name, begin=_isolate(name))
+        yield Case(kind="network", description=say("proving.cut", node=name), isolated_node=name, inject=_isolate(name))
     if len(names) > 3:
         half = len(names) // 2
         partitions = names[:half], names[half:]
@@ -260,23 +283,28 @@ def _network_cases(cluster: ProvedCluster) -> Iterator[Case]:
             "proving.halves", first=names[0], second=partitions[0][-1], third=partitions[1][0], last=names[-1]
         )
         pairs = [pair for node, other in itertools.product(*partitions) for pair in ((node, other), (other, node))]
-        yield Case(kind="network", said=description, begin=_cut(pairs), seeds=ONE_WAY_SEEDS)
-    if len(names) > PAIRS_MAX:
+        yield Case(kind="network", description=description, inject=_cut_paths(pairs), seeds=ONE_WAY_SEEDS)
+    if len(names) > PAIRWISE_NODES_MAX:
         return
     for node, other in itertools.permutations(names, 2):
         yield Case(
             kind="network",
-            said=say("proving.deaf", node=node, other=other),
-            begin=_cut([(node, other)]),
+            description=say("proving.deaf", node=node, other=other),
+            inject=_cut_paths([(node, other)]),
             seeds=ONE_WAY_SEEDS,
         )
     for node, other in itertools.combinations(names, 2) if len(names) > 2 else ():
         description = say("proving.deaf-both", node=node, other=other)
-        yield Case(kind="network", said=description, begin=_cut([(node, other), (other, node)]), seeds=ONE_WAY_SEEDS)
+        yield Case(
+            kind="network",
+            description=description,
+            inject=_cut_paths([(node, other), (other, node)]),
+            seeds=ONE_WAY_SEEDS,
+        )
 
 
-def _silence(host: str) -> Injector:
-    return _at_once(lambda cluster: cluster.silence(host))
+def _silence_host(host: str) -> Injector:
+    return _immediate_injector(lambda cluster: cluster.silence_host(host))
 
 
 def _describe_network(network: NetworkSegment) -> Sentence:
@@ -292,15 +320,15 @@ def _attached_names(network: NetworkSegment) -> list[str]:
     return [*network.arbiters, *network.devices, *network.hosts]
 
 
-def _switch_off(networks: Iterable[NetworkSegment]) -> Injector:
-    failing = list(networks)
+def _fail_networks(networks: Iterable[NetworkSegment]) -> Injector:
+    failing_networks = list(networks)
 
     def inject(cluster: ProvedCluster) -> None:
-        links = [link for network in failing for link in network.links]
-        CutLink.of(cluster, links).inject(cluster)
-        cluster.cut_networks([network.name for network in failing])
+        links = [link for network in failing_networks for link in network.links]
+        CutLink.between_all_nodes(cluster, links).inject(cluster)
+        cluster.cut_networks([network.name for network in failing_networks])
 
-    return _at_once(inject)
+    return _immediate_injector(inject)
 
 
 def _isolate(name: str) -> Injector:
@@ -309,36 +337,40 @@ def _isolate(name: str) -> Injector:
         OneWayCut(ways=tuple(direction for other in others for direction in ((name, other), (other, name)))).inject(
             cluster
         )
-        cluster.cut_networks([network.name for network in cluster.switches], [name])
-        for hidden in (name, *cluster.guests.hosted_on(name)):
-            cluster.watch.hide(hidden)
+        cluster.cut_networks([network.name for network in cluster.network_segments], [name])
+        for hidden_node in (name, *cluster.guests.hosted_on(name)):
+            cluster.watch.mark_unreachable(hidden_node)
 
-    return _at_once(inject)
+    return _immediate_injector(inject)
 
 
-def _cut(pairs: list[tuple[str, str]]) -> Injector:
+def _cut_paths(pairs: list[tuple[str, str]]) -> Injector:
     """Return an injector that cuts the traffic in one direction for each pair of nodes."""
     return _injector_for(OneWayCut(ways=tuple(pairs)))
 
 
 def _device_cases(cluster: ProvedCluster) -> Iterator[Case]:
     for device in cluster.fence_devices:
-        yield Case(kind="device", said=say("proving.fails", device=device), begin=_break(device))
+        yield Case(kind="device", description=say("proving.fails", device=device), inject=_break_device(device))
     for name in [node_name for node_name in cluster.all_nodes if node_name not in cluster.guest_names]:
         for device in [candidate.id for candidate in cluster.fence_devices.values() if _can_fence(candidate, name)]:
             has_own_power = cluster.fence_devices[device].agent not in SINGLE_HOST_BMC_AGENTS
             description = say("proving.power-and" if has_own_power else "proving.lose-power", node=name, device=device)
             yield Case(
-                kind="device", said=description, hits=(name,), begin=_power_cut_with_device(device, name), count=2
+                kind="device",
+                description=description,
+                downed_nodes=(name,),
+                inject=_power_cut_with_device(device, name),
+                fault_count=2,
             )
 
 
-def _break(device: str) -> Injector:
-    return _at_once(lambda cluster: cluster.broken.add(device))
+def _break_device(device: str) -> Injector:
+    return _immediate_injector(lambda cluster: cluster.broken_devices.add(device))
 
 
 def _break_arbiter(name: str) -> Injector:
-    return _at_once(lambda cluster: cluster.break_arbiter(name))
+    return _immediate_injector(lambda cluster: cluster.break_arbiter(name))
 
 
 def _can_fence(device: Device, name: str) -> bool:
@@ -347,37 +379,45 @@ def _can_fence(device: Device, name: str) -> bool:
 
 def _power_cut_with_device(device: str, name: str) -> Injector:
     def inject(cluster: ProvedCluster) -> None:
-        cluster.broken.add(device)
+        cluster.broken_devices.add(device)
         _power_cut(name).inject(cluster)
 
-    return _at_once(inject)
+    return _immediate_injector(inject)
 
 
 def _arbiter_cases(cluster: ProvedCluster) -> Iterator[Case]:
     names = [name for name, model in cluster.arbiters.models.items() if model.arbiter.nature is not Nature.POSTPONE]
     for arbiter in names:
-        yield Case(kind="arbiter", said=say("proving.fails", device=arbiter), begin=_break_arbiter(arbiter))
+        yield Case(kind="arbiter", description=say("proving.fails", device=arbiter), inject=_break_arbiter(arbiter))
     for name in cluster.nodes:
         for arbiter in names:
             description = say("proving.power-and", node=name, device=arbiter)
             yield Case(
-                kind="arbiter", said=description, hits=(name,), begin=_power_cut_with_arbiter(arbiter, name), count=2
+                kind="arbiter",
+                description=description,
+                downed_nodes=(name,),
+                inject=_power_cut_with_arbiter(arbiter, name),
+                fault_count=2,
             )
 
-    shared = [network for network in cluster.switches if len(network.arbiters) > 1]
-    for name, network in itertools.product(cluster.nodes, shared):
+    shared_networks = [network for network in cluster.network_segments if len(network.arbiters) > 1]
+    for name, network in itertools.product(cluster.nodes, shared_networks):
         description = say("proving.power-and", node=name, device=_describe_network(network))
         yield Case(
-            kind="arbiter", said=description, hits=(name,), begin=_power_cut_with_network(network, name), count=2
+            kind="arbiter",
+            description=description,
+            downed_nodes=(name,),
+            inject=_power_cut_with_network(network, name),
+            fault_count=2,
         )
 
 
 def _power_cut_with_network(network: NetworkSegment, name: str) -> Injector:
-    def begin(cluster: ProvedCluster) -> None:
-        _switch_off([network])(cluster)
+    def inject(cluster: ProvedCluster) -> None:
+        _fail_networks([network])(cluster)
         _power_cut(name).inject(cluster)
 
-    return begin
+    return inject
 
 
 def _power_cut_with_arbiter(arbiter: str, name: str) -> Injector:
@@ -385,7 +425,7 @@ def _power_cut_with_arbiter(arbiter: str, name: str) -> Injector:
         cluster.break_arbiter(arbiter)
         _power_cut(name).inject(cluster)
 
-    return _at_once(inject)
+    return _immediate_injector(inject)
 
 
 _ACTION_FAULTS = (  # Actions that go wrong after a service dies: (message code, operation, fault).
@@ -405,18 +445,18 @@ def _service_cases(cluster: ProvedCluster) -> Iterator[Case]:
         seeds = 2 if len(cluster.services) <= MANY_SERVICES else 1
         yield Case(
             kind="service",
-            said=say("proving.dies", service=name),
+            description=say("proving.dies", service=name),
             service=name,
-            begin=_kill_service(active_nodes[0], name),
+            inject=_kill_service(active_nodes[0], name),
             seeds=seeds,
         )
         for code, operation, fault in _ACTION_FAULTS:
             description = say(code, service=name, operation=operation)
             yield Case(
                 kind="service",
-                said=description,
+                description=description,
                 service=name,
-                begin=_kill_service(active_nodes[0], name, operation, fault),
+                inject=_kill_service(active_nodes[0], name, operation, fault),
                 seeds=1,
             )
         others = [other for other in cluster.nodes if other != active_nodes[0]]
@@ -424,15 +464,15 @@ def _service_cases(cluster: ProvedCluster) -> Iterator[Case]:
             description = say("proving.power-then", node=others[0], service=name)
             yield Case(
                 kind="service",
-                said=description,
+                description=description,
                 service=name,
-                hits=(others[0],),
-                begin=_kill_service(active_nodes[0], name, lost=others[0]),
-                count=2,
+                downed_nodes=(others[0],),
+                inject=_kill_service(active_nodes[0], name, lost_node=others[0]),
+                fault_count=2,
             )
 
 
-def _kill_service(node: str, service: str, operation: str = "", fault: str = "", lost: str = "") -> Injector:
+def _kill_service(node: str, service: str, operation: str = "", fault: str = "", lost_node: str = "") -> Injector:
     """Return an injector that kills a service right after a successful monitor, so that it goes unnoticed for as long
     as possible.
 
@@ -440,27 +480,27 @@ def _kill_service(node: str, service: str, operation: str = "", fault: str = "",
     power first.
     """
 
-    def begin(cluster: ProvedCluster) -> None:
-        if lost:
-            _power_cut(lost).inject(cluster)
+    def inject(cluster: ProvedCluster) -> None:
+        if lost_node:
+            _power_cut(lost_node).inject(cluster)
             cluster.run_until_idle(60 * SECOND)
         if operation:
             cluster.configured_agents.injected_faults[node, service, operation] = fault
         if cluster.services[service].monitor_ms:
-            cluster.observers.append(_AfterMonitor(cluster, node, service))
+            cluster.observers.append(_KillAfterMonitor(cluster, node, service))
         else:
             cluster.watch.begin()
             cluster.kill_service(node, service)
 
-    return begin
+    return inject
 
 
-class _AfterMonitor(Observer):
+class _KillAfterMonitor(Observer):
     """Kills a service right after its next successful recurring monitor."""
 
     def __init__(self, cluster: ProvedCluster, node: str, service: str) -> None:
         self._cluster, self._node, self._service = cluster, node, service
-        self._is_over = False
+        self._has_killed = False
         longest_ns = 2 * cluster.services[service].monitor_ms * MILLISECOND + 60 * SECOND
         cluster.world.after(longest_ns, self._kill)  # in case the monitor never runs
 
@@ -472,9 +512,9 @@ class _AfterMonitor(Observer):
             self._cluster.world.after(1, self._kill)
 
     def _kill(self) -> None:
-        if self._is_over:
+        if self._has_killed:
             return
-        self._is_over = True
+        self._has_killed = True
         self._cluster.observers.remove(self)
         self._cluster.watch.begin()
         self._cluster.kill_service(self._node, self._service)

@@ -16,7 +16,7 @@ from collections.abc import Callable, Iterable, Iterator
 import msgspec
 
 Work = Callable[[], bytes]
-_CHUNK = 1 << 16
+_READ_BYTES = 1 << 16
 
 
 class WorkFailed(Exception):
@@ -24,43 +24,43 @@ class WorkFailed(Exception):
 
 
 class _Child(msgspec.Struct):
-    number: int
+    index: int
     pid: int
-    data: list[bytes]
+    chunks: list[bytes]
 
 
-def run_forked(works: Iterable[Work], jobs: int) -> Iterator[tuple[int, bytes]]:
+def run_forked(work_items: Iterable[Work], jobs: int) -> Iterator[tuple[int, bytes]]:
     """Run each work item in a child process, `jobs` at a time. Yield (index in `work_items`, result) as each finishes.
 
     Raises WorkFailed.
     """
-    waiting = enumerate(works)
+    pending_items = enumerate(work_items)
     gc.collect()
     gc.freeze()  # otherwise the children would copy every page that the collector visits
     with selectors.DefaultSelector() as selector:
-        running: dict[int, _Child] = {}
+        children: dict[int, _Child] = {}
         try:
-            for number, work in waiting:
-                _fork(number, work, selector, running)
-                while len(running) >= jobs:
-                    yield from _collect_finished(selector, running)
-            while running:
-                yield from _collect_finished(selector, running)
+            for index, work in pending_items:
+                _fork(index, work, selector, children)
+                while len(children) >= jobs:
+                    yield from _collect_finished(selector, children)
+            while children:
+                yield from _collect_finished(selector, children)
         finally:
-            for descriptor, child in running.items():
+            for descriptor, child in children.items():
                 os.kill(child.pid, signal.SIGKILL)
                 os.waitpid(child.pid, 0)
                 os.close(descriptor)
             gc.unfreeze()
 
 
-def _fork(number: int, work: Work, selector: selectors.BaseSelector, running: dict[int, _Child]) -> None:
+def _fork(index: int, work: Work, selector: selectors.BaseSelector, children: dict[int, _Child]) -> None:
     read_fd, write_fd = os.pipe()
     pid = os.fork()
     if pid == 0:
         _run_child(work, write_fd)
     os.close(write_fd)
-    running[read_fd] = _Child(number=number, pid=pid, data=[])
+    children[read_fd] = _Child(index=index, pid=pid, chunks=[])
     selector.register(read_fd, selectors.EVENT_READ)
 
 
@@ -79,18 +79,18 @@ def _run_child(work: Work, write_fd: int) -> None:
         os._exit(code)
 
 
-def _collect_finished(selector: selectors.BaseSelector, running: dict[int, _Child]) -> Iterator[tuple[int, bytes]]:
+def _collect_finished(selector: selectors.BaseSelector, children: dict[int, _Child]) -> Iterator[tuple[int, bytes]]:
     for key, _ in selector.select():
         descriptor = key.fd
-        child = running[descriptor]
-        chunk = os.read(descriptor, _CHUNK)
+        child = children[descriptor]
+        chunk = os.read(descriptor, _READ_BYTES)
         if chunk:
-            child.data.append(chunk)
+            child.chunks.append(chunk)
             continue
         selector.unregister(descriptor)
         os.close(descriptor)
-        del running[descriptor]
+        del children[descriptor]
         _, status = os.waitpid(child.pid, 0)
         if status:
             raise WorkFailed(f"a child process exited with status {os.waitstatus_to_exitcode(status)}")
-        yield child.number, b"".join(child.data)
+        yield child.index, b"".join(child.chunks)

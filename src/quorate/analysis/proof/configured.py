@@ -18,13 +18,13 @@ from quorate.model.cib import Cib, bundles
 from quorate.model.cib.document import Element
 from quorate.model.cib.nvpairs import ordered_sets, pair_value
 from quorate.model.cib.recovery import is_monitored_on_event
-from quorate.model.cib.remotes import CONNECTION, GUEST
+from quorate.model.cib.remotes import CONNECTION_AGENT, GUEST
 from quorate.model.fencing.devices import Device
 from quorate.model.patterns import lazy_pattern
 from quorate.model.time import parse_interval_ms
 from quorate.model.values import is_true
 
-_CLONES = ("clone", "master")
+_CLONE_TAGS = ("clone", "master")
 # Agents whose failure raises no event: they have no process, address or mount of their own, or another daemon starts
 # their processes.
 AGENTS_WITHOUT_EVENTS = frozenset((
@@ -32,7 +32,7 @@ AGENTS_WITHOUT_EVENTS = frozenset((
     "docker", "VirtualDomain", "LVM", "LVM-activate", "drbd", "mdraid", "Raid1", "makeRAID", "iSCSITarget", "iSCSILogicalUnit", "exportfs",
     "nfsserver", "Route", "MailTo", "symlink",
 ))  # fmt: skip
-_SERVER = lazy_pattern(r"//([^/]+)/|([^/:]+):/")  # //server/share, server:/directory
+_SERVER_PATTERN = lazy_pattern(r"//([^/]+)/|([^/:]+):/")  # //server/share, server:/directory
 
 
 class ServingMode(enum.Enum):
@@ -57,17 +57,17 @@ class ProvedService(msgspec.Struct, frozen=True, kw_only=True):
     id: str
     top: str  # the id of its top-level resource, which may be itself
     agent: str
-    manner: ServingMode
+    serving_mode: ServingMode
     monitor_ms: int  # the monitor interval of a serving instance; 0: it has no monitor
     promoted_max: int = 1
-    needs: tuple[str, ...] = ()  # external hosts without which it cannot work
+    required_hosts: tuple[str, ...] = ()  # external hosts without which it cannot work
     ping: Ping | None = None
-    hears_events: bool = True  # its monitor runs at once on an event (`monitor-on-event`)
+    monitors_on_event: bool = True  # its monitor runs at once on an event (`monitor-on-event`)
 
     @property
     def is_failure_notified(self) -> bool:
         """Return whether its node learns of its death at once, without waiting for the next monitor."""
-        return self.hears_events and self.agent not in AGENTS_WITHOUT_EVENTS
+        return self.monitors_on_event and self.agent not in AGENTS_WITHOUT_EVENTS
 
 
 def services(cib: Cib) -> tuple[ProvedService, ...]:
@@ -82,13 +82,13 @@ def _services(cib: Cib, resources: Element) -> Iterator[ProvedService]:
         if (primitive.get("class") or source.get("class")) == "stonith":
             continue
         # The connection to a remote node is not a service.
-        if (primitive.get("provider"), primitive.get("type")) == CONNECTION[1:]:
+        if (primitive.get("provider"), primitive.get("type")) == CONNECTION_AGENT[1:]:
             continue
-        ancestry = [primitive, *(ancestor for ancestor in primitive.iterancestors("group", "bundle", *_CLONES))]
-        clone = next((element for element in ancestry if element.tag in _CLONES), None)
+        ancestry = [primitive, *(ancestor for ancestor in primitive.iterancestors("group", "bundle", *_CLONE_TAGS))]
+        clone = next((element for element in ancestry if element.tag in _CLONE_TAGS), None)
         mode = ServingMode.ONE
         if clone is not None:
-            is_promotable = clone.tag == "master" or is_true(meta(cib, clone, "promotable"), False)
+            is_promotable = clone.tag == "master" or is_true(meta_attribute(cib, clone, "promotable"), False)
             mode = ServingMode.PROMOTED if is_promotable else ServingMode.MANY
         promoted_max = _promoted_max(cib, clone)
         if ancestry[-1].tag == "bundle":
@@ -105,17 +105,19 @@ def _services(cib: Cib, resources: Element) -> Iterator[ProvedService]:
             id=primitive.get("id", ""),
             top=ancestry[-1].get("id", ""),
             agent=agent,
-            manner=mode,
+            serving_mode=mode,
             monitor_ms=monitor_ms(cib, primitive, is_promoted=mode is ServingMode.PROMOTED),
-            needs=_required_hosts(cib, primitive, agent),
+            required_hosts=_required_hosts(cib, primitive, agent),
             promoted_max=promoted_max,
             ping=_ping(cib, primitive, agent),
-            hears_events=is_monitored_on_event(cib, primitive.get("id", "")),
+            monitors_on_event=is_monitored_on_event(cib, primitive.get("id", "")),
         )
 
 
 def _promoted_max(cib: Cib, clone: Element | None) -> int:
-    texts = [meta(cib, clone, name) or "" for name in ("promoted-max", "master-max")] if clone is not None else []
+    texts = (
+        [meta_attribute(cib, clone, name) or "" for name in ("promoted-max", "master-max")] if clone is not None else []
+    )
     return next((int(text) for text in texts if text.isdecimal()), 1)
 
 
@@ -125,7 +127,7 @@ def template_of(cib: Cib, primitive: Element) -> Element:
     return primitive if template is None else template
 
 
-def meta(cib: Cib, element: Element, name: str) -> str | None:
+def meta_attribute(cib: Cib, element: Element, name: str) -> str | None:
     """Return a meta attribute of a resource or of its template."""
     return _value(cib, element, "meta_attributes", name)
 
@@ -134,9 +136,9 @@ def parameter(cib: Cib, element: Element, name: str) -> str | None:
     return _value(cib, element, "instance_attributes", name)
 
 
-def _value(cib: Cib, element: Element, sets: str, name: str) -> str | None:
-    value = pair_value(ordered_sets(element, sets), name)
-    return value if value is not None else pair_value(ordered_sets(template_of(cib, element), sets), name)
+def _value(cib: Cib, element: Element, set_tag: str, name: str) -> str | None:
+    value = pair_value(ordered_sets(element, set_tag), name)
+    return value if value is not None else pair_value(ordered_sets(template_of(cib, element), set_tag), name)
 
 
 def monitor_ms(cib: Cib, primitive: Element, *, is_promoted: bool = False) -> int:
@@ -158,7 +160,7 @@ def _required_hosts(cib: Cib, primitive: Element, agent: str) -> tuple[str, ...]
     """Return the servers of a network file system or network disk."""
     if agent == "Filesystem":
         device = parameter(cib, primitive, "device") or ""
-        match = _SERVER.match(device)
+        match = _SERVER_PATTERN.match(device)
         return (match[1] or match[2],) if match is not None else ()
     portal = parameter(cib, primitive, "portal") if agent == "iscsi" else None
     return (portal.partition(":")[0],) if portal else ()
@@ -204,12 +206,13 @@ def machines_by_device(devices: Iterable[Device], names: Sequence[str]) -> dict[
     Such a device cuts that machine's power whatever the target is, and whatever its host list says. If nothing
     identifies the machine, one that no other device controls is assumed.
     """
-    single = [device for device in devices if is_single_target(device)]
-    identified = {device.id: name for device in single if (name := machine_of(device, names))}
-    free = [name for name in names if name not in identified.values()]
-    unknown = [device.id for device in single if device.id not in identified]
-    return identified | {
-        device: free[number % len(free)] if free else names[0] for number, device in enumerate(unknown)
+    single_target_devices = [device for device in devices if is_single_target(device)]
+    known_machines = {device.id: name for device in single_target_devices if (name := machine_of(device, names))}
+    unassigned_nodes = [name for name in names if name not in known_machines.values()]
+    unidentified_devices = [device.id for device in single_target_devices if device.id not in known_machines]
+    return known_machines | {
+        device: unassigned_nodes[number % len(unassigned_nodes)] if unassigned_nodes else names[0]
+        for number, device in enumerate(unidentified_devices)
     }
 
 
@@ -218,29 +221,33 @@ def machine_of(device: Device, names: Sequence[str]) -> str:
 
     It is inferred from the host list, from a ban that keeps the device off that node, or from the device's name.
     """
-    listed = [name for name in names if name in device.hosts]
-    banned = [name for name in names if name in device.banned]
-    if len(listed) == 1 or len(banned) == 1:
-        return listed[0] if len(listed) == 1 else banned[0]
-    named = [name for name in sorted(names, key=len, reverse=True) if name in device.id]
-    return next(iter(named or listed), "")
+    listed_nodes = [name for name in names if name in device.hosts]
+    banned_nodes = [name for name in names if name in device.banned_nodes]
+    if len(listed_nodes) == 1 or len(banned_nodes) == 1:
+        return listed_nodes[0] if len(listed_nodes) == 1 else banned_nodes[0]
+    nodes_in_device_id = [name for name in sorted(names, key=len, reverse=True) if name in device.id]
+    return next(iter(nodes_in_device_id or listed_nodes), "")
 
 
 def containers(cib: Cib) -> dict[str, str]:
     """Map each container of a bundle to the service inside it."""
-    inside = (
+    bundled_primitives = (
         (bundle, primitive)
         for bundle in bundles.with_primitive(cib.configuration)
         for primitive in bundle.iterchildren("primitive")
     )
-    return {name: primitive.get("id", "") for bundle, primitive in inside for name in bundles.containers_of(bundle)}
+    return {
+        name: primitive.get("id", "")
+        for bundle, primitive in bundled_primitives
+        for name in bundles.containers_of(bundle)
+    }
 
 
 def guests(cib: Cib) -> dict[str, str]:
     """Map each service that provides a guest node to the guest's name."""
     resources = cib.section("resources")
     guest_names = {
-        primitive.get("id") or "": meta(cib, primitive, GUEST)
+        primitive.get("id") or "": meta_attribute(cib, primitive, GUEST)
         for primitive in (resources.iter("primitive") if resources is not None else ())
     }
     return {service: name for service, name in guest_names.items() if name}

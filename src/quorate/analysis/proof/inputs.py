@@ -18,8 +18,8 @@ from quorate.core.doctor.facts import planned_promises
 from quorate.core.doctor.next_loss import MemoryShortage, memory_shortages
 from quorate.model.cib import Cib, CibError, options_at, status, validate
 from quorate.model.cib.document import Element
-from quorate.model.fencing.agents import lack_of_agent, suggest_agent
-from quorate.model.fencing.devices import Device, is_starting, read_devices, running_on
+from quorate.model.fencing.agents import agent_limitation, suggest_agent
+from quorate.model.fencing.devices import Device, is_starting, nodes_running_device, read_devices
 from quorate.model.messages import protocol
 from quorate.model.reports import Severity
 from quorate.model.settings import Settings
@@ -33,14 +33,14 @@ from quorate.tools.node_files import is_running, read_settings
 
 from . import shifted_status
 from .configured import services, template_of
-from .times import Measured, recorded_times
+from .times import MeasuredDurations, recorded_times
 
 # Broken fence devices: their configuration looks fine, but the agent does not exist, or the device has failed on every
 # node. They are marked so that the simulated cluster does not rely on them, just as it relies on no agent that it
 # cannot run.
 
 
-MARK = "powerless/"  # a prefix that turns the name of an agent into one that does not exist
+BROKEN_AGENT_PREFIX = "powerless/"  # a prefix that turns the name of an agent into one that does not exist
 
 
 class BrokenDevices(msgspec.Struct, frozen=True, kw_only=True):
@@ -52,39 +52,37 @@ class BrokenDevices(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def mark_broken_devices(
-    cib: Cib, is_installed: Callable[[str], bool], *, is_own: bool
+    cib: Cib, is_installed: Callable[[str], bool], *, is_local_cluster: bool
 ) -> tuple[Cib, tuple[BrokenDevices, ...]]:
     """Return the configuration with its broken fence devices marked, and the list of those devices.
 
     `is_local_cluster` means that this machine is a node of the cluster, so that the other nodes have the same agents.
     """
-    absent: dict[str, list[str]] = {}
-    failed: list[str] = []
+    devices_by_missing_agent: dict[str, list[str]] = {}
+    failed_devices: list[str] = []
     for device in read_devices(cib):
-        if lack_of_agent(device.agent) is not None or running_on(cib, device.id):
+        if agent_limitation(device.agent) is not None or nodes_running_device(cib, device.id):
             continue
-        if not is_installed(device.agent) and (is_own or suggest_agent(device.agent)):
-            absent.setdefault(device.agent, []).append(device.id)
+        if not is_installed(device.agent) and (is_local_cluster or suggest_agent(device.agent)):
+            devices_by_missing_agent.setdefault(device.agent, []).append(device.id)
         elif _has_failed(cib, device):
-            failed.append(device.id)
-    broken = [_missing_agent(agent, devices) for agent, devices in absent.items()]
-    if failed:
-        name = " ".join(failed)
-        text = f"{name} {_format_predicate(failed)}: the start has failed on every node"
-        remedy = (
-            f"find out why it has failed (quorate explain {failed[0]}), and fix it: crm resource cleanup {failed[0]}"
-        )
-        broken.append(BrokenDevices(devices=tuple(failed), text=text, remedy=remedy))
-    if not broken:
+            failed_devices.append(device.id)
+    broken_groups = [_describe_missing_agent(agent, devices) for agent, devices in devices_by_missing_agent.items()]
+    if failed_devices:
+        name = " ".join(failed_devices)
+        text = f"{name} {_format_cannot_fence(failed_devices)}: the start has failed on every node"
+        remedy = f"find out why it has failed (quorate explain {failed_devices[0]}), and fix it: crm resource cleanup {failed_devices[0]}"
+        broken_groups.append(BrokenDevices(devices=tuple(failed_devices), text=text, remedy=remedy))
+    if not broken_groups:
         return cib, ()
     copy = cib.copy()
-    for group in broken:
+    for group in broken_groups:
         for name in group.devices:
             definition = _agent_definition(copy, name)
-            if not (definition.get("type") or "").startswith(MARK):
-                definition.set("type", f"{MARK}{definition.get('type')}")
-    copy.touch()
-    return copy, tuple(broken)
+            if not (definition.get("type") or "").startswith(BROKEN_AGENT_PREFIX):
+                definition.set("type", f"{BROKEN_AGENT_PREFIX}{definition.get('type')}")
+    copy.invalidate_caches()
+    return copy, tuple(broken_groups)
 
 
 def repair_devices(cib: Cib, devices: Collection[str]) -> Cib:
@@ -92,15 +90,15 @@ def repair_devices(cib: Cib, devices: Collection[str]) -> Cib:
     copy = cib.copy()
     for name in devices:
         definition = _agent_definition(copy, name)
-        agent = (definition.get("type") or "").removeprefix(MARK)
+        agent = (definition.get("type") or "").removeprefix(BROKEN_AGENT_PREFIX)
         definition.set("type", suggest_agent(agent) or agent)
-    copy.touch()
+    copy.invalidate_caches()
     return copy
 
 
-def _missing_agent(agent: str, devices: list[str]) -> BrokenDevices:
+def _describe_missing_agent(agent: str, devices: list[str]) -> BrokenDevices:
     name, suggestion = " ".join(devices), suggest_agent(agent)
-    text = f"{name} {_format_predicate(devices)}: there is no agent {agent} here"
+    text = f"{name} {_format_cannot_fence(devices)}: there is no agent {agent} here"
     if suggestion:
         remedy = f"write {suggestion} in place of {agent} (crm configure edit {name})"
         return BrokenDevices(devices=tuple(devices), text=f"{text}; did you mean {suggestion}?", remedy=remedy)
@@ -124,12 +122,12 @@ def _has_failed(cib: Cib, device: Device) -> bool:
         for state in members
         if (history := status.find_history(cib, state.get("uname", ""), device.id)) is not None
     ]
-    failed = [
+    failed_histories = [
         node_history
         for node_history in histories
         if any(_is_failed_start(record) for record in node_history.iterchildren("lrm_rsc_op"))
     ]
-    return bool(failed) and len(failed) + len(device.banned) >= len(members)
+    return bool(failed_histories) and len(failed_histories) + len(device.banned_nodes) >= len(members)
 
 
 def _is_failed_start(record: Element) -> bool:
@@ -138,7 +136,7 @@ def _is_failed_start(record: Element) -> bool:
     )
 
 
-def _format_predicate(devices: list[str]) -> str:
+def _format_cannot_fence(devices: list[str]) -> str:
     return "fences nobody" if len(devices) == 1 else "fence nobody"
 
 
@@ -155,12 +153,18 @@ class Inputs(msgspec.Struct, frozen=True, kw_only=True):
     settings: Settings
     cib: Cib
     not_simulated: tuple[str, ...] = ()  # the parts of the configuration that are left out
-    recorded: Measured = {}  # the measured durations of agent actions
-    powerless: tuple[BrokenDevices, ...] = ()  # fence devices that cannot work
-    is_maintained: bool = False  # the cluster is in maintenance mode, and is simulated as it will be afterwards
-    is_own: bool = False  # this machine is a node of the cluster
+    recorded_durations: MeasuredDurations = msgspec.field(
+        default={}, name="recorded"
+    )  # the measured durations of agent actions
+    broken_devices: tuple[BrokenDevices, ...] = msgspec.field(
+        default=(), name="powerless"
+    )  # fence devices that cannot work
+    is_in_maintenance: bool = msgspec.field(
+        default=False, name="is_maintained"
+    )  # the cluster is in maintenance mode, and is simulated as it will be afterwards
+    is_local_cluster: bool = msgspec.field(default=False, name="is_own")  # this machine is a node of the cluster
     # nodes that would run out of memory, according to the running cluster's measurements
-    crowded: tuple[MemoryShortage, ...] = ()
+    memory_shortages: tuple[MemoryShortage, ...] = msgspec.field(default=(), name="crowded")
 
     @property
     def promises(self) -> tuple[protocol.NodePromise, ...]:
@@ -176,10 +180,12 @@ def read_inputs(config: str | None, file: str | None) -> Inputs:
     cib = _local_cib(settings) if file is None else read_file(file)
     source = file or "the configuration"
     if config is not None:
-        return _build_inputs(settings, cib, source, is_own=False)
-    inputs = given(settings, cib, source, is_own=True)
+        return _build_inputs(settings, cib, source, is_local_cluster=False)
+    inputs = inputs_for_node(settings, cib, source, is_local_cluster=True)
     return msgspec.structs.replace(
-        inputs, recorded=recorded_times(settings.state_dir, settings.node), crowded=_overcommitted_nodes(settings, cib)
+        inputs,
+        recorded_durations=recorded_times(settings.state_dir, settings.node),
+        memory_shortages=_overcommitted_nodes(settings, cib),
     )
 
 
@@ -199,41 +205,43 @@ def _overcommitted_nodes(settings: Settings, cib: Cib) -> tuple[MemoryShortage, 
     return tuple(memory_shortages(cib, from_process("quorate", []).now(), reply.usage))
 
 
-def given(settings: Settings, cib: Cib, source: str, *, is_own: bool = False) -> Inputs:
+def inputs_for_node(settings: Settings, cib: Cib, source: str, *, is_local_cluster: bool = False) -> Inputs:
     """Return the inputs for a node's own quorate.toml, with the cluster-wide settings from the CIB applied.
 
     `is_local_cluster` means that this machine is such a node. Raises NothingToProve.
     """
     try:
-        agreed = agreed_settings(cib)
+        cluster_settings = agreed_settings(cib)
     except AgreedError:
-        agreed = None  # from a newer release; the file has the same settings
+        cluster_settings = None  # from a newer release; the file has the same settings
     return _build_inputs(
-        agreed.apply_to(settings) if agreed is not None and settings.node in agreed.names else settings,
+        cluster_settings.apply_to(settings)
+        if cluster_settings is not None and settings.node in cluster_settings.names
+        else settings,
         cib,
         source,
-        is_own=is_own,
+        is_local_cluster=is_local_cluster,
     )
 
 
-def _build_inputs(settings: Settings, cib: Cib, source: str, *, is_own: bool) -> Inputs:
-    simulated, left_out = _prepare_cib(settings, cib, source)
-    simulated, broken_devices = mark_broken_devices(simulated, _is_installed, is_own=is_own)
-    is_maintained = options_at(simulated, 0).maintenance_mode
-    if is_maintained:
-        simulated = after_maintenance(simulated)
+def _build_inputs(settings: Settings, cib: Cib, source: str, *, is_local_cluster: bool) -> Inputs:
+    simulated_cib, left_out = _prepare_cib(settings, cib, source)
+    simulated_cib, broken_devices = mark_broken_devices(simulated_cib, _is_installed, is_local_cluster=is_local_cluster)
+    is_in_maintenance = options_at(simulated_cib, 0).maintenance_mode
+    if is_in_maintenance:
+        simulated_cib = after_maintenance(simulated_cib)
     # The built-in key-value store can elect a primary that is not a cluster resource.
-    if not services(simulated) and not settings.store.nodes:
+    if not services(simulated_cib) and not settings.store.nodes:
         raise NothingToProve(
             f"{source} has no services that can be simulated, so there is nothing to prove; add them with `crm configure`"
         )
     return Inputs(
         settings=settings,
-        cib=simulated,
+        cib=simulated_cib,
         not_simulated=left_out,
-        powerless=broken_devices,
-        is_maintained=is_maintained,
-        is_own=is_own,
+        broken_devices=broken_devices,
+        is_in_maintenance=is_in_maintenance,
+        is_local_cluster=is_local_cluster,
     )
 
 
@@ -241,20 +249,20 @@ def _is_installed(agent: str) -> bool:
     return path_of(from_process("quorate", []).environ, "stonith", None, agent) is not None
 
 
-def read_other(inputs: Inputs, file: str) -> Inputs:
+def with_cib_from_file(inputs: Inputs, file: str) -> Inputs:
     """Return the inputs for the same cluster with the configuration in this file. Raises NothingToProve."""
     cib, left_out = _prepare_cib(inputs.settings, read_file(file), file)
-    cib, broken_devices = mark_broken_devices(cib, _is_installed, is_own=inputs.is_own)
-    is_maintained = options_at(cib, 0).maintenance_mode
-    cib = after_maintenance(cib) if is_maintained else cib
+    cib, broken_devices = mark_broken_devices(cib, _is_installed, is_local_cluster=inputs.is_local_cluster)
+    is_in_maintenance = options_at(cib, 0).maintenance_mode
+    cib = after_maintenance(cib) if is_in_maintenance else cib
     return msgspec.structs.replace(
-        inputs, cib=cib, not_simulated=left_out, powerless=broken_devices, is_maintained=is_maintained
+        inputs, cib=cib, not_simulated=left_out, broken_devices=broken_devices, is_in_maintenance=is_in_maintenance
     )
 
 
 def _prepare_cib(settings: Settings, cib: Cib, source: str) -> tuple[Cib, tuple[str, ...]]:
     """Return the CIB prepared for simulation at the current time, and what was left out of it. Raises NothingToProve."""
-    _check(settings, cib, source)
+    _validate_inputs(settings, cib, source)
     return without_unsupported(shifted_status.freeze_at(cib, from_process("quorate", []).now()))
 
 
@@ -275,7 +283,7 @@ def _local_cib(settings: Settings) -> Cib:
             with Connection(settings.run_dir, client="quorate prove") as connection:
                 query = protocol.StatusQuery(serial=connection.next_serial())
                 return Cib.parse(connection.ask(query, protocol.StatusReply).cib or b"")
-        stored = read_configuration(Path(settings.state_dir) / "cib")
+        stored_cib = read_configuration(Path(settings.state_dir) / "cib")
     except CommandFailed as failure:
         raise NothingToProve(f"the running cluster: {failure.message}") from None
     except CibError as error:
@@ -283,12 +291,12 @@ def _local_cib(settings: Settings) -> Cib:
     except OSError as error:
         hint = "; run as root" if os.geteuid() != 0 else ""
         raise NothingToProve(f"the stored configuration in {settings.state_dir}: {error.strerror}{hint}") from None
-    if stored is None:
+    if stored_cib is None:
         raise NothingToProve("the cluster does not run here and has no stored configuration; name one with --cib FILE")
-    return stored
+    return stored_cib
 
 
-def _check(settings: Settings, cib: Cib, source: str) -> None:
+def _validate_inputs(settings: Settings, cib: Cib, source: str) -> None:
     """Check that the CIB is valid and belongs to the cluster of `settings`. Raises NothingToProve."""
     errors = [str(report) for report in validate(cib) if report.severity is Severity.ERROR]
     if errors:
@@ -300,15 +308,15 @@ def _check(settings: Settings, cib: Cib, source: str) -> None:
         for node in (nodes if nodes is not None else ())
         if node.get("type", "member") in ("member", "normal")
     ]
-    ours = [node.name for node in settings.nodes]
-    if cib_nodes and not set(cib_nodes) & set(ours):
-        theirs = ", ".join(str(name) for name in cib_nodes)
+    settings_nodes = [node.name for node in settings.nodes]
+    if cib_nodes and not set(cib_nodes) & set(settings_nodes):
+        cib_node_list = ", ".join(str(name) for name in cib_nodes)
         raise NothingToProve(
-            f"{source} belongs to another cluster: it has the nodes {theirs}, and quorate.toml has {', '.join(ours)}"
+            f"{source} belongs to another cluster: it has the nodes {cib_node_list}, and quorate.toml has {', '.join(settings_nodes)}"
         )
 
 
-_REFERENCES = ("rsc", "with-rsc", "first", "then", "node")
+_REFERENCE_ATTRIBUTES = ("rsc", "with-rsc", "first", "then", "node")
 
 
 def without_unsupported(cib: Cib) -> tuple[Cib, tuple[str, ...]]:
@@ -326,15 +334,15 @@ def without_unsupported(cib: Cib) -> tuple[Cib, tuple[str, ...]]:
         removed |= {name: f"bundle {name}"} | {
             primitive.get("id") or "": f"bundle {name}" for primitive in element.iter("primitive")
         }
-        _drop(element)
+        _remove_element(element)
     constraints = copy.section("constraints")
     for element in list(constraints.iter()) if constraints is not None and removed else ():
-        names = {element.get(name) for name in _REFERENCES} | (
+        names = {element.get(name) for name in _REFERENCE_ATTRIBUTES} | (
             {element.get("id")} if element.tag == "resource_ref" else set()
         )
         if names & set(removed):
-            _drop(element)
-    copy.touch()
+            _remove_element(element)
+    copy.invalidate_caches()
     return copy, tuple(dict.fromkeys(removed.values()))
 
 
@@ -351,15 +359,15 @@ def after_maintenance(cib: Cib) -> Cib:
         if nvpair.get("name") == "maintenance-mode"
     ]:
         pair.set("value", "false")
-    copy.touch()
+    copy.invalidate_caches()
     return copy
 
 
-def _drop(element: Element) -> None:
+def _remove_element(element: Element) -> None:
     """Remove an element, and also its group or clone if that is then empty."""
     parent = element.getparent()
     if parent is None:
         return
     parent.remove(element)
     if parent.tag in ("group", "clone", "master") and parent.find("primitive") is None and parent.find("group") is None:
-        _drop(parent)
+        _remove_element(parent)

@@ -17,8 +17,8 @@ from quorate.model.arbiters import Arbiter, Nature
 from quorate.model.fencing.devices import Device
 from quorate.model.settings import SerialLink, Settings
 
-_PREFIX = {4: 24, 6: 64}
-ELSEWHERE = "elsewhere"  # the name of an unknown network
+_PREFIX_LENGTHS = {4: 24, 6: 64}
+UNKNOWN_NETWORK = "elsewhere"  # the name of an unknown network
 _ADDRESS_PARAMETERS = ("ip", "ipaddr", "ipaddress", "hostname", "host", "url")
 
 
@@ -49,20 +49,20 @@ def network_segments(
         addresses = list(link.addresses.values())
         segment = (
             segment_of(addresses[0])
-            if not _is_on_this_machine(addresses[0])
+            if not _is_loopback(addresses[0])
             else segments.setdefault(link.name, NetworkSegment(name=link.name))
         )
         segment.links.append(link.name)
     for arbiter in settings.arbiters:
         for address in hosts_of(arbiter):
-            if not _is_on_this_machine(address) and arbiter.name not in segment_of(address).arbiters:
+            if not _is_loopback(address) and arbiter.name not in segment_of(address).arbiters:
                 segment_of(address).arbiters.append(arbiter.name)
     for device in devices:
         address = next((device.parameters[name] for name in _ADDRESS_PARAMETERS if device.parameters.get(name)), "")
-        host = _host(address)
-        if not _is_on_this_machine(host):
+        host = _parse_host(address)
+        if not _is_loopback(host):
             (
-                segment_of(host) if host else segments.setdefault(ELSEWHERE, NetworkSegment(name=ELSEWHERE))
+                segment_of(host) if host else segments.setdefault(UNKNOWN_NETWORK, NetworkSegment(name=UNKNOWN_NETWORK))
             ).devices.append(device.id)
     for host in hosts:
         if host not in segment_of(host).hosts:
@@ -76,11 +76,11 @@ def hosts_of(arbiter: Arbiter) -> tuple[str, ...]:
         return ()
     if arbiter.kind == "reference":
         return tuple(arbiter.option("addresses").split())
-    host = _host(arbiter.option("url"))
+    host = _parse_host(arbiter.option("url"))
     return (host,) if host else ()
 
 
-def _host(text: str) -> str:
+def _parse_host(text: str) -> str:
     if "://" not in text:
         return text
     try:
@@ -95,10 +95,10 @@ def network_of(host: str) -> str:
         address = ipaddress.ip_address(host)
     except ValueError:
         return host
-    return str(ipaddress.ip_network(f"{host}/{_PREFIX[address.version]}", strict=False))
+    return str(ipaddress.ip_network(f"{host}/{_PREFIX_LENGTHS[address.version]}", strict=False))
 
 
-def _is_on_this_machine(host: str) -> bool:
+def _is_loopback(host: str) -> bool:
     try:
         return ipaddress.ip_address(host).is_loopback
     except ValueError:

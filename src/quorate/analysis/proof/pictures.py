@@ -16,7 +16,7 @@ from .verdicts import FaultOutcome, Verdict
 
 _SVG_NAMESPACE = "http://www.w3.org/2000/svg"
 _STYLE = "svg{font:13px system-ui,sans-serif;background:#fff}text{fill:#222}.soft{fill:#667}"
-_FILL = {
+_OUTCOME_COLOURS = {
     FaultOutcome.SURVIVES: "#e6f4ea",
     FaultOutcome.OUTAGE: "#fff4ce",
     FaultOutcome.AT_RISK: "#ffe0b8",
@@ -24,14 +24,14 @@ _FILL = {
     FaultOutcome.ALL_DOWN: "#f8c9c4",
     FaultOutcome.UNSAFE: "#e5867c",
 }
-_BARS = ("#0969da", "#1a7f37", "#8250df", "#6e7781", "#9a6700", "#0b7285")
+_BAR_COLOURS = ("#0969da", "#1a7f37", "#8250df", "#6e7781", "#9a6700", "#0b7285")
 _CHAR_WIDTH, _ROW_HEIGHT, _CELL_WIDTH = 7, 22, 96
 
 
-def table(proof: Proof) -> bytes:
+def draw_table(proof: Proof) -> bytes:
     """Return an SVG table with a row for each fault and a column for each service."""
     left = 16 + _CHAR_WIDTH * max((len(verdict.text) for verdict in proof.verdicts), default=10)
-    picture = _picture(left + _CELL_WIDTH * len(proof.services) + 8, _ROW_HEIGHT * (len(proof.verdicts) + 1) + 12)
+    picture = _new_svg(left + _CELL_WIDTH * len(proof.services) + 8, _ROW_HEIGHT * (len(proof.verdicts) + 1) + 12)
     for column, name in enumerate(proof.services):
         _add_text(picture, left + column * _CELL_WIDTH, 18, name, style="font-weight:600")
     for number, verdict in enumerate(proof.verdicts, start=1):
@@ -39,78 +39,87 @@ def table(proof: Proof) -> bytes:
         _add_text(picture, 8, top + 15, verdict.text)
         for column, name in enumerate(proof.services):
             outcome, label = _cell(verdict, name)
-            _add_box(picture, left + column * _CELL_WIDTH, top, _CELL_WIDTH - 3, _ROW_HEIGHT - 3, fill=_FILL[outcome])
+            _add_box(
+                picture,
+                left + column * _CELL_WIDTH,
+                top,
+                _CELL_WIDTH - 3,
+                _ROW_HEIGHT - 3,
+                fill=_OUTCOME_COLOURS[outcome],
+            )
             _add_text(picture, left + column * _CELL_WIDTH + 5, top + 14, label)
     return _serialize(picture)
 
 
 def _cell(verdict: Verdict, name: str) -> tuple[FaultOutcome, str]:
     """Return the outcome and the label of one service's cell in the row of a verdict."""
-    run = verdict.worst
+    run = verdict.worst_run
     if not verdict.is_simulated:
         return FaultOutcome.AT_RISK, "not simulated"
-    if name in run.owners:
+    if name in run.duplicate_owners:
         return FaultOutcome.UNSAFE, "runs twice"
     if name in run.down:
         return FaultOutcome.STAYS_DOWN, "stays down"
-    if name in run.away_ms:
-        return FaultOutcome.OUTAGE, f"{run.away_ms[name] / 1000:.0f} s" if run.away_ms[name] >= 1000 else "under 1 s"
+    if name in run.outage_ms:
+        return FaultOutcome.OUTAGE, f"{run.outage_ms[name] / 1000:.0f} s" if run.outage_ms[
+            name
+        ] >= 1000 else "under 1 s"
     return FaultOutcome.SURVIVES, "runs"
 
 
-def time_line(proof: Proof, run: CaseRun) -> bytes:
+def draw_timeline(proof: Proof, run: CaseRun) -> bytes:
     """Return an SVG timeline with a lane for each node and service. A node's lanes are red while it has no power."""
-    ends = [end for span in run.spans for end in (span.since, span.until or 0)] + [line.ms for line in run.story]
+    ends = [end for span in run.spans for end in (span.since, span.until or 0)] + [line.ms for line in run.timeline]
     total_ms = max(ends, default=0) + 5_000
     lanes = [(node, name) for node in sorted({span.node for span in run.spans}) for name in proof.services]
-    left, right = 24 + _CHAR_WIDTH * max((len(f"{node} {name}") for node, name in lanes), default=0), 760
-    picture = _picture(left + right + 60, _ROW_HEIGHT * (len(lanes) + 1) + 24)
+    left, plot_width = 24 + _CHAR_WIDTH * max((len(f"{node} {name}") for node, name in lanes), default=0), 760
+    picture = _new_svg(left + plot_width + 60, _ROW_HEIGHT * (len(lanes) + 1) + 24)
     lane_tops: Mapping[tuple[str, str], int] = {lane: 8 + number * _ROW_HEIGHT for number, lane in enumerate(lanes)}
     for span in run.spans:
         start, end = (
-            left + right * at / total_ms for at in (span.since, total_ms if span.until is None else span.until)
+            left + plot_width * at / total_ms for at in (span.since, total_ms if span.until is None else span.until)
         )
         rows = [lane_tops[lane] for lane in lanes if lane[0] == span.node and span.service in ("", lane[1])]
-        colour = _BARS[proof.services.index(span.service) % len(_BARS)] if span.service else "#f8c9c4"
+        colour = _BAR_COLOURS[proof.services.index(span.service) % len(_BAR_COLOURS)] if span.service else "#f8c9c4"
         for top in rows:
             _add_box(picture, start, top, max(end - start, 1), _ROW_HEIGHT - 6, fill=colour)
         if not span.service and rows:
             _add_text(picture, start + 4, rows[0] + 13, "no power")
     for lane, top in lane_tops.items():
         _add_text(picture, 8, top + 13, " ".join(lane), **{"class": "soft"})
-    for part in range(6):
+    for tick in range(6):
         _add_text(
             picture,
-            left + right * part / 5,
+            left + plot_width * tick / 5,
             _ROW_HEIGHT * len(lanes) + 26,
-            f"{total_ms * part / 5000:.0f} s",
+            f"{total_ms * tick / 5000:.0f} s",
             **{"class": "soft"},
         )
     verdict = next(iter(proof.verdicts))
-    _add(picture, "title", {}).text = f"{verdict.text}: {format_outcome(verdict)}"
+    _add_element(picture, "title", {}).text = f"{verdict.text}: {format_outcome(verdict)}"
     return _serialize(picture)
 
 
-def _picture(width: float, height: float) -> etree._Element:
+def _new_svg(width: float, height: float) -> etree._Element:
     size = {"width": f"{width:.0f}", "height": f"{height:.0f}", "viewBox": f"0 0 {width:.0f} {height:.0f}"}
     picture = etree.fromstring(f'<svg xmlns="{_SVG_NAMESPACE}"/>')
     for name, value in size.items():
         picture.set(name, value)
-    _add(picture, "style", {}).text = _STYLE
+    _add_element(picture, "style", {}).text = _STYLE
     return picture
 
 
-def _add(picture: etree._Element, tag: str, values: Mapping[str, str]) -> etree._Element:
-    return etree.SubElement(picture, f"{{{_SVG_NAMESPACE}}}{tag}", dict(values))
+def _add_element(picture: etree._Element, tag: str, attributes: Mapping[str, str]) -> etree._Element:
+    return etree.SubElement(picture, f"{{{_SVG_NAMESPACE}}}{tag}", dict(attributes))
 
 
 def _add_box(picture: etree._Element, x: float, y: float, width: float, height: float, *, fill: str) -> None:
     geometry = {"x": f"{x:.1f}", "y": f"{y:.1f}", "width": f"{width:.1f}", "height": f"{height:.1f}"}
-    _add(picture, "rect", {**geometry, "rx": "2", "fill": fill})
+    _add_element(picture, "rect", {**geometry, "rx": "2", "fill": fill})
 
 
 def _add_text(picture: etree._Element, x: float, y: float, label: str, **attributes: str) -> None:
-    _add(picture, "text", {"x": f"{x:.1f}", "y": f"{y:.1f}", **attributes}).text = label
+    _add_element(picture, "text", {"x": f"{x:.1f}", "y": f"{y:.1f}", **attributes}).text = label
 
 
 def _serialize(picture: etree._Element) -> bytes:

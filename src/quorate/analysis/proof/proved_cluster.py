@@ -48,25 +48,25 @@ from .configured import (
     services,
 )
 from .networks import hosts_of, network_of, network_segments
-from .shifted_status import FAILURES
-from .times import Measured, Times
+from .shifted_status import FAIL_COUNT_PREFIX
+from .times import ActionDurations, MeasuredDurations
 from .watch import Guests, ServiceWatch
 
 TIMED_OUT = 124  # the simulator's exit code for a fence agent that timed out
 AGENT_CONNECTION = 2  # the id of the connection over which agents talk to their manager
-FORM_NS = 180 * SECOND
+FORM_TIMEOUT_NS = 180 * SECOND
 STEP_NS = 250 * MILLISECOND
 EVENT_DELAY_NS = 20 * MILLISECOND  # until a node learns that a service has died
 BOOT_NS = 60 * SECOND  # from power-on until the cluster software runs again
 FENCE_NS = (4 * SECOND, 5 * SECOND)  # the assumed duration of a fencing, if none has been measured
 # the range of the duration of a fence agent action that does not switch power
 QUERY_NS = (50 * MILLISECOND, 300 * MILLISECOND)
-SILENT_NS = 10 * SECOND  # after this time, an agent gives up on a device that does not answer
+DEVICE_TIMEOUT_NS = 10 * SECOND  # after this time, an agent gives up on a device that does not answer
 FOREVER_NS = 10**6 * SECOND
-FORGETS_NS_MAX = 900 * SECOND
+FAILURE_EXPIRY_NS_MAX = 900 * SECOND
 DISK_AGENT, WITNESS_AGENT = "fence_quorate_disk", "fence_quorate_witness"
 _SKIPPED_ATTRIBUTES = ("master-", "last-failure-", "#", "shutdown", "terminate", "probe_complete")
-_HEALTH = "#health"
+_HEALTH_PREFIX = "#health"
 
 
 class ProvedCluster(SimulatedCluster):
@@ -75,56 +75,67 @@ class ProvedCluster(SimulatedCluster):
     """
 
     @classmethod
-    def create(cls, world: World, settings: Settings, cib: Cib, recorded: Measured | None = None) -> ProvedCluster:
+    def create(
+        cls, world: World, settings: Settings, cib: Cib, recorded_durations: MeasuredDurations | None = None
+    ) -> ProvedCluster:
         """Create the cluster from the settings and a CIB with its status. Neither is modified."""
-        cluster = cls.of(world, settings, initial_cib(cib, settings))
-        cluster.prepare(settings, cib, recorded)
+        cluster = cls.from_settings(world, settings, initial_cib(cib, settings))
+        cluster.prepare(settings, cib, recorded_durations)
         return cluster
 
-    def prepare(self, settings: Settings, cib: Cib, recorded: Measured | None) -> None:
+    def prepare(self, settings: Settings, cib: Cib, recorded_durations: MeasuredDurations | None) -> None:
         """Set up the services, devices, networks and observers of a newly created cluster."""
         self.settings = settings
         self.services: dict[str, ProvedService] = {service.id: service for service in services(cib)}
         self.fence_devices: dict[str, Device] = {device.id: device for device in read_devices(cib)}
-        self.times = Times(cib, recorded)
+        self.times = ActionDurations(cib, recorded_durations)
         self.agents = self.configured_agents = ConfiguredAgents(self.between, self.services, self.times)
         self.configured_agents.is_dependency_down = lambda node, service: (
-            not all(self.can_reach(node, host) for host in service.needs)
+            not all(self.can_reach(node, host) for host in service.required_hosts)
         )
         external_hosts = (
             host
             for service in self.services.values()
-            for host in (*service.needs, *(service.ping.hosts if service.ping else ()))
+            for host in (*service.required_hosts, *(service.ping.hosts if service.ping else ()))
         )
         hosts = dict.fromkeys(external_hosts)
-        self.switches = network_segments(settings, tuple(self.fence_devices.values()), hosts)
-        self.silent: set[str] = set()  # external hosts that do not answer; used only for membership tests
+        self.network_segments = network_segments(settings, tuple(self.fence_devices.values()), hosts)
+        self.silent_hosts: set[str] = set()  # external hosts that do not answer; used only for membership tests
         self.unreachable_networks: set[tuple[str, str]] = set()  # (node, network) pairs; used only for membership tests
-        self.broken: set[str] = set()  # fence devices; used only for membership tests
+        self.broken_devices: set[str] = set()  # fence devices; used only for membership tests
         self.broken_arbiters: set[str] = set()  # used only for membership tests
         self.longest_stop_ms = longest_stop_ms(cib)
         promises = planned_promises(settings, cib, options_at(cib, 0))
         self.failover_ms = max((entry.failover_ms for entry in promises), default=0)  # without a fence device
-        starts = [
-            self.times.ns(service.id, operation, service.agent)
+        start_durations_ns = [
+            self.times.duration_ns(service.id, operation, service.agent)
             for service in self.services.values()
             for operation in ("start", "promote")
         ]
-        self.starts_ns = sum(starts)  # the time to start all services in sequence
+        self.total_start_ns = sum(start_durations_ns)  # the time to start all services in sequence
         ping_intervals = (service.monitor_ms for service in self.services.values() if service.ping is not None)
         # The longest time until a monitor notices an external failure.
         self.detection_ns = max((*ping_intervals, _device_monitor_ms(cib)), default=0) * MILLISECOND
-        self.failure_expiry_ns = min(FORGETS_NS_MAX, failure_timeout_ms(cib) * MILLISECOND)  # until failures expire
+        self.failure_expiry_ns = min(
+            FAILURE_EXPIRY_NS_MAX, failure_timeout_ms(cib) * MILLISECOND
+        )  # until failures expire
         self.watch = ServiceWatch(self, self.services)
-        provided = guests(cib)
-        for name in (*remote_nodes(cib), *provided.values()):
+        guests_by_service = guests(cib)
+        for name in (*remote_nodes(cib), *guests_by_service.values()):
             self.add_remote(name)
-        provided |= {container.container: container.name for container in add_containers(self, cib.configuration)}
-        self.guests = Guests(self, self.watch, provided, containers(cib))
-        self.guest_names = frozenset(provided.values())
-        self.machines = machines_by_device(self.fence_devices.values(), tuple(self.all_nodes))
-        self.observers += [self.watch, _Pings(self), _Resets(self), *([self.guests] if provided else [])]
-        self._attributes = _attributes(cib, tuple(self.all_nodes))
+        guests_by_service |= {
+            container.container: container.name for container in add_containers(self, cib.configuration)
+        }
+        self.guests = Guests(self, self.watch, guests_by_service, containers(cib))
+        self.guest_names = frozenset(guests_by_service.values())
+        self.machines_by_device = machines_by_device(self.fence_devices.values(), tuple(self.all_nodes))
+        self.observers += [
+            self.watch,
+            _PingObserver(self),
+            _SelfFenceObserver(self),
+            *([self.guests] if guests_by_service else []),
+        ]
+        self._attributes = _attributes_to_restore(cib, tuple(self.all_nodes))
         self._tickets = cib.status.find("tickets")
         for link in settings.links:
             if isinstance(link, SerialLink):
@@ -149,10 +160,10 @@ class ProvedCluster(SimulatedCluster):
         for name, remote in self.remotes.items():
             if name not in self.guest_names:
                 remote.boot()
-        if not self.run_until_idle(FORM_NS + self.starts_ns):
+        if not self.run_until_idle(FORM_TIMEOUT_NS + self.total_start_ns):
             return False
         self._restore_status()
-        return self.run_until_idle(FORM_NS + self.starts_ns)
+        return self.run_until_idle(FORM_TIMEOUT_NS + self.total_start_ns)
 
     def _restore_status(self) -> None:
         """Restore tickets, failures and node attributes from the original status section. Simulated agents set their
@@ -172,9 +183,9 @@ class ProvedCluster(SimulatedCluster):
             )
         for node, attribute, value in self._attributes:
             self.set_attribute(node, attribute, value)
-            if attribute.startswith(FAILURES):
+            if attribute.startswith(FAIL_COUNT_PREFIX):
                 self.set_attribute(
-                    node, f"last-failure-{attribute.removeprefix(FAILURES)}", str(self.all_nodes[node].wall)
+                    node, f"last-failure-{attribute.removeprefix(FAIL_COUNT_PREFIX)}", str(self.all_nodes[node].wall)
                 )
         self.world.run_until(self.world.now + 2 * SECOND)
 
@@ -191,14 +202,14 @@ class ProvedCluster(SimulatedCluster):
     def list_output(self, device: str) -> str:
         return "\n".join(name for name in self.all_nodes if name not in self.guest_names)
 
-    def run_until_idle(self, longest_ns: int) -> bool:
+    def run_until_idle(self, timeout_ns: int) -> bool:
         """Advance time until the cluster is idle, or for at most `timeout_ns`. Return whether it is idle."""
-        end = self.world.now + longest_ns
-        quiet_since = None
+        end = self.world.now + timeout_ns
+        idle_since = None
         while self.world.now < end:
             self.world.run_until(self.world.now + STEP_NS)
-            quiet_since = None if self.busy_reason() else quiet_since or self.world.now
-            if quiet_since is not None and self.world.now - quiet_since >= 2 * SECOND:
+            idle_since = None if self.busy_reason() else idle_since or self.world.now
+            if idle_since is not None and self.world.now - idle_since >= 2 * SECOND:
                 return True
         return False
 
@@ -230,17 +241,17 @@ class ProvedCluster(SimulatedCluster):
                 return f"the log of {node.name} is not stable"
             if manager.situation.dc == node.name and not manager.controller.is_idle:
                 return f"the DC {node.name} works"
-            for running in node.machine.agents.values():
-                if running.operation != "monitor":
-                    return f"{running.resource} {running.operation} on {node.name}"
+            for action in node.machine.agents.values():
+                if action.operation != "monitor":
+                    return f"{action.resource} {action.operation} on {node.name}"
         for remote in self.remotes.values():
-            for running in remote.machine.agents.values() if remote.is_plugged else ():
-                if running.operation != "monitor":
-                    return f"{running.resource} {running.operation} on {remote.name}"
+            for action in remote.machine.agents.values() if remote.is_plugged else ():
+                if action.operation != "monitor":
+                    return f"{action.resource} {action.operation} on {remote.name}"
         return ""
 
     @property
-    def quorate(self) -> list[str]:
+    def quorate_nodes(self) -> list[str]:
         """Return the nodes that can act and have quorum."""
         return [
             node.name
@@ -254,11 +265,11 @@ class ProvedCluster(SimulatedCluster):
 
         Reachable nodes are excluded, because an isolated node may report all the others as unfenced.
         """
-        reachable = {node.name for node in self.active_nodes()} | {
+        reachable_nodes = {node.name for node in self.active_nodes()} | {
             name for name, remote in self.remotes.items() if remote.machine.is_on and remote.is_plugged
         }
-        reachable -= self.watch.unreachable
-        return {name: why for name, why in self.watch.unfenced.items() if name not in reachable}
+        reachable_nodes -= self.watch.unreachable
+        return {name: reason for name, reason in self.watch.unfenced.items() if name not in reachable_nodes}
 
     def freeze(self, name: str) -> None:
         """Freeze a whole machine and its guests for the rest of the run."""
@@ -269,7 +280,7 @@ class ProvedCluster(SimulatedCluster):
             self.watch.freeze(name)
         elif self.nodes[name].machine.is_on:
             StopProcess(node=name, ns=FOREVER_NS, is_killable=False).inject(self)
-            self.nodes[name].feeder.stop(FOREVER_NS, with_watchdog=False)
+            self.nodes[name].feeder.freeze(FOREVER_NS, with_watchdog=False)
             self.watch.freeze(name)
 
     def cut_networks(self, networks: Collection[str], nodes: Iterable[str] | None = None) -> None:
@@ -280,11 +291,11 @@ class ProvedCluster(SimulatedCluster):
 
     def can_reach(self, node: str, host: str) -> bool:
         """Return whether an external host answers a node."""
-        return host not in self.silent and (node, network_of(host)) not in self.unreachable_networks
+        return host not in self.silent_hosts and (node, network_of(host)) not in self.unreachable_networks
 
-    def silence(self, host: str) -> None:
+    def silence_host(self, host: str) -> None:
         """Make an external host fail."""
-        self.silent.add(host)
+        self.silent_hosts.add(host)
         self._apply_reachability()
 
     def break_arbiter(self, name: str) -> None:
@@ -295,42 +306,42 @@ class ProvedCluster(SimulatedCluster):
         """Update the services and arbiters to match which external hosts each node can reach."""
         for name, service in self.services.items():
             for node in self.watch.serving_nodes(name):
-                if not all(self.can_reach(node, host) for host in service.needs):
+                if not all(self.can_reach(node, host) for host in service.required_hosts):
                     self.watch.on_service_failed(name, node)
         for name, model in self.arbiters.models.items():
             arbiter, hosts = model.arbiter, hosts_of(model.arbiter)
-            need = arbiter.number("need") if arbiter.kind == "reference" else 1
+            required_count = arbiter.int_option("need") if arbiter.kind == "reference" else 1
             for node in self.nodes:
-                reached = sum(self.can_reach(node, host) for host in hosts)
-                is_cut = name in self.broken_arbiters or (bool(hosts) and reached < need)
+                reachable_count = sum(self.can_reach(node, host) for host in hosts)
+                is_cut = name in self.broken_arbiters or (bool(hosts) and reachable_count < required_count)
                 if is_cut and arbiter.nature is Nature.VETO:
-                    model.says[node] = Verdict.OBJECTS
+                    model.verdicts[node] = Verdict.OBJECTS
                 elif is_cut:
-                    model.cut.add(node)
+                    model.cut_off_nodes.add(node)
 
     def kill_service(self, node: str, service: str) -> None:
         """Make a service die. A cluster node learns of it at once if the service raises events."""
         for resource in [
             instance for instance in self.all_nodes[node].machine.services if primitive_id(instance) == service
         ]:
-            self.configured_agents.dead.add((node, service))
+            self.configured_agents.dead_services.add((node, service))
             ServiceDies(node=node, resource=resource).inject(self)
             if self.services[service].is_failure_notified and node in self.nodes:
-                event = ev.ServiceNews(about="service", name=resource, has_crashed=True)
+                event = ev.ServiceStopHint(about="service", name=resource, has_crashed=True)
                 self.world.after(EVENT_DELAY_NS, partial(self.nodes[node].deliver, event))
 
     def fence(self, by: str, effect: fx.RunFenceAgent, done: Callable[[int], None]) -> None:
         device, target = self.fence_devices.get(effect.device), effect.parameters.get("nodename", "")
         action = effect.action
         if device is None or not self._can_reach_device(by, device):
-            self.world.after(min(SILENT_NS, effect.timeout_ms * MILLISECOND), lambda: done(1))
+            self.world.after(min(DEVICE_TIMEOUT_NS, effect.timeout_ms * MILLISECOND), lambda: done(1))
             return
         if action not in ("off", "reboot", "on"):
             is_off = action == "status" and target in self.all_nodes and not self.all_nodes[target].machine.is_on
             self.world.after(self.between(*QUERY_NS), lambda: done(2 if is_off else 0))
             return
         self.notify(lambda observer: observer.on_fence_requested(by, effect, target))
-        machine = self.all_nodes.get(self.machines.get(device.id, target))
+        machine = self.all_nodes.get(self.machines_by_device.get(device.id, target))
 
         def switch_power() -> None:
             if machine is None or not self._can_fence(device, machine):
@@ -349,8 +360,10 @@ class ProvedCluster(SimulatedCluster):
             done(0)
 
         measured_ms = self.times.fencing_ms(device.id)
-        span = FENCE_NS if measured_ms is None else (measured_ms * MILLISECOND * 4 // 5, measured_ms * MILLISECOND)
-        duration_ns, timeout_ns = self.between(*span), effect.timeout_ms * MILLISECOND
+        duration_range_ns = (
+            FENCE_NS if measured_ms is None else (measured_ms * MILLISECOND * 4 // 5, measured_ms * MILLISECOND)
+        )
+        duration_ns, timeout_ns = self.between(*duration_range_ns), effect.timeout_ms * MILLISECOND
         if device.agent == DISK_AGENT and machine is not None:
             duration_ns = self._poison_pill_ns(machine)
         self.world.after(
@@ -363,14 +376,17 @@ class ProvedCluster(SimulatedCluster):
             self.watch.on_boot(node.name)
 
     def _can_reach_device(self, node: str, device: Device) -> bool:
-        if device.id in self.broken:
+        if device.id in self.broken_devices:
             return False
         kind = {DISK_AGENT: "disk", WITNESS_AGENT: "witness"}.get(device.agent)
         if kind is not None:
-            return any(model.arbiter.kind == kind and node not in model.cut for model in self.arbiters.models.values())
+            return any(
+                model.arbiter.kind == kind and node not in model.cut_off_nodes
+                for model in self.arbiters.models.values()
+            )
         return not any(
             device.id in segment.devices and (node, segment.name) in self.unreachable_networks
-            for segment in self.switches
+            for segment in self.network_segments
         )
 
     def _can_fence(self, device: Device, machine: SimulatedNode) -> bool:
@@ -391,7 +407,7 @@ class ProvedCluster(SimulatedCluster):
         """
         disk = next(model.arbiter for model in self.arbiters.models.values() if model.arbiter.kind == "disk")
         times = disk_timing.times_of(self.settings, disk)
-        if machine in self.active_nodes() and machine.name not in self.arbiters.models[disk.name].cut:
+        if machine in self.active_nodes() and machine.name not in self.arbiters.models[disk.name].cut_off_nodes:
             return (disk_timing.quiet_ms(times.interval_ms) + 2 * times.interval_ms) * MILLISECOND
         return disk_timing.pill_wait_ms(disk_timing.death_ms(times), times.drift_ppm) * MILLISECOND
 
@@ -399,14 +415,16 @@ class ProvedCluster(SimulatedCluster):
         """Return whether a node can read the quorum disk or is in a majority. If not, its disk process stops the
         watchdog from being fed.
         """
-        if not any(model.arbiter.kind == "disk" and node.name in model.cut for model in self.arbiters.models.values()):
+        if not any(
+            model.arbiter.kind == "disk" and node.name in model.cut_off_nodes for model in self.arbiters.models.values()
+        ):
             return True
         view = node.manager.situation.view if node.manager is not None else None
         votes = {configured.id: configured.votes for configured in self.settings.nodes}
         return view is not None and 2 * sum(votes.get(member, 0) for member in view.members) > sum(votes.values())
 
 
-class _Resets(Observer):
+class _SelfFenceObserver(Observer):
     """Records the nodes that self-fence, and schedules their next boot."""
 
     def __init__(self, cluster: ProvedCluster) -> None:
@@ -418,28 +436,28 @@ class _Resets(Observer):
         cluster.world.after(BOOT_NS, lambda: cluster._boot_node(cluster.nodes[node]))
 
 
-class _Pings(Observer):
+class _PingObserver(Observer):
     """Simulates ping agents, which report in a node attribute how many external hosts answer."""
 
     def __init__(self, cluster: ProvedCluster) -> None:
         self._cluster = cluster
-        self._reported: dict[tuple[str, str], str] = {}
+        self._reported_values: dict[tuple[str, str], str] = {}
 
     def on_action_finished(self, node: str, effect: fx.RunAgent, rc: int) -> None:
         service = self._cluster.services.get(primitive_id(effect.resource))
         ping = service.ping if service is not None else None
         if ping is None or rc or effect.operation not in ("start", "monitor"):
             return
-        reached = sum(self._cluster.can_reach(node, host) for host in ping.hosts)
-        value, key = str(reached * ping.weight), (self._cluster.all_nodes[node].machine.boot_id, ping.attribute)
-        if self._reported.get(key) != value:
-            self._reported[key] = value
+        reachable_count = sum(self._cluster.can_reach(node, host) for host in ping.hosts)
+        value, key = str(reachable_count * ping.weight), (self._cluster.all_nodes[node].machine.boot_id, ping.attribute)
+        if self._reported_values.get(key) != value:
+            self._reported_values[key] = value
             self._cluster.set_attribute(node, ping.attribute, value)
 
 
 def _device_monitor_ms(cib: Cib) -> int:
     """Return the longest monitor interval of the fence devices that services are bound to."""
-    devices = (cib.find_id(bond.device) for bond in device_dependencies(cib))
+    devices = (cib.find_id(dependency.device) for dependency in device_dependencies(cib))
     return max((monitor_ms(cib, device) for device in devices if device is not None), default=0)
 
 
@@ -465,7 +483,7 @@ def initial_cib(cib: Cib, settings: Settings) -> bytes:
     return etree.tostring(root)
 
 
-def _attributes(cib: Cib, names: Collection[str]) -> list[tuple[str, str, str]]:
+def _attributes_to_restore(cib: Cib, names: Collection[str]) -> list[tuple[str, str, str]]:
     """Return (node, name, value) of the transient attributes to restore: failures, and those set by the administrator
     or by unknown agents.
     """
@@ -474,5 +492,5 @@ def _attributes(cib: Cib, names: Collection[str]) -> list[tuple[str, str, str]]:
         for state in cib.status.iterchildren("node_state")
         for pair in state.iterfind("transient_attributes/instance_attributes/nvpair")
         if state.get("uname") in names
-        and (not (name := pair.get("name") or "").startswith(_SKIPPED_ATTRIBUTES) or name.startswith(_HEALTH))
+        and (not (name := pair.get("name") or "").startswith(_SKIPPED_ATTRIBUTES) or name.startswith(_HEALTH_PREFIX))
     ]

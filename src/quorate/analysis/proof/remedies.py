@@ -31,27 +31,30 @@ from .children import run_forked
 from .inputs import Inputs, repair_devices
 from .proof import NO_FAULT, Proof, prove
 from .proved_cluster import initial_cib
-from .shifted_status import drop, failures
+from .shifted_status import fail_counts, remove_element
 from .verdicts import FaultOutcome, Verdict
 
 TRIALS_MAX = 24  # the total number of configurations to simulate
-AT_ONCE_MAX = 32  # the number of similar faults against which a candidate is tested
+SIMILAR_FAULTS_MAX = 32  # the number of similar faults against which a candidate is tested
 
 
 class Remedy(msgspec.Struct, frozen=True, kw_only=True):
     """The lines to type that have helped against a fault in the simulation."""
+
     lines: tuple[str, ...]
 
 
 class Cost(msgspec.Struct, frozen=True, order=True):
     """The severity of a fault's outcome, for comparison."""
 
-    word: FaultOutcome
-    fenced: int
-    services: int
-    times: int  # the most outages of any one service
-    minutes: int
-    causes: int = 0  # the number of reasons why services do not run even without a fault
+    outcome: FaultOutcome = msgspec.field(name="word")
+    fenced_count: int = msgspec.field(name="fenced")
+    service_count: int = msgspec.field(name="services")
+    outage_count: int = msgspec.field(name="times")  # the most outages of any one service
+    outage_minutes: int = msgspec.field(name="minutes")
+    cause_count: int = msgspec.field(
+        default=0, name="causes"
+    )  # the number of reasons why services do not run even without a fault
 
 
 _encoder = msgspec.msgpack.Encoder()
@@ -64,71 +67,77 @@ def find_remedies(inputs: Inputs, proof: Proof, jobs: int = 0) -> dict[str, Reme
     Faults with the same symptoms are grouped. Each candidate is tried on one of them, and a candidate that helps is
     then tried on all.
     """
-    result = _watchdog_remedies(inputs, proof, jobs)
-    helpful: dict[tuple[str, ...], Candidate] = {}
+    remedies = _watchdog_remedies(inputs, proof, jobs)
+    helpful_candidates: dict[tuple[str, ...], Candidate] = {}
     trials_left = TRIALS_MAX if len(proof.services) <= MANY_SERVICES else TRIALS_MAX // 2
     by_symptoms: dict[object, list[Verdict]] = {}
     for verdict in proof.verdicts:
         if is_avoidable(verdict, proof):
             by_symptoms.setdefault(_symptoms(verdict, proof), []).append(verdict)
-    for group in sorted(by_symptoms.values(), key=lambda group: (group[0].count, -group[0].word)):
-        tried: set[tuple[str, ...]] = set()
-        reusable = dict.fromkeys(remedy.lines for remedy in result.values() if remedy.lines in helpful)
+    for group in sorted(by_symptoms.values(), key=lambda group: (group[0].fault_count, -group[0].outcome)):
+        tried_lines: set[tuple[str, ...]] = set()
+        reusable_lines = dict.fromkeys(
+            remedy.lines for remedy in remedies.values() if remedy.lines in helpful_candidates
+        )
         for candidate in itertools.chain(
-            (helpful[lines] for lines in reusable), candidates_for(group[0], inputs, proof)
+            (helpful_candidates[lines] for lines in reusable_lines), candidates_for(group[0], inputs, proof)
         ):
-            if candidate.lines in tried or not is_safe_to_type(candidate):
+            if candidate.lines in tried_lines or not is_safe_to_type(candidate):
                 continue
             if not trials_left:
-                return result
+                return remedies
             trials_left -= 1
-            tried.add(candidate.lines)
+            tried_lines.add(candidate.lines)
             costs = _simulate(inputs, candidate, {group[0].key}, jobs)
             if not _helps(group[0], costs, proof):
                 if group[0].text != NO_FAULT or not costs or costs[NO_FAULT] >= cost_of(group[0]):
                     continue
                 # a step towards a cluster in which all services run
-                result[group[0].id] = Remedy(lines=candidate.lines)
+                remedies[group[0].id] = Remedy(lines=candidate.lines)
                 break
-            keys = {verdict.key for verdict in group[:AT_ONCE_MAX]} | {
+            keys = {verdict.key for verdict in group[:SIMILAR_FAULTS_MAX]} | {
                 verdict.key for verdict in proof.verdicts if verdict.kind == "node"
             }
             costs = _simulate(inputs, candidate, keys, jobs)
-            cured = [verdict for verdict in group if _helps(verdict, costs, proof)]
-            result |= {verdict.id: Remedy(lines=candidate.lines) for verdict in cured}
-            helpful[candidate.lines] = candidate
-            if group[0] in cured:
+            cured_verdicts = [verdict for verdict in group if _helps(verdict, costs, proof)]
+            remedies |= {verdict.id: Remedy(lines=candidate.lines) for verdict in cured_verdicts}
+            helpful_candidates[candidate.lines] = candidate
+            if group[0] in cured_verdicts:
                 break
-    return result
+    return remedies
 
 
 def _watchdog_remedies(inputs: Inputs, proof: Proof, jobs: int) -> dict[str, Remedy]:
     """Return the remedy for nodes that are lost together with their fence device, if watchdogs would let their services fail over."""
-    stuck = [
+    stuck_verdicts = [
         verdict
         for verdict in proof.verdicts
-        if verdict.word is FaultOutcome.STAYS_DOWN and verdict.worst.awaited and not is_avoidable(verdict, proof)
+        if verdict.outcome is FaultOutcome.STAYS_DOWN
+        and verdict.worst_run.pending_fence_targets
+        and not is_avoidable(verdict, proof)
     ]
     candidate = watchdog_candidate(inputs)
-    if not stuck or candidate is None:
+    if not stuck_verdicts or candidate is None:
         return {}
-    costs = _simulate(inputs, candidate, {verdict.key for verdict in stuck[:AT_ONCE_MAX]}, jobs)
-    return {verdict.id: Remedy(lines=candidate.lines) for verdict in stuck if _helps(verdict, costs, proof)}
+    costs = _simulate(inputs, candidate, {verdict.key for verdict in stuck_verdicts[:SIMILAR_FAULTS_MAX]}, jobs)
+    return {verdict.id: Remedy(lines=candidate.lines) for verdict in stuck_verdicts if _helps(verdict, costs, proof)}
 
 
 def _symptoms(verdict: Verdict, proof: Proof) -> object:
     """Return a key that is equal for verdicts that the same remedy is likely to cure."""
-    run = verdict.worst
+    run = verdict.worst_run
     if is_unmonitored(verdict, proof):
-        return verdict.count, verdict.word, "unseen"
-    failed_service = verdict.service if not run.awaited and verdict.word < FaultOutcome.ALL_DOWN else ""
+        return verdict.fault_count, verdict.outcome, "unseen"
+    failed_service = (
+        verdict.service if not run.pending_fence_targets and verdict.outcome < FaultOutcome.ALL_DOWN else ""
+    )
     return (
-        verdict.count,
-        verdict.word,
-        run.was_dark,
-        run.awaited,
+        verdict.fault_count,
+        verdict.outcome,
+        run.were_all_nodes_off,
+        run.pending_fence_targets,
         failed_service,
-        tuple((cause.kind, cause.subject) for cause in verdict.because[:3]),
+        tuple((cause.kind, cause.subject) for cause in verdict.down_causes[:3]),
     )
 
 
@@ -136,9 +145,9 @@ def is_unmonitored(verdict: Verdict, proof: Proof) -> bool:
     """Return whether a service stays down because it has no monitor."""
     return (
         bool(verdict.service)
-        and not proof.monitors.get(verdict.service)
-        and not verdict.worst.awaited
-        and verdict.word is FaultOutcome.STAYS_DOWN
+        and not proof.monitor_intervals_ms.get(verdict.service)
+        and not verdict.worst_run.pending_fence_targets
+        and verdict.outcome is FaultOutcome.STAYS_DOWN
     )
 
 
@@ -148,29 +157,30 @@ def is_avoidable(verdict: Verdict, proof: Proof) -> bool:
     No configuration avoids an outage as such. Nor does one help if a node is lost together with its fence device: only
     a watchdog does.
     """
-    if verdict.word is FaultOutcome.AT_RISK:
+    if verdict.outcome is FaultOutcome.AT_RISK:
         return True
     if verdict.is_grave:
-        return verdict.count == 1 or (
-            verdict.kind in ("service", "network") and (verdict.worst.was_dark or not verdict.worst.awaited)
+        return verdict.fault_count == 1 or (
+            verdict.kind in ("service", "network")
+            and (verdict.worst_run.were_all_nodes_off or not verdict.worst_run.pending_fence_targets)
         )
-    if verdict.word is not FaultOutcome.OUTAGE or verdict.kind == "device" or _is_inherent_failure(verdict.said):
+    if verdict.outcome is not FaultOutcome.OUTAGE or verdict.kind == "device" or _is_inherent_failure(verdict.said):
         return False
     affects_clone = any(name in proof.clones for name in verdict.services)
-    has_slow_monitor = proof.monitors.get(verdict.service, 0) >= LONG_MONITOR_MS
-    fails_back = verdict.kind == "node" and max(verdict.worst.times.values(), default=0) > 1
+    has_slow_monitor = proof.monitor_intervals_ms.get(verdict.service, 0) >= LONG_MONITOR_MS
+    fails_back = verdict.kind == "node" and max(verdict.worst_run.outage_counts.values(), default=0) > 1
     # a node was fenced merely because a service died
-    is_fenced_for_service = bool(verdict.worst.fenced) and verdict.kind == "service"
+    is_fenced_for_service = bool(verdict.worst_run.fenced) and verdict.kind == "service"
     return (
         is_fenced_for_service
-        or bool(verdict.worst.fenced and proof.late)
+        or bool(verdict.worst_run.fenced and proof.slow_actions)
         or (affects_clone and verdict.kind != "network")
         or has_slow_monitor
         or fails_back
     )
 
 
-_FAILURES = frozenset(
+_INHERENT_FAILURE_CODES = frozenset(
     {
         "proving.place-fails",
         "proving.links-fail",
@@ -188,25 +198,30 @@ def _is_inherent_failure(fault: Sentence) -> bool:
     shortens that outage.
     """
     second = fault.fields.get("second")
-    return _is_inherent_failure(second) if isinstance(second, Sentence) else fault.code in _FAILURES
+    return _is_inherent_failure(second) if isinstance(second, Sentence) else fault.code in _INHERENT_FAILURE_CODES
 
 
 def cost_of(verdict: Verdict) -> Cost:
-    times = max(verdict.worst.times.values(), default=0)
-    causes = len({(cause.kind, cause.subject) for cause in verdict.because}) if verdict.text == NO_FAULT else 0
+    outage_count = max(verdict.worst_run.outage_counts.values(), default=0)
+    cause_count = len({(cause.kind, cause.subject) for cause in verdict.down_causes}) if verdict.text == NO_FAULT else 0
     return Cost(
-        verdict.word, len(verdict.worst.fenced), len(verdict.services), times, int(verdict.seconds) // 60, causes
+        verdict.outcome,
+        len(verdict.worst_run.fenced),
+        len(verdict.services),
+        outage_count,
+        int(verdict.outage_seconds) // 60,
+        cause_count,
     )
 
 
 def _helps(verdict: Verdict, costs: dict[str, Cost], proof: Proof) -> bool:
     """Return whether the fault is cured, and no other simulated fault has become worse."""
-    after = costs.get(verdict.key)
-    if after is None or after >= cost_of(verdict) or after.word >= FaultOutcome.AT_RISK:
+    new_cost = costs.get(verdict.key)
+    if new_cost is None or new_cost >= cost_of(verdict) or new_cost.outcome >= FaultOutcome.AT_RISK:
         return False
-    before = {other.key: other.word for other in proof.verdicts}
+    old_outcomes = {other.key: other.outcome for other in proof.verdicts}
     return all(
-        cost.word <= before.get(key, FaultOutcome.SURVIVES) or cost.word < FaultOutcome.STAYS_DOWN
+        cost.outcome <= old_outcomes.get(key, FaultOutcome.SURVIVES) or cost.outcome < FaultOutcome.STAYS_DOWN
         for key, cost in costs.items()
     )
 
@@ -218,12 +233,16 @@ def _simulate(inputs: Inputs, candidate: Candidate, keys: Collection[str], jobs:
     """
 
     def work() -> bytes:
-        changed = apply_candidate(inputs, candidate)
-        if changed is None:
+        new_inputs = apply_candidate(inputs, candidate)
+        if new_inputs is None:
             return _encoder.encode({})
 
         proof = prove(
-            changed.settings, changed.cib, jobs=jobs, select=lambda fault: fault.key in keys, recorded=inputs.recorded
+            new_inputs.settings,
+            new_inputs.cib,
+            jobs=jobs,
+            select=lambda fault: fault.key in keys,
+            recorded_durations=inputs.recorded_durations,
         )
         if not all(verdict.is_simulated for verdict in proof.verdicts):
             return _encoder.encode({})
@@ -235,17 +254,19 @@ def _simulate(inputs: Inputs, candidate: Candidate, keys: Collection[str], jobs:
 
 def apply_candidate(inputs: Inputs, candidate: Candidate) -> Inputs | None:
     """Return the inputs with the candidate applied, or None if the shell rejects one of its commands."""
-    command_lines = candidate.played or tuple(command for line in candidate.lines if (command := command_of(line)))
+    command_lines = candidate.simulated_commands or tuple(
+        command for line in candidate.lines if (command := command_of(line))
+    )
     commands = [shlex.split(command, comments=True) for command in command_lines]
     settings = candidate.settings or inputs.settings
-    if candidate.mended:
-        inputs = msgspec.structs.replace(inputs, cib=repair_devices(inputs.cib, candidate.mended))
+    if candidate.repaired_devices:
+        inputs = msgspec.structs.replace(inputs, cib=repair_devices(inputs.cib, candidate.repaired_devices))
     if not commands:
         return msgspec.structs.replace(inputs, settings=settings)
     with tempfile.TemporaryDirectory(prefix="quorate-prove-") as directory:
         path = os.path.join(directory, "cib.xml")
         with open(path, "wb") as file:
-            file.write(_with_nodes(inputs))
+            file.write(_cib_with_nodes(inputs))
         for argv in commands:
             output = io.StringIO()
             call = Invocation(
@@ -255,28 +276,28 @@ def apply_candidate(inputs: Inputs, candidate: Candidate) -> Inputs | None:
                 err=output,
                 user="root",
                 environ={"CIB_file": path},
-                wall=lambda: float(WALL_EPOCH),
-                asks_agents=False,
+                wall_clock=lambda: float(WALL_EPOCH),
+                may_run_agents=False,
             )
             if crm.main(call):
                 return None
         with open(path, "rb") as file:
             cib = Cib.parse(file.read())
     # The shell can clear failures only on a running cluster.
-    for pair in failures(cib, candidate.cleaned) if candidate.cleaned else ():
-        drop(pair)
+    for pair in fail_counts(cib, candidate.cleaned_resource) if candidate.cleaned_resource else ():
+        remove_element(pair)
     return msgspec.structs.replace(inputs, settings=settings, cib=cib)
 
 
-def _with_nodes(inputs: Inputs) -> bytes:
+def _cib_with_nodes(inputs: Inputs) -> bytes:
     """Return the CIB with all nodes and with its status, which has the durations of agent actions."""
     cib = Cib.parse(initial_cib(inputs.cib, inputs.settings))
     nodes = cib.section("nodes")
     if nodes is None:
         nodes = etree.SubElement(cib.configuration, "nodes")
-    existing = {node.get("uname") for node in nodes}
+    existing_nodes = {node.get("uname") for node in nodes}
     for node in inputs.settings.nodes:
-        if node.name not in existing:
+        if node.name not in existing_nodes:
             etree.SubElement(nodes, "node", id=str(node.id), uname=node.name)
     for child in inputs.cib.copy().status:
         cib.status.append(child)

@@ -34,7 +34,7 @@ from .watch import Span
 
 
 LINES_MAX = 200
-_QUIET = ("debug", "info")
+_IGNORED_SEVERITIES = ("debug", "info")
 _COMPLETION_TEXTS = {"start": "runs", "stop": "is stopped", "promote": "is promoted", "demote": "is demoted"}
 
 
@@ -42,7 +42,7 @@ class TimelineEntry(msgspec.Struct, frozen=True, kw_only=True):
     """One line of a timeline."""
 
     ms: int  # since the fault began
-    who: str  # a node or a fence device
+    source: str = msgspec.field(name="who")  # a node or a fence device
     text: str
 
 
@@ -57,15 +57,21 @@ class TimelineRecorder(Observer):
         self._recorded: set[tuple[str, str]] = set()
 
     def _record(self, source: str, text: str, *, allow_repeat: bool = True) -> None:
-        began = self._cluster.watch.began
-        if began is None or len(self.lines) >= LINES_MAX or (not allow_repeat and (source, text) in self._recorded):
+        fault_started_at = self._cluster.watch.fault_started_at
+        if (
+            fault_started_at is None
+            or len(self.lines) >= LINES_MAX
+            or (not allow_repeat and (source, text) in self._recorded)
+        ):
             return
         self._recorded.add((source, text))
-        self.lines.append(TimelineEntry(ms=(self._cluster.world.now - began) // MILLISECOND, who=source, text=text))
+        self.lines.append(
+            TimelineEntry(ms=(self._cluster.world.now - fault_started_at) // MILLISECOND, source=source, text=text)
+        )
 
     def on_report(self, node: str, report: fx.Report) -> None:
-        if report.severity not in _QUIET:
-            self._record(node, format_report(report.code, report.fields, whole=False), allow_repeat=False)
+        if report.severity not in _IGNORED_SEVERITIES:
+            self._record(node, format_report(report.code, report.fields, with_unused_fields=False), allow_repeat=False)
 
     def on_action_started(self, node: str, effect: fx.RunAgent) -> None:
         if effect.operation in _COMPLETION_TEXTS:
@@ -75,48 +81,58 @@ class TimelineRecorder(Observer):
         if effect.operation in _COMPLETION_TEXTS and not rc:
             self._record(node, f"{effect.resource} {_COMPLETION_TEXTS[effect.operation]}")
 
-    def on_fence_requested(self, by: str, effect: fx.RunFenceAgent, target: str) -> None:
-        self._record(by, f"{effect.device} is called: {effect.action} {target}")
+    def on_fence_requested(self, requester: str, effect: fx.RunFenceAgent, target: str) -> None:
+        self._record(requester, f"{effect.device} is called: {effect.action} {target}")
 
     def on_power_lost(self, node: str) -> None:
         self._record(node, "has lost power")
 
 
 # the minimum wait after a change; by then a fault is noticed, or a node that boots alone has begun to act
-LEAST_NS = 15 * SECOND
+SETTLE_MIN_NS = 15 * SECOND
 QUIET_NS = 75 * SECOND  # if no service has started or stopped for this long, nothing more will change
-WATCHED_NS = 600 * SECOND  # the limit for a whole run, to which the configuration's own waits are added
-EXPLAINED_MAX = 6
-INTENDED = ("target-role", "option")  # causes that mean that a service was stopped on purpose
+OBSERVATION_NS = 600 * SECOND  # the limit for a whole run, to which the configuration's own waits are added
+EXPLAINED_SERVICES_MAX = 6
+INTENTIONAL_CAUSES = ("target-role", "option")  # causes that mean that a service was stopped on purpose
 
 
 class CaseRun(msgspec.Struct, kw_only=True):
     """The outcome of one run, by service or by node."""
 
     seed: int
-    away_ms: dict[str, int] = {}  # the total outage of each service that was serving before
-    times: dict[str, int] = {}  # the number of those outages
-    where: dict[str, tuple[str, ...]] = {}  # the nodes on which each service serves at the end
+    outage_ms: dict[str, int] = msgspec.field(
+        default={}, name="away_ms"
+    )  # the total outage of each service that was serving before
+    outage_counts: dict[str, int] = msgspec.field(default={}, name="times")  # the number of those outages
+    placement: dict[str, tuple[str, ...]] = msgspec.field(
+        default={}, name="where"
+    )  # the nodes on which each service serves at the end
     down: tuple[str, ...] = ()  # services that do not serve at the end
-    off: tuple[str, ...] = ()  # services that are stopped on purpose
+    disabled: tuple[str, ...] = msgspec.field(default=(), name="off")  # services that are stopped on purpose
     # the nodes that ran a service at the same time, although only one may
-    owners: dict[str, tuple[str, ...]] = {}
+    duplicate_owners: dict[str, tuple[str, ...]] = msgspec.field(default={}, name="owners")
     fenced: dict[str, str] = {}  # nodes that were fenced without being hit by the fault, and by which node
-    struck: tuple[str, ...] = ()  # nodes that have self-fenced
+    self_fenced: tuple[str, ...] = msgspec.field(default=(), name="struck")  # nodes that have self-fenced
     # nodes that lost power although another was the target, and through which device
-    astray: dict[str, str] = {}
+    wrongly_fenced: dict[str, str] = msgspec.field(default={}, name="astray")
     # services that were to start while a lost node might still run them, and the node that refused
-    refused: dict[str, str] = {}
+    refused_starts: dict[str, str] = msgspec.field(default={}, name="refused")
     unfenced: dict[str, str] = {}  # lost nodes that could not be fenced, and why
     off_ms: dict[str, int] = {}  # the time after which each lost node was certainly off
-    was_dark: bool = False  # at some moment, no node had power
+    were_all_nodes_off: bool = msgspec.field(default=False, name="was_dark")  # at some moment, no node had power
     is_quorate: bool = True  # some node has quorum at the end
-    awaited: tuple[str, ...] = ()  # lost nodes that must be fenced before the services in `down` can start
-    because: dict[str, tuple[causes.Because, ...]] = {}  # why the services in `down` do not serve
+    pending_fence_targets: tuple[str, ...] = msgspec.field(
+        default=(), name="awaited"
+    )  # lost nodes that must be fenced before the services in `down` can start
+    down_causes: dict[str, tuple[causes.ExplainedCause, ...]] = msgspec.field(
+        default={}, name="because"
+    )  # why the services in `down` do not serve
     problem: str = ""  # why the case could not be simulated
-    rest: str = ""  # the name of the `IdleState` from which fenced nodes came back without causing an outage
+    idle_state_name: str = msgspec.field(
+        default="", name="rest"
+    )  # the name of the `IdleState` from which fenced nodes came back without causing an outage
     digest: int = 0  # the simulator's digest of the run
-    story: tuple[TimelineEntry, ...] = ()  # the timeline, if the run was traced
+    timeline: tuple[TimelineEntry, ...] = msgspec.field(default=(), name="story")  # the timeline, if the run was traced
     # the periods in which services served and nodes were off, if the run was traced
     spans: tuple[Span, ...] = ()
 
@@ -143,38 +159,44 @@ def simulate_case(
     try:
         cluster.world.reseed(f"proof/{seed}")
         cluster.world.run_until(cluster.world.now + cluster.between(0, SECOND))
-        fault.begin(cluster)
+        fault.inject(cluster)
         idle_state = _run_to_end(cluster, fault, serving_before, known_states or {})
         _record_outcome(cluster, fault, serving_before, run)
     except Exception as error:  # a bug in quorate, reported with its location
         run.problem = format_violation(error)
     run.digest = cluster.world.digest
     if idle_state is not None and not traced:  # the result is the same whether or not the nodes' return was simulated
-        run.rest, run.digest = idle_state.name, idle_state.digest
-        run.where = (known_states or {}).get(idle_state.name, run.where)
+        run.idle_state_name, run.digest = idle_state.name, idle_state.digest
+        run.placement = (known_states or {}).get(idle_state.name, run.placement)
     if traced:
-        run.story, run.spans = tuple(recorder.lines), cluster.watch.spans()
+        run.timeline, run.spans = tuple(recorder.lines), cluster.watch.spans()
     return run
 
 
-def without_fault(cluster: ProvedCluster) -> CaseRun:
+def baseline_result(cluster: ProvedCluster) -> CaseRun:
     """Return a result that lists the services that do not run although nothing has failed, and are not stopped on
     purpose.
     """
-    down = tuple(name for name in cluster.services if not cluster.watch.serves(name))
-    because = explain_down(cluster, down) if down else {}
-    tops = {
+    down_services = tuple(name for name in cluster.services if not cluster.watch.serves(name))
+    down_causes = explain_down(cluster, down_services) if down_services else {}
+    disabled_top_ids = {
         cluster.services[name].top
-        for name, causes in because.items()
-        if any(cause.kind in INTENDED for cause in causes)
+        for name, causes in down_causes.items()
+        if any(cause.kind in INTENTIONAL_CAUSES for cause in causes)
     }
-    off = tuple(name for name in down if cluster.services[name].top in tops)
-    down = tuple(name for name in down if name not in off)
-    because = {name: causes for name, causes in because.items() if name in down}
-    is_quorate = bool(cluster.quorate)
-    outages = dict.fromkeys(down, 0)
+    disabled_services = tuple(name for name in down_services if cluster.services[name].top in disabled_top_ids)
+    down_services = tuple(name for name in down_services if name not in disabled_services)
+    down_causes = {name: causes for name, causes in down_causes.items() if name in down_services}
+    is_quorate = bool(cluster.quorate_nodes)
+    outages = dict.fromkeys(down_services, 0)
     return CaseRun(
-        seed=0, away_ms=outages, down=down, off=off, because=because, is_quorate=is_quorate, digest=cluster.world.digest
+        seed=0,
+        outage_ms=outages,
+        down=down_services,
+        disabled=disabled_services,
+        down_causes=down_causes,
+        is_quorate=is_quorate,
+        digest=cluster.world.digest,
     )
 
 
@@ -188,21 +210,21 @@ def _run_to_end(
     world, watch = cluster.world, cluster.watch
     idle_state = None
     interval_ns = cluster.services[fault.service].monitor_ms * MILLISECOND if fault.service else 0
-    while watch.began is None:
+    while watch.fault_started_at is None:
         world.run_until(world.now + STEP_NS)
-    began = watch.began
-    patience_ns = (
+    fault_started_at = watch.fault_started_at
+    quiet_timeout_ns = (
         QUIET_NS
         + interval_ns
         + _postponed_ns(cluster)
         + cluster.longest_stop_ms * MILLISECOND
         + cluster.failure_expiry_ns
     )
-    patience_ns += cluster.starts_ns + cluster.failover_ms * MILLISECOND
-    end = began + WATCHED_NS + patience_ns
-    while world.now < min(end, watch.changed_at + patience_ns):
+    quiet_timeout_ns += cluster.total_start_ns + cluster.failover_ms * MILLISECOND
+    deadline = fault_started_at + OBSERVATION_NS + quiet_timeout_ns
+    while world.now < min(deadline, watch.changed_at + quiet_timeout_ns):
         world.run_until(world.now + STEP_NS)
-        if world.now < watch.changed_at + LEAST_NS + cluster.detection_ns:
+        if world.now < watch.changed_at + SETTLE_MIN_NS + cluster.detection_ns:
             continue
         if _has_recovered(cluster, serving_before) and not cluster.busy_reason():
             return (
@@ -212,7 +234,7 @@ def _run_to_end(
             )
         if (
             idle_state is None
-            and awaits_return(cluster)
+            and is_waiting_for_boot(cluster)
             and _all_serve(cluster, serving_before)
             and not cluster.busy_reason()
         ):
@@ -225,7 +247,7 @@ def _run_to_end(
 def _postponed_ns(cluster: ProvedCluster) -> int:
     """Return the longest time by which a `delay` arbiter postpones failover."""
     delays_ms = [
-        arbiter.number("takeover_ms")
+        arbiter.int_option("takeover_ms")
         for arbiter in cluster.settings.arbiters
         if arbiter.nature is Nature.POSTPONE and arbiter.kind == "delay"
     ]
@@ -234,10 +256,11 @@ def _postponed_ns(cluster: ProvedCluster) -> int:
 
 def _has_recovered(cluster: ProvedCluster, serving_before: list[str]) -> bool:
     """Return whether all services serve, and no node is still to come back or to be fenced."""
-    present = (
-        all(node.machine.is_on or node.unplugged for node in cluster.all_nodes.values()) and not cluster.unfenced_nodes
+    are_nodes_back = (
+        all(node.machine.is_on or node.is_unplugged for node in cluster.all_nodes.values())
+        and not cluster.unfenced_nodes
     )
-    return present and _all_serve(cluster, serving_before)
+    return are_nodes_back and _all_serve(cluster, serving_before)
 
 
 def _all_serve(cluster: ProvedCluster, serving_before: list[str]) -> bool:
@@ -246,57 +269,65 @@ def _all_serve(cluster: ProvedCluster, serving_before: list[str]) -> bool:
 
 def _record_outcome(cluster: ProvedCluster, fault: Case, serving_before: list[str], run: CaseRun) -> None:
     watch = cluster.watch
-    run.away_ms = {name: watch.outage_ns(name) // MILLISECOND for name in serving_before if watch.outage_ns(name)}
-    run.where = {name: tuple(watch.serving_nodes(name)) for name in cluster.services}
-    run.times = {name: watch.outage_counts.get(name, 1) for name in run.away_ms}
+    run.outage_ms = {name: watch.outage_ns(name) // MILLISECOND for name in serving_before if watch.outage_ns(name)}
+    run.placement = {name: tuple(watch.serving_nodes(name)) for name in cluster.services}
+    run.outage_counts = {name: watch.outage_counts.get(name, 1) for name in run.outage_ms}
     run.down = tuple(name for name in serving_before if not watch.serves(name))
-    run.owners = dict(watch.owners)
-    run.fenced = {name: by for name, by in watch.fenced.items() if name not in fault.hits}
-    run.struck = tuple(sorted(watch.self_fenced_nodes))
-    run.astray, run.refused = dict(watch.wrongly_fenced), dict(watch.refused)
+    run.duplicate_owners = dict(watch.duplicate_owners)
+    run.fenced = {name: by for name, by in watch.fenced.items() if name not in fault.downed_nodes}
+    run.self_fenced = tuple(sorted(watch.self_fenced_nodes))
+    run.wrongly_fenced, run.refused_starts = dict(watch.wrongly_fenced), dict(watch.refused_starts)
     run.unfenced = cluster.unfenced_nodes
     run.off_ms = {name: ns // MILLISECOND for name, ns in watch.off_ns.items()}
-    run.was_dark = watch.was_dark
-    run.is_quorate = bool(cluster.quorate)
+    run.were_all_nodes_off = watch.were_all_nodes_off
+    run.is_quorate = bool(cluster.quorate_nodes)
     if run.down:
-        run.because = explain_down(cluster, run.down)
+        run.down_causes = explain_down(cluster, run.down)
         causes = [
             cause
-            for service_causes in run.because.values()
+            for service_causes in run.down_causes.values()
             for cause in service_causes
             if cause.kind in ("fencing", "node-unclean")
         ]
-        run.awaited = tuple(sorted({cause.node for cause in causes if cause.node}))
+        run.pending_fence_targets = tuple(sorted({cause.node for cause in causes if cause.node}))
 
 
-def explain_down(cluster: ProvedCluster, names: tuple[str, ...]) -> dict[str, tuple[causes.Because, ...]]:
+def explain_down(cluster: ProvedCluster, names: tuple[str, ...]) -> dict[str, tuple[causes.ExplainedCause, ...]]:
     """Return the scheduler's reasons why services do not run, for one service of each group or clone."""
     members = [node for node in cluster.active_nodes() if node.manager is not None and node.manager.situation.synced]
-    members.sort(key=lambda node: (node.name in cluster.watch.unreachable, node.name not in cluster.quorate, node.name))
+    members.sort(
+        key=lambda node: (node.name in cluster.watch.unreachable, node.name not in cluster.quorate_nodes, node.name)
+    )
     if not members or members[0].manager is None:
         return {}
-    scheduled = schedule(members[0].manager.state.cib.root, members[0].wall, explained=True)
-    assert scheduled.working_set is not None
-    reasons: dict[str, tuple[causes.Because, ...]] = {}
-    tops: set[str] = set()
+    schedule_result = schedule(members[0].manager.state.cib.root, members[0].wall, record_causes=True)
+    assert schedule_result.working_set is not None
+    reasons: dict[str, tuple[causes.ExplainedCause, ...]] = {}
+    explained_top_ids: set[str] = set()
     for name in names:
         top = cluster.services[name].top
-        rsc = causes.find(scheduled.working_set, name)
-        if top in tops or rsc is None or len(reasons) >= EXPLAINED_MAX:
+        rsc = causes.find(schedule_result.working_set, name)
+        if top in explained_top_ids or rsc is None or len(reasons) >= EXPLAINED_SERVICES_MAX:
             continue
-        tops.add(top)
-        views = [causes.explain(scheduled, part) for part in primitives(rsc)]
+        explained_top_ids.add(top)
+        explanations = [causes.explain(schedule_result, part) for part in primitives(rsc)]
         service_causes = [
             cause
-            for view in views
-            for cause in (*view.blocked, *view.not_running, *view.not_promoted, *view.awaited, *view.failures)
+            for explanation in explanations
+            for cause in (
+                *explanation.blocked,
+                *explanation.not_running,
+                *explanation.not_promoted,
+                *explanation.prerequisites,
+                *explanation.failures,
+            )
         ]
         service_causes += [
             cause
-            for view in views
-            for node_view in view.nodes
+            for explanation in explanations
+            for node_view in explanation.nodes
             if node_view.verdict != "chosen"
-            for cause in node_view.because
+            for cause in node_view.causes
         ]
         reasons[name] = tuple(
             dict.fromkeys((*service_causes, *_anti_colocations(cluster, members[0].manager.state.cib, name)))
@@ -304,17 +335,19 @@ def explain_down(cluster: ProvedCluster, names: tuple[str, ...]) -> dict[str, tu
     return reasons
 
 
-def _anti_colocations(cluster: ProvedCluster, cib: Cib, name: str) -> Iterator[causes.Because]:
+def _anti_colocations(cluster: ProvedCluster, cib: Cib, name: str) -> Iterator[causes.ExplainedCause]:
     """Yield the constraints that forbid this promoted instance on the same node as another service that is serving now."""
     top = cluster.services[name].top
-    constraints = cib.section("constraints") if cluster.services[name].manner is ServingMode.PROMOTED else None
+    constraints = cib.section("constraints") if cluster.services[name].serving_mode is ServingMode.PROMOTED else None
     for colocation in constraints.iterchildren("rsc_colocation") if constraints is not None else ():
         resources = {colocation.get("rsc"), colocation.get("with-rsc")}
         if top not in resources or (colocation.get("score") or "").upper() != "-INFINITY":
             continue
         other = next(iter(resources - {top}), None)
         if any(service.top == other and cluster.watch.serves(service.id) for service in cluster.services.values()):
-            yield causes.Because(kind="colocation", subject=colocation.get("id"), resource=other, score=-INFINITY)
+            yield causes.ExplainedCause(
+                kind="colocation", subject=colocation.get("id"), resource=other, score=-INFINITY
+            )
 
 
 # An optimization. Fenced nodes come back to an idle cluster, and the same idle state always leads to the same result,
@@ -337,8 +370,8 @@ class IdleState(msgspec.Struct, frozen=True, kw_only=True):
 
     name: str
     digest: int  # the digest of the run so far
-    times: dict[str, int]  # the number of outages of each service
-    away: dict[str, int]  # the total outage of each service, in nanoseconds
+    outage_counts: dict[str, int]  # the number of outages of each service
+    outage_ns: dict[str, int]  # the total outage of each service, in nanoseconds
 
     @classmethod
     def of(cls, cluster: ProvedCluster) -> IdleState:
@@ -346,23 +379,25 @@ class IdleState(msgspec.Struct, frozen=True, kw_only=True):
         return cls(
             name=_state_name(cluster),
             digest=cluster.world.digest,
-            times=dict(watch.outage_counts),
-            away={name: watch.outage_ns(name) for name in cluster.services},
+            outage_counts=dict(watch.outage_counts),
+            outage_ns={name: watch.outage_ns(name) for name in cluster.services},
         )
 
     def has_no_new_outage(self, cluster: ProvedCluster) -> bool:
         """Return whether no service has had an outage since this state."""
         watch = cluster.watch
-        return self.times == watch.outage_counts and all(watch.outage_ns(name) == ns for name, ns in self.away.items())
+        return self.outage_counts == watch.outage_counts and all(
+            watch.outage_ns(name) == ns for name, ns in self.outage_ns.items()
+        )
 
 
-def awaits_return(cluster: ProvedCluster) -> bool:
+def is_waiting_for_boot(cluster: ProvedCluster) -> bool:
     """Return whether some nodes are off and will boot, and all others can act."""
-    absent = [node for node in cluster.all_nodes.values() if not node.machine.is_on]
+    off_nodes = [node for node in cluster.all_nodes.values() if not node.machine.is_on]
     return (
-        bool(absent)
-        and not any(node.unplugged for node in absent)
-        and len(cluster.active_nodes()) + len(absent) == len(cluster.all_nodes)
+        bool(off_nodes)
+        and not any(node.is_unplugged for node in off_nodes)
+        and len(cluster.active_nodes()) + len(off_nodes) == len(cluster.all_nodes)
     )
 
 
@@ -372,8 +407,8 @@ def _state_name(cluster: ProvedCluster) -> str:
         cluster.remotes
         or cluster.network.has_cuts()
         or cluster.unreachable_networks
-        or cluster.silent
-        or cluster.broken
+        or cluster.silent_hosts
+        or cluster.broken_devices
         or cluster.broken_arbiters
     )
     nodes = cluster.nodes.values()
@@ -388,16 +423,18 @@ def _state_name(cluster: ProvedCluster) -> str:
         (node.name, sorted((name, instance.is_promoted) for name, instance in node.machine.services.items()))
         for node in nodes
     ]
-    everywhere = {name for name, service in cluster.services.items() if service.manner is not ServingMode.ONE}
+    cloned_services = {
+        name for name, service in cluster.services.items() if service.serving_mode is not ServingMode.ONE
+    }
     # These services start again on a node that comes back.
-    agent_faults = sorted(key for key in cluster.configured_agents.injected_faults if key[1] in everywhere)
-    disks = [node.machine.disk.delay_ns for node in nodes]
+    agent_faults = sorted(key for key in cluster.configured_agents.injected_faults if key[1] in cloned_services)
+    disk_delays_ns = [node.machine.disk.delay_ns for node in nodes]
     description = repr(
         (
             cib.config_digest(),
             instances,
             agent_faults,
-            disks,
+            disk_delays_ns,
             sorted(_status_items(cib.status.iterchildren("node_state"))),
         )
     )

@@ -14,7 +14,7 @@ from quorate.model.cib.document import Element
 from quorate.model.rules import RuleInput, evaluate_condition
 from quorate.simulation.services import primitive_id
 
-FAILURES = "fail-count-"
+FAIL_COUNT_PREFIX = "fail-count-"
 # end dates that make a condition always true or always false in the simulation
 _ALWAYS, _NEVER = "2999-01-01", "1970-01-02"
 
@@ -25,7 +25,7 @@ def freeze_at(cib: Cib, now: int) -> Cib:
     """
     copy = cib.copy()
     for pair in _expired_failures(copy, now):
-        drop(pair)
+        remove_element(pair)
     for condition in list(copy.root.iter("date_expression")):
         is_satisfied = evaluate_condition(condition, RuleInput(now=now))
         for child in list(condition):
@@ -33,34 +33,34 @@ def freeze_at(cib: Cib, now: int) -> Cib:
         for name in ("start", "end"):
             condition.attrib.pop(name, "")
         condition.attrib.update({"operation": "lt", "end": _ALWAYS if is_satisfied else _NEVER})
-    copy.touch()
+    copy.invalidate_caches()
     return copy
 
 
-def drop(element: Element) -> None:
+def remove_element(element: Element) -> None:
     parent = element.getparent()
     assert parent is not None
     parent.remove(element)
 
 
-def failures(cib: Cib, resource: str = "", node: str = "") -> list[Element]:
+def fail_counts(cib: Cib, resource: str = "", node: str = "") -> list[Element]:
     """Return the fail counts in the status: all of them, or those of one resource or node."""
     return [
         pair
         for state in cib.status.iterchildren("node_state")
         if node in ("", state.get("uname"))
         for pair in state.iterfind("transient_attributes/instance_attributes/nvpair")
-        if (name := pair.get("name") or "").startswith(FAILURES) and resource in ("", resource_of(name))
+        if (name := pair.get("name") or "").startswith(FAIL_COUNT_PREFIX) and resource in ("", resource_of(name))
     ]
 
 
 def resource_of(name: str) -> str:
     """Return the primitive that a fail count attribute refers to, without its instance number."""
-    return primitive_id(name.removeprefix(FAILURES).partition("#")[0])
+    return primitive_id(name.removeprefix(FAIL_COUNT_PREFIX).partition("#")[0])
 
 
 def _expired_failures(cib: Cib, now: int) -> list[Element]:
-    if not failures(cib):
+    if not fail_counts(cib):
         return []
     ws = unpack(cib.root, now)
     by_name = {primitive_id(fail_name(primitive)): primitive for top in ws.resources for primitive in primitives(top)}
@@ -68,6 +68,6 @@ def _expired_failures(cib: Cib, now: int) -> list[Element]:
         pair
         for node in ws.nodes
         for name, rsc in by_name.items()
-        if (pairs := failures(cib, name, node.name)) and not fail_count(ws, node, rsc, Count.EFFECTIVE).count
+        if (pairs := fail_counts(cib, name, node.name)) and not fail_count(ws, node, rsc, Count.EFFECTIVE).count
         for pair in pairs
     ]

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import msgspec
 
-from quorate.analysis.incidents.facts import EntryKind, Fact, FactReader
+from quorate.analysis.incidents.facts import Fact, FactKind, FactReader
 from quorate.analysis.replay.sources import RecordingSegment, find_recordings
 from quorate.model.cib import Cib
 from quorate.model.ids import MILLISECOND
@@ -23,12 +23,12 @@ from quorate.tools.failure import CommandFailed
 
 from .configured import ProvedService, ServingMode, timeout_ms
 
-TIMED_OUT = "2"  # op-status
+OP_STATUS_TIMED_OUT = "2"  # op-status
 TIMEOUT_OVERRUN_MS = 1_000  # an action that timed out is assumed to have needed at least this much longer
 ASSUMED_MS = {"start": 1_000, "stop": 1_000, "promote": 1_000, "demote": 1_000, "migrate_to": 3_000}
 SHORT_MS = 50  # monitor, notify and the like
-_DATABASE = {"start": 5_000, "stop": 5_000, "promote": 3_000}
-_DATABASES = (
+_DATABASE_MS = {"start": 5_000, "stop": 5_000, "promote": 3_000}
+_DATABASE_AGENTS = (
     "pgsql",
     "pgsqlms",
     "mysql",
@@ -41,16 +41,16 @@ _DATABASES = (
     "SAPInstance",
 )
 ASSUMED_MS_BY_AGENT: dict[str, dict[str, int]] = {
-    **dict.fromkeys(_DATABASES, _DATABASE),
+    **dict.fromkeys(_DATABASE_AGENTS, _DATABASE_MS),
     "VirtualDomain": {"start": 5_000, "stop": 25_000, "migrate_to": 10_000},
     "docker": {"start": 3_000, "stop": 10_000},
     "podman": {"start": 3_000, "stop": 10_000},
     "IPaddr2": {"start": 100, "stop": 100},
 }
-FENCING = "off"  # the operation under which the duration of a fence device is stored
-Measured = Mapping[tuple[str, str], int]
+FENCE_OPERATION = "off"  # the operation under which the duration of a fence device is stored
+MeasuredDurations = Mapping[tuple[str, str], int]
 """(primitive or fence device, operation) -> the longest time in milliseconds."""
-CHANGES = ("start", "stop", "promote", "demote", "migrate_to", "migrate_from")
+STATE_CHANGING_OPERATIONS = ("start", "stop", "promote", "demote", "migrate_to", "migrate_from")
 
 
 class SlowAction(msgspec.Struct, frozen=True, kw_only=True):
@@ -58,14 +58,14 @@ class SlowAction(msgspec.Struct, frozen=True, kw_only=True):
 
     resource: str
     operation: str
-    needs_ms: int
-    may_ms: int
+    duration_ms: int = msgspec.field(name="needs_ms")
+    timeout_ms: int = msgspec.field(name="may_ms")
 
 
-class Times:
+class ActionDurations:
     """The durations of the agent actions of one configuration, based on its status section."""
 
-    def __init__(self, cib: Cib, recorded: Measured | None = None) -> None:
+    def __init__(self, cib: Cib, recorded: MeasuredDurations | None = None) -> None:
         """Read the durations from the status. `recorded` adds those from a recording, which goes further back."""
         self._measured = _durations_in_status(cib)
         for key, ms in (recorded or {}).items():
@@ -77,17 +77,17 @@ class Times:
 
     def fencing_ms(self, device: str) -> int | None:
         """Return the longest measured duration of a fence device, or None if there is none."""
-        return self._measured.get((device, FENCING))
+        return self._measured.get((device, FENCE_OPERATION))
 
-    def ms(self, resource: str, operation: str, agent: str) -> int:
+    def duration_ms(self, resource: str, operation: str, agent: str) -> int:
         """Return the measured or assumed duration of an action. `resource` has no instance number."""
         measured_ms = self._measured.get((resource, operation))
         if measured_ms is not None:
             return measured_ms
         return ASSUMED_MS_BY_AGENT.get(agent, {}).get(operation) or ASSUMED_MS.get(operation, SHORT_MS)
 
-    def ns(self, resource: str, operation: str, agent: str) -> int:
-        return max(1, self.ms(resource, operation, agent)) * MILLISECOND
+    def duration_ns(self, resource: str, operation: str, agent: str) -> int:
+        return max(1, self.duration_ms(resource, operation, agent)) * MILLISECOND
 
 
 def _durations_in_status(cib: Cib) -> dict[tuple[str, str], int]:
@@ -96,28 +96,32 @@ def _durations_in_status(cib: Cib) -> dict[tuple[str, str], int]:
         resource = (history.get("id") or "").partition(":")[0]
         for record in history.iterchildren("lrm_rsc_op"):
             text, operation = record.get("exec-time") or "", record.get("operation") or ""
-            is_timed_out = record.get("op-status") == TIMED_OUT
-            if not text.isdecimal() or operation not in CHANGES or (record.get("rc-code") != "0" and not is_timed_out):
+            is_timed_out = record.get("op-status") == OP_STATUS_TIMED_OUT
+            if (
+                not text.isdecimal()
+                or operation not in STATE_CHANGING_OPERATIONS
+                or (record.get("rc-code") != "0" and not is_timed_out)
+            ):
                 continue
             key = (resource, operation)
             longest_ms[key] = max(longest_ms.get(key, 0), int(text) + (TIMEOUT_OVERRUN_MS if is_timed_out else 0))
     return longest_ms
 
 
-def slow_actions(cib: Cib, services: Iterable[ProvedService], times: Times) -> tuple[SlowAction, ...]:
+def slow_actions(cib: Cib, services: Iterable[ProvedService], times: ActionDurations) -> tuple[SlowAction, ...]:
     """Return the actions that take longer than their timeouts, in configuration order."""
     actions = [
         SlowAction(
             resource=service.id,
             operation=operation,
-            needs_ms=times.ms(service.id, operation, service.agent),
-            may_ms=timeout_ms(cib, service.id, operation),
+            duration_ms=times.duration_ms(service.id, operation, service.agent),
+            timeout_ms=timeout_ms(cib, service.id, operation),
         )
         for service in services
-        for operation in CHANGES
-        if operation in ("start", "stop") or service.manner is ServingMode.PROMOTED
+        for operation in STATE_CHANGING_OPERATIONS
+        if operation in ("start", "stop") or service.serving_mode is ServingMode.PROMOTED
     ]
-    return tuple(action for action in actions if action.needs_ms > action.may_ms)
+    return tuple(action for action in actions if action.duration_ms > action.timeout_ms)
 
 
 # The real durations of agents and fence devices, from this node's recording. Every node receives the results of all of
@@ -128,20 +132,22 @@ def slow_actions(cib: Cib, services: Iterable[ProvedService], times: Times) -> t
 BYTES_MAX = 8 * 1024 * 1024
 
 
-def recorded_times(state_dir: str, node: str) -> Measured:
+def recorded_times(state_dir: str, node: str) -> MeasuredDurations:
     """Return the longest durations from this node's duration file and recording. Data that cannot be read is skipped."""
     longest_ms = stored_times(state_dir)
     try:
-        segments = find_recordings(Path(state_dir) / DIRECTORY).films.get(node, [])
+        segments = find_recordings(Path(state_dir) / DIRECTORY).segments_by_node.get(node, [])
     except CommandFailed:
         return longest_ms
     reader = FactReader()
-    for key, ms in longest_times(fact for segment in _newest(segments) for fact in reader.facts(segment)).items():
+    for key, ms in longest_times(
+        fact for segment in _newest_segments(segments) for fact in reader.read_segment(segment)
+    ).items():
         longest_ms[key] = max(ms, longest_ms.get(key, 0))
     return longest_ms
 
 
-def _newest(segments: Sequence[RecordingSegment]) -> Sequence[RecordingSegment]:
+def _newest_segments(segments: Sequence[RecordingSegment]) -> Sequence[RecordingSegment]:
     """Return the newest recording segments, up to `BYTES_MAX`, in chronological order."""
     size, first = 0, len(segments)
     while first and size + len(segments[first - 1].data) <= BYTES_MAX:
@@ -158,27 +164,27 @@ def stored_times(state_dir: str) -> dict[tuple[str, str], int]:
     longest_ms: dict[tuple[str, str], int] = {}
     for name, stats in read_durations(Path(state_dir)).items():
         resource, _, operation = name.rpartition(" ")[0].rpartition(" ")
-        if operation in CHANGES and stats.runs:
+        if operation in STATE_CHANGING_OPERATIONS and stats.runs:
             longest_ms[resource, operation] = stats.longest_ms
     return longest_ms
 
 
-def longest_times(facts: Iterator[Fact]) -> Measured:
+def longest_times(facts: Iterator[Fact]) -> MeasuredDurations:
     """Return the longest duration of each action in the facts. An action that timed out is assumed to have needed
     longer.
     """
     longest_ms: dict[tuple[str, str], int] = {}
     started_at: dict[str, int] = {}  # fencing id -> the latest time at which its device was called
     for fact in facts:
-        if fact.kind is EntryKind.FENCING:
+        if fact.kind is FactKind.FENCING:
             started_at[fact.key] = fact.at + fact.delay
-        elif fact.kind is EntryKind.FENCED and fact.key in started_at and fact.by:
-            _keep_longest(longest_ms, (fact.by, FENCING), fact.at - started_at[fact.key])
-        elif fact.took and not fact.is_device and (fact.kind is EntryKind.DONE or fact.is_cut_off):
+        elif fact.kind is FactKind.FENCED and fact.key in started_at and fact.by:
+            _keep_longest(longest_ms, (fact.by, FENCE_OPERATION), fact.at - started_at[fact.key])
+        elif fact.duration_ns and not fact.is_device and (fact.kind is FactKind.DONE or fact.is_timed_out):
             _keep_longest(
                 longest_ms,
                 (primitive_id(fact.resource), fact.operation),
-                fact.took + (TIMEOUT_OVERRUN_MS * MILLISECOND if fact.is_cut_off else 0),
+                fact.duration_ns + (TIMEOUT_OVERRUN_MS * MILLISECOND if fact.is_timed_out else 0),
             )
     return longest_ms
 

@@ -13,7 +13,7 @@ import msgspec
 
 from quorate.model.sentences import Sentence, say
 from quorate.model.words import in_words
-from quorate.tools.explain.causes import Because
+from quorate.tools.explain.causes import ExplainedCause
 
 from .runs import CaseRun
 
@@ -42,14 +42,14 @@ class Verdict(msgspec.Struct, frozen=True, kw_only=True):
     said: Sentence  # the localized description of the fault
     key: str
     kind: str
-    count: int
+    fault_count: int = msgspec.field(name="count")
     service: str
-    word: FaultOutcome  # the outcome of the worst run
-    runs: int  # the number of runs
-    times: int  # how many of them had this outcome
-    seconds: float  # the longest outage
+    outcome: FaultOutcome = msgspec.field(name="word")  # the outcome of the worst run
+    run_count: int = msgspec.field(name="runs")  # the number of runs
+    outcome_count: int = msgspec.field(name="times")  # how many of them had this outcome
+    outage_seconds: float = msgspec.field(name="seconds")  # the longest outage
     services: tuple[str, ...]  # the affected services
-    worst: CaseRun  # the run that determines the verdict
+    worst_run: CaseRun = msgspec.field(name="worst")  # the run that determines the verdict
     problem: str = ""  # why one of the runs could not be simulated
 
     @property
@@ -59,55 +59,57 @@ class Verdict(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def is_simulated(self) -> bool:
         """Return whether the simulation succeeded. If not, the outcome is unknown, whatever `outcome` says."""
-        return not self.worst.problem
+        return not self.worst_run.problem
 
     @property
     def is_grave(self) -> bool:
         """Return whether services do not recover by themselves, or run twice."""
-        return self.word >= FaultOutcome.STAYS_DOWN
+        return self.outcome >= FaultOutcome.STAYS_DOWN
 
     @property
-    def because(self) -> tuple[Because, ...]:
+    def down_causes(self) -> tuple[ExplainedCause, ...]:
         """Return the distinct reasons why services stay down in the worst run."""
-        return tuple(dict.fromkeys(cause for causes in self.worst.because.values() for cause in causes))
+        return tuple(dict.fromkeys(cause for causes in self.worst_run.down_causes.values() for cause in causes))
 
 
-def outcome_of(run: CaseRun, count: int = 1) -> FaultOutcome:
+def outcome_of(run: CaseRun, fault_count: int = 1) -> FaultOutcome:
     """Return the outcome of one run. `fault_count` is the number of simultaneous faults.
 
     In a double fault, a node that cannot be fenced is expected, because its device has failed too.
     """
-    if run.owners:
+    if run.duplicate_owners:
         return FaultOutcome.UNSAFE
-    if run.was_dark or (run.down and not run.is_quorate):
+    if run.were_all_nodes_off or (run.down and not run.is_quorate):
         return FaultOutcome.ALL_DOWN
     if run.down:
         return FaultOutcome.STAYS_DOWN
-    if run.refused or run.astray or (run.unfenced and count == 1):
+    if run.refused_starts or run.wrongly_fenced or (run.unfenced and fault_count == 1):
         return FaultOutcome.AT_RISK
-    return FaultOutcome.OUTAGE if run.away_ms else FaultOutcome.SURVIVES
+    return FaultOutcome.OUTAGE if run.outage_ms else FaultOutcome.SURVIVES
 
 
 def build_verdict(runs: Sequence[CaseRun], order: Sequence[str], count: int, **fault: object) -> Verdict:
     """Return the verdict for the runs of one case. `order` lists the services in configuration order, and `fault` has
     the fields of the case.
     """
-    simulated = [run for run in runs if not run.problem] or list(runs)
-    worst = max(simulated, key=lambda run: (outcome_of(run, count), max(run.away_ms.values(), default=0), -run.seed))
-    outcome = outcome_of(worst, count)
-    affected = {
-        FaultOutcome.UNSAFE: worst.owners,
-        FaultOutcome.STAYS_DOWN: worst.down,
-        FaultOutcome.AT_RISK: worst.refused,
-    }.get(outcome, worst.away_ms)
+    simulated_runs = [run for run in runs if not run.problem] or list(runs)
+    worst_run = max(
+        simulated_runs, key=lambda run: (outcome_of(run, count), max(run.outage_ms.values(), default=0), -run.seed)
+    )
+    outcome = outcome_of(worst_run, count)
+    affected_services = {
+        FaultOutcome.UNSAFE: worst_run.duplicate_owners,
+        FaultOutcome.STAYS_DOWN: worst_run.down,
+        FaultOutcome.AT_RISK: worst_run.refused_starts,
+    }.get(outcome, worst_run.outage_ms)
     return Verdict(
-        count=count,
-        word=outcome,
-        runs=len(runs),
-        times=sum(outcome_of(run, count) is outcome for run in simulated),
-        seconds=max(worst.away_ms.values(), default=0) / 1000,
-        services=tuple(name for name in order if name in affected),
-        worst=worst,
+        fault_count=count,
+        outcome=outcome,
+        run_count=len(runs),
+        outcome_count=sum(outcome_of(run, count) is outcome for run in simulated_runs),
+        outage_seconds=max(worst_run.outage_ms.values(), default=0) / 1000,
+        services=tuple(name for name in order if name in affected_services),
+        worst_run=worst_run,
         problem=next((run.problem for run in runs if run.problem), ""),
         **fault,  # type: ignore[arg-type]
     )
@@ -125,35 +127,46 @@ class StoreEffect(msgspec.Struct, frozen=True, kw_only=True):
     """The effect of a fault on a primary that holds its key in the store."""
 
     fault: Verdict
-    lost: str  # the node that the store has lost
-    other: str  # the store's other node
-    ms: int | None  # the outage of a primary on the lost node; None: until an operator acts
+    lost_node: str = msgspec.field(name="lost")  # the node that the store has lost
+    other_node: str = msgspec.field(name="other")  # the store's other node
+    outage_ms: int | None = msgspec.field(
+        name="ms"
+    )  # the outage of a primary on the lost node; None: until an operator acts
 
     @property
     def said(self) -> Sentence:
         """Return the effect as a localized message."""
-        if self.ms is None:
-            return say("proving.primary-waits", lost=self.lost, other=self.other)
-        return say("proving.primary-moves", lost=self.lost, other=self.other, seconds=round(self.ms / 1000))
+        if self.outage_ms is None:
+            return say("proving.primary-waits", lost=self.lost_node, other=self.other_node)
+        return say(
+            "proving.primary-moves", lost=self.lost_node, other=self.other_node, seconds=round(self.outage_ms / 1000)
+        )
 
 
 def store_effects(nodes: Sequence[str], verdicts: Sequence[Verdict]) -> Iterator[StoreEffect]:
     """Yield the effects of the single faults that cost the store one of its two nodes."""
     for verdict in verdicts:
-        run = verdict.worst
-        lost = [name for name in nodes if name in run.off_ms or name in run.unfenced]
-        if verdict.count != 1 or not verdict.is_simulated or len(lost) != 1:
+        run = verdict.worst_run
+        lost_nodes = [name for name in nodes if name in run.off_ms or name in run.unfenced]
+        if verdict.fault_count != 1 or not verdict.is_simulated or len(lost_nodes) != 1:
             continue
-        other = next(name for name in nodes if name != lost[0])
-        off_ms = run.off_ms.get(lost[0])
-        yield StoreEffect(fault=verdict, lost=lost[0], other=other, ms=None if off_ms is None else off_ms + ELECTION_MS)
+        other = next(name for name in nodes if name != lost_nodes[0])
+        off_ms = run.off_ms.get(lost_nodes[0])
+        yield StoreEffect(
+            fault=verdict,
+            lost_node=lost_nodes[0],
+            other_node=other,
+            outage_ms=None if off_ms is None else off_ms + ELECTION_MS,
+        )
 
 
 def worst_store_effects(nodes: Sequence[str], verdicts: Sequence[Verdict]) -> list[StoreEffect]:
     """Return, for each node, the fault that causes the longest outage of a primary on that node."""
-    worst: dict[str, StoreEffect] = {}
+    worst_by_node: dict[str, StoreEffect] = {}
     for effect in store_effects(nodes, verdicts):
-        previous = worst.get(effect.lost)
-        if previous is None or (previous.ms is not None and (effect.ms is None or effect.ms > previous.ms)):
-            worst[effect.lost] = effect
-    return [worst[name] for name in nodes if name in worst]
+        previous = worst_by_node.get(effect.lost_node)
+        if previous is None or (
+            previous.outage_ms is not None and (effect.outage_ms is None or effect.outage_ms > previous.outage_ms)
+        ):
+            worst_by_node[effect.lost_node] = effect
+    return [worst_by_node[name] for name in nodes if name in worst_by_node]

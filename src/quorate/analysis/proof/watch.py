@@ -51,36 +51,36 @@ class ServiceWatch(Observer):
         self.self_fenced_nodes: set[str] = set()
         self.wrongly_fenced: dict[str, str] = {}  # a node that lost power although another was the target -> the device
         # a service that was to start while a lost node might still run it -> the node that refused
-        self.refused: dict[str, str] = {}
+        self.refused_starts: dict[str, str] = {}
         self.unfenced: dict[str, str] = {}  # lost node that could not be fenced -> why
         # lost node -> the time from the fault until the others knew that it was off
         self.off_ns: dict[str, int] = {}
         # service -> the nodes that ran it at once, although only one may
-        self.owners: dict[str, tuple[str, ...]] = {}
-        self.was_dark = False  # at some moment, no node had power
+        self.duplicate_owners: dict[str, tuple[str, ...]] = {}
+        self.were_all_nodes_off = False  # at some moment, no node had power
         self.changed_at = 0  # when a service or a node last came or went
-        self.began: int | None = None
-        self._open: dict[tuple[str, str], int] = {}  # (node, service) -> the start of its open span
+        self.fault_started_at: int | None = None
+        self._open_spans: dict[tuple[str, str], int] = {}  # (node, service) -> the start of its open span
         self._spans: list[Span] = []
 
     def begin(self) -> None:
         """Start measuring. A service that is down now counts as down from the start. A second fault does not restart
         the measurement.
         """
-        if self.began is not None:
+        if self.fault_started_at is not None:
             return
-        self.began = self.changed_at = self._cluster.world.now
-        self._down_since = {name: self.began for name in self._services if not self.serves(name)}
+        self.fault_started_at = self.changed_at = self._cluster.world.now
+        self._down_since = {name: self.fault_started_at for name in self._services if not self.serves(name)}
         self._outage_ns.clear()
         self.outage_counts.clear()
         self.fenced.clear()
         self.self_fenced_nodes.clear()
-        self.owners.clear()
+        self.duplicate_owners.clear()
         self.wrongly_fenced.clear()
-        self.refused.clear()
+        self.refused_starts.clear()
         self.unfenced.clear()
         self.off_ns.clear()
-        self.was_dark = False
+        self.were_all_nodes_off = False
 
     def serves(self, service: str) -> bool:
         return bool(self._serving[service] - self.frozen - self.unreachable)
@@ -98,21 +98,27 @@ class ServiceWatch(Observer):
         open ones.
         """
         open_spans = (
-            Span(node=node, service=service, since=self._ms(at)) for (node, service), at in sorted(self._open.items())
+            Span(node=node, service=service, since=self._ms_since_fault(at))
+            for (node, service), at in sorted(self._open_spans.items())
         )
         return (*self._spans, *open_spans)
 
-    def _ms(self, at: int) -> int:
-        return max(0, at - (self.began or 0)) // MILLISECOND
+    def _ms_since_fault(self, at: int) -> int:
+        return max(0, at - (self.fault_started_at or 0)) // MILLISECOND
 
     def _update_span(self, node: str, service: str, is_open: bool) -> None:
         if is_open:
-            self._open.setdefault((node, service), self._cluster.world.now)
+            self._open_spans.setdefault((node, service), self._cluster.world.now)
             return
-        since = self._open.pop((node, service), None)
-        if since is not None and self.began is not None:
+        since = self._open_spans.pop((node, service), None)
+        if since is not None and self.fault_started_at is not None:
             self._spans.append(
-                Span(node=node, service=service, since=self._ms(since), until=self._ms(self._cluster.world.now))
+                Span(
+                    node=node,
+                    service=service,
+                    since=self._ms_since_fault(since),
+                    until=self._ms_since_fault(self._cluster.world.now),
+                )
             )
 
     def on_boot(self, node: str) -> None:
@@ -127,7 +133,7 @@ class ServiceWatch(Observer):
             self._update_span(node, name, False)
         self._update_all_outages()
 
-    def hide(self, node: str) -> None:
+    def mark_unreachable(self, node: str) -> None:
         """Record that clients can no longer reach a machine."""
         self.unreachable.add(node)
         self._update_all_outages()
@@ -153,11 +159,13 @@ class ServiceWatch(Observer):
                 name,
                 node,
                 instance is not None
-                and (instance.is_promoted or self._services[name].manner is not ServingMode.PROMOTED),
+                and (instance.is_promoted or self._services[name].serving_mode is not ServingMode.PROMOTED),
             )
 
     def _stops_serving(self, name: str, operation: str) -> bool:
-        return operation == "stop" or (operation == "demote" and self._services[name].manner is ServingMode.PROMOTED)
+        return operation == "stop" or (
+            operation == "demote" and self._services[name].serving_mode is ServingMode.PROMOTED
+        )
 
     def on_service_started(self, node: str, resource: str) -> None:
         name = primitive_id(resource)
@@ -165,13 +173,13 @@ class ServiceWatch(Observer):
             return
         if self._cluster.all_nodes[node].machine.services[resource].is_fully_started:  # it arrived by live migration
             self._set_serving(name, node, True)
-        mode = self._services[name].manner
+        mode = self._services[name].serving_mode
         if mode is ServingMode.ONE or (mode is ServingMode.MANY and ":" in resource):
             self.record_owners(name, self._cluster.owners(resource))
 
     def _owning_operation(self, resource: str) -> str:
         """Return the operation by which a node becomes an owner, or "" if any number of nodes may run an instance."""
-        mode = self._services[primitive_id(resource)].manner
+        mode = self._services[primitive_id(resource)].serving_mode
         if mode is ServingMode.PROMOTED:
             return "promote"
         return "start" if mode is ServingMode.ONE or ":" in resource else ""
@@ -179,7 +187,7 @@ class ServiceWatch(Observer):
     def on_promoted(self, node: str, resource: str) -> None:
         name = primitive_id(resource)
         instances = {other: host.machine.services for other, host in self._cluster.all_nodes.items()}
-        promoted = [
+        promoted_nodes = [
             other
             for other in instances
             if any(
@@ -187,37 +195,37 @@ class ServiceWatch(Observer):
                 for instance_id, instance in instances[other].items()
             )
         ]
-        if name in self._services and len(promoted) > self._services[name].promoted_max:
-            self.record_owners(name, promoted)
+        if name in self._services and len(promoted_nodes) > self._services[name].promoted_max:
+            self.record_owners(name, promoted_nodes)
 
     def record_owners(self, name: str, owners: list[str]) -> None:
         """Record a violation if more than one node runs a service that only one may run."""
-        if len(owners) > 1 and self.began is not None and name not in self.owners:
-            self.owners[name] = tuple(owners)
+        if len(owners) > 1 and self.fault_started_at is not None and name not in self.duplicate_owners:
+            self.duplicate_owners[name] = tuple(owners)
             self._cluster.world.note("truth", f"{name} is active on {' and '.join(owners)}")
 
     def on_service_stopped(self, node: str, resource: str) -> None:
         if primitive_id(resource) in self._services:
             self._set_serving(primitive_id(resource), node, False)
 
-    def on_fence_requested(self, by: str, effect: fx.RunFenceAgent, target: str) -> None:
+    def on_fence_requested(self, requester: str, effect: fx.RunFenceAgent, target: str) -> None:
         if effect.action != "on":
-            self.fenced.setdefault(target, by)
+            self.fenced.setdefault(target, requester)
 
     def on_report(self, node: str, report: fx.Report) -> None:
         fields = report.fields
         if report.code == "action-refused" and _NO_TAKEOVER in fields.get("why", ""):
             resource = fields.get("resource", "")
             if primitive_id(resource) in self._services and fields.get("operation") == self._owning_operation(resource):
-                self.refused.setdefault(primitive_id(resource), node)
+                self.refused_starts.setdefault(primitive_id(resource), node)
         elif report.code == "fencing-failed":
             self.unfenced[fields["target"]] = fields.get("reason", "")
         elif report.code == "waiting-for-one" and fields.get("what") == "fencing":
             self.unfenced.setdefault(fields.get("command", "").rpartition(" ")[2], fields.get("text", ""))
         elif report.code == "fenced":
             self.unfenced.pop(fields["target"], None)
-            if self.began is not None:
-                self.off_ns.setdefault(fields["target"], self._cluster.world.now - self.began)
+            if self.fault_started_at is not None:
+                self.off_ns.setdefault(fields["target"], self._cluster.world.now - self.fault_started_at)
 
     def on_power_lost(self, node: str) -> None:
         self.frozen.discard(node)
@@ -226,7 +234,9 @@ class ServiceWatch(Observer):
             nodes.discard(node)
             self._update_span(node, name, False)
         self._update_span(node, "", True)
-        self.was_dark = self.was_dark or not any(member.machine.is_on for member in self._cluster.nodes.values())
+        self.were_all_nodes_off = self.were_all_nodes_off or not any(
+            member.machine.is_on for member in self._cluster.nodes.values()
+        )
         self._update_all_outages()
 
     def _set_serving(self, name: str, node: str, serves: bool) -> None:
@@ -260,7 +270,11 @@ class Guests(Observer):
     """
 
     def __init__(
-        self, cluster: SimulatedCluster, watch: ServiceWatch, names: Mapping[str, str], inside: Mapping[str, str]
+        self,
+        cluster: SimulatedCluster,
+        watch: ServiceWatch,
+        guest_names: Mapping[str, str],
+        bundled_services: Mapping[str, str],
     ) -> None:
         """Create the observer.
 
@@ -269,12 +283,12 @@ class Guests(Observer):
         """
         self._cluster = cluster
         self._watch = watch
-        self._names = names
-        self._inside = inside
+        self._guest_names = guest_names
+        self._bundled_services = bundled_services
 
     def on_service_started(self, node: str, resource: str) -> None:
-        if resource in self._inside:  # a replica that runs in two containers runs its service twice
-            self._watch.record_owners(self._inside[resource], self._cluster.owners(resource))
+        if resource in self._bundled_services:  # a replica that runs in two containers runs its service twice
+            self._watch.record_owners(self._bundled_services[resource], self._cluster.owners(resource))
         self._schedule_sync(resource)
 
     def on_service_stopped(self, node: str, resource: str) -> None:
@@ -287,21 +301,21 @@ class Guests(Observer):
         """Update the guests a moment later, because a live migration ends on one node and begins on another at the same
         instant.
         """
-        if primitive_id(resource) in self._names:
+        if primitive_id(resource) in self._guest_names:
             self._cluster.world.after(1, self._sync_guests)
 
     def _sync_guests(self) -> None:
-        for service, name in self._names.items():
+        for service, name in self._guest_names.items():
             machine = self._cluster.remotes[name]
             if self._cluster.owners(service):
                 machine.boot()
-            elif machine.machine.is_on or service in self._inside:
+            elif machine.machine.is_on or service in self._bundled_services:
                 machine.power_off()
                 machine.is_plugged = True
                 self._watch.unreachable.discard(name)  # it comes back on another node
 
     def hosted_on(self, node: str) -> Iterator[str]:
         """Yield the guests whose machine runs on this node."""
-        for service, name in self._names.items():
+        for service, name in self._guest_names.items():
             if node in self._cluster.owners(service):
                 yield name

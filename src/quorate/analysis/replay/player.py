@@ -42,7 +42,7 @@ class Player:
         self.manager: Manager = restore(segment.opening.checkpoint)  # its state is that after the last step
         self.now = segment.opening.at
         # The number of replayed events, and how many of them had effects that differ from the recorded ones.
-        self.events = self.differing = 0
+        self.event_count = self.differing_count = 0
         self.problem = ""  # why the replay cannot continue; "" if it reached the end of the file
 
     @property
@@ -60,26 +60,24 @@ class Player:
     def steps(self, until_ns: int | None = None) -> Iterator[ReplayedEvent]:
         """Replay all events up to `until_ns` by the node's clock, and yield each."""
         try:
-            for recorded in self._recorded_events():
-                if until_ns is not None and self._wall_ns(recorded.at) > until_ns:
+            for recorded_event in self._recorded_events():
+                if until_ns is not None and self._wall_ns(recorded_event.at) > until_ns:
                     return
-                if moments.is_retired(recorded):
-                    self.events += 1
-                    self.differing += 1
+                if moments.is_retired(recorded_event):
+                    self.event_count += 1
+                    self.differing_count += 1
                     continue
-                event = moments.event_of(recorded)
-                effects = self.manager.handle(event, recorded.at)
-                self.now = recorded.at
-                self.events += 1
-                self.differing += moments.digest(effects) != recorded.effects
+                event = moments.event_of(recorded_event)
+                effects = self.manager.handle(event, recorded_event.at)
+                self.now = recorded_event.at
+                self.event_count += 1
+                self.differing_count += moments.digest(effects) != recorded_event.effects
                 yield ReplayedEvent(self.wall_ns, event, effects)
         except (RecordingError, moments.MomentError) as error:
             self.problem = f"{self.segment.name} can only be read up to here: {error}"
         except Exception as error:  # the state comes from another release or an untrusted source
-            why = f"{type(error).__name__}: {str(error)[:200]}"
-            self.problem = (
-                f"this release cannot replay {self.segment.name} from here on ({why}): use the one that has recorded it"
-            )
+            reason = f"{type(error).__name__}: {str(error)[:200]}"
+            self.problem = f"this release cannot replay {self.segment.name} from here on ({reason}): use the one that has recorded it"
 
     def _recorded_events(self) -> Iterator[moments.RecordedEvent]:
         _, frames = decode_recording(self.segment.data)
@@ -92,7 +90,7 @@ class Player:
         A live manager defers the status until a membership change is complete. Time stands still here, so it is answered at once."""
         event = ev.Asked(client=REPLAY_CLIENT, uid=0, user="root", request=request)
         if isinstance(request, protocol.StatusQuery) and self.is_between_views:
-            return self.manager.requests.queries.status_now(event, request, self.now).answer
+            return self.manager.requests.queries.answer_status(event, request, self.now).answer
         for effect in self.manager.handle(event, self.now):
             if isinstance(effect, fx.Answer) and effect.client == REPLAY_CLIENT:
                 return effect.answer

@@ -20,13 +20,13 @@ from quorate.core import events as ev
 from quorate.core.recording import moments
 from quorate.model.engine import group
 from quorate.model.ids import ViewId
-from quorate.model.state.recording import DIRECTORY, FILE_NAME, Opening, RecordingError, decode_recording
+from quorate.model.state.recording import DIRECTORY, FILE_NAME, RecordingError, RecordingHeader, decode_recording
 from quorate.tools.failure import CommandFailed, Exit
 
 FILE_BYTES_MAX = 128 * 1024 * 1024
 FILES_MAX = 10_000  # in an archive
-UNPACKED_MAX = 16 * 1024 * 1024 * 1024  # the total size of an archive's contents
-HELD_MAX = 1024 * 1024 * 1024  # the total size of the recordings kept in memory
+UNPACKED_BYTES_MAX = 16 * 1024 * 1024 * 1024  # the total size of an archive's contents
+LOADED_BYTES_MAX = 1024 * 1024 * 1024  # the total size of the recordings kept in memory
 
 
 class RecordingSegment(msgspec.Struct, frozen=True):
@@ -34,14 +34,14 @@ class RecordingSegment(msgspec.Struct, frozen=True):
 
     name: str
     data: bytes
-    opening: Opening  # the header: the node, the start time and the manager's checkpoint
+    opening: RecordingHeader  # the header: the node, the start time and the manager's checkpoint
 
 
 class FoundRecordings(msgspec.Struct):
     """The recordings that were found."""
 
     # the segments of each node, in chronological order
-    films: dict[str, list[RecordingSegment]] = msgspec.field(default_factory=dict)
+    segments_by_node: dict[str, list[RecordingSegment]] = msgspec.field(default_factory=dict)
     problems: list[str] = msgspec.field(default_factory=list)  # files that cannot be used, with the reason
 
     def add(self, name: str, data: bytes) -> None:
@@ -50,7 +50,7 @@ class FoundRecordings(msgspec.Struct):
         except RecordingError as error:
             self.problems.append(f"{name}: {error}")
             return
-        self.films.setdefault(opening.node, []).append(RecordingSegment(name, data, opening))
+        self.segments_by_node.setdefault(opening.node, []).append(RecordingSegment(name, data, opening))
 
 
 def find_recordings(path: Path) -> FoundRecordings:
@@ -68,10 +68,10 @@ def find_recordings(path: Path) -> FoundRecordings:
         raise CommandFailed(Exit.NOINPUT, f"{path}: No such file or directory; {detail}") from None
     except (OSError, EOFError) as error:
         raise CommandFailed(Exit.NOINPUT, f"{path}: {getattr(error, 'strerror', None) or error}") from None
-    if not recordings.films:
+    if not recordings.segments_by_node:
         detail = f" that can be read: {recordings.problems[0]}" if recordings.problems else ""
         raise CommandFailed(Exit.NOINPUT, f"{path} holds no recording{detail}")
-    for segments in recordings.films.values():
+    for segments in recordings.segments_by_node.values():
         segments.sort(key=lambda segment: (segment.opening.wall_ns, segment.name))
     return recordings
 
@@ -86,10 +86,10 @@ def _scan_directory(path: Path, recordings: FoundRecordings) -> None:
 
 def _scan_archive(path: Path, recordings: FoundRecordings) -> None:
     with tarfile.open(path, "r|*") as archive:
-        unpacked = held = 0
+        unpacked_bytes = loaded_bytes = 0
         for number, entry in enumerate(archive):
-            unpacked += entry.size
-            if number >= FILES_MAX or unpacked > UNPACKED_MAX or held > HELD_MAX:
+            unpacked_bytes += entry.size
+            if number >= FILES_MAX or unpacked_bytes > UNPACKED_BYTES_MAX or loaded_bytes > LOADED_BYTES_MAX:
                 recordings.problems.append(f"{path} is too large: the entries after {entry.name} were not read")
                 return
             parts = entry.name.split("/")
@@ -97,7 +97,7 @@ def _scan_archive(path: Path, recordings: FoundRecordings) -> None:
                 file = archive.extractfile(entry)
                 assert file is not None
                 data = file.read(FILE_BYTES_MAX)
-                held += len(data)
+                loaded_bytes += len(data)
                 recordings.add("/".join(parts[-3:]), data)
 
 
@@ -118,21 +118,21 @@ def segment_at(segments: Sequence[RecordingSegment], at_ns: int) -> RecordingSeg
 
 def timed_events(segment: RecordingSegment) -> Iterator[tuple[int, moments.RecordedEvent]]:
     """Yield the events of a segment, each with its time by the node's clock. Stop at the first corruption."""
-    start = segment.opening
+    header = segment.opening
     try:
         for frame in decode_recording(segment.data)[1]:
             for recorded in moments.decode(frame):
-                yield start.wall_ns + recorded.at - start.at, recorded
+                yield header.wall_ns + recorded.at - header.at, recorded
     except (RecordingError, moments.MomentError):
         return
 
 
-def ends_ns(segment: RecordingSegment) -> int:
+def end_time_ns(segment: RecordingSegment) -> int:
     """Return the time of a segment's last event, by the node's clock."""
     return max((at for at, _ in timed_events(segment)), default=segment.opening.wall_ns)
 
 
-def messages(segment: RecordingSegment) -> DeliveryTimes:
+def delivery_times(segment: RecordingSegment) -> DeliveryTimes:
     """Return when each cluster message in the segment was delivered, by (view, sender, checksum)."""
     times: dict[tuple[ViewId, int, int], int] = {}
     for at, recorded in timed_events(segment):
@@ -151,8 +151,8 @@ def clock_offset_ns(reference: DeliveryTimes, segments: Sequence[RecordingSegmen
     The offset is taken from the common message that is nearest to `at_ns`.
     """
     for segment in sorted(segments, key=lambda segment: abs(segment.opening.wall_ns - at_ns))[:SEARCHED_SEGMENTS]:
-        other = messages(segment)
-        if common := reference.keys() & other.keys():
-            nearest = min(common, key=lambda key: (abs(reference[key] - at_ns), key))
-            return other[nearest] - reference[nearest]
+        other_times = delivery_times(segment)
+        if common_keys := reference.keys() & other_times.keys():
+            nearest = min(common_keys, key=lambda key: (abs(reference[key] - at_ns), key))
+            return other_times[nearest] - reference[nearest]
     return 0

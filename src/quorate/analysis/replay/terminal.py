@@ -13,7 +13,7 @@ from collections.abc import Iterable
 
 import click
 
-from quorate.model.escaping import one_line
+from quorate.model.escaping import escape_one_line
 from quorate.model.ids import SECOND
 from quorate.model.time import clamp_to_calendar
 from quorate.tools.failure import CommandFailed, Exit
@@ -24,9 +24,9 @@ def print_lines(lines: Iterable[str]) -> None:
     """Print the lines one by one. On a failure, print its message and exit with its code."""
     try:
         for line in lines:
-            click.echo(one_line(line))
+            click.echo(escape_one_line(line))
     except CommandFailed as failure:
-        click.echo(f"quorate: {one_line(failure.message)}", err=True)
+        click.echo(f"quorate: {escape_one_line(failure.message)}", err=True)
         sys.exit(failure.code)
     except BrokenPipeError:
         os._exit(141)
@@ -49,11 +49,11 @@ def parse_time_ns(text: str, end_ns: int) -> int:
 
     A time without a date means its last occurrence before the recording ends. Raises CommandFailed.
     """
-    end = end_ns // SECOND + 1
+    end_seconds = end_ns // SECOND + 1
     try:
-        seconds = parse_time(text, end)
-        if seconds > end and text.count(":") and "-" not in text:
-            seconds = parse_time(text, end - 86_400)
+        seconds = parse_time(text, end_seconds)
+        if seconds > end_seconds and text.count(":") and "-" not in text:
+            seconds = parse_time(text, end_seconds - 86_400)
     except ValueError as error:
         raise CommandFailed(Exit.USAGE, str(error)) from None
     return seconds * SECOND + SECOND - 1

@@ -15,17 +15,25 @@ from quorate.base.locations import config_path
 from quorate.model.cib import Cib, CibError
 from quorate.model.messages import protocol
 from quorate.model.settings import Settings, SettingsError
-from quorate.model.update import RESULT_ATTRIBUTE, STEP, Options, OrderResult, Turn, Updates, parse_order_result
+from quorate.model.update import (
+    CHANGE_ID_PREFIX,
+    RESULT_ATTRIBUTE,
+    Options,
+    OrderResult,
+    Turn,
+    Updates,
+    parse_order_result,
+)
 from quorate.tools.client import Connection, request_id, run_dir
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.invocation import from_process
 from quorate.tools.node_files import read_settings
 
-TRIES = 5  # attempts for a request that conflicts with a concurrent step of the run
+ATTEMPTS_MAX = 5  # attempts for a request that conflicts with a concurrent step of the run
 _RETRY_SECONDS = 0.3
 
 
-class UpdatedCluster:
+class UpdateClient:
     """A client of the running cluster for `quorate update`. Every method raises CommandFailed."""
 
     def __init__(self) -> None:
@@ -45,7 +53,7 @@ class UpdatedCluster:
             return read_settings(config_path(None))
         except SettingsError as error:
             raise CommandFailed(
-                Exit.CONFIG, f"{error.mistakes[0]}; type this command on a member of the cluster"
+                Exit.CONFIG, f"{error.problems[0]}; type this command on a member of the cluster"
             ) from None
 
     def status(self, *, cib: bool = False) -> protocol.StatusReply:
@@ -91,8 +99,8 @@ class UpdatedCluster:
         options: Options | None = None,
     ) -> None:
         """Ask the cluster to plan, begin, resume or abandon a run. Retry if the run has advanced in the meantime."""
-        for tries_left in reversed(range(TRIES)):
-            key = STEP + request_id()
+        for attempts_left in reversed(range(ATTEMPTS_MAX)):
+            key = CHANGE_ID_PREFIX + request_id()
             change = protocol.UpdateChange(
                 serial=self._connection.next_serial(),
                 request=key,
@@ -100,12 +108,12 @@ class UpdatedCluster:
                 run=run,
                 turns=turns,
                 options=options or Options(),
-                by=os.environ.get("SUDO_USER", "")[:64],
+                requested_by=os.environ.get("SUDO_USER", "")[:64],
                 client="quorate update",
             )
             reply = self._connection.change(change, key)
             if reply.rc == 0:
                 return
-            if reply.rc != Exit.OLD or not tries_left:
+            if reply.rc != Exit.OLD or not attempts_left:
                 raise CommandFailed(reply.rc, reply.message)
             time.sleep(_RETRY_SECONDS)

@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterator, Mapping
 import msgspec
 from msgspec.structs import replace
 
-from quorate.analysis.drill.check import check
+from quorate.analysis.drill.check import check_readiness
 from quorate.analysis.drill.services import DrilledService, find_services, possible_targets
 from quorate.core.doctor.departure import objection_to_leaving, quorum_without
 from quorate.core.scheduler import unpack
@@ -25,14 +25,14 @@ from quorate.model.update import Survey, Turn, UpdateRun
 from quorate.model.words import in_words
 from quorate.tools.setup.check import faulty_arbiters
 
-TRIES, RETRY_SECONDS = 3, 5.0
+CHECK_RETRIES, RETRY_SECONDS = 3, 5.0
 
 
 class Risk(msgspec.Struct, frozen=True, kw_only=True):
     """What is at risk while a node is out of the cluster."""
 
-    needed: tuple[str, ...] = ()  # nodes whose loss would then cost the quorum
-    alone: tuple[str, ...] = ()  # services that then have only one node left to run on
+    critical_nodes: tuple[str, ...] = ()  # nodes whose loss would then cost the quorum
+    services_without_standby: tuple[str, ...] = ()  # services that then have only one node left to run on
 
 
 class UpdatePlan(msgspec.Struct, frozen=True, kw_only=True):
@@ -43,10 +43,10 @@ class UpdatePlan(msgspec.Struct, frozen=True, kw_only=True):
     surveys: Mapping[str, Survey]
     risks: Mapping[str, Risk]
     objections: tuple[str, ...]  # reasons not to start, each with its remedy
-    guests: tuple[str, ...] = ()  # guest nodes, which are not updated
+    guest_nodes: tuple[str, ...] = ()  # guest nodes, which are not updated
 
     @property
-    def working(self) -> tuple[Turn, ...]:
+    def turns_with_work(self) -> tuple[Turn, ...]:
         return tuple(turn for turn in self.turns if turn.has_work)
 
 
@@ -55,18 +55,22 @@ def make_plan(
 ) -> UpdatePlan:
     all_services = find_services(cib, now)
     turns = _with_trials(_order_turns(run.turns, all_services, status.dc or ""), all_services, cib, now)
-    working = [turn.node for turn in turns if turn.has_work]
-    silent = tuple(faulty_arbiters(settings)) if working else ()
+    nodes_to_update = [turn.node for turn in turns if turn.has_work]
+    unavailable_arbiters = tuple(faulty_arbiters(settings)) if nodes_to_update else ()
     objections = (
-        objection_to_leaving(cib, status, settings, node, now, run.options.may_stop, silent) for node in working
+        objection_to_leaving(cib, status, settings, node, now, run.options.may_stop, unavailable_arbiters)
+        for node in nodes_to_update
     )
     return UpdatePlan(
         run=run,
         turns=turns,
         surveys=surveys,
-        risks={node: _risk(node, all_services, status, cib, settings, now, silent) for node in working},
+        risks={
+            node: _risk(node, all_services, status, cib, settings, now, unavailable_arbiters)
+            for node in nodes_to_update
+        },
         objections=tuple(dict.fromkeys(in_words(message) for message in objections if message)),
-        guests=tuple(node.name for node in unpack(cib.root, now).ordered_nodes if node.is_guest),
+        guest_nodes=tuple(node.name for node in unpack(cib.root, now).ordered_nodes if node.is_guest),
     )
 
 
@@ -76,9 +80,12 @@ def _order_turns(turns: tuple[Turn, ...], all_services: tuple[DrilledService, ..
     The nodes with the fewest services come first, so that a bad package does the least harm. Among equals, the DC comes
     last.
     """
-    single = [service for service in all_services if service.is_promotable or not service.is_clone]
+    single_node_services = [service for service in all_services if service.is_promotable or not service.is_clone]
     return tuple(
-        sorted(turns, key=lambda turn: (sum(turn.node in service.active for service in single), turn.node == dc))
+        sorted(
+            turns,
+            key=lambda turn: (sum(turn.node in service.active for service in single_node_services), turn.node == dc),
+        )
     )
 
 
@@ -90,22 +97,22 @@ def _with_trials(
     Otherwise a package that breaks the service would reach every idle node before anyone noticed. A kind is a set of
     agents. Clones need no trial, because their instances start on the node anyway.
     """
-    agents = {
+    agents_by_service = {
         top.id: frozenset((part.agent_class, part.agent_provider, part.agent_type) for part in primitives(top))
         for top in unpack(cib.root, now).resources
     }
-    untried = [service for service in all_services if not service.is_clone and len(service.active) == 1]
-    result = []
+    untried_services = [service for service in all_services if not service.is_clone and len(service.active) == 1]
+    planned_turns = []
     for turn in turns:
         trials: dict[frozenset[object], str] = {}
         for service in (
-            sorted(untried, key=lambda candidate: turn.node not in candidate.active) if turn.has_work else ()
+            sorted(untried_services, key=lambda candidate: turn.node not in candidate.active) if turn.has_work else ()
         ):
-            if agents[service.id] not in trials and _can_run(service, turn.node, cib, now):
-                trials[agents[service.id]] = service.id
-        untried = [service for service in untried if agents[service.id] not in trials]
-        result.append(replace(turn, trials=tuple(trials.values())))
-    return tuple(result)
+            if agents_by_service[service.id] not in trials and _can_run(service, turn.node, cib, now):
+                trials[agents_by_service[service.id]] = service.id
+        untried_services = [service for service in untried_services if agents_by_service[service.id] not in trials]
+        planned_turns.append(replace(turn, trials=tuple(trials.values())))
+    return tuple(planned_turns)
 
 
 def _can_run(service: DrilledService, node: str, cib: Cib, now: int) -> bool:
@@ -121,19 +128,19 @@ def _risk(
     cib: Cib,
     settings: Settings,
     now: int,
-    silent: tuple[str, ...],
+    unavailable_arbiters: tuple[str, ...],
 ) -> Risk:
     others = [member.name for member in status.nodes if member.name != node]
     is_member = len(others) < len(status.nodes)
-    needed = [
+    critical_nodes = [
         other
         for other in others
-        if is_member and not quorum_without(cib, status, settings, (node, other), now, silent)[0]
+        if is_member and not quorum_without(cib, status, settings, (node, other), now, unavailable_arbiters)[0]
     ]
-    alone = [
+    services_without_standby = [
         service.id for service in all_services if service.active and node in service.nodes and len(service.nodes) == 2
     ]
-    return Risk(needed=tuple(needed), alone=tuple(alone))
+    return Risk(critical_nodes=tuple(critical_nodes), services_without_standby=tuple(services_without_standby))
 
 
 def readiness_problems(
@@ -143,15 +150,15 @@ def readiness_problems(
 
     `report` is called with a line for each thing that was not checked. Raises CommandFailed.
     """
-    result = check(environ, status, cib)
-    for _ in range(TRIES if node is not None and result.services else 0):
+    result = check_readiness(environ, status, cib)
+    for _ in range(CHECK_RETRIES if node is not None and result.services else 0):
         if node not in result.nodes:  # it has just joined, and its peer RPC service may not have yet
             time.sleep(RETRY_SECONDS)
-            result = check(environ, status, cib)
-    for reason in result.unseen:
+            result = check_readiness(environ, status, cib)
+    for reason in result.unchecked:
         report(f"NOT CHECKED   {reason}")
     if node is not None and result.services and node not in result.nodes:
-        yield f"{node} could not be checked: {'; '.join(unchecked for unchecked in result.unseen if unchecked.startswith(node))}"
-    for lack in result.lacks:
+        yield f"{node} could not be checked: {'; '.join(unchecked for unchecked in result.unchecked if unchecked.startswith(node))}"
+    for lack in result.problems:
         if lack.severity == "error" and node in (None, lack.node):
             yield f"{' '.join(lack.services)} would not start on {lack.node}: {in_words(lack.said)}"

@@ -15,7 +15,7 @@ from quorate.analysis.drill.services import find_services
 from quorate.analysis.proof.configured import ServingMode, timeout_ms
 from quorate.analysis.proof.inputs import Inputs
 from quorate.analysis.proof.proof import form_cluster
-from quorate.analysis.proof.proved_cluster import FORM_NS, STEP_NS, ProvedCluster
+from quorate.analysis.proof.proved_cluster import FORM_TIMEOUT_NS, STEP_NS, ProvedCluster
 from quorate.core.update.status_text import cause_of
 from quorate.core.update.updater import Task, TaskResult, UpdateJob
 from quorate.model.cib import Cib
@@ -27,9 +27,9 @@ from quorate.simulation.updaters import SimulatedUpdater, TaskModel, updates_of
 
 from .plan import UpdatePlan
 
-_RUN = "predicted"
-_PLACED = "update-placed"
-_MOVING = (UpdateStep.EMPTYING, UpdateStep.INSTALLING, UpdateStep.RETURNING, UpdateStep.FINISHING)
+_RUN_ID = "predicted"
+_PLACEMENT_ID_PREFIX = "update-placed"
+_STEPS_WITH_MOVES = (UpdateStep.DRAINING, UpdateStep.INSTALLING, UpdateStep.RETURNING, UpdateStep.FINISHING)
 
 
 class Move(msgspec.Struct, frozen=True, kw_only=True):
@@ -40,7 +40,7 @@ class Move(msgspec.Struct, frozen=True, kw_only=True):
     service: str
     origin: tuple[str, ...]  # the nodes on which it serves before the move
     target: tuple[str, ...]  # the nodes on which it serves afterwards
-    away_ms: int  # the predicted outage
+    outage_ms: int  # the predicted outage
     allowed_ms: int  # the longest time that its agents' timeouts allow for the move
 
 
@@ -55,21 +55,21 @@ class _PlannedTasks(TaskModel):
     """Simulated update tasks that always succeed, and that find packages only on the nodes that have work in the plan."""
 
     def __init__(self, plan: UpdatePlan) -> None:
-        self._working = {turn.node for turn in plan.working}
+        self._nodes_to_update = {turn.node for turn in plan.turns_with_work}
 
     def duration_ns(self, node: str, task: Task) -> int:
         return SECOND if task is Task.INSTALL else STEP_NS
 
     def result(self, node: str, task: Task, job: UpdateJob) -> TaskResult:
         return (
-            TaskResult(survey=Survey(manager="simulated", count=int(node in self._working)))
+            TaskResult(survey=Survey(manager="simulated", count=int(node in self._nodes_to_update)))
             if task is Task.SURVEY
             else TaskResult()
         )
 
 
 def predict_update(inputs: Inputs, plan: UpdatePlan, now: int) -> Prediction:
-    cluster, is_formed = form_cluster(inputs.settings, inputs.cib, inputs.recorded)
+    cluster, is_formed = form_cluster(inputs.settings, inputs.cib, inputs.recorded_durations)
     if not is_formed or not _place_services(cluster, inputs, now):
         return Prediction(problem="the simulated cluster does not become idle")
     for name, host in cluster.all_nodes.items():
@@ -82,19 +82,23 @@ def predict_update(inputs: Inputs, plan: UpdatePlan, now: int) -> Prediction:
     if refusal := _request_change(cluster, "plan", plan.turns, options):
         return Prediction(problem=refusal)
     moves: list[Move] = []
-    last, before, allowed = ("", UpdateStep.SURVEYING), _placements(cluster), _allowed_ms(cluster, inputs.cib)
-    end = cluster.world.now + (len(plan.turns) + 1) * (FORM_NS + 3 * cluster.starts_ns)
-    while cluster.world.now < end:
+    previous_step, old_placements, allowed_ms = (
+        ("", UpdateStep.SURVEYING),
+        _placements(cluster),
+        _allowed_ms(cluster, inputs.cib),
+    )
+    deadline = cluster.world.now + (len(plan.turns) + 1) * (FORM_TIMEOUT_NS + 3 * cluster.total_start_ns)
+    while cluster.world.now < deadline:
         cluster.world.run_until(cluster.world.now + STEP_NS)
         if (run := _current_run(cluster)) is None:
             continue
         if run.step is UpdateStep.PLANNED and (refusal := _request_change(cluster, "begin", plan.turns, options)):
             return Prediction(problem=refusal)
-        if (run.node, run.step) != last and last[1] in _MOVING:
-            after = _placements(cluster)
-            moves += _moves(*last, before, after, allowed)
-            before = after
-        last = (run.node, run.step)
+        if (run.node, run.step) != previous_step and previous_step[1] in _STEPS_WITH_MOVES:
+            new_placements = _placements(cluster)
+            moves += _moves(*previous_step, old_placements, new_placements, allowed_ms)
+            old_placements = new_placements
+        previous_step = (run.node, run.step)
         if run.step in (UpdateStep.DONE, UpdateStep.STOPPED):
             return Prediction(
                 moves=tuple(moves),
@@ -105,22 +109,22 @@ def predict_update(inputs: Inputs, plan: UpdatePlan, now: int) -> Prediction:
 
 def _current_run(cluster: ProvedCluster) -> UpdateRun | None:
     updates = updates_of(cluster)
-    return None if updates is None else updates.run or next(reversed(updates.earlier), None)
+    return None if updates is None else updates.run or next(reversed(updates.finished_runs), None)
 
 
 def _send_request(cluster: ProvedCluster, request: protocol.Request) -> str:
     """Send a request to the simulated cluster. Return why it was refused, or "" if it succeeded."""
     answers: list[protocol.Answer] = []
     cluster.ask(next(iter(cluster.nodes)), request, answers.append)
-    end = cluster.world.now + FORM_NS
-    while not answers and cluster.world.now < end:
+    deadline = cluster.world.now + FORM_TIMEOUT_NS
+    while not answers and cluster.world.now < deadline:
         cluster.world.run_until(cluster.world.now + STEP_NS)
     return getattr(answers[0], "message", "") if answers else "the simulated cluster does not answer"
 
 
 def _request_change(cluster: ProvedCluster, verb: str, turns: tuple[Turn, ...], options: Options) -> str:
     serial, key = cluster.new_request("update")
-    change = protocol.UpdateChange(serial=serial, request=key, verb="plan", run=_RUN, turns=turns, options=options)
+    change = protocol.UpdateChange(serial=serial, request=key, verb="plan", run=_RUN_ID, turns=turns, options=options)
     return _send_request(cluster, msgspec.structs.replace(change, verb=verb))
 
 
@@ -133,7 +137,7 @@ def _place_services(cluster: ProvedCluster, inputs: Inputs, now: int) -> bool:
         if len(service.active) == 1 and (service.is_promotable or not service.is_clone):
             role = {"role": "Promoted"} if service.is_promotable else {}
             attributes = {
-                "id": f"{_PLACED}-{service.id}",
+                "id": f"{_PLACEMENT_ID_PREFIX}-{service.id}",
                 "rsc": service.id,
                 "node": service.active[0],
                 "score": "INFINITY",
@@ -151,7 +155,7 @@ def _place_services(cluster: ProvedCluster, inputs: Inputs, now: int) -> bool:
                 serial=serial, request=key, kind=kind, section="constraints", xml=data, allow_create=True
             ),
         )
-        if number in (0, len(changes) - 1) and not cluster.run_until_idle(FORM_NS + cluster.starts_ns):
+        if number in (0, len(changes) - 1) and not cluster.run_until_idle(FORM_TIMEOUT_NS + cluster.total_start_ns):
             return False
     return True
 
@@ -175,11 +179,11 @@ def _allowed_ms(cluster: ProvedCluster, cib: Cib) -> Counter[str]:
     """Return the time that the timeouts allow for a move of each group or clone, if all its primitives stop and start
     in sequence.
     """
-    allowed: Counter[str] = Counter()
+    allowed_ms: Counter[str] = Counter()
     for name, service in cluster.services.items():
-        operations = ("stop", "start", *(("demote", "promote") if service.manner is ServingMode.PROMOTED else ()))
-        allowed[service.top] += sum(timeout_ms(cib, name, operation) for operation in operations)
-    return allowed
+        operations = ("stop", "start", *(("demote", "promote") if service.serving_mode is ServingMode.PROMOTED else ()))
+        allowed_ms[service.top] += sum(timeout_ms(cib, name, operation) for operation in operations)
+    return allowed_ms
 
 
 def _moves(
@@ -188,9 +192,9 @@ def _moves(
     """Return the moves that happened between two placements, during one step of a node's turn."""
     moves = []
     for top, (target, outages) in after.items():
-        origin, former = before[top]
-        away_ms = max(outages[part] - former[part] for part in outages) // MILLISECOND
-        if origin != target or away_ms:
+        origin, old_outages = before[top]
+        outage_ms = max(outages[part] - old_outages[part] for part in outages) // MILLISECOND
+        if origin != target or outage_ms:
             moves.append(
                 Move(
                     node=node,
@@ -198,7 +202,7 @@ def _moves(
                     service=top,
                     origin=origin,
                     target=target,
-                    away_ms=away_ms,
+                    outage_ms=outage_ms,
                     allowed_ms=allowed_ms[top],
                 )
             )

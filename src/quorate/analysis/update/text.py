@@ -23,16 +23,16 @@ _INDENT = "   "
 
 def format_plan(plan: UpdatePlan, prediction: Prediction | None, *, is_verbose: bool) -> Iterator[str]:
     """Yield the lines that describe the plan. `prediction` is None if nothing was simulated."""
-    options, is_known = plan.run.options, prediction is not None and not prediction.problem
+    options, has_prediction = plan.run.options, prediction is not None and not prediction.problem
     prediction = prediction or Prediction()
-    for number, turn in enumerate(plan.working, 1):
+    for number, turn in enumerate(plan.turns_with_work, 1):
         survey = plan.surveys[turn.node]
         yield f"{number}. {turn.node}"
         moves = [move for move in prediction.moves if move.node == turn.node]
         lines = [
             *(
-                [_format_move(move) for move in moves if move.step is UpdateStep.EMPTYING]
-                or (["nothing has to move"] if is_known else [])
+                [_format_move(move) for move in moves if move.step is UpdateStep.DRAINING]
+                or (["nothing has to move"] if has_prediction else [])
             ),
             *_format_installs(survey, options, is_verbose),
             _format_reboot(survey, options),
@@ -40,46 +40,48 @@ def format_plan(plan: UpdatePlan, prediction: Prediction | None, *, is_verbose: 
             *(
                 f"then {_format_move(move)}{_format_trial(move, turn)}"
                 for move in moves
-                if move.step is not UpdateStep.EMPTYING
+                if move.step is not UpdateStep.DRAINING
             ),
         ]
         yield from (_INDENT + line for line in lines)
-        if number == options.hold_after and number < len(plan.working):
+        if number == options.hold_after and number < len(plan.turns_with_work):
             yield "The run is held here, until `quorate update resume`"
     yield from (f"At the end {_format_move(move)}" for move in prediction.moves if not move.node)
     for turn in plan.turns:
         if not turn.has_work:
             yield f"{turn.node} has nothing to install{_format_kept_back(plan.surveys[turn.node], '; ')}"
-    if plan.guests:
-        yield f"Guest nodes are left out: {several(plan.guests)}"
+    if plan.guest_nodes:
+        yield f"Guest nodes are left out: {several(plan.guest_nodes)}"
     if prediction.problem:
         yield f"Not all outages are known, because in the simulation {prediction.problem}"
-    if options.between is not None:
-        yield f"A node is begun only within {format_window(options.between)}"
+    if options.window is not None:
+        yield f"A node is begun only within {format_window(options.window)}"
     yield from _format_remedy(plan)
 
 
 def _format_move(move: Move) -> str:
-    allowed = f" (its time-outs allow {move.allowed_ms / 1000:g} s)" if move.allowed_ms > move.away_ms else ""
+    timeout_note = f" (its time-outs allow {move.allowed_ms / 1000:g} s)" if move.allowed_ms > move.outage_ms else ""
     name, outage = (
         move.service,
-        f"away for about {max(move.away_ms, 100) / 1000:.1f} s{allowed}" if move.away_ms else "without an outage",
+        f"away for about {max(move.outage_ms, 100) / 1000:.1f} s{timeout_note}"
+        if move.outage_ms
+        else "without an outage",
     )
-    vacated, entered = (
+    old_nodes, new_nodes = (
         [node for node in move.origin if node not in move.target],
         [node for node in move.target if node not in move.origin],
     )
     if not move.target:
         return f"{name} stops until the node is back"
     if not move.origin:
-        return f"{name} starts again on {listed(entered)}"
-    if vacated and entered:
-        return f"{name} moves from {listed(vacated)} to {listed(entered)}, {outage}"
+        return f"{name} starts again on {listed(new_nodes)}"
+    if old_nodes and new_nodes:
+        return f"{name} moves from {listed(old_nodes)} to {listed(new_nodes)}, {outage}"
     return (
-        f"{name} stops on {listed(vacated)}, {outage}"
-        if vacated
-        else f"{name} starts on {listed(entered)}"
-        if entered
+        f"{name} stops on {listed(old_nodes)}, {outage}"
+        if old_nodes
+        else f"{name} starts on {listed(new_nodes)}"
+        if new_nodes
         else f"{name} restarts, {outage}"
     )
 
@@ -96,14 +98,14 @@ def _format_installs(survey: Survey, options: Options, is_verbose: bool) -> Iter
     if options.program:
         yield f"runs {' '.join(options.program)}"
         return
-    shown = survey.packages if is_verbose else survey.packages[:PACKAGES_SHOWN]
+    shown_packages = survey.packages if is_verbose else survey.packages[:PACKAGES_SHOWN]
     yield f"installs {survey.count or 'no'} {'package' if survey.count == 1 else 'packages'} with {survey.manager}"
     yield from (
-        f"{_INDENT}{package.name} {f'{package.former} -> ' if package.former else ''}{package.version}"
-        for package in shown
+        f"{_INDENT}{package.name} {f'{package.installed_version} -> ' if package.installed_version else ''}{package.version}"
+        for package in shown_packages
     )
-    if survey.count > len(shown):
-        yield f"{_INDENT}and {survey.count - len(shown)} more{'' if is_verbose else ' (--verbose lists them)'}"
+    if survey.count > len(shown_packages):
+        yield f"{_INDENT}and {survey.count - len(shown_packages)} more{'' if is_verbose else ' (--verbose lists them)'}"
     if survey.kept_back:
         yield _format_kept_back(survey, "")
 
@@ -121,23 +123,23 @@ def _format_reboot(survey: Survey, options: Options) -> str:
 
 
 def _format_risk(risk: Risk) -> Iterator[str]:
-    if risk.needed:
-        yield f"meanwhile ALL services stop if {' or '.join(risk.needed)} fails"
-    elif risk.alone:
-        yield f"meanwhile {several(risk.alone)} {'has' if len(risk.alone) == 1 else 'have'} no second node"
+    if risk.critical_nodes:
+        yield f"meanwhile ALL services stop if {' or '.join(risk.critical_nodes)} fails"
+    elif risk.services_without_standby:
+        yield f"meanwhile {several(risk.services_without_standby)} {'has' if len(risk.services_without_standby) == 1 else 'have'} no second node"
 
 
 def _format_remedy(plan: UpdatePlan) -> Iterator[str]:
     risks = plan.risks.values()
-    if any(risk.needed for risk in risks):
+    if any(risk.critical_nodes for risk in risks):
         yield "This cluster cannot tolerate a failure while a node is out. For that it needs five nodes with a vote each"
-    elif any(risk.alone for risk in risks):
+    elif any(risk.services_without_standby for risk in risks):
         yield "Some services cannot tolerate a failure while a node is out. For that they need a third node that may run them"
 
 
 def format_run(run: UpdateRun) -> Iterator[str]:
     yield in_words(format_status(run))
-    yield f"Begun {format_time(run.began_at)} by {run.by}; at this step since {format_time(run.step_at)}"
+    yield f"Begun {format_time(run.began_at)} by {run.requested_by}; at this step since {format_time(run.step_at)}"
     yield from format_turns(run)
 
 
@@ -164,16 +166,19 @@ def _format_turn(run: UpdateRun, turn: Turn) -> str:
         return f"{run.step.value}: {work}"
     if turn.is_suspect:
         return f"NOT CHECKED: {work} installed" if turn.is_installed else f"PERHAPS HALF INSTALLED: {work}"
-    if run.step is UpdateStep.SURVEYING or not run.is_agreed:
+    if run.step is UpdateStep.SURVEYING or not run.is_approved:
         return "not touched"
     return f"not touched: {work}" if turn.has_work else "nothing to install"
 
 
-def as_values(run: UpdateRun | None, earlier: Sequence[UpdateRun]) -> dict[str, object]:
-    return {"run": None if run is None else _values(run), "earlier": [_values(earlier_run) for earlier_run in earlier]}
+def to_json_values(run: UpdateRun | None, earlier: Sequence[UpdateRun]) -> dict[str, object]:
+    return {
+        "run": None if run is None else _run_to_json_values(run),
+        "earlier": [_run_to_json_values(earlier_run) for earlier_run in earlier],
+    }
 
 
-def _values(run: UpdateRun) -> dict[str, object]:
+def _run_to_json_values(run: UpdateRun) -> dict[str, object]:
     nodes = [
         {
             "node": turn.node,
@@ -187,12 +192,12 @@ def _values(run: UpdateRun) -> dict[str, object]:
     ]
     return {
         "id": run.id,
-        "by": run.by,
+        "by": run.requested_by,
         "began_at": run.began_at,
         "step": run.step.value,
         "step_at": run.step_at,
         "node": run.node,
-        "emptied": run.emptied,
+        "emptied": run.drained_node,
         "text": in_words(format_status(run)),
         "nodes": nodes,
     }

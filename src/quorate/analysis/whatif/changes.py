@@ -14,15 +14,15 @@ from lxml import etree
 
 from quorate.core.manager import ManagerConfiguration
 from quorate.model.cib import Cib
-from quorate.model.options import CLUSTER, OPERATION, RESOURCE, no_effect_reason
+from quorate.model.options import CLUSTER_BY_NAME, OPERATION_BY_NAME, RESOURCE_BY_NAME, no_effect_reason
 from quorate.model.settings import Quorum
 from quorate.model.settings.agreed import agreed_settings
-from quorate.model.settings.changes import options_set
+from quorate.model.settings.changes import set_options
 from quorate.model.settings.raw import ChangeError
 from quorate.tools.failure import CommandFailed, Exit
 
 SETTINGS = ("token_ms", *(field.name for field in msgspec.structs.fields(Quorum)))
-_SET = "what-if"
+_ELEMENT_ID = "what-if"
 
 
 class OptionChange(msgspec.Struct, frozen=True):
@@ -39,7 +39,7 @@ class Variant(msgspec.Struct, frozen=True):
 
     option: str
     value: str
-    was: str
+    old_value: str
     configuration: ManagerConfiguration
     cib: Cib
 
@@ -56,21 +56,21 @@ def make_variant(text: str, configuration: ManagerConfiguration, cib: Cib) -> Va
 
 
 def _settings_variant(option: str, value: str, configuration: ManagerConfiguration, cib: Cib) -> Variant:
-    agreed = agreed_settings(cib) or configuration.file
-    if agreed is None:
+    cluster_settings = agreed_settings(cib) or configuration.file
+    if cluster_settings is None:
         raise _usage_error(f"the recording does not say which settings the nodes had, so {option} cannot be changed")
     try:
-        following = options_set(agreed, {option: value})
+        new_settings = set_options(cluster_settings, {option: value})
     except ChangeError as error:
         raise _usage_error(str(error)) from None
-    old_values = {"token_ms": agreed.token_ms, **msgspec.structs.asdict(agreed.quorum)}
-    old_values |= {f"votes.{node.name}": node.votes for node in agreed.nodes}
+    old_values = {"token_ms": cluster_settings.token_ms, **msgspec.structs.asdict(cluster_settings.quorum)}
+    old_values |= {f"votes.{node.name}": node.votes for node in cluster_settings.nodes}
     old_value = old_values.get(option, "")
     return Variant(
         option,
         value,
         str(old_value).lower() if isinstance(old_value, bool) else str(old_value),
-        configuration.with_agreed(following),
+        configuration.with_agreed(new_settings),
         cib,
     )
 
@@ -81,7 +81,7 @@ def parse_change(text: str, cib: Cib) -> OptionChange:
     if len(owner) > 2:
         raise _usage_error(f"{option} has too many parts: write OPTION, RESOURCE.OPTION or RESOURCE.OPERATION.OPTION")
     resource, operation = (*owner, "", "")[:2]
-    table = OPERATION if operation else RESOURCE if resource else CLUSTER
+    table = OPERATION_BY_NAME if operation else RESOURCE_BY_NAME if resource else CLUSTER_BY_NAME
     if resource and _primitive(cib, resource) is None:
         resource_ids = [primitive.get("id") or "" for primitive in cib.configuration.iterfind("resources//primitive")]
         raise _usage_error(f"there is no resource {resource}{_format_suggestion(resource, resource_ids)}")
@@ -103,9 +103,9 @@ def _usage_error(text: str) -> CommandFailed:
     return CommandFailed(Exit.USAGE, text)
 
 
-def _format_suggestion(name: str, known: Iterable[str]) -> str:
-    close = difflib.get_close_matches(name, list(known), n=1, cutoff=0.6)
-    return f"; did you mean {close[0]}?" if close else ""
+def _format_suggestion(name: str, known_names: Iterable[str]) -> str:
+    matches = difflib.get_close_matches(name, list(known_names), n=1, cutoff=0.6)
+    return f"; did you mean {matches[0]}?" if matches else ""
 
 
 def _primitive(cib: Cib, name: str) -> etree._Element | None:
@@ -134,19 +134,19 @@ def _operation(cib: Cib, change: OptionChange) -> etree._Element | None:
 
 def apply_change(change: OptionChange, cib: Cib) -> Cib:
     """Return a copy of the CIB with the change applied."""
-    updated = cib.copy()
+    new_cib = cib.copy()
     if change.operation:
-        _set_operation(updated, change)
+        _set_operation(new_cib, change)
     elif change.resource:
-        primitive = _primitive(updated, change.resource)
+        primitive = _primitive(new_cib, change.resource)
         assert primitive is not None
         _set_pair(primitive, "meta_attributes", change)
     else:
-        options = updated.configuration.find("crm_config")
+        options = new_cib.configuration.find("crm_config")
         assert options is not None
         _set_pair(options, "cluster_property_set", change)
-    updated.touch()
-    return updated
+    new_cib.invalidate_caches()
+    return new_cib
 
 
 def _set_operation(cib: Cib, change: OptionChange) -> None:
@@ -156,7 +156,7 @@ def _set_operation(cib: Cib, change: OptionChange) -> None:
         operations = primitive.find("operations")
         operations = etree.SubElement(primitive, "operations") if operations is None else operations
         interval = "10s" if change.operation == "monitor" else "0"
-        op = etree.SubElement(operations, "op", id=f"{_SET}-op", name=change.operation, interval=interval)
+        op = etree.SubElement(operations, "op", id=f"{_ELEMENT_ID}-op", name=change.operation, interval=interval)
     op.set(change.name, change.value)
 
 
@@ -166,8 +166,8 @@ def _set_pair(parent: etree._Element, tag: str, change: OptionChange) -> None:
         if pair.get("name") == change.name:
             pair.set("value", change.value)
             return
-    block = parent.find(tag)
-    if block is None:
-        block = etree.Element(tag, id=_SET)
-        parent.insert(0, block)
-    etree.SubElement(block, "nvpair", id=f"{_SET}-{change.name}", name=change.name, value=change.value)
+    pair_set = parent.find(tag)
+    if pair_set is None:
+        pair_set = etree.Element(tag, id=_ELEMENT_ID)
+        parent.insert(0, pair_set)
+    etree.SubElement(pair_set, "nvpair", id=f"{_ELEMENT_ID}-{change.name}", name=change.name, value=change.value)

@@ -20,7 +20,7 @@ from quorate.model import entries
 from quorate.model.cib import Cib
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import protocol
-from quorate.model.settings.agreed import SET
+from quorate.model.settings.agreed import SETTINGS_SET_ID
 from quorate.model.values import is_true
 from quorate.simulation.cluster import FenceDevice, SimulatedCluster
 from quorate.simulation.faults.nodes import PowerCut, ServiceDies
@@ -29,18 +29,18 @@ from quorate.simulation.idle import busy_reason
 from quorate.simulation.observers import Observer
 from quorate.simulation.services import OCF_ERROR, OCF_OK, OCF_PROMOTED, SimulatedAgents, SimulatedResult, primitive_id
 from quorate.simulation.world import World
-from quorate.tools.history.incidents.entries import STATE_CHANGING_OPERATIONS, EntryKind, Fact, summarize_configuration
+from quorate.tools.history.incidents.entries import STATE_CHANGING_OPERATIONS, Fact, FactKind, summarize_configuration
 
 from .script import ExternalEvent, ExternalEventKind, RecordedResult, Script
 
-FORM_NS = 180 * SECOND
-AFTER_NS = 900 * SECOND  # how long the cluster may keep working after the incident's original end
+FORM_TIMEOUT_NS = 180 * SECOND
+OVERRUN_NS = 900 * SECOND  # how long the cluster may keep working after the incident's original end
 STEP_NS = 250 * MILLISECOND
 QUIET_NS = 5 * SECOND  # the simulation ends when the cluster has been idle for this long
-NEVER = 10**9 * SECOND
+FOREVER_NS = 10**9 * SECOND
 
-Key = tuple[str, str, str]  # (node, primitive, operation)
-AssumedDurations = Mapping[Key, int]
+ActionKey = tuple[str, str, str]  # (node, primitive, operation)
+AssumedDurations = Mapping[ActionKey, int]
 """The assumed real duration of each action that timed out, in ns."""
 
 
@@ -48,43 +48,45 @@ class ReenactmentError(Exception):
     """The incident cannot be re-enacted. The message is worded as the end of a sentence."""
 
 
-class _Agents(SimulatedAgents):
+class _RecordedAgents(SimulatedAgents):
     """Simulated agents that repeat the recorded results and durations."""
 
     def __init__(self, between: Callable[[int, int], int], script: Script, assumed_ns: AssumedDurations) -> None:
         super().__init__(between)
-        self._remaining = {key: list(results) for key, results in script.results.items()}
-        recorded = script.results.items()
-        self._usual = {
-            (resource, operation): results[-1] for (_, resource, operation), results in recorded if not results[-1].rc
+        self._remaining_results = {key: list(results) for key, results in script.results.items()}
+        recorded_results = script.results.items()
+        self._successful_results = {
+            (resource, operation): results[-1]
+            for (_, resource, operation), results in recorded_results
+            if not results[-1].rc
         }
         self._assumed_ns = assumed_ns
         self.failing_monitors: set[tuple[str, str]] = set()  # (node, primitive); used only for membership tests
 
     def outcome(self, node: str, effect: fx.RunAgent, service: RunningService | None) -> SimulatedResult:
         resource, operation = primitive_id(effect.resource), effect.operation
-        usual = super().outcome(node, effect, service)
+        default_result = super().outcome(node, effect, service)
         if operation == "monitor":
             return (
-                SimulatedResult(OCF_ERROR, usual.ns)
+                SimulatedResult(OCF_ERROR, default_result.duration_ns)
                 if service is not None and (node, resource) in self.failing_monitors
-                else usual
+                else default_result
             )
         if operation in ("start", "stop"):
             self.failing_monitors.discard((node, resource))
-        result = self._next_result((node, resource, operation)) or self._usual.get((resource, operation))
-        if result is None or usual.rc:
-            return usual
-        if result.is_cut_off:
-            return SimulatedResult(OCF_OK, self._assumed_ns.get((node, resource, operation), NEVER))
-        return SimulatedResult(result.rc, result.took)
+        result = self._next_result((node, resource, operation)) or self._successful_results.get((resource, operation))
+        if result is None or default_result.rc:
+            return default_result
+        if result.is_timed_out:
+            return SimulatedResult(OCF_OK, self._assumed_ns.get((node, resource, operation), FOREVER_NS))
+        return SimulatedResult(result.rc, result.duration_ns)
 
-    def _next_result(self, key: Key) -> RecordedResult | None:
+    def _next_result(self, key: ActionKey) -> RecordedResult | None:
         """Return the next recorded result of an action. The last one is repeated."""
-        remaining = self._remaining.get(key)
-        if not remaining:
+        remaining_results = self._remaining_results.get(key)
+        if not remaining_results:
             return None
-        return remaining.pop(0) if len(remaining) > 1 else remaining[0]
+        return remaining_results.pop(0) if len(remaining_results) > 1 else remaining_results[0]
 
 
 class _FactRecorder(Observer):
@@ -95,27 +97,29 @@ class _FactRecorder(Observer):
         self._cib = cib.copy()
         self._started_at: dict[tuple[str, str], int] = {}
         # fencing requests seen so far, because every node reports each; used only for membership tests
-        self._fenced: set[str] = set()
+        self._seen_fence_requests: set[str] = set()
         self.facts: list[Fact] = []
-        self._add_configuration(with_places=True)
+        self._add_configuration(with_placements=True)
 
-    def _add_configuration(self, *, with_places: bool) -> None:
-        configuration = summarize_configuration(unpack(self._cib.root, 0), with_placements=with_places)
-        self.facts.append(Fact(at=self._cluster.world.now, kind=EntryKind.CONFIGURED, configured=configuration))
+    def _add_configuration(self, *, with_placements: bool) -> None:
+        configuration = summarize_configuration(unpack(self._cib.root, 0), with_placements=with_placements)
+        self.facts.append(Fact(at=self._cluster.world.now, kind=FactKind.CONFIGURED, configured=configuration))
 
     def on_change(self, change: entries.Change) -> None:
         if not apply_stored_change(self._cib, change):
-            self._add_configuration(with_places=False)
+            self._add_configuration(with_placements=False)
 
-    def _add_fact(self, kind: EntryKind, node: str, **fields: object) -> None:
+    def _add_fact(self, kind: FactKind, node: str, **fields: object) -> None:
         self.facts.append(msgspec.structs.replace(Fact(at=self._cluster.world.now, kind=kind, node=node), **fields))
 
     def on_action_started(self, node: str, effect: fx.RunAgent) -> None:
         self._started_at[node, effect.key] = self._cluster.world.now
         if effect.operation in STATE_CHANGING_OPERATIONS:
-            self._add_action_fact(EntryKind.BEGUN, node, effect)
+            self._add_action_fact(FactKind.BEGUN, node, effect)
 
-    def _add_action_fact(self, kind: EntryKind, node: str, effect: fx.RunAgent, took: int = 0, rc: int = 0) -> None:
+    def _add_action_fact(
+        self, kind: FactKind, node: str, effect: fx.RunAgent, duration_ns: int = 0, rc: int = 0
+    ) -> None:
         interval = effect.interval_ms * MILLISECOND
         self._add_fact(
             kind,
@@ -123,46 +127,48 @@ class _FactRecorder(Observer):
             resource=effect.resource,
             operation=effect.operation,
             key=f"{node}/{effect.key}",
-            took=took,
+            took=duration_ns,
             rc=rc,
             is_device=effect.agent_class == "stonith",
             interval=interval,
-            well_at=self._cluster.world.now - took - interval if interval else 0,
+            well_at=self._cluster.world.now - duration_ns - interval if interval else 0,
         )
 
     def on_action_finished(self, node: str, effect: fx.RunAgent, rc: int) -> None:
-        took = self._cluster.world.now - self._started_at.pop((node, effect.key), self._cluster.world.now)
+        duration_ns = self._cluster.world.now - self._started_at.pop((node, effect.key), self._cluster.world.now)
         is_success = rc in (OCF_OK, OCF_PROMOTED)
         if effect.operation in STATE_CHANGING_OPERATIONS or (
             effect.operation == "monitor" and effect.interval_ms and not is_success
         ):
-            self._add_action_fact(EntryKind.DONE if is_success else EntryKind.FAILED, node, effect, took, rc)
+            self._add_action_fact(FactKind.DONE if is_success else FactKind.FAILED, node, effect, duration_ns, rc)
 
-    def on_fence_requested(self, by: str, effect: fx.RunFenceAgent, target: str) -> None:
-        self._add_fact(EntryKind.FENCING, target, by=by, operation=effect.action, key=effect.key)
+    def on_fence_requested(self, requester: str, effect: fx.RunFenceAgent, target: str) -> None:
+        self._add_fact(FactKind.FENCING, target, by=requester, operation=effect.action, key=effect.key)
 
     def on_power_lost(self, node: str) -> None:
-        self._add_fact(EntryKind.LOST, node)
+        self._add_fact(FactKind.LOST, node)
 
     def on_report(self, node: str, report: fx.Report) -> None:
         request = report.fields.get("request", "")
-        if report.code == "fenced" and request not in self._fenced:
-            self._fenced.add(request)
-            self._add_fact(EntryKind.FENCED, report.fields["target"])
+        if report.code == "fenced" and request not in self._seen_fence_requests:
+            self._seen_fence_requests.add(request)
+            self._add_fact(FactKind.FENCED, report.fields["target"])
 
 
 class _RecordedCluster(SimulatedCluster):
     """A simulated cluster whose fence devices identify nodes by name, and repeat their recorded results."""
 
     # by target: whether each remaining attempt works, and how long it takes
-    fencing: dict[str, list[tuple[bool, int]]]
+    fence_results: dict[str, list[tuple[bool, int]]]
 
     def fence(self, by: str, effect: fx.RunFenceAgent, done: Callable[[int], None]) -> None:
         target = effect.parameters.get("nodename") or effect.parameters.get("port") or ""
-        remaining = self.fencing.get(target, [])
-        if effect.action in ("off", "reboot") and remaining:
-            works, took = remaining.pop(0) if len(remaining) > 1 else remaining[0]
-            self.devices[effect.device] = FenceDevice(fail=0.0 if works else 1.0, ns=(took, took))
+        remaining_results = self.fence_results.get(target, [])
+        if effect.action in ("off", "reboot") and remaining_results:
+            succeeds, duration_ns = remaining_results.pop(0) if len(remaining_results) > 1 else remaining_results[0]
+            self.devices[effect.device] = FenceDevice(
+                fail_probability=0.0 if succeeds else 1.0, duration_range_ns=(duration_ns, duration_ns)
+            )
         super().fence(by, msgspec.structs.replace(effect, parameters={**effect.parameters, "port": target}), done)
 
 
@@ -172,50 +178,53 @@ def reenact(script: Script, assumed_ns: AssumedDurations, seed: int = 1) -> tupl
     """
     world = World(seed)
     nodes = [
-        msgspec.structs.replace(script.configuration, node=name, file=None, passed=None)
+        msgspec.structs.replace(script.configuration, node=name, file=None, obsolete_edit=None)
         for name, _, _ in script.configuration.nodes
     ]
     cluster = _RecordedCluster(world, nodes, _simulated_cib(script.cib))
-    cluster.fencing = {target: list(results) for target, results in script.fencing.items()}
-    cluster.agents = agents = _Agents(cluster.between, script, {})
-    _form(cluster, script)
-    cluster.agents = agents = _Agents(cluster.between, script, assumed_ns)
+    cluster.fence_results = {target: list(results) for target, results in script.fence_results.items()}
+    cluster.agents = agents = _RecordedAgents(cluster.between, script, {})
+    _form_cluster(cluster, script)
+    cluster.agents = agents = _RecordedAgents(cluster.between, script, assumed_ns)
     recorder = _FactRecorder(cluster, script.cib)
     cluster.observers.append(recorder)
-    begins = world.now
+    started_at = world.now
 
     def on_event(event: ExternalEvent) -> None:
         if isinstance(event.change, entries.Change):
             recorder.on_change(event.change)
         _apply_event(cluster, agents, event)
 
-    for event in script.deeds:
-        world.after(event.after, lambda event=event: on_event(event))  # type: ignore[misc]
-    last = begins + max((event.after for event in script.deeds), default=0)
-    quiet_since, initial_fact_count = world.now, len(recorder.facts)
-    while world.now < begins + script.lasts + AFTER_NS:
+    for event in script.external_events:
+        world.after(event.offset_ns, lambda event=event: on_event(event))  # type: ignore[misc]
+    last_event_at = started_at + max((event.offset_ns for event in script.external_events), default=0)
+    idle_since, initial_fact_count = world.now, len(recorder.facts)
+    while world.now < started_at + script.duration_ns + OVERRUN_NS:
         world.run_until(world.now + STEP_NS)
         if (
             busy_reason(cluster)
             or _is_node_booting(cluster)
-            or world.now < last
+            or world.now < last_event_at
             or len(recorder.facts) == initial_fact_count
         ):
-            quiet_since = world.now
-        elif world.now - quiet_since > QUIET_NS:
+            idle_since = world.now
+        elif world.now - idle_since > QUIET_NS:
             break
     return tuple(recorder.facts)
 
 
 def _is_node_booting(cluster: SimulatedCluster) -> bool:
     """Return whether a node is off and about to boot."""
-    return any(not node.machine.is_on and not node.unplugged for node in cluster.nodes.values())
+    return any(not node.machine.is_on and not node.is_unplugged for node in cluster.nodes.values())
 
 
 def _simulated_cib(cib: Cib) -> bytes:
     """Return the CIB with simulated agents, without its status and without the stored cluster-wide settings."""
     copy = cib.copy()
-    for element in (*copy.status, *copy.configuration.iterfind(f"crm_config/cluster_property_set[@id='{SET}']")):
+    for element in (
+        *copy.status,
+        *copy.configuration.iterfind(f"crm_config/cluster_property_set[@id='{SETTINGS_SET_ID}']"),
+    ):
         parent = element.getparent()
         assert parent is not None
         parent.remove(element)
@@ -237,16 +246,16 @@ def _simulated_agent(primitive: etree._Element) -> str:
     return "Guest" if is_true(meta.get("allow-migrate")) else "Service"
 
 
-def _form(cluster: SimulatedCluster, script: Script) -> None:
+def _form_cluster(cluster: SimulatedCluster, script: Script) -> None:
     """Boot the nodes with the services already running, so that the cluster finds them where they were."""
     for node in cluster.nodes.values():
-        node.unplugged = node.name not in script.online
+        node.is_unplugged = node.name not in script.online_nodes
     agents = {
         primitive.get("id"): _simulated_agent(primitive)
         for primitive in script.cib.configuration.iterfind("resources//primitive")
     }
-    for running in script.running:
-        if running.node in script.online:
+    for running in script.running_instances:
+        if running.node in script.online_nodes:
             instance = RunningService(
                 since=0,
                 agent=agents.get(primitive_id(running.instance), ""),
@@ -257,35 +266,35 @@ def _form(cluster: SimulatedCluster, script: Script) -> None:
     for node in cluster.nodes.values():
         node.boot()
     while reason := busy_reason(cluster):
-        if cluster.world.now > FORM_NS:
+        if cluster.world.now > FORM_TIMEOUT_NS:
             raise ReenactmentError(f"the simulated cluster does not become idle before the incident begins: {reason}")
         cluster.world.run_until(cluster.world.now + STEP_NS)
-    for running in script.running:
-        if running.node in script.online and running.instance not in cluster.nodes[running.node].machine.services:
+    for running in script.running_instances:
+        if running.node in script.online_nodes and running.instance not in cluster.nodes[running.node].machine.services:
             raise ReenactmentError(
                 f"before it begins, {running.instance} does not run on {running.node} in the simulator, as it did"
             )
     for node in cluster.nodes.values():
-        node.unplugged = True  # a node that is switched off comes back only when the recording says so
+        node.is_unplugged = True  # a node that is switched off comes back only when the recording says so
 
 
-def _apply_event(cluster: SimulatedCluster, agents: _Agents, event: ExternalEvent) -> None:
+def _apply_event(cluster: SimulatedCluster, agents: _RecordedAgents, event: ExternalEvent) -> None:
     node = cluster.nodes.get(event.node)
-    match event.what:
+    match event.kind:
         case ExternalEventKind.LOST if node is not None:
             PowerCut(node=node.name).inject(cluster)
         case ExternalEventKind.BACK if node is not None and node.machine.is_on:
-            node.unplugged = False  # it is fenced later than in the real incident, and boots afterwards
+            node.is_unplugged = False  # it is fenced later than in the real incident, and boots afterwards
         case ExternalEventKind.BACK if node is not None:
-            node.unplugged = False
+            node.is_unplugged = False
             node.boot()
-            node.unplugged = True
+            node.is_unplugged = True
         case ExternalEventKind.STOPPED if node is not None:
             node.ask_to_stop()
         case ExternalEventKind.DIED if node is not None:
             for instance in [name for name in node.machine.services if primitive_id(name) == event.resource]:
                 ServiceDies(node=event.node, resource=instance).inject(cluster)
-        case ExternalEventKind.SICK:
+        case ExternalEventKind.MONITOR_FAILS:
             agents.failing_monitors.add((event.node, event.resource))
         case ExternalEventKind.CHANGED if event.change is not None:
             _repeat_change(cluster, event.change)

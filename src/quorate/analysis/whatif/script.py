@@ -20,7 +20,7 @@ from quorate.model import entries
 from quorate.model.cib import Cib
 from quorate.model.ids import MILLISECOND
 from quorate.simulation.services import primitive_id
-from quorate.tools.history.incidents.entries import EntryKind, Fact
+from quorate.tools.history.incidents.entries import Fact, FactKind
 from quorate.tools.history.incidents.grouping import Incident
 
 OCF_NOT_RUNNING = 7
@@ -31,15 +31,15 @@ class ExternalEventKind(enum.Enum):
     BACK = "back"  # a node rejoined
     STOPPED = "stopped"  # an operator stopped the node
     DIED = "died"  # a service died
-    SICK = "sick"  # a service runs, but its monitor fails
+    MONITOR_FAILS = "sick"  # a service runs, but its monitor fails
     CHANGED = "changed"  # the configuration or a node attribute changed
 
 
 class ExternalEvent(msgspec.Struct, frozen=True, kw_only=True):
     """An external event, `offset_ns` nanoseconds after the start of the incident."""
 
-    after: int
-    what: ExternalEventKind
+    offset_ns: int
+    kind: ExternalEventKind
     node: str = ""
     resource: str = ""
     change: entries.Change | entries.AttributeUpdate | None = None
@@ -49,8 +49,8 @@ class RecordedResult(msgspec.Struct, frozen=True):
     """The result of an agent's action. If it timed out, its real duration is unknown."""
 
     rc: int
-    took: int
-    is_cut_off: bool = False
+    duration_ns: int
+    is_timed_out: bool = False
 
 
 class RunningInstance(msgspec.Struct, frozen=True):
@@ -66,38 +66,38 @@ class Script(msgspec.Struct, frozen=True, kw_only=True):
 
     configuration: ManagerConfiguration
     cib: Cib
-    online: tuple[str, ...]
-    running: tuple[RunningInstance, ...]
-    deeds: tuple[ExternalEvent, ...]
+    online_nodes: tuple[str, ...]
+    running_instances: tuple[RunningInstance, ...]
+    external_events: tuple[ExternalEvent, ...]
     results: dict[tuple[str, str, str], tuple[RecordedResult, ...]]  # by (node, primitive, operation), in order
     # by target: whether each attempt worked, and how long it took
-    fencing: dict[str, tuple[tuple[bool, int], ...]]
-    lasts: int  # the duration of the incident, in ns
+    fence_results: dict[str, tuple[tuple[bool, int], ...]]
+    duration_ns: int  # the duration of the incident, in ns
 
     @property
     def timed_out_actions(self) -> tuple[tuple[str, str, str], ...]:
         """Return the actions that timed out, whose real duration is unknown."""
-        return tuple(key for key, results in self.results.items() if any(result.is_cut_off for result in results))
+        return tuple(key for key, results in self.results.items() if any(result.is_timed_out for result in results))
 
 
-def build_script(incident: Incident, before: Manager) -> Script:
+def build_script(incident: Incident, initial_manager: Manager) -> Script:
     """Return the script of an incident. `initial_manager` is a member's manager (its cluster daemon) in its state at
     the start of the incident.
     """
-    cib = before.state.cib.copy()
+    cib = initial_manager.state.cib.copy()
     return Script(
-        configuration=before.configuration,
+        configuration=initial_manager.configuration,
         cib=cib,
-        online=before.situation.online,
-        running=tuple(_running(cib)),
-        deeds=tuple(_external_events(incident)),
-        results=_results(incident),
-        fencing=_fencing(incident),
-        lasts=incident.last_at - incident.begins,
+        online_nodes=initial_manager.situation.online,
+        running_instances=tuple(_running_instances(cib)),
+        external_events=tuple(_external_events(incident)),
+        results=_action_results(incident),
+        fence_results=_fence_results(incident),
+        duration_ns=incident.last_at - incident.started_at,
     )
 
 
-def _running(cib: Cib) -> Iterator[RunningInstance]:
+def _running_instances(cib: Cib) -> Iterator[RunningInstance]:
     for top in unpack(cib.root, 0).resources:
         for primitive in primitives(top):
             for node in primitive.running_on:
@@ -110,51 +110,53 @@ def _external_events(incident: Incident) -> Iterator[ExternalEvent]:
     The loss of a machine is dated from when it was last healthy, not from when it was noticed. A node whose processes
     merely restarted does not count as lost.
     """
-    fenced: set[str] = set()
-    stayed_up = {fact.node for fact in incident.facts if fact.kind is EntryKind.BACK and not fact.is_booted}
-    stayed_up &= {fact.node for fact in incident.facts if fact.kind is EntryKind.LOST and fact.is_alive}
+    fence_targets: set[str] = set()
+    restarted_nodes = {fact.node for fact in incident.facts if fact.kind is FactKind.REJOINED and not fact.is_booted}
+    restarted_nodes &= {fact.node for fact in incident.facts if fact.kind is FactKind.LOST and fact.is_alive}
     for fact in incident.facts:
-        after = fact.at - incident.begins
+        offset_ns = fact.at - incident.started_at
         match fact.kind:
-            case EntryKind.FENCING:
-                fenced.add(fact.node)
-            case EntryKind.LOST | EntryKind.BACK if fact.node in stayed_up:
+            case FactKind.FENCING:
+                fence_targets.add(fact.node)
+            case FactKind.LOST | FactKind.REJOINED if fact.node in restarted_nodes:
                 continue
-            case EntryKind.LOST if fact.node not in fenced:
+            case FactKind.LOST if fact.node not in fence_targets:
                 yield ExternalEvent(
-                    after=max(0, (fact.well_at or fact.at) - incident.begins),
-                    what=ExternalEventKind.LOST,
+                    offset_ns=max(0, (fact.last_healthy_at or fact.at) - incident.started_at),
+                    kind=ExternalEventKind.LOST,
                     node=fact.node,
                 )
-            case EntryKind.BACK:
-                yield ExternalEvent(after=after, what=ExternalEventKind.BACK, node=fact.node)
-            case EntryKind.LEAVES:
-                yield ExternalEvent(after=after, what=ExternalEventKind.STOPPED, node=fact.node)
-            case EntryKind.COMMAND | EntryKind.ATTRIBUTE if fact.change is not None:
-                yield ExternalEvent(after=after, what=ExternalEventKind.CHANGED, change=fact.change)
-            case EntryKind.FAILED if fact.operation == "monitor":
-                kind = ExternalEventKind.DIED if fact.rc == OCF_NOT_RUNNING else ExternalEventKind.SICK
-                yield ExternalEvent(after=after, what=kind, node=fact.node, resource=primitive_id(fact.resource))
+            case FactKind.REJOINED:
+                yield ExternalEvent(offset_ns=offset_ns, kind=ExternalEventKind.BACK, node=fact.node)
+            case FactKind.SHUTDOWN_REQUESTED:
+                yield ExternalEvent(offset_ns=offset_ns, kind=ExternalEventKind.STOPPED, node=fact.node)
+            case FactKind.COMMAND | FactKind.ATTRIBUTE if fact.change is not None:
+                yield ExternalEvent(offset_ns=offset_ns, kind=ExternalEventKind.CHANGED, change=fact.change)
+            case FactKind.FAILED if fact.operation == "monitor":
+                kind = ExternalEventKind.DIED if fact.rc == OCF_NOT_RUNNING else ExternalEventKind.MONITOR_FAILS
+                yield ExternalEvent(
+                    offset_ns=offset_ns, kind=kind, node=fact.node, resource=primitive_id(fact.resource)
+                )
             case _:
                 continue
 
 
-def _results(incident: Incident) -> dict[tuple[str, str, str], tuple[RecordedResult, ...]]:
+def _action_results(incident: Incident) -> dict[tuple[str, str, str], tuple[RecordedResult, ...]]:
     results: dict[tuple[str, str, str], tuple[RecordedResult, ...]] = {}
     for fact in incident.facts:
-        if fact.kind in (EntryKind.DONE, EntryKind.FAILED) and fact.operation != "monitor":
+        if fact.kind in (FactKind.DONE, FactKind.FAILED) and fact.operation != "monitor":
             key = (fact.node, primitive_id(fact.resource), fact.operation)
-            results[key] = (*results.get(key, ()), RecordedResult(fact.rc, fact.took, fact.is_cut_off))
+            results[key] = (*results.get(key, ()), RecordedResult(fact.rc, fact.duration_ns, fact.is_timed_out))
     return results
 
 
-def _fencing(incident: Incident) -> dict[str, tuple[tuple[bool, int], ...]]:
+def _fence_results(incident: Incident) -> dict[str, tuple[tuple[bool, int], ...]]:
     requests: dict[str, Fact] = {}
     attempts: dict[str, tuple[tuple[bool, int], ...]] = {}
     for fact in incident.facts:
-        if fact.kind is EntryKind.FENCING:
+        if fact.kind is FactKind.FENCING:
             requests[fact.key] = fact
-        elif fact.kind in (EntryKind.FENCED, EntryKind.NOT_FENCED) and fact.key in requests:
-            took = max(50 * MILLISECOND, fact.at - requests[fact.key].at - requests[fact.key].delay)
-            attempts[fact.node] = (*attempts.get(fact.node, ()), (fact.kind is EntryKind.FENCED, took))
+        elif fact.kind in (FactKind.FENCED, FactKind.NOT_FENCED) and fact.key in requests:
+            duration_ns = max(50 * MILLISECOND, fact.at - requests[fact.key].at - requests[fact.key].delay)
+            attempts[fact.node] = (*attempts.get(fact.node, ()), (fact.kind is FactKind.FENCED, duration_ns))
     return attempts

@@ -22,13 +22,13 @@ def new_token() -> str:
     return random_token(TOKEN_PREFIX)
 
 
-class Tokens:
+class TokenAuthenticator:
     """The clients that authenticate with a token."""
 
     def __init__(self, clients: Sequence[TokenClient]) -> None:
         self._clients = [(client.token_sha256.lower(), client) for client in clients]
 
-    def client(self, authorization: str) -> TokenClient | None:
+    def find_client(self, authorization: str) -> TokenClient | None:
         """Return the client whose token is in the header `Bearer TOKEN`, or None."""
         if not (token := bearer(authorization)):
             return None
@@ -44,7 +44,7 @@ class AccessDenied(Exception):
     """The client is not allowed, or must give its name. The message says which."""
 
 
-def plain_client(clients: Sequence[PlainClient], address: str, name: str) -> PlainClient:
+def identify_plain_client(clients: Sequence[PlainClient], address: str, name: str) -> PlainClient:
     """Identify a client of the plain interface by its address, and by `name` if several share it. Raises
     `AccessDenied`.
     """
@@ -58,10 +58,10 @@ def plain_client(clients: Sequence[PlainClient], address: str, name: str) -> Pla
     if not candidates:
         raise AccessDenied("this address may not ask")
     if name:
-        named = [client for client in candidates if client.name == name]
-        if not named:
+        named_clients = [client for client in candidates if client.name == name]
+        if not named_clients:
             raise AccessDenied("no client of this name may ask from this address")
-        return named[0]
+        return named_clients[0]
     if len(candidates) > 1:
         raise AccessDenied("several clients share this address: add ?client=NAME")
     return candidates[0]

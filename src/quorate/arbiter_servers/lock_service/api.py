@@ -27,7 +27,7 @@ from quorate.core.plain_locks import PlainOperation
 from quorate.host import clock
 from quorate.host.web.access import RateLimiter, network_of
 from quorate.host.web.entrance import mark_authenticated
-from quorate.host.web.listed import listed_routes
+from quorate.host.web.listed import allowed_routes
 from quorate.host.web.methods import allow_header
 from quorate.model.access.rules import Role
 from quorate.model.access.table import LOCK_SERVICE, PLAIN_LOCK_SERVICE
@@ -36,9 +36,9 @@ from quorate.model.untrusted import decode_json
 
 from . import openapi
 from . import service as metrics
-from .access import AccessDenied, Tokens, plain_client
-from .config import NAME, ArbiterConfig, Plain, TokenClient
-from .openapi import MESSAGES, STATUS, Ask, Mistaken, Told, Unserved
+from .access import AccessDenied, TokenAuthenticator, identify_plain_client
+from .config import NAME_PATTERN, ArbiterConfig, PlainConfig, TokenClient
+from .openapi import MESSAGE_BY_OUTCOME, STATUS_BY_OUTCOME, Ask, Mistaken, Told, Unserved
 from .service import LockService, Metrics, Unavailable
 
 BODY_BYTES_MAX = 4_096
@@ -67,37 +67,42 @@ def json_response(value: object, status: int = 200, headers: dict[str, str] | No
     return Response(_encode(value), status, headers, media_type="application/json")
 
 
-class Interface:
+class JsonApi:
     """The JSON API: routing, authentication, rate limits and validation."""
 
     def __init__(self, configuration: ArbiterConfig, service: LockService, service_metrics: metrics.Metrics) -> None:
         self._configuration = configuration
         self._service = service
         self._metrics = service_metrics
-        self._tokens = Tokens(configuration.clients)
-        self._rates = RateLimiter()
+        self._tokens = TokenAuthenticator(configuration.clients)
+        self._client_rates = RateLimiter()
         self._invalid_token_rates = RateLimiter()
         self._public_rates = RateLimiter()
 
     def application(self) -> Starlette:
-        guarded = [
-            Route("/v1/locks/{name}", self._require_token(self._post), methods=["POST"]),
-            Route("/v1/locks/{name}", self._require_token(self._get), methods=["GET"]),
+        protected_routes = [
+            Route("/v1/locks/{name}", self._require_token(self._on_post), methods=["POST"]),
+            Route("/v1/locks/{name}", self._require_token(self._on_get), methods=["GET"]),
         ]
-        public = [
+        public_routes = [
             *self._public_routes(),
-            Route("/openapi.json", self._public(self._openapi)),
-            Route("/docs", self._public(self._docs)),
+            Route("/openapi.json", self._public_endpoint(self._on_openapi)),
+            Route("/docs", self._public_endpoint(self._on_docs)),
         ]
-        routes = listed_routes(LOCK_SERVICE, Role.AUTHENTICATED, guarded) + listed_routes(
-            LOCK_SERVICE, Role.OTHER, public
+        routes = allowed_routes(LOCK_SERVICE, Role.AUTHENTICATED, protected_routes) + allowed_routes(
+            LOCK_SERVICE, Role.OTHER, public_routes
         )
-        return Starlette(routes=routes, exception_handlers=HANDLERS)
+        return Starlette(routes=routes, exception_handlers=EXCEPTION_HANDLERS)
 
     def _public_routes(self) -> list[Route]:
-        return [Route("/metrics", self._public(self._metrics_page)), Route("/healthz", self._public(self._health))]
+        return [
+            Route("/metrics", self._public_endpoint(self._on_metrics)),
+            Route("/healthz", self._public_endpoint(self._on_health)),
+        ]
 
-    def _public(self, handler: Callable[[Request], Awaitable[Response]]) -> Callable[[Request], Awaitable[Response]]:
+    def _public_endpoint(
+        self, handler: Callable[[Request], Awaitable[Response]]
+    ) -> Callable[[Request], Awaitable[Response]]:
         """Wrap a handler as a public endpoint. It is rate-limited, so that it cannot delay lock requests."""
 
         async def endpoint(request: Request) -> Response:
@@ -138,50 +143,50 @@ class Interface:
     def _authenticate(self, request: Request) -> TokenClient:
         now = clock.now()
         address = network_of(request.client.host) if request.client else ""
-        client = self._tokens.client(request.headers.get("authorization", ""))
+        client = self._tokens.find_client(request.headers.get("authorization", ""))
         if client is None:
             if not self._invalid_token_rates.allows(address, INVALID_TOKEN_RATE, now):
                 raise HttpRefusal(429, "too-many-requests", "too many requests without a valid token", 1)
             raise HttpRefusal(401, "unauthorized", "send the client's token: Authorization: Bearer TOKEN")
-        if not self._rates.allows(client.name, client.rate_per_s, now):
+        if not self._client_rates.allows(client.name, client.rate_per_s, now):
             raise HttpRefusal(429, "too-many-requests", f"more than {client.rate_per_s:g} requests a second", 1)
         mark_authenticated(request.scope, client.name)
         return client
 
     def _lock_name(self, request: Request, client: TokenClient) -> str:
         name = str(request.path_params["name"])
-        if not NAME.fullmatch(name):
+        if not NAME_PATTERN.fullmatch(name):
             raise HttpRefusal(400, "bad-name", "a lock's name has up to 64 letters, digits, and . _ -")
-        if not client.may_ask_for(name):
+        if not client.may_request(name):
             raise HttpRefusal(403, "forbidden", f"client {client.name} may not ask for this lock: see its `locks`")
         return name
 
-    async def _post(self, request: Request, client: TokenClient) -> Response:
+    async def _on_post(self, request: Request, client: TokenClient) -> Response:
         name = self._lock_name(request, client)
-        ask = await self._decode_body(request, Ask)
-        owner = ask.owner or client.name
-        if not client.may_speak_for(owner):
+        body = await self._decode_body(request, Ask)
+        owner = body.owner or client.name
+        if not client.may_act_for(owner):
             raise HttpRefusal(
                 403, "forbidden", f"client {client.name} may not ask in the name of {owner!r}: see its `owners`"
             )
-        operation = Operation(ask.operation)
-        self._check_ttl(operation, ask.ttl_ms)
+        operation = Operation(body.operation)
+        self._check_ttl(operation, body.ttl_ms)
         lock_request = locks.LockRequest(
             lock=name,
             operation=operation,
             owner=owner,
-            ttl_ms=ask.ttl_ms,
-            token=ask.token,
-            epoch=ask.epoch,
-            lineage=ask.lineage,
+            ttl_ms=body.ttl_ms,
+            token=body.token,
+            epoch=body.epoch,
+            lineage=body.lineage,
         )
-        return await self._answer(lock_request)
+        return await self._execute_request(lock_request)
 
-    async def _get(self, request: Request, client: TokenClient) -> Response:
+    async def _on_get(self, request: Request, client: TokenClient) -> Response:
         name = self._lock_name(request, client)
-        return await self._answer(locks.LockRequest(lock=name, operation=Operation.LOOK, owner=client.name))
+        return await self._execute_request(locks.LockRequest(lock=name, operation=Operation.LOOK, owner=client.name))
 
-    async def _answer(self, lock_request: locks.LockRequest) -> Response:
+    async def _execute_request(self, lock_request: locks.LockRequest) -> Response:
         reply = await self._service.ask(lock_request)
         lock, outcome = reply.lock, reply.outcome
         self._metrics.requests.labels("json", lock_request.operation.value, outcome.value).inc()
@@ -193,11 +198,11 @@ class Interface:
             token=lock.token,
             epoch=lock.epoch,
             lineage=lock.lineage,
-            expires_in_ms=self._service.left_ms(reply),
+            expires_in_ms=self._service.remaining_ms(reply),
             wait_ms=reply.wait_ms,
-            message=f"{lock.owner} holds it" if is_held_query else MESSAGES[outcome],
+            message=f"{lock.owner} holds it" if is_held_query else MESSAGE_BY_OUTCOME[outcome],
         )
-        status = 200 if lock_request.operation is Operation.LOOK else STATUS[outcome]
+        status = 200 if lock_request.operation is Operation.LOOK else STATUS_BY_OUTCOME[outcome]
         if status == 503:
             return json_response(Unserved(error=outcome.value, **msgspec.structs.asdict(body)), status)
         headers = {"Retry-After": str(-(-reply.wait_ms // 1000))} if status == 409 and reply.wait_ms else None
@@ -230,23 +235,23 @@ class Interface:
             raise HttpRefusal(408, "too-slow", f"the body did not arrive in {BODY_SECONDS_MAX:g} s") from None
         return bytes(body)
 
-    async def _metrics_page(self, request: Request) -> Response:
+    async def _on_metrics(self, request: Request) -> Response:
         self._service.update_gauges()
-        return Response(self._metrics.page(), media_type=metrics.CONTENT_TYPE)
+        return Response(self._metrics.render(), media_type=metrics.CONTENT_TYPE)
 
-    async def _health(self, request: Request) -> Response:
+    async def _on_health(self, request: Request) -> Response:
         if self._service.failed.done():
             return json_response({"status": "failed", "message": str(self._service.failed.result())}, 503)
         return json_response({"status": "ok", "settling_ms": self._service.settling_ms()})
 
-    async def _openapi(self, request: Request) -> Response:
-        return json_response(openapi.description(self._configuration))
+    async def _on_openapi(self, request: Request) -> Response:
+        return json_response(openapi.openapi_document(self._configuration))
 
-    async def _docs(self, request: Request) -> Response:
-        return Response(openapi.page(self._configuration), media_type="text/html; charset=utf-8")
+    async def _on_docs(self, request: Request) -> Response:
+        return Response(openapi.format_html_page(self._configuration), media_type="text/html; charset=utf-8")
 
 
-async def _http_error(request: Request, error: Exception) -> Response:
+async def _on_http_error(request: Request, error: Exception) -> Response:
     assert isinstance(error, HTTPException)
     known_errors = {404: ("not-found", "there is nothing here: see /docs"), 405: ("method-not-allowed", "see /docs")}
     code, message = known_errors.get(error.status_code, ("error", error.detail))
@@ -254,7 +259,7 @@ async def _http_error(request: Request, error: Exception) -> Response:
     return json_response(Mistaken(error=code, message=message), error.status_code, headers)
 
 
-HANDLERS = {HTTPException: _http_error}
+EXCEPTION_HANDLERS = {HTTPException: _on_http_error}
 
 
 # The plain interface has `GET /lock`, `/unlock` and `/updatelock` with text responses, and identifies clients by their
@@ -265,19 +270,19 @@ HANDLERS = {HTTPException: _http_error}
 LOCK_DEFAULT = "default"
 
 
-def plain_application(plain: Plain, service: LockService, metrics: Metrics) -> Starlette:
+def plain_application(plain_config: PlainConfig, service: LockService, metrics: Metrics) -> Starlette:
     rates = RateLimiter()
 
-    def endpoint(operation: PlainOperation) -> Callable[[Request], Awaitable[PlainTextResponse]]:
-        async def answer(request: Request) -> PlainTextResponse:
+    def make_endpoint(operation: PlainOperation) -> Callable[[Request], Awaitable[PlainTextResponse]]:
+        async def on_request(request: Request) -> PlainTextResponse:
             address = request.client.host if request.client else ""
             client, reason = None, ""
             try:
-                client = plain_client(plain.clients, address, request.query_params.get("client", ""))
+                client = identify_plain_client(plain_config.clients, address, request.query_params.get("client", ""))
             except AccessDenied as denial:
                 reason = str(denial)
             if not rates.allows(
-                f"client {client.name}" if client else network_of(address), plain.rate_per_s, clock.now()
+                f"client {client.name}" if client else network_of(address), plain_config.rate_per_s, clock.now()
             ):
                 metrics.refused.labels("plain", "too-many-requests").inc()
                 return PlainTextResponse("too many requests", 429, {"Retry-After": "1"})
@@ -286,7 +291,7 @@ def plain_application(plain: Plain, service: LockService, metrics: Metrics) -> S
                 return PlainTextResponse(f"not allowed: {reason}", 403)
             mark_authenticated(request.scope, client.name)
             name = request.query_params.get("lock", LOCK_DEFAULT)
-            if not NAME.fullmatch(name):
+            if not NAME_PATTERN.fullmatch(name):
                 metrics.refused.labels("plain", "bad-name").inc()
                 return PlainTextResponse("a lock's name has up to 64 letters, digits, and . _ -", 400)
             try:
@@ -297,9 +302,9 @@ def plain_application(plain: Plain, service: LockService, metrics: Metrics) -> S
             metrics.requests.labels("plain", operation.value, "done" if reply.status == 200 else "refused").inc()
             return PlainTextResponse(reply.text, reply.status)
 
-        return answer
+        return on_request
 
     routes = [
-        Route(f"/{operation.value}", endpoint(operation), methods=["GET", "POST"]) for operation in PlainOperation
+        Route(f"/{operation.value}", make_endpoint(operation), methods=["GET", "POST"]) for operation in PlainOperation
     ]
-    return Starlette(routes=listed_routes(PLAIN_LOCK_SERVICE, Role.AUTHENTICATED, routes))
+    return Starlette(routes=allowed_routes(PLAIN_LOCK_SERVICE, Role.AUTHENTICATED, routes))

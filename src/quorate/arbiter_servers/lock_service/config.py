@@ -28,15 +28,15 @@ PLAIN_PORT_DEFAULT = 5481
 FILE_BYTES_MAX = 1 << 20
 TTL_MS_CEILING = 3_600_000
 
-NAME = lazy_pattern(r"[A-Za-z0-9][A-Za-z0-9._-]{0,63}")
-HASH = lazy_pattern(r"[0-9a-f]{64}")
+NAME_PATTERN = lazy_pattern(r"[A-Za-z0-9][A-Za-z0-9._-]{0,63}")
+SHA256_PATTERN = lazy_pattern(r"[0-9a-f]{64}")
 
 Port = Annotated[int, msgspec.Meta(ge=0, le=65535)]  # 0: any free port, for tests
 Milliseconds = Annotated[int, msgspec.Meta(ge=100, le=TTL_MS_CEILING)]
 Rate = Annotated[float, msgspec.Meta(gt=0, le=1_000_000)]
 
 
-class Listen(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+class ListenConfig(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """The address at which the service listens."""
 
     address: str = "0.0.0.0"
@@ -55,10 +55,10 @@ class TokenClient(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fiel
     locks: tuple[str, ...] = ("*",)  # patterns (`*`, `?`) of the locks that it may request
     rate_per_s: Rate = 50.0  # requests per second, with bursts of up to ten seconds' worth
 
-    def may_speak_for(self, owner: str) -> bool:
+    def may_act_for(self, owner: str) -> bool:
         return owner in self.owners if self.owners else owner == self.name
 
-    def may_ask_for(self, lock: str) -> bool:
+    def may_request(self, lock: str) -> bool:
         return any(fnmatch.fnmatchcase(lock, pattern) for pattern in self.locks)
 
 
@@ -76,7 +76,7 @@ class PlainClient(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fiel
         return ipaddress.ip_network(self.address)
 
 
-class Plain(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+class PlainConfig(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """The settings of the plain interface for small scripts."""
 
     address: str = "0.0.0.0"
@@ -87,7 +87,7 @@ class Plain(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tru
     clients: tuple[PlainClient, ...] = ()
 
 
-class Etcd(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+class EtcdConfig(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """The settings of the connection to etcd."""
 
     endpoints: tuple[str, ...] = ("http://127.0.0.1:2379",)  # http or https URLs
@@ -110,9 +110,9 @@ class ArbiterConfig(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fi
     ttl_max_ms: Milliseconds = 60_000
     locks_max: Annotated[int, msgspec.Meta(ge=1, le=100_000)] = locks.LOCKS_MAX_DEFAULT
     connections_max: Annotated[int, msgspec.Meta(ge=8, le=10_000)] = 500
-    listen: Listen = Listen()
-    plain: Plain | None = None
-    etcd: Etcd = Etcd()
+    listen: ListenConfig = ListenConfig()
+    plain: PlainConfig | None = None
+    etcd: EtcdConfig = EtcdConfig()
     clients: tuple[TokenClient, ...] = ()
     source: str = ""  # the file's name, for messages
 
@@ -144,7 +144,7 @@ def _validate(configuration: ArbiterConfig) -> Iterator[toml_file.Finding]:
         yield from _validate_etcd(configuration.etcd)
 
 
-def _validate_etcd(etcd: Etcd) -> Iterator[toml_file.Finding]:
+def _validate_etcd(etcd: EtcdConfig) -> Iterator[toml_file.Finding]:
     if not etcd.endpoints:
         yield ("etcd", "endpoints"), "names no address", "write one as http://HOST:2379"
     for number, endpoint in enumerate(etcd.endpoints):
@@ -158,10 +158,14 @@ def _validate_etcd(etcd: Etcd) -> Iterator[toml_file.Finding]:
         yield ("etcd",), "user and password_file belong together", "give both, or none if etcd asks for no user"
 
 
-def validate_listen(listen: Listen) -> Iterator[toml_file.Finding]:
-    address = _address(listen.address)
+def validate_listen(listen: ListenConfig) -> Iterator[toml_file.Finding]:
+    address = _parse_address(listen.address)
     if address is None:
-        yield ("listen", "address"), f"{listen.address!r} is not an address of this machine", "give an IPv4 or IPv6 address"
+        yield (
+            ("listen", "address"),
+            f"{listen.address!r} is not an address of this machine",
+            "give an IPv4 or IPv6 address",
+        )
     if bool(listen.certificate) != bool(listen.key):
         yield ("listen",), "certificate and key belong together", "give both, or none on a loopback address"
     elif not listen.certificate and not listen.insecure and not (address and address.is_loopback):
@@ -173,44 +177,44 @@ def validate_listen(listen: Listen) -> Iterator[toml_file.Finding]:
 
 
 def _validate_clients(clients: tuple[TokenClient, ...]) -> Iterator[toml_file.Finding]:
-    seen: set[str] = set()
-    hashes: set[str] = set()
+    seen_names: set[str] = set()
+    seen_hashes: set[str] = set()
     for number, client in enumerate(clients):
         key_path: tuple[str | int, ...] = ("clients", number)
         for name in (client.name, *client.owners):
-            if not NAME.fullmatch(name):
+            if not NAME_PATTERN.fullmatch(name):
                 yield (*key_path, "name"), f"{name!r} is not a valid name", "use up to 64 letters, digits, and . _ -"
-        if client.name in seen:
+        if client.name in seen_names:
             yield (*key_path, "name"), f"{client.name} is there twice", "give each client one entry"
-        if not HASH.fullmatch(client.token_sha256):
+        if not SHA256_PATTERN.fullmatch(client.token_sha256):
             yield (
                 (*key_path, "token_sha256"),
                 "is not a SHA-256 in 64 hexadecimal digits",
                 "make one with `quorate-arbiter token`",
             )
-        elif client.token_sha256 in hashes:
+        elif client.token_sha256 in seen_hashes:
             yield (
                 (*key_path, "token_sha256"),
                 "another client has the same token",
                 "make one with `quorate-arbiter token`",
             )
-        seen.add(client.name)
-        hashes.add(client.token_sha256)
+        seen_names.add(client.name)
+        seen_hashes.add(client.token_sha256)
 
 
-def _validate_plain(interface: Plain) -> Iterator[toml_file.Finding]:
-    if _address(interface.address) is None:
+def _validate_plain(interface: PlainConfig) -> Iterator[toml_file.Finding]:
+    if _parse_address(interface.address) is None:
         yield ("plain", "address"), f"{interface.address!r} is not an address", "give an IPv4 or IPv6 address"
     if not interface.clients:
         yield ("plain",), "nobody may ask: it has no [[plain.clients]]", "add one with name and address for each client"
-    seen: set[str] = set()
+    seen_names: set[str] = set()
     for number, client in enumerate(interface.clients):
         key_path: tuple[str | int, ...] = ("plain", "clients", number)
-        if not NAME.fullmatch(client.name):
+        if not NAME_PATTERN.fullmatch(client.name):
             yield (*key_path, "name"), f"{client.name!r} is not a valid name", "use up to 64 letters, digits, and . _ -"
-        if client.name in seen:
+        if client.name in seen_names:
             yield (*key_path, "name"), f"{client.name} is there twice", "give each client one entry"
-        seen.add(client.name)
+        seen_names.add(client.name)
         try:
             _ = client.network
         except ValueError as error:
@@ -221,14 +225,14 @@ def _validate_plain(interface: Plain) -> Iterator[toml_file.Finding]:
             )
 
 
-def _address(text: str) -> ipaddress.IPv4Address | ipaddress.IPv6Address | None:
+def _parse_address(text: str) -> ipaddress.IPv4Address | ipaddress.IPv6Address | None:
     try:
         return ipaddress.ip_address(text)
     except ValueError:
         return None
 
 
-def example(values: dict[str, Any] | None = None) -> str:
+def format_example(values: dict[str, Any] | None = None) -> str:
     """Return the text of a first configuration file.
 
     `values` may set token_sha256, client, address, state_dir and directory (of the certificate and the key).

@@ -33,15 +33,15 @@ from quorate.host.arbiters import tls
 from quorate.model.files.saved_text import NotText, secret_in
 from quorate.model.untrusted import decode_json
 
-from .config import Etcd
-from .store import Batch, Contents, RunMark, StoreError
+from .config import EtcdConfig
+from .store import Batch, RunMarker, StoreContents, StoreError
 
 # Requests to etcd 3 through its JSON gateway: the choice of the endpoint, authentication, and the meaning of refusals.
 # The current endpoint is used until it fails, and then the next one. With a user, etcd needs a token for each request.
 # It invalidates tokens after five idle minutes or when users change, so a refused token is renewed once.
 
 
-ANSWER_BYTES_MAX = 64 << 20
+RESPONSE_BYTES_MAX = 64 << 20
 PASSWORD_BYTES_MAX = 4096
 _EXPIRED_TOKEN_MESSAGES = ("invalid auth token", "revision of auth store is old")
 _REMEDIES = {
@@ -53,7 +53,7 @@ _REMEDIES = {
 }
 
 
-class _Refusal(Exception):
+class _EtcdError(Exception):
     """etcd has refused a request. The text is etcd's message plus a remedy."""
 
     def __init__(self, status: int, message: str) -> None:
@@ -62,7 +62,7 @@ class _Refusal(Exception):
         self.message = message
 
 
-def _message(data: bytes) -> str:
+def _error_message(data: bytes) -> str:
     """Return the `message` or `error` of a gateway response, or else the beginning of its body."""
     try:
         document = decode_json(data, dict[str, Any])
@@ -72,7 +72,7 @@ def _message(data: bytes) -> str:
     return (text or data.decode(errors="replace").strip())[:200]
 
 
-def _password(path: str) -> str:
+def _read_password(path: str) -> str:
     """Read the password for etcd. It is read for each login, so a new one takes effect without a restart. Raises
     `StoreError`.
     """
@@ -93,19 +93,19 @@ def _password(path: str) -> str:
 class _Gateway:
     """A client of etcd's JSON gateway that fails over between the endpoints."""
 
-    def __init__(self, etcd: Etcd) -> None:
+    def __init__(self, etcd: EtcdConfig) -> None:
         """Prepare the connection to etcd. Raises `tls.TlsError` and `StoreError`."""
         self._etcd = etcd
-        self._context = None
+        self._tls_context = None
         if any(endpoint.startswith("https:") for endpoint in etcd.endpoints):
-            self._context = tls.client_context(etcd.authority)
+            self._tls_context = tls.client_context(etcd.authority)
             if etcd.certificate:
                 try:
-                    self._context.load_cert_chain(etcd.certificate, etcd.key or None, password=lambda: "")
+                    self._tls_context.load_cert_chain(etcd.certificate, etcd.key or None, password=lambda: "")
                 except OSError as error:
                     raise tls.TlsError(f"certificate {etcd.certificate}: cannot be used: {error}; see [etcd]") from None
         if etcd.user:
-            _password(etcd.password_file)
+            _read_password(etcd.password_file)
         self._connection: http.client.HTTPConnection | None = None
         self._endpoint_index = 0  # selects the current endpoint
         self._token = ""
@@ -120,7 +120,7 @@ class _Gateway:
         for _ in range(len(self._etcd.endpoints) + (self._connection is not None)):
             try:
                 return self._call_authenticated(path, body)
-            except _Refusal as error:
+            except _EtcdError as error:
                 errors.append(f"{self.endpoint}: {error}")
             except (OSError, http.client.HTTPException, msgspec.DecodeError) as error:
                 errors.append(tls.format_connection_error(error, self.endpoint, authority="authority in [etcd]"))
@@ -129,7 +129,7 @@ class _Gateway:
         raise StoreError(f"etcd: {'; '.join(dict.fromkeys(errors))}", is_final=True)
 
     def call_once(self, path: str, body: dict[str, Any]) -> dict[str, Any]:
-        """Call etcd at the current endpoint only. Raises `_Refusal`, and `OSError` if there is no valid response."""
+        """Call etcd at the current endpoint only. Raises `_EtcdError`, and `OSError` if there is no valid response."""
         try:
             return self._call_authenticated(path, body)
         except (http.client.HTTPException, msgspec.DecodeError) as error:
@@ -144,30 +144,30 @@ class _Gateway:
     def _call_authenticated(self, path: str, body: dict[str, Any]) -> dict[str, Any]:
         if not self._etcd.user:
             return self._post(path, body)
-        is_new = not self._token
-        if is_new:
+        needs_login = not self._token
+        if needs_login:
             self._log_in()
         try:
             return self._post(path, body)
-        except _Refusal as error:
-            if is_new or not any(fragment in error.message for fragment in _EXPIRED_TOKEN_MESSAGES):
+        except _EtcdError as error:
+            if needs_login or not any(fragment in error.message for fragment in _EXPIRED_TOKEN_MESSAGES):
                 raise
         self._log_in()
         return self._post(path, body)
 
     def _log_in(self) -> None:
         self._token = ""
-        credentials = {"name": self._etcd.user, "password": _password(self._etcd.password_file)}
+        credentials = {"name": self._etcd.user, "password": _read_password(self._etcd.password_file)}
         self._token = str(self._post("/v3/auth/authenticate", credentials).get("token", ""))
 
     def _post(self, path: str, body: dict[str, Any]) -> dict[str, Any]:
         self._connection = self._connection or self._connect(self.endpoint)
         headers = {"Content-Type": "application/json"} | ({"Authorization": self._token} if self._token else {})
         self._connection.request("POST", path, msgspec.json.encode(body), headers)
-        answer = self._connection.getresponse()
-        data = answer.read(ANSWER_BYTES_MAX)
-        if answer.status != 200:
-            raise _Refusal(answer.status, _message(data))
+        response = self._connection.getresponse()
+        data = response.read(RESPONSE_BYTES_MAX)
+        if response.status != 200:
+            raise _EtcdError(response.status, _error_message(data))
         document: dict[str, Any] = decode_json(data, dict)
         return document
 
@@ -175,7 +175,7 @@ class _Gateway:
         parts = urlsplit(endpoint)
         host, port, seconds = parts.hostname or "", parts.port or 2379, self._etcd.timeout_ms / 1000
         if parts.scheme == "https":
-            return http.client.HTTPSConnection(host, port, timeout=seconds, context=self._context)
+            return http.client.HTTPSConnection(host, port, timeout=seconds, context=self._tls_context)
         return http.client.HTTPConnection(host, port, timeout=seconds)
 
     def close(self) -> None:
@@ -186,11 +186,12 @@ class _Gateway:
 
 OPERATIONS_MAX = 100  # etcd accepts 128 in one transaction
 QUOTA_BYTES_DEFAULT = 2 << 30  # etcd's default; before 3.6 it does not report its quota
-_LEVELS = (95, 90, 80)  # percent of the quota; each level is reported once
+_QUOTA_WARNING_LEVELS = (95, 90, 80)  # percent of the quota; each level is reported once
 
 
 class _Row(msgspec.Struct, frozen=True, kw_only=True):
     """A lock as it is stored in etcd."""
+
     name: str
     owner: str
     token: int
@@ -198,7 +199,7 @@ class _Row(msgspec.Struct, frozen=True, kw_only=True):
     epoch: int
     lineage: int
 
-    def lock(self) -> Lock:
+    def to_lock(self) -> Lock:
         return Lock(
             name=self.name,
             owner=self.owner,
@@ -213,7 +214,7 @@ def _b64(text: str | bytes) -> str:
     return base64.b64encode(text.encode() if isinstance(text, str) else text).decode()
 
 
-def _row(lock: Lock) -> bytes:
+def _encode_lock(lock: Lock) -> bytes:
     """Encode a lock for etcd. A lock without an owner is encoded as empty, which deletes it."""
     if not lock.owner:
         return b""
@@ -232,30 +233,30 @@ def _row(lock: Lock) -> bytes:
 class EtcdStore:
     """The lock store in etcd."""
 
-    def __init__(self, etcd: Etcd, *, run_directory: Path | None = None) -> None:
-        """Prepare a store in etcd. `run_directory` is passed to `RunMark`. Raises `StoreError` and `tls.TlsError`."""
+    def __init__(self, etcd: EtcdConfig, *, run_directory: Path | None = None) -> None:
+        """Prepare a store in etcd. `run_directory` is passed to `RunMarker`. Raises `StoreError` and `tls.TlsError`."""
         self._etcd = etcd
         self._prefix = etcd.prefix.rstrip("/") + "/"
-        self._mark = RunMark(run_directory)
+        self._run_marker = RunMarker(run_directory)
         self._revision = 0  # etcd's revision at the last write
         self._gateway = _Gateway(etcd)
         self._call = self._gateway.call
         self._maintained_revision = 0  # the revision at the last call of `maintain`
 
-    def load(self) -> Contents:
-        former, revision = self._read("instance").get("instance", (b"", 0))
-        unchanged = {"key": self._key("instance"), "target": "MOD", "mod_revision": str(revision)}
-        take = self._put("instance", self._mark.run.encode())
-        self._call("/v3/kv/txn", {"compare": [unchanged], "success": [take], "failure": []})
-        entries = self._read("", to=self._prefix[:-1] + chr(ord("/") + 1))
-        if entries.get("instance", (b"", 0))[0] != self._mark.run.encode():
+    def load(self) -> StoreContents:
+        previous_run, revision = self._read("instance").get("instance", (b"", 0))
+        unchanged_condition = {"key": self._key("instance"), "target": "MOD", "mod_revision": str(revision)}
+        claim_operation = self._put("instance", self._run_marker.run_id.encode())
+        self._call("/v3/kv/txn", {"compare": [unchanged_condition], "success": [claim_operation], "failure": []})
+        entries = self._read("", range_end=self._prefix[:-1] + chr(ord("/") + 1))
+        if entries.get("instance", (b"", 0))[0] != self._run_marker.run_id.encode():
             raise StoreError(f"etcd: another service starts on {self._prefix} at this moment", is_final=True)
         locks_by_space: dict[str, list[Lock]] = {"lock": [], "plain": []}
         try:
             for key, (value, _) in entries.items():
                 space, _, name = key.partition("/")
                 if space in locks_by_space and name:
-                    locks_by_space[space].append(decode_json(value, _Row).lock())
+                    locks_by_space[space].append(decode_json(value, _Row).to_lock())
             token, self._revision = entries.get("token", (b"0", 0))
             last_token = max(int(token), time.time_ns() // 1_000_000)
         except (ValueError, msgspec.DecodeError) as error:
@@ -263,12 +264,12 @@ class EtcdStore:
                 f"etcd: what is under {self._prefix} is not what this service wrote ({error}); remove it or choose another prefix",
                 is_final=True,
             ) from None
-        is_settled = entries.get("unsettled", (b"", 0))[0] == b"0" and self._mark.matches(
-            former.decode(), self._revision
+        is_settled = entries.get("unsettled", (b"", 0))[0] == b"0" and self._run_marker.matches(
+            previous_run.decode(), self._revision
         )
         self._write({"unsettled": b"0" if is_settled else b"1"}, last_token)
-        self._mark.write(self._revision)
-        return Contents(
+        self._run_marker.write(self._revision)
+        return StoreContents(
             locks=tuple(locks_by_space["lock"]),
             plain_locks=tuple(locks_by_space["plain"]),
             last_token=last_token,
@@ -276,29 +277,29 @@ class EtcdStore:
         )
 
     def write(self, batch: Batch) -> None:
-        puts = {f"lock/{lock.name}": _row(lock) for lock in batch.locks}
-        puts |= {f"plain/{lock.name}": _row(lock) for lock in batch.plain_locks}
+        puts = {f"lock/{lock.name}": _encode_lock(lock) for lock in batch.locks}
+        puts |= {f"plain/{lock.name}": _encode_lock(lock) for lock in batch.plain_locks}
         if batch.is_settled:
             puts["unsettled"] = b"0"
         names = list(puts)
-        for begin in range(0, len(names), OPERATIONS_MAX):
-            self._write({name: puts[name] for name in names[begin : begin + OPERATIONS_MAX]}, batch.last_token)
-        self._mark.write(self._revision)
+        for start in range(0, len(names), OPERATIONS_MAX):
+            self._write({name: puts[name] for name in names[start : start + OPERATIONS_MAX]}, batch.last_token)
+        self._run_marker.write(self._revision)
 
     def _write(self, puts: dict[str, bytes], last_token: int) -> None:
         """Write values in one transaction, unless another service has written meanwhile. Raises `StoreError`."""
-        run = self._mark.run.encode()
+        run = self._run_marker.run_id.encode()
         compare = [
             {"key": self._key("instance"), "target": "VALUE", "value": _b64(run)},
             {"key": self._key("token"), "target": "MOD", "mod_revision": str(self._revision)},
         ]
         success = [self._put(name, value) for name, value in {**puts, "token": str(last_token).encode()}.items()]
         read_back = [{"request_range": {"key": self._key(name)}} for name in ("instance", "token")]
-        answer = self._call("/v3/kv/txn", {"compare": compare, "success": success, "failure": read_back})
-        if answer.get("succeeded"):
-            self._revision = int(answer["header"]["revision"])
+        txn_response = self._call("/v3/kv/txn", {"compare": compare, "success": success, "failure": read_back})
+        if txn_response.get("succeeded"):
+            self._revision = int(txn_response["header"]["revision"])
             return
-        instance, token = (self._entries(response["response_range"]) for response in answer["responses"])
+        instance, token = (self._entries(response["response_range"]) for response in txn_response["responses"])
         holder, taken_at = instance.get("instance", (b"", 0))
         _, written_at = token.get("token", (b"", 0))
         if holder == run and written_at > self._revision:
@@ -324,9 +325,9 @@ class EtcdStore:
             return {"request_delete_range": {"key": self._key(name)}}
         return {"request_put": {"key": self._key(name), "value": _b64(value)}}
 
-    def _read(self, name: str, to: str = "") -> dict[str, tuple[bytes, int]]:
+    def _read(self, name: str, range_end: str = "") -> dict[str, tuple[bytes, int]]:
         """Read one key, or the range from `name` up to `range_end`. Raises `StoreError`."""
-        return self._entries(self._call("/v3/kv/range", {"key": self._key(name), "range_end": _b64(to)}))
+        return self._entries(self._call("/v3/kv/range", {"key": self._key(name), "range_end": _b64(range_end)}))
 
     def _entries(self, response: dict[str, Any]) -> dict[str, tuple[bytes, int]]:
         """Return the values of a range response by name, each with the revision in which it was written."""
@@ -353,7 +354,7 @@ class EtcdStore:
     def _compact(self, revision: int) -> str:
         try:
             self._gateway.call_once("/v3/kv/compaction", {"revision": str(revision)})
-        except _Refusal as error:
+        except _EtcdError as error:
             if "has been compacted" in error.message:  # by another client, or by etcd itself
                 return ""
             return (
@@ -369,9 +370,9 @@ class EtcdStore:
         try:
             status = self._gateway.call_once("/v3/maintenance/status", {})
             size, quota = int(status.get("dbSize", 0)), int(status.get("dbSizeQuota", 0)) or QUOTA_BYTES_DEFAULT
-        except (_Refusal, OSError, TypeError, ValueError) as error:
+        except (_EtcdError, OSError, TypeError, ValueError) as error:
             return f"etcd: {endpoint}: does not report its size: {error}; watch it by other means"
-        level = next((percent for percent in _LEVELS if size * 100 >= percent * quota), 0)
+        level = next((percent for percent in _QUOTA_WARNING_LEVELS if size * 100 >= percent * quota), 0)
         if not level:
             return ""
         return (

@@ -20,9 +20,9 @@ from .config import ArbiterConfig
 # The requests and responses of the JSON API.
 
 
-SMALL = msgspec.Meta(ge=0, le=2**53 - 1)  # the integers that every JSON parser represents exactly
+JSON_SAFE_INTEGER = msgspec.Meta(ge=0, le=2**53 - 1)  # the integers that every JSON parser represents exactly
 
-STATUS = {
+STATUS_BY_OUTCOME = {
     LockOutcome.GRANTED: 200,
     LockOutcome.RELEASED: 200,
     LockOutcome.FREE: 200,
@@ -32,7 +32,7 @@ STATUS = {
     LockOutcome.SETTLING: 409,
     LockOutcome.FULL: 503,
 }
-MESSAGES = {
+MESSAGE_BY_OUTCOME = {
     LockOutcome.GRANTED: "granted: it counts from the moment in which you asked",
     LockOutcome.RELEASED: "released",
     LockOutcome.FREE: "nobody holds it",
@@ -55,10 +55,10 @@ class Ask(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True)
 
     operation: Literal["acquire", "renew", "release", "look"]
     owner: Annotated[str, msgspec.Meta(max_length=64)] = ""
-    ttl_ms: Annotated[int, SMALL] = 0
-    token: Annotated[int, SMALL] = 0
-    epoch: Annotated[int, SMALL] = 0
-    lineage: Annotated[int, SMALL] = 0
+    ttl_ms: Annotated[int, JSON_SAFE_INTEGER] = 0
+    token: Annotated[int, JSON_SAFE_INTEGER] = 0
+    epoch: Annotated[int, JSON_SAFE_INTEGER] = 0
+    lineage: Annotated[int, JSON_SAFE_INTEGER] = 0
 
 
 class Told(msgspec.Struct, frozen=True, kw_only=True):
@@ -102,7 +102,7 @@ class Unserved(Mistaken, frozen=True, kw_only=True):
     wait_ms: int | msgspec.UnsetType = msgspec.UNSET
 
 
-REFUSALS = {
+ERROR_DESCRIPTIONS = {
     "400": "bad-name, bad-request, bad-ttl",
     "401": "unauthorized: no token, or nobody's",
     "403": "forbidden: another's lock or name",
@@ -112,13 +112,13 @@ REFUSALS = {
 }
 
 
-def description(configuration: ArbiterConfig) -> dict[str, Any]:
+def openapi_document(configuration: ArbiterConfig) -> dict[str, Any]:
     """Return the OpenAPI document."""
     _, schemas = msgspec.json.schema_components(
         (Ask, Told, Mistaken, Unserved), ref_template="#/components/schemas/{name}"
     )
     body = {"required": True, "content": {"application/json": {"schema": {"$ref": "#/components/schemas/Ask"}}}}
-    name = {
+    name_parameter = {
         "name": "name",
         "in": "path",
         "required": True,
@@ -136,7 +136,7 @@ def description(configuration: ArbiterConfig) -> dict[str, Any]:
         "components": {"securitySchemes": {"token": {"type": "http", "scheme": "bearer"}}, "schemas": schemas},
         "paths": {
             "/v1/locks/{name}": {
-                "parameters": [name],
+                "parameters": [name_parameter],
                 "post": {
                     "summary": "Acquire, renew, release or look at a lock",
                     "requestBody": body,
@@ -144,7 +144,7 @@ def description(configuration: ArbiterConfig) -> dict[str, Any]:
                 },
                 "get": {
                     "summary": "Look at a lock",
-                    "responses": {"200": _response("The lock as it is", "Told")} | _refusals("401", "403"),
+                    "responses": {"200": _response("The lock as it is", "Told")} | _error_responses("401", "403"),
                 },
             },
             "/healthz": {
@@ -163,18 +163,18 @@ def description(configuration: ArbiterConfig) -> dict[str, Any]:
 
 def _responses() -> dict[str, Any]:
     responses: dict[str, Any] = {}
-    for status in sorted(set(STATUS.values())):
-        outcomes = [outcome for outcome in LockOutcome if STATUS[outcome] == status]
-        text = "; ".join(f"{outcome.value}: {MESSAGES[outcome]}" for outcome in outcomes)
+    for status in sorted(set(STATUS_BY_OUTCOME.values())):
+        outcomes = [outcome for outcome in LockOutcome if STATUS_BY_OUTCOME[outcome] == status]
+        text = "; ".join(f"{outcome.value}: {MESSAGE_BY_OUTCOME[outcome]}" for outcome in outcomes)
         responses[str(status)] = _response(text, "Told")
-    return responses | _refusals(*REFUSALS, no_room=MESSAGES[LockOutcome.FULL])
+    return responses | _error_responses(*ERROR_DESCRIPTIONS, full_message=MESSAGE_BY_OUTCOME[LockOutcome.FULL])
 
 
-def _refusals(*codes: str, no_room: str = "") -> dict[str, Any]:
+def _error_responses(*codes: str, full_message: str = "") -> dict[str, Any]:
     """Return the error responses with these status codes, plus those that any request can get."""
-    unserved = "unavailable: ask again after a second" + (f"; full: {no_room}" if no_room else "")
-    return {code: _response(REFUSALS[code], "Mistaken") for code in dict.fromkeys((*codes, "400", "429"))} | {
-        "503": _response(unserved, "Unserved"),
+    unavailable_text = "unavailable: ask again after a second" + (f"; full: {full_message}" if full_message else "")
+    return {code: _response(ERROR_DESCRIPTIONS[code], "Mistaken") for code in dict.fromkeys((*codes, "400", "429"))} | {
+        "503": _response(unavailable_text, "Unserved"),
         "default": _response("Another refusal", "Mistaken"),
     }
 
@@ -186,27 +186,27 @@ def _response(text: str, schema: str) -> dict[str, Any]:
     }
 
 
-def page(configuration: ArbiterConfig) -> str:
+def format_html_page(configuration: ArbiterConfig) -> str:
     """Render the API description as an HTML page."""
-    document = description(configuration)
+    document = openapi_document(configuration)
     rows = []
     for path, methods in document["paths"].items():
         for method, operation in methods.items():
             if method == "parameters":
                 continue
-            answers = "".join(
+            response_rows = "".join(
                 f"<tr><td>{status}</td><td>{html.escape(response['description'])}</td></tr>"
                 for status, response in operation["responses"].items()
             )
             rows.append(
                 f"<h2><code>{method.upper()} {html.escape(path)}</code></h2>"
-                f"<p>{html.escape(operation['summary'])}</p><table>{answers}</table>"
+                f"<p>{html.escape(operation['summary'])}</p><table>{response_rows}</table>"
             )
-    shapes = html.escape(json.dumps(document["components"]["schemas"], indent=2))
+    schemas_text = html.escape(json.dumps(document["components"]["schemas"], indent=2))
     return (
         '<!doctype html><html lang="en"><meta charset="utf-8"><title>quorate-arbiter</title>'
         "<style>body{font:16px sans-serif;max-width:60em;margin:2em auto;padding:0 1em}td{padding:.2em .8em .2em 0;"
         "vertical-align:top}pre{background:#f4f4f4;padding:1em;overflow:auto}</style>"
         f"<h1>quorate-arbiter</h1><p>{html.escape(document['info']['description'])}</p>{''.join(rows)}"
-        f'<h2>Values</h2><pre>{shapes}</pre><p><a href="/openapi.json">openapi.json</a></p></html>'
+        f'<h2>Values</h2><pre>{schemas_text}</pre><p><a href="/openapi.json">openapi.json</a></p></html>'
     )

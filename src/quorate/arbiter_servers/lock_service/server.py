@@ -24,10 +24,10 @@ from quorate.host.log import is_read_by_journal, timestamp
 from quorate.host.web.server import SHUTDOWN_SECONDS, Server, make_server
 from quorate.host.web.server import bind as bind
 from quorate.model.confinement import Need
-from quorate.model.escaping import one_line
+from quorate.model.escaping import escape_one_line
 
 from . import api
-from .config import ArbiterConfig, Listen
+from .config import ArbiterConfig, ListenConfig
 from .service import LockService, Metrics
 from .store import Store, StoreError, run_directory
 
@@ -35,7 +35,7 @@ from .store import Store, StoreError, run_directory
 # (`host/confinement`).
 
 
-def needs(configuration: ArbiterConfig, run: Path | None) -> Iterator[Need]:
+def required_paths(configuration: ArbiterConfig, runtime_directory: Path | None) -> Iterator[Need]:
     """Yield the files and directories that the confined service needs. Certificates and passwords are read again when
     they are renewed.
     """
@@ -46,18 +46,18 @@ def needs(configuration: ArbiterConfig, run: Path | None) -> Iterator[Need]:
     else:
         yield Need("store", configuration.state_dir)
     yield from (Need("read", file) for file in files if file)
-    if run is not None:
-        yield Need("store", str(run))
+    if runtime_directory is not None:
+        yield Need("store", str(runtime_directory))
 
 
-EXIT_TAKEN = 108  # Pacemaker's "already exists"; systemd does not restart the service then
+EXIT_STORE_TAKEN = 108  # Pacemaker's "already exists"; systemd does not restart the service then
 _PRIORITY = {"critical": 2, "error": 3, "warning": 4, "notice": 5, "info": 6}
 
 
 def log_line(severity: str, text: str) -> None:
     """Write one line to standard error, with a priority prefix if the systemd journal reads it."""
     prefix = f"<{_PRIORITY[severity]}>" if is_read_by_journal() else f"{timestamp()} quorate-arbiter {severity}: "
-    sys.stderr.write(f"{prefix}{one_line(text)}\n")
+    sys.stderr.write(f"{prefix}{escape_one_line(text)}\n")
     sys.stderr.flush()
 
 
@@ -72,7 +72,7 @@ def open_store(configuration: ArbiterConfig) -> Store:
     return SqliteStore(Path(configuration.state_dir), run_directory=run_directory())
 
 
-def server_context(listen: Listen) -> ssl.SSLContext | None:
+def server_context(listen: ListenConfig) -> ssl.SSLContext | None:
     """Return the server's TLS context, or None if there is no certificate.
 
     Raises `tls.TlsError` with one sentence that names the file and the remedy.
@@ -87,7 +87,7 @@ def http_server(application: Starlette, configuration: ArbiterConfig, context: s
 
 def confine(role: str, configuration: ArbiterConfig) -> None:
     """Enter the confinement. Call this when the sockets and the store are open, and before the first thread starts."""
-    if warning := confinement.enter(role, needs(configuration, run_directory())):
+    if warning := confinement.enter(role, required_paths(configuration, run_directory())):
         log_line("warning", warning)
 
 
@@ -97,7 +97,7 @@ async def serve(
     *,
     is_confined: bool = False,
 ) -> int:
-    """Serve until SIGTERM or SIGINT (exit status 0), or until a failure (1 or `EXIT_TAKEN`).
+    """Serve until SIGTERM or SIGINT (exit status 0), or until a failure (1 or `EXIT_STORE_TAKEN`).
 
     `on_started` receives the addresses by interface once the service listens. Raises `StoreError`, `OSError` and
     `tls.TlsError` if it cannot start.
@@ -131,9 +131,7 @@ async def _serve(
     context: ssl.SSLContext | None,
     on_started: Callable[[dict[str, tuple[str, int]]], None] | None,
 ) -> int:
-    servers = {
-        "json": http_server(api.Interface(configuration, service, metrics).application(), configuration, context)
-    }
+    servers = {"json": http_server(api.JsonApi(configuration, service, metrics).application(), configuration, context)}
     if configuration.plain is not None:
         servers["plain"] = http_server(
             api.plain_application(configuration.plain, service, metrics), configuration, None
@@ -147,11 +145,12 @@ async def _serve(
     server_tasks = [asyncio.create_task(server.serve([sockets[name]])) for name, server in servers.items()]
     addresses = {name: listener.getsockname()[:2] for name, listener in sockets.items()}
     for name, (address, port) in addresses.items():
-        kind = "https" if name == "json" and context else "http"
-        log_line("info", f"{name}: listening on {kind}://{address}:{port}")
+        scheme = "https" if name == "json" and context else "http"
+        log_line("info", f"{name}: listening on {scheme}://{address}:{port}")
     if service.settling_ms():
         log_line(
-            "notice", f"nothing new is granted for {service.settling_ms()} ms: leases from before the start may still be valid"
+            "notice",
+            f"nothing new is granted for {service.settling_ms()} ms: leases from before the start may still be valid",
         )
     if on_started is not None:
         on_started(addresses)
@@ -171,5 +170,5 @@ async def _serve(
     if service.failed.done():
         error = service.failed.result()
         log_line("critical", str(error))
-        return EXIT_TAKEN if error.is_taken else 1
+        return EXIT_STORE_TAKEN if error.is_taken else 1
     return 0 if stop_task in done else 1

@@ -38,6 +38,7 @@ CONTENT_TYPE = (
 
 class Metrics:
     """The Prometheus metrics of the lock service."""
+
     def __init__(self) -> None:
         self.registry = CollectorRegistry()
         self.requests = Counter(
@@ -52,7 +53,7 @@ class Metrics:
             ("interface", "reason"),
             registry=self.registry,
         )
-        self.batch = Histogram(
+        self.batch_size = Histogram(
             "quorate_arbiter_batch_requests",
             "Requests decided and written together.",
             buckets=(1, 2, 4, 8, 16, 32, 64, 128, 256),
@@ -77,7 +78,7 @@ class Metrics:
             registry=self.registry,
         )
 
-    def page(self) -> bytes:
+    def render(self) -> bytes:
         return generate_latest(self.registry)
 
 
@@ -102,10 +103,10 @@ class LockService:
         """Load the locks from the store. Raises `StoreError`."""
         contents = store.load()
         started_at = now()
-        plain_ms = configuration.plain.lease_ms if configuration.plain else core_plain_locks.LEASE_MS_DEFAULT
+        plain_lease_ms = configuration.plain.lease_ms if configuration.plain else core_plain_locks.LEASE_MS_DEFAULT
         self._store = store
         self._now = now
-        self._plain_ms = plain_ms
+        self._plain_lease_ms = plain_lease_ms
         self._metrics = metrics
         lock_max = configuration.locks_max
         self.table = LockTable(
@@ -120,13 +121,13 @@ class LockService:
             last_token=contents.last_token,
             now=started_at,
             locks_max=lock_max,
-            settle_ms=plain_ms if contents.is_new and configuration.plain else 0,
+            settle_ms=plain_lease_ms if contents.is_new and configuration.plain else 0,
         )
-        self._unsettled = contents.is_new
+        self._is_unsettled = contents.is_new
         # Each entry decides one request, and returns the callback that answers it after the write.
         self._pending: list[Callable[[], Callable[[StoreError | None], None]]] = []
-        self._wake = asyncio.Event()
-        self._thread = ThreadPoolExecutor(1, "store")
+        self._has_requests = asyncio.Event()
+        self._store_executor = ThreadPoolExecutor(1, "store")
         self.failed: asyncio.Future[StoreError] = asyncio.get_running_loop().create_future()
 
     async def ask(self, request: LockRequest) -> LockReply:
@@ -137,11 +138,11 @@ class LockService:
         """Decide a request of the plain interface, and return when the result is durable. Raises `Unavailable`."""
         return await self._enqueue(
             lambda: core_plain_locks.handle_plain(
-                self.plain_table, name, operation, client, self._plain_ms, self._now()
+                self.plain_table, name, operation, client, self._plain_lease_ms, self._now()
             )
         )
 
-    def left_ms(self, reply: LockReply) -> int:
+    def remaining_ms(self, reply: LockReply) -> int:
         """Return the remaining time of the reply's lease."""
         return max(0, (reply.lock.expires_at - self._now()) // NS_PER_MS) if reply.lock.lease_ms else 0
 
@@ -156,7 +157,7 @@ class LockService:
             self._metrics.leases.labels(interface).set(table.count_active_leases(self._now()))
         self._metrics.settling.set(self.settling_ms() / 1000)
 
-    async def _enqueue(self, step: Callable[[], T]) -> T:
+    async def _enqueue(self, make_decision: Callable[[], T]) -> T:
         if self.failed.done():
             raise Unavailable(str(self.failed.result()))
         if len(self._pending) >= QUEUE_MAX:
@@ -164,7 +165,7 @@ class LockService:
         waiter: asyncio.Future[T] = asyncio.get_running_loop().create_future()
 
         def decide() -> Callable[[StoreError | None], None]:
-            answer = step()
+            answer = make_decision()
 
             def finish(error: StoreError | None) -> None:
                 if waiter.done():  # the requester has gone away
@@ -177,14 +178,14 @@ class LockService:
             return finish
 
         self._pending.append(decide)
-        self._wake.set()
+        self._has_requests.set()
         return await waiter
 
     async def run(self) -> None:
         """Process the requests until cancelled, or until the store has failed permanently."""
         while not self.failed.done():
-            await self._wake.wait()
-            self._wake.clear()
+            await self._has_requests.wait()
+            self._has_requests.clear()
             if self._pending:
                 await self._process_batch()
 
@@ -192,35 +193,35 @@ class LockService:
         pending, self._pending = self._pending, []
         callbacks = [decide() for decide in pending]
         error = await self._write()
-        self._metrics.batch.observe(len(callbacks))
+        self._metrics.batch_size.observe(len(callbacks))
         for callback in callbacks:
             callback(error)
         if error is not None and error.is_final and not self.failed.done():
             self.failed.set_result(error)
-            rest, self._pending = self._pending, []
-            for decide in rest:
+            unprocessed, self._pending = self._pending, []
+            for decide in unprocessed:
                 decide()(error)
 
     async def _write(self) -> StoreError | None:
-        before, plain_before = self.table.take_changes(), self.plain_table.take_changes()
-        if not before and not plain_before:
+        old_locks, old_plain_locks = self.table.take_changes(), self.plain_table.take_changes()
+        if not old_locks and not old_plain_locks:
             return None
         now = self._now()
-        is_settled = self._unsettled and self.settling_ms() == 0
+        is_settled = self._is_unsettled and self.settling_ms() == 0
         batch = Batch(
-            locks=[self.table.lock(lock.name) for lock in before],
-            plain_locks=[self.plain_table.lock(lock.name) for lock in plain_before],
+            locks=[self.table.lock(lock.name) for lock in old_locks],
+            plain_locks=[self.plain_table.lock(lock.name) for lock in old_plain_locks],
             last_token=max(self.table.last_token, self.plain_table.last_token),
             is_settled=is_settled,
         )
         try:
-            await asyncio.get_running_loop().run_in_executor(self._thread, self._store.write, batch)
+            await asyncio.get_running_loop().run_in_executor(self._store_executor, self._store.write, batch)
         except StoreError as error:
             self._metrics.write_failures.inc()
-            self.table.undo(before)
-            self.plain_table.undo(plain_before)
+            self.table.undo(old_locks)
+            self.plain_table.undo(old_plain_locks)
             return error
-        self._unsettled = self._unsettled and not is_settled
+        self._is_unsettled = self._is_unsettled and not is_settled
         self._metrics.write_seconds.observe((self._now() - now) / 1e9)
         return None
 
@@ -229,15 +230,15 @@ class LockService:
 
         Each warning is passed to `warn` when it first appears, and again if it had cleared in between.
         """
-        reported: tuple[str, ...] = ()
+        reported_warnings: tuple[str, ...] = ()
         while True:
-            warnings = await asyncio.get_running_loop().run_in_executor(self._thread, self._store.maintain)
+            warnings = await asyncio.get_running_loop().run_in_executor(self._store_executor, self._store.maintain)
             for text in warnings:
-                if text not in reported:
+                if text not in reported_warnings:
                     warn(text)
-            reported = warnings
+            reported_warnings = warnings
             await asyncio.sleep(MAINTENANCE_SECONDS)
 
     async def close(self) -> None:
-        await asyncio.get_running_loop().run_in_executor(self._thread, self._store.close)
-        self._thread.shutdown()
+        await asyncio.get_running_loop().run_in_executor(self._store_executor, self._store.close)
+        self._store_executor.shutdown()

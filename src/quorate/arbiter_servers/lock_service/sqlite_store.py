@@ -20,10 +20,10 @@ from quorate.base import atomic_file, directories
 from quorate.core.locks import Lock
 from quorate.host import clock
 
-from .store import Batch, Contents, RunMark, StoreError
+from .store import Batch, RunMarker, StoreContents, StoreError
 
-FILE = "locks.sqlite"
-VERSION = 1
+FILE_NAME = "locks.sqlite"
+SCHEMA_VERSION = 1
 FREE_BYTES_MIN = 64 << 20  # warn if less disk space is free
 _SCHEMA = """
 CREATE TABLE IF NOT EXISTS lock (
@@ -31,8 +31,8 @@ CREATE TABLE IF NOT EXISTS lock (
     epoch INTEGER NOT NULL, lineage INTEGER NOT NULL, PRIMARY KEY (space, name)) WITHOUT ROWID;
 CREATE TABLE IF NOT EXISTS counter (name TEXT PRIMARY KEY, value NOT NULL) WITHOUT ROWID;
 """
-_WRITE = "INSERT OR REPLACE INTO lock VALUES (?, ?, ?, ?, ?, ?, ?)"
-_LOCKS, _PLAIN = "locks", "plain"  # the namespaces of the locks of the two interfaces
+_WRITE_LOCK_SQL = "INSERT OR REPLACE INTO lock VALUES (?, ?, ?, ?, ?, ?, ?)"
+_JSON_SPACE, _PLAIN_SPACE = "locks", "plain"  # the namespaces of the locks of the two interfaces
 
 
 class SqliteStore:
@@ -43,11 +43,11 @@ class SqliteStore:
 
         `is_first` says that the file is created for a service that has never run, so no lease can be outstanding if it
         starts in this boot.
-        `run_directory` is passed to `RunMark`.
+        `run_directory` is passed to `RunMarker`.
 
         Raises `StoreError` with a remedy if the file cannot be used.
         """
-        self._path = directory / FILE
+        self._path = directory / FILE_NAME
         try:
             directories.make(directory, 0o750)
         except OSError as error:
@@ -57,13 +57,13 @@ class SqliteStore:
         if not os.access(directory, os.W_OK | os.X_OK):
             raise StoreError(f"{directory}: cannot be written; give it to the service's user", is_final=True)
         self._is_first = is_first
-        self._mark = RunMark(run_directory)
-        self._batches = 0
+        self._run_marker = RunMarker(run_directory)
+        self._batch_count = 0
         try:
             self._connection = sqlite3.connect(self._path, isolation_level=None, check_same_thread=False, timeout=1)
             self._open()
         except sqlite3.Error as error:
-            raise self._unusable(error) from None
+            raise self._to_store_error(error) from None
 
     def _open(self) -> None:
         execute = self._connection.execute
@@ -74,34 +74,36 @@ class SqliteStore:
             )
         execute("PRAGMA synchronous = FULL")
         version = execute("PRAGMA user_version").fetchone()[0]
-        if version > VERSION:
+        if version > SCHEMA_VERSION:
             raise StoreError(
                 f"{self._path}: was written by a newer version ({version}); install that one", is_final=True
             )
-        verdict = execute("PRAGMA quick_check(1)").fetchone()[0]
-        if verdict != "ok":
-            raise StoreError(self._format_damage(verdict), is_final=True)
+        check_result = execute("PRAGMA quick_check(1)").fetchone()[0]
+        if check_result != "ok":
+            raise StoreError(self._format_damage(check_result), is_final=True)
         execute("BEGIN EXCLUSIVE")  # from here on this process owns the file
         for statement in _SCHEMA.split(";"):
             execute(statement)
-        execute(f"PRAGMA user_version = {VERSION}")
-        stored = dict(execute("SELECT name, value FROM counter").fetchall())
-        self._batches = stored.get("batches", 0)
-        is_created = self._is_first and not stored
+        execute(f"PRAGMA user_version = {SCHEMA_VERSION}")
+        stored_counters = dict(execute("SELECT name, value FROM counter").fetchall())
+        self._batch_count = stored_counters.get("batches", 0)
+        is_created = self._is_first and not stored_counters
         is_settled = (
-            is_created or stored.get("unsettled") == 0 and self._mark.matches(stored.get("run", ""), self._batches)
+            is_created
+            or stored_counters.get("unsettled") == 0
+            and self._run_marker.matches(stored_counters.get("run", ""), self._batch_count)
         )
         counters = {
-            "token": max(stored.get("token", 0), time.time_ns() // 1_000_000),
+            "token": max(stored_counters.get("token", 0), time.time_ns() // 1_000_000),
             "unsettled": int(not is_settled),
-            "run": clock.boot_id() if is_created else self._mark.run,
-            "batches": self._batches,
+            "run": clock.boot_id() if is_created else self._run_marker.run_id,
+            "batches": self._batch_count,
         }
         self._connection.executemany("INSERT OR REPLACE INTO counter VALUES (?, ?)", counters.items())
         execute("COMMIT")
         atomic_file.sync_directory(self._path.parent)
         if not is_created:
-            self._mark.write(self._batches)
+            self._run_marker.write(self._batch_count)
 
     def _format_damage(self, detail: str) -> str:
         return (
@@ -109,7 +111,7 @@ class SqliteStore:
             "until the longest lease may have run out"
         )
 
-    def _unusable(self, error: sqlite3.Error) -> StoreError:
+    def _to_store_error(self, error: sqlite3.Error) -> StoreError:
         name = getattr(error, "sqlite_errorname", "")
         if name in ("SQLITE_BUSY", "SQLITE_LOCKED"):
             return StoreError(f"{self._path}: another process uses it; only one service may run on it", is_final=True)
@@ -117,41 +119,43 @@ class SqliteStore:
             return StoreError(self._format_damage(str(error)), is_final=True)
         return StoreError(f"{self._path}: cannot be used: {error} ({name})", is_final=True)
 
-    def load(self) -> Contents:
+    def load(self) -> StoreContents:
         try:
             rows = self._connection.execute(
                 "SELECT space, name, owner, token, lease_ms, epoch, lineage FROM lock"
             ).fetchall()
             counters = dict(self._connection.execute("SELECT name, value FROM counter").fetchall())
         except sqlite3.Error as error:
-            raise self._unusable(error) from None
-        locks_by_space: dict[str, list[Lock]] = {_LOCKS: [], _PLAIN: []}
+            raise self._to_store_error(error) from None
+        locks_by_space: dict[str, list[Lock]] = {_JSON_SPACE: [], _PLAIN_SPACE: []}
         for space, name, owner, token, lease_ms, epoch, lineage in rows:
             if space in locks_by_space:
                 locks_by_space[space].append(
                     Lock(name=name, owner=owner, token=token, lease_ms=lease_ms, epoch=epoch, lineage=lineage)
                 )
-        return Contents(
-            locks=tuple(locks_by_space[_LOCKS]),
-            plain_locks=tuple(locks_by_space[_PLAIN]),
+        return StoreContents(
+            locks=tuple(locks_by_space[_JSON_SPACE]),
+            plain_locks=tuple(locks_by_space[_PLAIN_SPACE]),
             last_token=counters["token"],
             is_new=counters["unsettled"] != 0,
         )
 
     def write(self, batch: Batch) -> None:
-        changed = [(_LOCKS, lock) for lock in batch.locks] + [(_PLAIN, lock) for lock in batch.plain_locks]
-        forgotten = [(space, lock.name) for space, lock in changed if not lock.owner]
+        changed_locks = [(_JSON_SPACE, lock) for lock in batch.locks] + [
+            (_PLAIN_SPACE, lock) for lock in batch.plain_locks
+        ]
+        deleted_keys = [(space, lock.name) for space, lock in changed_locks if not lock.owner]
         rows = [
             (space, lock.name, lock.owner, lock.token, lock.lease_ms, lock.epoch, lock.lineage)
-            for space, lock in changed
+            for space, lock in changed_locks
             if lock.owner
         ]
-        self._batches += 1
-        counters = [(batch.last_token, "token"), (self._batches, "batches")]
+        self._batch_count += 1
+        counters = [(batch.last_token, "token"), (self._batch_count, "batches")]
         try:
             self._connection.execute("BEGIN IMMEDIATE")
-            self._connection.executemany("DELETE FROM lock WHERE space = ? AND name = ?", forgotten)
-            self._connection.executemany(_WRITE, rows)
+            self._connection.executemany("DELETE FROM lock WHERE space = ? AND name = ?", deleted_keys)
+            self._connection.executemany(_WRITE_LOCK_SQL, rows)
             self._connection.executemany("UPDATE counter SET value = max(value, ?) WHERE name = ?", counters)
             if batch.is_settled:
                 self._connection.execute("UPDATE counter SET value = 0 WHERE name = 'unsettled'")
@@ -165,7 +169,7 @@ class SqliteStore:
                 is_full = False  # the state of the disk is unknown now
             remedy = "make room on the disk" if is_full else "check the disk; the service exits"
             raise StoreError(f"{self._path}: cannot be written: {error}; {remedy}", is_final=not is_full) from None
-        self._mark.write(self._batches)
+        self._run_marker.write(self._batch_count)
 
     def maintain(self) -> tuple[str, ...]:
         try:

@@ -33,7 +33,7 @@ class StoreError(Exception):
         self.is_taken = is_taken
 
 
-class Contents(msgspec.Struct, frozen=True, kw_only=True):
+class StoreContents(msgspec.Struct, frozen=True, kw_only=True):
     """The contents of a store. The locks have no expiry times."""
 
     locks: tuple[Lock, ...]
@@ -58,7 +58,7 @@ class Store(Protocol):
     thread.
     """
 
-    def load(self) -> Contents: ...
+    def load(self) -> StoreContents: ...
 
     def write(self, batch: Batch) -> None:
         """Write a batch, and return when all of it is durable. Raises `StoreError`."""
@@ -69,7 +69,7 @@ class Store(Protocol):
     def close(self) -> None: ...
 
 
-class RunMark:
+class RunMarker:
     """A marker of which run of the service last wrote the store, and how far it got.
 
     It is kept in a directory that is not backed up and that a boot empties. A store from another run, or one that is
@@ -81,7 +81,7 @@ class RunMark:
         """Prepare the marker of a new run. If `directory` is None, there is no such directory, and every store counts
         as stale.
         """
-        self.run = str(uuid.uuid4())
+        self.run_id = str(uuid.uuid4())
         self._path = directory / "store-mark" if directory else None
 
     def matches(self, run: str, count: int) -> bool:
@@ -106,7 +106,7 @@ class RunMark:
             descriptor = os.open(self._path, os.O_WRONLY | os.O_CREAT | os.O_CLOEXEC, 0o600)
             try:
                 # the length is constant, so the old marker is overwritten completely
-                os.write(descriptor, f"{self.run} {count:020}\n".encode())
+                os.write(descriptor, f"{self.run_id} {count:020}\n".encode())
             finally:
                 os.close(descriptor)
         except OSError as error:

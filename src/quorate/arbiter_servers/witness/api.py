@@ -26,16 +26,16 @@ from starlette.responses import Response
 from starlette.routing import Route
 
 from quorate.arbiter_servers.lock_service import openapi
-from quorate.arbiter_servers.lock_service.api import HANDLERS, HttpRefusal, Interface, json_response
+from quorate.arbiter_servers.lock_service.api import EXCEPTION_HANDLERS, HttpRefusal, JsonApi, json_response
 from quorate.arbiter_servers.lock_service.config import TokenClient
-from quorate.arbiter_servers.lock_service.openapi import SMALL, STATUS
+from quorate.arbiter_servers.lock_service.openapi import JSON_SAFE_INTEGER, STATUS_BY_OUTCOME
 from quorate.arbiter_servers.lock_service.service import LockService, Metrics
 from quorate.core import locks
 from quorate.core.locks import LockOutcome
-from quorate.core.witness import NodeState, PowerOff, Side, Witness
+from quorate.core.witness import NodeState, Partition, PowerOff, Witness
 from quorate.host import clock
 from quorate.host.web.access import RateLimiter
-from quorate.host.web.listed import listed_routes
+from quorate.host.web.listed import allowed_routes
 from quorate.model.access.rules import Role
 from quorate.model.access.table import WITNESS
 from quorate.model.arbiters import Operation
@@ -57,35 +57,35 @@ NAMES_MAX = 64
 Name = Annotated[str, msgspec.Meta(max_length=64)]
 
 
-class WrittenState(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+class StateReport(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """The state that a node reports about itself (`core/witness/choice.NodeState`)."""
 
     boot_id: Name
     members: Annotated[tuple[Name, ...], msgspec.Meta(max_length=NAMES_MAX)]
-    serves: Annotated[int, SMALL] = 0
-    faulty_links: Annotated[int, SMALL] = 0
+    serves: Annotated[int, JSON_SAFE_INTEGER] = 0
+    faulty_links: Annotated[int, JSON_SAFE_INTEGER] = 0
     leaving: bool = False
 
 
-class WitnessRequest(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+class GrantRequest(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """A node's request for the grant. `members` is the partition for which the node asks."""
 
     operation: Literal["acquire", "renew", "release", "look"]
     members: Annotated[tuple[Name, ...], msgspec.Meta(max_length=NAMES_MAX)] = ()
-    ttl_ms: Annotated[int, SMALL] = 0
-    token: Annotated[int, SMALL] = 0
-    epoch: Annotated[int, SMALL] = 0
-    lineage: Annotated[int, SMALL] = 0
+    ttl_ms: Annotated[int, JSON_SAFE_INTEGER] = 0
+    token: Annotated[int, JSON_SAFE_INTEGER] = 0
+    epoch: Annotated[int, JSON_SAFE_INTEGER] = 0
+    lineage: Annotated[int, JSON_SAFE_INTEGER] = 0
 
 
-class PowerAsk(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+class PowerRequest(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """A node's request for an action of a fence device."""
 
     action: Literal["off", "on", "reboot", "status", "monitor", "list"]
     target: Name = ""
 
 
-class PowerTold(msgspec.Struct, frozen=True, kw_only=True):
+class PowerResponse(msgspec.Struct, frozen=True, kw_only=True):
     """The witness's response to a power request."""
 
     is_done: bool
@@ -97,38 +97,41 @@ class PowerTold(msgspec.Struct, frozen=True, kw_only=True):
 class _ClusterState:
     """The state of one served cluster: its configuration, its `Witness` state machine, and its running fence actions."""
 
-    def __init__(self, cluster: ServedCluster, switches: power.Switches) -> None:
+    def __init__(self, cluster: ServedCluster, agent_runner: power.AgentRunner) -> None:
         self.cluster = cluster
-        self._switches = switches
+        self._agent_runner = agent_runner
         self.nodes = {node.name: node for node in cluster.nodes}
         self.witness = Witness(
             tuple(self.nodes),
             settle_ns=cluster.settle_ms * MILLISECOND,
             silent_ns=cluster.silent_ms * MILLISECOND,
-            cuts=cluster.cut,
+            powers_off_losers=cluster.cut,
         )
-        self.cuts: dict[str, asyncio.Task[power.PowerResult]] = {}  # power cuts in flight, by target
+        self.power_cuts: dict[str, asyncio.Task[power.PowerResult]] = {}  # power cuts in flight, by target
         # other actions in flight, by (target, action)
-        self.pending: dict[tuple[str, str], asyncio.Task[power.PowerResult]] = {}
+        self.pending_actions: dict[tuple[str, str], asyncio.Task[power.PowerResult]] = {}
 
-    async def act(self, target: str, action: str) -> power.PowerResult:
-        return await self._switches.act(self.cluster.name, self.nodes[target], action)
+    async def run_action(self, target: str, action: str) -> power.PowerResult:
+        return await self._agent_runner.run_action(self.cluster.name, self.nodes[target], action)
 
-    async def problems(self) -> str:
+    async def device_problems(self) -> str:
         return "; ".join(
-            filter(None, [await self._switches.problems(self.cluster.name, node) for node in self.nodes.values()])
+            filter(
+                None,
+                [await self._agent_runner.device_problems(self.cluster.name, node) for node in self.nodes.values()],
+            )
         )
 
-    async def act_shared(self, target: str, action: str) -> power.PowerResult:
+    async def run_shared_action(self, target: str, action: str) -> power.PowerResult:
         """Run a fence device action. Concurrent requests share one run, because each run starts programs."""
-        task = self.pending.get((target, action))
+        task = self.pending_actions.get((target, action))
         if task is None:
-            task = self.pending[target, action] = asyncio.create_task(self.act(target, action))
-            task.add_done_callback(lambda _: self.pending.pop((target, action)))
+            task = self.pending_actions[target, action] = asyncio.create_task(self.run_action(target, action))
+            task.add_done_callback(lambda _: self.pending_actions.pop((target, action)))
         return await asyncio.shield(task)
 
 
-class WitnessInterface(Interface):
+class WitnessApi(JsonApi):
     """The witness's HTTP endpoints, built on the lock service's authentication and validation."""
 
     def __init__(
@@ -136,101 +139,107 @@ class WitnessInterface(Interface):
         configuration: WitnessConfig,
         service: LockService,
         metrics: Metrics,
-        record: AuditLog,
+        audit_log: AuditLog,
         log: Callable[[str, str], None],
-        switches: power.Switches,
+        agent_runner: power.AgentRunner,
     ) -> None:
         super().__init__(configuration.as_lock_service(), service, metrics)
-        self._record = record
+        self._audit_log = audit_log
         self._log = log
-        self._refusals = RateLimiter()
-        self._clusters = {cluster.name: _ClusterState(cluster, switches) for cluster in configuration.clusters}
-        self._names = {
+        self._refusal_rates = RateLimiter()
+        self._clusters = {cluster.name: _ClusterState(cluster, agent_runner) for cluster in configuration.clusters}
+        self._node_by_client = {
             client_name(cluster.name, node.name): node.name
             for cluster in configuration.clusters
             for node in cluster.nodes
         }
 
     def application(self) -> Starlette:
-        guarded = [
-            Route("/v1/clusters/{name}/state", self._require_token(self._state), methods=["POST"]),
-            Route("/v1/clusters/{name}/grant", self._require_token(self._grant), methods=["POST"]),
-            Route("/v1/clusters/{name}/power", self._require_token(self._power), methods=["POST"]),
-            Route("/v1/clusters/{name}", self._require_token(self._show), methods=["GET"]),
+        protected_routes = [
+            Route("/v1/clusters/{name}/state", self._require_token(self._on_state_report), methods=["POST"]),
+            Route("/v1/clusters/{name}/grant", self._require_token(self._on_grant_request), methods=["POST"]),
+            Route("/v1/clusters/{name}/power", self._require_token(self._on_power_request), methods=["POST"]),
+            Route("/v1/clusters/{name}", self._require_token(self._on_status_request), methods=["GET"]),
         ]
-        routes = listed_routes(WITNESS, Role.AUTHENTICATED, guarded) + listed_routes(
+        routes = allowed_routes(WITNESS, Role.AUTHENTICATED, protected_routes) + allowed_routes(
             WITNESS, Role.OTHER, self._public_routes()
         )
-        return Starlette(routes=routes, exception_handlers=HANDLERS)
+        return Starlette(routes=routes, exception_handlers=EXCEPTION_HANDLERS)
 
     async def close(self) -> None:
         """Kill the running agents. Their outcome is unknown."""
         tasks = [
-            task for served in self._clusters.values() for task in (*served.cuts.values(), *served.pending.values())
+            task
+            for cluster_state in self._clusters.values()
+            for task in (*cluster_state.power_cuts.values(), *cluster_state.pending_actions.values())
         ]
         for task in tasks:
             task.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)
 
-    async def _state(self, request: Request, client: TokenClient) -> Response:
-        served, node = self._resolve_client(request, client)
-        body = await self._decode_body(request, WrittenState)
+    async def _on_state_report(self, request: Request, client: TokenClient) -> Response:
+        cluster_state, node = self._resolve_client(request, client)
+        body = await self._decode_body(request, StateReport)
         state = NodeState(
             node=node,
             boot_id=body.boot_id,
-            members=self._members(served, node, body.members),
-            serves=body.serves,
+            members=self._validate_members(cluster_state, node, body.members),
+            resource_count=body.serves,
             faulty_links=body.faulty_links,
             leaving=body.leaving,
         )
-        served.witness.report(state, clock.now())
+        cluster_state.witness.record_report(state, clock.now())
         return json_response({"outcome": "written"})
 
-    async def _grant(self, request: Request, client: TokenClient) -> Response:
-        served, node = self._resolve_client(request, client)
-        ask = await self._decode_body(request, WitnessRequest)
-        operation = Operation(ask.operation)
-        self._check_ttl(operation, ask.ttl_ms)
+    async def _on_grant_request(self, request: Request, client: TokenClient) -> Response:
+        cluster_state, node = self._resolve_client(request, client)
+        body = await self._decode_body(request, GrantRequest)
+        operation = Operation(body.operation)
+        self._check_ttl(operation, body.ttl_ms)
         lock_request = locks.LockRequest(
-            lock=served.cluster.name,
+            lock=cluster_state.cluster.name,
             operation=operation,
             owner=node,
-            ttl_ms=ask.ttl_ms,
-            token=ask.token,
-            epoch=ask.epoch,
-            lineage=ask.lineage,
+            ttl_ms=body.ttl_ms,
+            token=body.token,
+            epoch=body.epoch,
+            lineage=body.lineage,
         )
-        partition = Side(holder=node, members=self._members(served, node, ask.members))
+        partition = Partition(holder=node, members=self._validate_members(cluster_state, node, body.members))
         if operation is Operation.ACQUIRE:
-            refusal = await self._contest(served, partition, lock_request)
+            refusal = await self._contest_grant(cluster_state, partition, lock_request)
             if refusal:
                 return self._lock_response(
                     lock_request, LockOutcome.HELD, locks.Lock(name=lock_request.lock), 0, refusal
                 )
-        former = self._service.table.lock(lock_request.lock)
+        previous_lock = self._service.table.lock(lock_request.lock)
         reply = await self._service.ask(lock_request)
         if reply.outcome is LockOutcome.GRANTED:
-            if former.token != reply.lock.token:
+            if previous_lock.token != reply.lock.token:
                 self._try_record_event(
-                    "granted", served, side=" ".join(partition.members), holder=node, token=reply.lock.token
+                    "granted", cluster_state, side=" ".join(partition.members), holder=node, token=reply.lock.token
                 )
-            for cut in served.witness.on_granted(partition, reply.lock.expires_at, clock.now()):
+            for cut in cluster_state.witness.on_granted(partition, reply.lock.expires_at, clock.now()):
                 self._start_cut(
-                    served, cut, served.nodes[cut.node].power[0].action if served.nodes[cut.node].power else "off"
+                    cluster_state,
+                    cut,
+                    cluster_state.nodes[cut.node].power[0].action if cluster_state.nodes[cut.node].power else "off",
                 )
         elif reply.outcome is LockOutcome.RELEASED:
-            served.witness.on_released(node)
+            cluster_state.witness.on_released(node)
         return self._lock_response(
-            lock_request, reply.outcome, reply.lock, reply.wait_ms, openapi.MESSAGES[reply.outcome]
+            lock_request, reply.outcome, reply.lock, reply.wait_ms, openapi.MESSAGE_BY_OUTCOME[reply.outcome]
         )
 
-    async def _contest(self, served: _ClusterState, partition: Side, lock_request: locks.LockRequest) -> str:
+    async def _contest_grant(
+        self, cluster_state: _ClusterState, partition: Partition, lock_request: locks.LockRequest
+    ) -> str:
         """Return why the partition may not take a free grant. Return "" if it may, or if the lock itself will decide."""
         lock = self._service.table.lock(lock_request.lock)
         if lock.is_leased(clock.now()) or locks.is_stale(lock, lock_request) or self._service.settling_ms():
             return ""
-        served.witness.enter_contest(partition, clock.now())
-        while (outcome := served.witness.outcome(partition.holder, clock.now())).wins is None:
+        cluster_state.witness.enter_contest(partition, clock.now())
+        while (outcome := cluster_state.witness.outcome(partition.holder, clock.now())).wins is None:
             await asyncio.sleep(POLL_SECONDS)
         return "" if outcome.wins else in_words(outcome.why)
 
@@ -238,7 +247,7 @@ class WitnessInterface(Interface):
         self, lock_request: locks.LockRequest, outcome: LockOutcome, lock: locks.Lock, wait_ms: int, message: str
     ) -> Response:
         self._metrics.requests.labels("witness", lock_request.operation.value, outcome.value).inc()
-        left_ms = max(0, (lock.expires_at - clock.now()) // MILLISECOND) if lock.lease_ms else 0
+        remaining_ms = max(0, (lock.expires_at - clock.now()) // MILLISECOND) if lock.lease_ms else 0
         body = openapi.Told(
             outcome=outcome.value,
             lock=lock_request.lock,
@@ -246,120 +255,128 @@ class WitnessInterface(Interface):
             token=lock.token,
             epoch=lock.epoch,
             lineage=lock.lineage,
-            expires_in_ms=left_ms,
+            expires_in_ms=remaining_ms,
             wait_ms=wait_ms,
             message=message,
         )
-        return json_response(body, 200 if lock_request.operation is Operation.LOOK else STATUS[outcome])
+        return json_response(body, 200 if lock_request.operation is Operation.LOOK else STATUS_BY_OUTCOME[outcome])
 
-    async def _show(self, request: Request, client: TokenClient) -> Response:
-        served, _ = self._resolve_client(request, client)
+    async def _on_status_request(self, request: Request, client: TokenClient) -> Response:
+        cluster_state, _ = self._resolve_client(request, client)
         now = clock.now()
-        lock = self._service.table.lock(served.cluster.name)
-        fresh = served.witness.fresh_states(now)
-        partition = served.witness.side
+        lock = self._service.table.lock(cluster_state.cluster.name)
+        fresh_states = cluster_state.witness.fresh_states(now)
+        partition = cluster_state.witness.granted_partition
         return json_response(
             {
-                "cluster": served.cluster.name,
+                "cluster": cluster_state.cluster.name,
                 "holder": lock.owner if lock.is_leased(now) else "",
                 "side": list(partition.members) if partition is not None and lock.is_leased(now) else [],
                 "settling_ms": self._service.settling_ms(),
                 "nodes": [
                     {
                         "node": name,
-                        "heard": name in fresh,
-                        "sees": list(fresh[name].members) if name in fresh else [],
-                        "serves": fresh[name].serves if name in fresh else 0,
-                        "cut": served.witness.is_cut(name, now),
+                        "heard": name in fresh_states,
+                        "sees": list(fresh_states[name].members) if name in fresh_states else [],
+                        "serves": fresh_states[name].resource_count if name in fresh_states else 0,
+                        "cut": cluster_state.witness.is_powered_off(name, now),
                     }
-                    for name in served.nodes
+                    for name in cluster_state.nodes
                 ],
             }
         )
 
-    async def _power(self, request: Request, client: TokenClient) -> Response:
-        served, node = self._resolve_client(request, client)
-        ask = await self._decode_body(request, PowerAsk)
-        if ask.action in ("list", "monitor"):
-            names = tuple(name for name, entry in served.nodes.items() if entry.power)
-            broken = await served.problems()
+    async def _on_power_request(self, request: Request, client: TokenClient) -> Response:
+        cluster_state, node = self._resolve_client(request, client)
+        body = await self._decode_body(request, PowerRequest)
+        if body.action in ("list", "monitor"):
+            names = tuple(name for name, entry in cluster_state.nodes.items() if entry.power)
+            problems = await cluster_state.device_problems()
             return json_response(
-                PowerTold(is_done=not broken, message=broken or "the switches can be used", nodes=names)
+                PowerResponse(is_done=not problems, message=problems or "the switches can be used", nodes=names)
             )
-        if ask.target not in served.nodes:
-            raise HttpRefusal(404, "no-such-node", f"there is no node {ask.target!r} in {served.cluster.name}")
-        if ask.action == "status":
-            result = await served.act_shared(ask.target, "status")
-            return json_response(PowerTold(is_done=result.is_done, message=result.what, state=result.state))
-        permission = served.witness.may_cut(node, ask.target, clock.now(), is_settled=self._service.settling_ms() == 0)
-        if not permission.may:
-            if self._refusals.allows(f"{client.name} {ask.target}", REFUSALS_PER_S, clock.now()):
-                self._try_record_event("refused", served, node=ask.target, by=node, why=in_words(permission.why))
+        if body.target not in cluster_state.nodes:
+            raise HttpRefusal(404, "no-such-node", f"there is no node {body.target!r} in {cluster_state.cluster.name}")
+        if body.action == "status":
+            result = await cluster_state.run_shared_action(body.target, "status")
+            return json_response(PowerResponse(is_done=result.is_done, message=result.message, state=result.state))
+        permission = cluster_state.witness.power_off_permission(
+            node, body.target, clock.now(), is_settled=self._service.settling_ms() == 0
+        )
+        if not permission.is_allowed:
+            if self._refusal_rates.allows(f"{client.name} {body.target}", REFUSALS_PER_S, clock.now()):
+                self._try_record_event(
+                    "refused", cluster_state, node=body.target, by=node, why=in_words(permission.why)
+                )
             raise HttpRefusal(409, "refused", in_words(permission.why))
-        if permission.done and ask.action != "on":
-            return json_response(PowerTold(is_done=True, message=in_words(permission.why)))
-        if ask.action == "on":
-            result = await served.act_shared(ask.target, "on")
-            return json_response(PowerTold(is_done=result.is_done, message=result.what))
-        task = served.cuts.get(ask.target)
+        if permission.is_already_off and body.action != "on":
+            return json_response(PowerResponse(is_done=True, message=in_words(permission.why)))
+        if body.action == "on":
+            result = await cluster_state.run_shared_action(body.target, "on")
+            return json_response(PowerResponse(is_done=result.is_done, message=result.message))
+        task = cluster_state.power_cuts.get(body.target)
         if task is None:
-            cut = PowerOff(node=ask.target, boot_id=served.witness.boot_of(ask.target), why=permission.why)
-            served.witness.begin_cut(ask.target)
-            task = self._start_cut(served, cut, ask.action)
+            cut = PowerOff(node=body.target, boot_id=cluster_state.witness.boot_of(body.target), why=permission.why)
+            cluster_state.witness.begin_power_off(body.target)
+            task = self._start_cut(cluster_state, cut, body.action)
         result = await asyncio.shield(task)
-        return json_response(PowerTold(is_done=result.is_done, message=result.what), 200 if result.is_done else 502)
+        return json_response(
+            PowerResponse(is_done=result.is_done, message=result.message), 200 if result.is_done else 502
+        )
 
-    def _start_cut(self, served: _ClusterState, cut: PowerOff, action: str) -> asyncio.Task[power.PowerResult]:
-        task = asyncio.get_running_loop().create_task(self._cut(served, cut, action))
-        served.cuts[cut.node] = task
+    def _start_cut(self, cluster_state: _ClusterState, cut: PowerOff, action: str) -> asyncio.Task[power.PowerResult]:
+        task = asyncio.get_running_loop().create_task(self._cut_power(cluster_state, cut, action))
+        cluster_state.power_cuts[cut.node] = task
         return task
 
-    async def _cut(self, served: _ClusterState, cut: PowerOff, action: str) -> power.PowerResult:
+    async def _cut_power(self, cluster_state: _ClusterState, cut: PowerOff, action: str) -> power.PowerResult:
         is_off = False
         try:
-            self._record_event("cutting", served, node=cut.node, boot=cut.boot_id, action=action, why=in_words(cut.why))
-            result = await served.act(cut.node, action)
+            self._record_event(
+                "cutting", cluster_state, node=cut.node, boot=cut.boot_id, action=action, why=in_words(cut.why)
+            )
+            result = await cluster_state.run_action(cut.node, action)
             is_off = result.is_done
             self._try_record_event(
-                "cut" if is_off else "cut-failed", served, node=cut.node, action=action, result=result.what
+                "cut" if is_off else "cut-failed", cluster_state, node=cut.node, action=action, result=result.message
             )
             return result
         except OSError as error:
             return power.PowerResult(
-                is_done=False, what=f"the record cannot be written: {error.strerror}; nothing was cut"
+                is_done=False, message=f"the record cannot be written: {error.strerror}; nothing was cut"
             )
         finally:
-            served.cuts.pop(cut.node, None)
-            served.witness.on_cut_finished(cut.node, cut.boot_id, is_off, clock.now())
+            cluster_state.power_cuts.pop(cut.node, None)
+            cluster_state.witness.on_power_off_finished(cut.node, cut.boot_id, is_off, clock.now())
 
     def _resolve_client(self, request: Request, client: TokenClient) -> tuple[_ClusterState, str]:
         """Return the cluster that a request names, and the client's node name. The token must belong to that cluster."""
         name = str(request.path_params["name"])
-        served = self._clusters.get(name)
-        node = self._names[client.name]
-        if served is None or client.name != client_name(name, node):
+        cluster_state = self._clusters.get(name)
+        node = self._node_by_client[client.name]
+        if cluster_state is None or client.name != client_name(name, node):
             raise HttpRefusal(403, "forbidden", "this token belongs to a node of another cluster")
-        return served, node
+        return cluster_state, node
 
-    def _members(self, served: _ClusterState, node: str, members: tuple[str, ...]) -> tuple[str, ...]:
+    def _validate_members(self, cluster_state: _ClusterState, node: str, members: tuple[str, ...]) -> tuple[str, ...]:
         """Return the sorted members of a partition, including `node`. Raises HttpRefusal for an unknown name."""
         for name in members:
-            if name not in served.nodes:
+            if name not in cluster_state.nodes:
                 raise HttpRefusal(
                     400,
                     "no-such-node",
-                    f"there is no node {name!r} in {served.cluster.name} here: add it to witness.toml",
+                    f"there is no node {name!r} in {cluster_state.cluster.name} here: add it to witness.toml",
                 )
         return tuple(sorted({node, *members}))
 
-    def _record_event(self, event: str, served: _ClusterState, **fields: str | int) -> None:
+    def _record_event(self, event: str, cluster_state: _ClusterState, **fields: str | int) -> None:
         """Write an event to the log and the audit log. Raises OSError if it could not be recorded."""
-        self._log("notice", f"{served.cluster.name}: {event} " + " ".join(f"{k}={v}" for k, v in fields.items()))
-        self._record.write(event, served.cluster.name, **fields)
+        self._log("notice", f"{cluster_state.cluster.name}: {event} " + " ".join(f"{k}={v}" for k, v in fields.items()))
+        self._audit_log.write(event, cluster_state.cluster.name, **fields)
 
-    def _try_record_event(self, event: str, served: _ClusterState, **fields: str | int) -> None:
+    def _try_record_event(self, event: str, cluster_state: _ClusterState, **fields: str | int) -> None:
         """Record an event that has already happened. A failure is only logged."""
         try:
-            self._record_event(event, served, **fields)
+            self._record_event(event, cluster_state, **fields)
         except OSError as error:
             self._log("error", f"the record cannot be written: {error.strerror}")

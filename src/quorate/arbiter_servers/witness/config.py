@@ -14,8 +14,15 @@ from typing import Annotated
 import msgspec
 
 from quorate.arbiter_servers.lock_service import config as lock_config
-from quorate.arbiter_servers.lock_service.config import HASH, NAME, Listen, Milliseconds, Rate, TokenClient
-from quorate.model.agents.programs import is_name
+from quorate.arbiter_servers.lock_service.config import (
+    NAME_PATTERN,
+    SHA256_PATTERN,
+    ListenConfig,
+    Milliseconds,
+    Rate,
+    TokenClient,
+)
+from quorate.model.agents.programs import is_valid_name
 from quorate.model.files import problems
 from quorate.model.files import toml as toml_file
 
@@ -26,7 +33,7 @@ CLUSTERS_MAX = 64
 NODES_MAX = 32
 
 
-class Power(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+class FenceDeviceConfig(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """A fence agent on the witness's machine."""
 
     agent: str
@@ -42,7 +49,7 @@ class ServedNode(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_field
 
     name: str
     token_sha256: str
-    power: tuple[Power, ...] = ()  # the devices that supply its power; all must confirm
+    power: tuple[FenceDeviceConfig, ...] = ()  # the devices that supply its power; all must confirm
 
 
 class ServedCluster(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
@@ -66,7 +73,7 @@ class WitnessConfig(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fi
     state_dir: str = STATE_DIR_DEFAULT
     ttl_max_ms: Milliseconds = 60_000
     rate_per_s: Rate = 50.0
-    listen: Listen = Listen(port=PORT_DEFAULT)
+    listen: ListenConfig = ListenConfig(port=PORT_DEFAULT)
 
     def as_lock_service(self) -> lock_config.ArbiterConfig:
         """Return the equivalent configuration for the code that is shared with the lock service."""
@@ -99,50 +106,58 @@ def _validate(configuration: WitnessConfig) -> Iterator[toml_file.Finding]:
     yield from lock_config.validate_listen(configuration.listen)
     if not 1 <= len(configuration.clusters) <= CLUSTERS_MAX:
         yield ("clusters",), f"{len(configuration.clusters)} clusters", f"list 1 to {CLUSTERS_MAX} under [[clusters]]"
-    names: set[str] = set()
-    hashes: set[str] = set()
+    seen_names: set[str] = set()
+    seen_hashes: set[str] = set()
     for number, cluster in enumerate(configuration.clusters):
         cluster_path: problems.Path = ("clusters", number)
-        if not NAME.fullmatch(cluster.name):
-            yield (*cluster_path, "name"), f"{cluster.name!r} is not a valid name", "use the name in the cluster's quorate.toml"
-        if cluster.name in names:
+        if not NAME_PATTERN.fullmatch(cluster.name):
+            yield (
+                (*cluster_path, "name"),
+                f"{cluster.name!r} is not a valid name",
+                "use the name in the cluster's quorate.toml",
+            )
+        if cluster.name in seen_names:
             yield (*cluster_path, "name"), f"{cluster.name} is there twice", "give each cluster its own name"
-        names.add(cluster.name)
-        yield from _validate_nodes(cluster, cluster_path, hashes)
+        seen_names.add(cluster.name)
+        yield from _validate_nodes(cluster, cluster_path, seen_hashes)
 
 
 def _validate_nodes(
-    cluster: ServedCluster, cluster_path: problems.Path, hashes: set[str]
+    cluster: ServedCluster, cluster_path: problems.Path, seen_hashes: set[str]
 ) -> Iterator[toml_file.Finding]:
     if not 2 <= len(cluster.nodes) <= NODES_MAX:
         yield (*cluster_path, "nodes"), f"{len(cluster.nodes)} nodes", f"list 2 to {NODES_MAX} under [[clusters.nodes]]"
-    seen: set[str] = set()
+    seen_names: set[str] = set()
     for number, node in enumerate(cluster.nodes):
         node_path: problems.Path = (*cluster_path, "nodes", number)
-        if not NAME.fullmatch(node.name):
-            yield (*node_path, "name"), f"{node.name!r} is not a valid name", "use the name in the cluster's quorate.toml"
-        if node.name in seen:
+        if not NAME_PATTERN.fullmatch(node.name):
+            yield (
+                (*node_path, "name"),
+                f"{node.name!r} is not a valid name",
+                "use the name in the cluster's quorate.toml",
+            )
+        if node.name in seen_names:
             yield (*node_path, "name"), f"{node.name} is there twice", "list each node once"
-        seen.add(node.name)
-        if not HASH.fullmatch(node.token_sha256):
+        seen_names.add(node.name)
+        if not SHA256_PATTERN.fullmatch(node.token_sha256):
             yield (
                 (*node_path, "token_sha256"),
                 "is not a SHA-256 in 64 hexadecimal digits",
                 "make one with `quorate-witness token`",
             )
-        elif node.token_sha256 in hashes:
+        elif node.token_sha256 in seen_hashes:
             yield (
                 (*node_path, "token_sha256"),
                 "another node has the same token",
                 "make one with `quorate-witness token`",
             )
-        hashes.add(node.token_sha256)
+        seen_hashes.add(node.token_sha256)
         for index, power in enumerate(node.power):
             yield from _validate_power(power, (*node_path, "power", index))
 
 
-def _validate_power(power: Power, key_path: problems.Path) -> Iterator[toml_file.Finding]:
-    if not is_name("stonith", power.agent):
+def _validate_power(power: FenceDeviceConfig, key_path: problems.Path) -> Iterator[toml_file.Finding]:
+    if not is_valid_name("stonith", power.agent):
         yield (*key_path, "agent"), f"{power.agent!r} is not a fence agent", "write its name, as fence_ipmilan"
     if power.action not in ("off", "reboot"):
         yield (*key_path, "action"), f"{power.action!r} does not cut the power", "use off or reboot"

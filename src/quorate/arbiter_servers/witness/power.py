@@ -25,10 +25,10 @@ from quorate.model.agents.programs import NoSuchAgent
 from quorate.model.files.saved_text import NotText, secret_in
 from quorate.model.untrusted import decode_json
 
-from .config import Power, ServedNode, WitnessConfig
+from .config import FenceDeviceConfig, ServedNode, WitnessConfig
 
 SECRET_BYTES_MAX = 4096
-SETTINGS = AgentSettings(run_directory=Path("/run"))
+DEFAULT_AGENT_SETTINGS = AgentSettings(run_directory=Path("/run"))
 ACTIONS = ("off", "on", "reboot", "status", "monitor")
 STATUS_OFF = 2  # the exit code of `status` if the machine is off
 
@@ -41,18 +41,18 @@ class PowerResult(msgspec.Struct, frozen=True, kw_only=True):
     """The result of an action on all fence devices of a node."""
 
     is_done: bool  # every device has confirmed
-    what: str
+    message: str = msgspec.field(name="what")
     state: str = ""  # for `status`: "on", "off" or "unknown"
 
 
-class Switches:
+class AgentRunner:
     """Runs the fence agents in this process. A confined witness uses a `ForkedAgentRunner` instead."""
 
-    async def act(self, cluster: str, node: ServedNode, action: str) -> PowerResult:
-        return await act(node, action)
+    async def run_action(self, cluster: str, node: ServedNode, action: str) -> PowerResult:
+        return await run_fence_action(node, action)
 
-    async def problems(self, cluster: str, node: ServedNode) -> str:
-        return "; ".join(problems(node).values())
+    async def device_problems(self, cluster: str, node: ServedNode) -> str:
+        return "; ".join(find_device_problems(node).values())
 
     async def run(self) -> str:
         """Wait as long as the fence devices can be used, and then return why they cannot."""
@@ -60,45 +60,47 @@ class Switches:
         return await never
 
 
-def parameters(power: Power) -> dict[str, str]:
+def resolve_parameters(power: FenceDeviceConfig) -> dict[str, str]:
     """Return the parameters of a fence device, with `@/path` values replaced by the file contents. Raises PowerError."""
-    return {name: _value(name, value) for name, value in power.parameters.items()}
+    return {name: _resolve_value(name, value) for name, value in power.parameters.items()}
 
 
-async def act(node: ServedNode, action: str, settings: AgentSettings | None = None) -> PowerResult:
+async def run_fence_action(node: ServedNode, action: str, settings: AgentSettings | None = None) -> PowerResult:
     """Run an action on all fence devices of a node."""
     if not node.power:
-        return PowerResult(is_done=False, what=f"no fence device is configured for {node.name}")
+        return PowerResult(is_done=False, message=f"no fence device is configured for {node.name}")
     if action == "reboot" and len(node.power) > 1:
-        off = await act(node, "off", settings)
-        if off.is_done:  # powering on again is best effort
-            await act(node, "on", settings)
-        return off
+        off_result = await run_fence_action(node, "off", settings)
+        if off_result.is_done:  # powering on again is best effort
+            await run_fence_action(node, "on", settings)
+        return off_result
     codes = []
     for power in node.power:
         try:
-            exit_status = await _run(power, action, settings or SETTINGS)
+            exit_status = await _run(power, action, settings or DEFAULT_AGENT_SETTINGS)
         except PowerError as error:
-            return PowerResult(is_done=False, what=str(error), state="unknown")
+            return PowerResult(is_done=False, message=str(error), state="unknown")
         if exit_status.timed_out or exit_status.survives:
             return PowerResult(
-                is_done=False, what=f"{power.agent} did not end within {power.timeout_ms} ms", state="unknown"
+                is_done=False, message=f"{power.agent} did not end within {power.timeout_ms} ms", state="unknown"
             )
         codes.append(exit_status.code)
         if exit_status.code != 0 and not (action == "status" and exit_status.code == STATUS_OFF):
-            return PowerResult(is_done=False, what=f"{power.agent} {action}: exit {exit_status.code}", state="unknown")
+            return PowerResult(
+                is_done=False, message=f"{power.agent} {action}: exit {exit_status.code}", state="unknown"
+            )
     state = "off" if set(codes) == {STATUS_OFF} else "on"
     agents = ", ".join(power.agent for power in node.power)
-    return PowerResult(is_done=True, what=f"{agents} confirmed: {action}", state=state if action == "status" else "")
+    return PowerResult(is_done=True, message=f"{agents} confirmed: {action}", state=state if action == "status" else "")
 
 
-async def _run(power: Power, action: str, settings: AgentSettings) -> Exit:
+async def _run(power: FenceDeviceConfig, action: str, settings: AgentSettings) -> Exit:
     loop = asyncio.get_running_loop()
     exited: asyncio.Future[Exit] = loop.create_future()
     environment = {name: os.environ[name] for name in ("PATH", "LANG") if name in os.environ}
     try:
-        plan = plans.fence_plan(settings, environment, power.agent, action, parameters(power))
-        running = RunningProcess(
+        plan = plans.fence_plan(settings, environment, power.agent, action, resolve_parameters(power))
+        process = RunningProcess(
             loop,
             plan.argv,
             plan.environment,
@@ -114,11 +116,11 @@ async def _run(power: Power, action: str, settings: AgentSettings) -> Exit:
     try:
         return await exited
     except asyncio.CancelledError:
-        running.kill()
+        process.kill()
         raise
 
 
-def _value(name: str, value: str) -> str:
+def _resolve_value(name: str, value: str) -> str:
     if not value.startswith("@/"):
         return value
     try:
@@ -132,13 +134,13 @@ def _value(name: str, value: str) -> str:
     return text
 
 
-def problems(node: ServedNode, settings: AgentSettings | None = None) -> Mapping[str, str]:
+def find_device_problems(node: ServedNode, settings: AgentSettings | None = None) -> Mapping[str, str]:
     """Return the problems of a node's fence devices by agent, so that they are found before a device is needed."""
     errors = {}
     for power in node.power:
         try:
-            plans.find(settings or SETTINGS, "stonith", None, power.agent)
-            parameters(power)
+            plans.find(settings or DEFAULT_AGENT_SETTINGS, "stonith", None, power.agent)
+            resolve_parameters(power)
         except NoSuchAgent as error:
             errors[power.agent] = f"{error}; install its package (fence-agents)"
         except PowerError as error:
@@ -151,23 +153,23 @@ def problems(node: ServedNode, settings: AgentSettings | None = None) -> Mapping
 # cannot run an arbitrary program. The two processes exit together.
 
 
-_PROBLEMS = "problems"
-_ENDED = "the process that runs the fence agents has ended"
+_PROBLEMS_ACTION = "problems"
+_HELPER_EXITED = "the process that runs the fence agents has ended"
 
 
 class _Request(msgspec.Struct, frozen=True):
-    number: int
+    request_id: int = msgspec.field(name="number")
     cluster: str
     node: str
     action: str
 
 
 class _Response(msgspec.Struct, frozen=True):
-    number: int
-    done: PowerResult
+    request_id: int = msgspec.field(name="number")
+    result: PowerResult = msgspec.field(name="done")
 
 
-class Switchboard(Switches):
+class ForkedAgentRunner(AgentRunner):
     """The witness's connection to the helper process that runs the fence agents.
 
     Create it before any event loop, thread or socket exists, because it forks. Raises OSError.
@@ -177,10 +179,10 @@ class Switchboard(Switches):
         self._socket, child_socket = socket.socketpair()
         self._writer: asyncio.StreamWriter | None = None
         self._is_open = asyncio.Event()
-        self._waiting: dict[int, asyncio.Future[PowerResult]] = {}
-        self._number = 0
-        self.process = os.fork()
-        if self.process == 0:
+        self._pending: dict[int, asyncio.Future[PowerResult]] = {}
+        self._last_request_id = 0
+        self.pid = os.fork()
+        if self.pid == 0:
             try:
                 self._socket.close()
                 realtime.name_process("quorate-power")
@@ -192,20 +194,20 @@ class Switchboard(Switches):
                 os._exit(0)
         child_socket.close()
 
-    async def act(self, cluster: str, node: ServedNode, action: str) -> PowerResult:
+    async def run_action(self, cluster: str, node: ServedNode, action: str) -> PowerResult:
         await self._is_open.wait()
         if self._writer is None:
-            return PowerResult(is_done=False, what=_ENDED, state="unknown")
-        number = self._number = self._number + 1
-        self._waiting[number] = asyncio.get_running_loop().create_future()
-        self._writer.write(msgspec.json.encode(_Request(number, cluster, node.name, action)) + b"\n")
+            return PowerResult(is_done=False, message=_HELPER_EXITED, state="unknown")
+        request_id = self._last_request_id = self._last_request_id + 1
+        self._pending[request_id] = asyncio.get_running_loop().create_future()
+        self._writer.write(msgspec.json.encode(_Request(request_id, cluster, node.name, action)) + b"\n")
         try:
-            return await self._waiting[number]
+            return await self._pending[request_id]
         finally:
-            del self._waiting[number]
+            del self._pending[request_id]
 
-    async def problems(self, cluster: str, node: ServedNode) -> str:
-        return (await self.act(cluster, node, _PROBLEMS)).what
+    async def device_problems(self, cluster: str, node: ServedNode) -> str:
+        return (await self.run_action(cluster, node, _PROBLEMS_ACTION)).message
 
     async def run(self) -> str:
         reader, writer = await asyncio.open_unix_connection(sock=self._socket)
@@ -214,15 +216,15 @@ class Switchboard(Switches):
         try:
             while (line := await _read_line(reader)) is not None:
                 response = decode_json(line, _Response)
-                if (waiting := self._waiting.get(response.number)) is not None and not waiting.done():
-                    waiting.set_result(response.done)
+                if (future := self._pending.get(response.request_id)) is not None and not future.done():
+                    future.set_result(response.result)
         finally:
             self._writer = None
             writer.close()
-            for waiting in self._waiting.values():
-                if not waiting.done():
-                    waiting.set_result(PowerResult(is_done=False, what=_ENDED, state="unknown"))
-        return _ENDED
+            for future in self._pending.values():
+                if not future.done():
+                    future.set_result(PowerResult(is_done=False, message=_HELPER_EXITED, state="unknown"))
+        return _HELPER_EXITED
 
 
 async def _read_line(reader: asyncio.StreamReader) -> bytes | None:
@@ -240,26 +242,26 @@ async def _serve(connection: socket.socket, configuration: WitnessConfig) -> Non
         asyncio.get_running_loop().add_signal_handler(signal_number, lambda: None)
     nodes = {(cluster.name, node.name): node for cluster in configuration.clusters for node in cluster.nodes}
     reader, writer = await asyncio.open_unix_connection(sock=connection)
-    switches, tasks = Switches(), set[asyncio.Task[None]]()
+    agent_runner, tasks = AgentRunner(), set[asyncio.Task[None]]()
 
-    async def answer(request: _Request) -> None:
+    async def on_request(request: _Request) -> None:
         node = nodes.get((request.cluster, request.node))
         try:
-            if node is None or request.action not in (*ACTIONS, _PROBLEMS):
+            if node is None or request.action not in (*ACTIONS, _PROBLEMS_ACTION):
                 result = PowerResult(
                     is_done=False,
-                    what=f"there is no action {request.action!r} for a node {request.node!r}",
+                    message=f"there is no action {request.action!r} for a node {request.node!r}",
                     state="unknown",
                 )
-            elif request.action == _PROBLEMS:
-                result = PowerResult(is_done=True, what=await switches.problems(request.cluster, node))
+            elif request.action == _PROBLEMS_ACTION:
+                result = PowerResult(is_done=True, message=await agent_runner.device_problems(request.cluster, node))
             else:
-                result = await switches.act(request.cluster, node, request.action)
+                result = await agent_runner.run_action(request.cluster, node, request.action)
         except Exception as error:  # a bug here must not leave a fencing request without a reply
-            result = PowerResult(is_done=False, what=f"{type(error).__name__}: {error}", state="unknown")
-        writer.write(msgspec.json.encode(_Response(request.number, result)) + b"\n")
+            result = PowerResult(is_done=False, message=f"{type(error).__name__}: {error}", state="unknown")
+        writer.write(msgspec.json.encode(_Response(request.request_id, result)) + b"\n")
 
     while (line := await _read_line(reader)) is not None:
-        task = asyncio.create_task(answer(decode_json(line, _Request)))
+        task = asyncio.create_task(on_request(decode_json(line, _Request)))
         tasks.add(task)
         task.add_done_callback(tasks.discard)

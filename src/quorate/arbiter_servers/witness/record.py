@@ -12,7 +12,7 @@ from pathlib import Path
 
 from quorate.host import clock
 
-FILE = "witness.record"
+FILE_NAME = "witness.record"
 BYTES_MAX = 4 * 1024 * 1024
 _LINES_SHOWN_MAX = 200
 
@@ -22,7 +22,7 @@ class AuditLog:
 
     def __init__(self, directory: Path) -> None:
         """Open the audit log. Raises OSError."""
-        self._path = directory / FILE
+        self._path = directory / FILE_NAME
         self._descriptor = os.open(self._path, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, 0o600)
 
     def write(self, event: str, cluster: str, **fields: str | int) -> None:
@@ -41,7 +41,7 @@ class AuditLog:
 
 def last_lines(directory: Path) -> list[str]:
     """Return the newest lines, oldest first. Raises OSError."""
-    with open(directory / FILE, "rb") as file:
+    with open(directory / FILE_NAME, "rb") as file:
         file.seek(0, os.SEEK_END)
         file.seek(max(0, file.tell() - 256 * 1024))
         return file.read().decode("utf-8", "replace").splitlines()[-_LINES_SHOWN_MAX:]

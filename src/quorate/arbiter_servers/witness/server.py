@@ -19,16 +19,16 @@ from quorate.arbiter_servers.lock_service.store import StoreError, run_directory
 from quorate.host import confinement
 from quorate.host.web.server import SHUTDOWN_SECONDS, bind
 
-from .api import WitnessInterface
+from .api import WitnessApi
 from .config import WitnessConfig
-from .power import Switchboard, Switches
+from .power import AgentRunner, ForkedAgentRunner
 from .record import AuditLog
 
 
 async def serve(
     configuration: WitnessConfig,
     on_started: Callable[[str, int], None] | None = None,
-    switchboard: Switchboard | None = None,
+    forked_runner: ForkedAgentRunner | None = None,
 ) -> int:
     """Serve until SIGTERM or SIGINT (exit status 0), or until a failure (1).
 
@@ -37,30 +37,30 @@ async def serve(
     and `tls.TlsError` if it cannot start.
     """
     context = server_context(configuration.listen)
-    locks = configuration.as_lock_service()
-    listening = bind(configuration.listen.address, configuration.listen.port, locks.connections_max)
+    lock_service_config = configuration.as_lock_service()
+    listener = bind(configuration.listen.address, configuration.listen.port, lock_service_config.connections_max)
     metrics = Metrics()
     try:
         store = SqliteStore(Path(configuration.state_dir), run_directory=run_directory())
-        if switchboard is not None or not confinement.is_wanted():
-            confine("witness", locks)
+        if forked_runner is not None or not confinement.is_wanted():
+            confine("witness", lock_service_config)
         try:
-            service = LockService(store, locks, metrics)
-            record = AuditLog(Path(configuration.state_dir))
+            service = LockService(store, lock_service_config, metrics)
+            audit_log = AuditLog(Path(configuration.state_dir))
         except (StoreError, OSError):
             store.close()
             raise
-        switches = switchboard or Switches()
-        power_task = asyncio.create_task(switches.run())
-        interface = WitnessInterface(configuration, service, metrics, record, log_line, switches)
-        server = http_server(interface.application(), locks, context)
+        agent_runner = forked_runner or AgentRunner()
+        power_task = asyncio.create_task(agent_runner.run())
+        interface = WitnessApi(configuration, service, metrics, audit_log, log_line, agent_runner)
+        server = http_server(interface.application(), lock_service_config, context)
         stop_requested = asyncio.Event()
         for signal_number in (signal.SIGTERM, signal.SIGINT):
             asyncio.get_running_loop().add_signal_handler(signal_number, stop_requested.set)
         request_task = asyncio.create_task(service.run())
         maintenance_task = asyncio.create_task(service.maintain_store(lambda text: log_line("warning", text)))
-        server_task = asyncio.create_task(server.serve([listening]))
-        address, port = listening.getsockname()[:2]
+        server_task = asyncio.create_task(server.serve([listener]))
+        address, port = listener.getsockname()[:2]
         log_line("info", f"listening on {'https' if context else 'http'}://{address}:{port}")
         if service.settling_ms():
             log_line(
@@ -82,7 +82,7 @@ async def serve(
             with contextlib.suppress(asyncio.CancelledError):
                 await task
         await service.close()
-        record.close()
+        audit_log.close()
         if service.failed.done():
             log_line("critical", str(service.failed.result()))
             return 1
@@ -90,4 +90,4 @@ async def serve(
             log_line("critical", power_task.result())
         return 0 if stop_task in done else 1
     finally:
-        listening.close()
+        listener.close()

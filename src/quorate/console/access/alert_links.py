@@ -29,24 +29,24 @@ from .entry import SessionGate
 _CLOCK_SKEW_SECONDS = 300  # by another node's clock, an incident may begin this long after its alert
 
 
-def routes(entry: SessionGate, cluster: Cluster, manager: Path) -> list[BaseRoute]:
+def routes(gate: SessionGate, cluster: Cluster, manager_socket: Path) -> list[BaseRoute]:
     """Return the routes `/duty` and `/answer`."""
 
-    async def duty(request: Request) -> Response:
+    async def on_duty_link(request: Request) -> Response:
         link = request.query_params.get("t", "")
-        alert = await entry.duty(link)
+        alert = await gate.alert_subject(link)
         incident = _incident_of(alert, await cluster.incidents())
         if incident is None:
             raise Refused(404, "nosuch", say("entry.no-incident"), rc=105)
         address = f"/incidents/{quote(incident.id, safe='')}"
         # Not an HTTP redirect: a browser that follows a link from an email would not send the new cookie with it.
         refresh = element("meta", http_equiv="refresh", content=f"0; url={address}")
-        headers = {"Set-Cookie": await entry.begin_duty(link, incident.id)}
+        headers = {"Set-Cookie": await gate.start_alert_session(link, incident.id)}
         return page(
             request, incident.text.text, refresh, element("p", element("a", address, href=address)), headers=headers
         )
 
-    async def answer(request: Request) -> Response:
+    async def on_answer(request: Request) -> Response:
         http_request = answering.HttpRequest(
             method=request.method,
             path=request.url.path,
@@ -55,16 +55,20 @@ def routes(entry: SessionGate, cluster: Cluster, manager: Path) -> list[BaseRout
             body=await request.body(),
         )
         try:
-            response = await answering.respond(manager, http_request, "console")
-        except answering.ManagerUnavailable as silence:
-            raise Refused(silence.status, "no-manager", silence.said, remedy="quorate answer") from None
+            response = await answering.respond(manager_socket, http_request, "console")
+        except answering.ManagerUnavailable as error:
+            raise Refused(error.status, "no-manager", error.said, remedy="quorate answer") from None
         except answering.Refused as refusal:
             raise Refused(refusal.status, "malformed", refusal.said) from None
         if http_request.wants_json:
             return JSONResponse(response.as_json(localize(request, response.said)), response.status)
         return _answer_page(request, response)
 
-    return [Route(DUTY_PATH, duty), Route(ANSWER_PATH, answer), Route(ANSWER_PATH, answer, methods=["POST"])]
+    return [
+        Route(DUTY_PATH, on_duty_link),
+        Route(ANSWER_PATH, on_answer),
+        Route(ANSWER_PATH, on_answer, methods=["POST"]),
+    ]
 
 
 def _incident_of(duty: Duty, incidents: tuple[Incident, ...]) -> Incident | None:
@@ -72,15 +76,15 @@ def _incident_of(duty: Duty, incidents: tuple[Incident, ...]) -> Incident | None
 
     An alert about a node refers to the node's loss, if there was one, and not to a service that also failed there.
     """
-    matching = [
+    candidates = [
         incident for incident in incidents if duty.node in incident.nodes and _was_in_progress(incident, duty.at)
     ]
-    node_incidents = [incident for incident in matching if incident.id.startswith(duty.node)]
+    node_incidents = [incident for incident in candidates if incident.id.startswith(duty.node)]
     if duty.resource:
-        matching = [
-            incident for incident in matching if duty.resource in incident.resources or incident in node_incidents
+        candidates = [
+            incident for incident in candidates if duty.resource in incident.resources or incident in node_incidents
         ]
-    return next(iter(matching if duty.resource else node_incidents or matching), None)
+    return next(iter(candidates if duty.resource else node_incidents or candidates), None)
 
 
 def _was_in_progress(incident: Incident, at: int) -> bool:
@@ -94,6 +98,8 @@ def _answer_page(request: Request, response: answering.Response) -> Response:
     if not response.button:
         return page(request, text, status=response.status)
     form_fields = {"t": response.token, "s": request.query_params.get("s", "")}
-    hidden = (element("input", type="hidden", name=name, value=value) for name, value in form_fields.items() if value)
-    form = element("form", *hidden, button(response.button), method="post", action=ANSWER_PATH)
+    hidden_inputs = (
+        element("input", type="hidden", name=name, value=value) for name, value in form_fields.items() if value
+    )
+    form = element("form", *hidden_inputs, button(response.button), method="post", action=ANSWER_PATH)
     return page(request, text, form, status=response.status)

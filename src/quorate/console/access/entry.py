@@ -22,7 +22,7 @@ from quorate.host.web.access import bearer
 from quorate.model.access.rules import Role
 from quorate.model.access.table import CONSOLE
 from quorate.model.messages import protocol, visits
-from quorate.model.messages.visits import SESSION, SESSION_SECONDS, TOKEN, Entered, Judged
+from quorate.model.messages.visits import SESSION, SESSION_SECONDS, TOKEN, AuthenticatedUser, NewSession
 from quorate.model.sentences import Said, say
 from quorate.model.state.console import Duty
 from quorate.model.words import in_words
@@ -37,10 +37,10 @@ from ..web.page import button, localize, page
 # The paths that need no authentication.
 PUBLIC_PATHS = tuple(path.partition("{")[0] for path in CONSOLE.requests if CONSOLE.allows(Role.OTHER, path))
 PROGRAM_PATHS = ("/api/", "/metrics")  # the paths that programs request
-REMEDY = "quorate console open"
+SIGN_IN_COMMAND = "quorate console open"
 ANSWER_SECONDS = 15.0
-_ON_DUTY = "-duty"  # the name suffix of the cookie for a session from an alert link
-_STATUSES = {
+_ALERT_COOKIE_SUFFIX = "-duty"  # the name suffix of the cookie for a session from an alert link
+_STATUS_BY_CODE = {
     "forged-link": 403,
     "used-link": 410,
     "old-link": 410,
@@ -50,7 +50,7 @@ _STATUSES = {
     "no-keys": 503,
 }
 _REMEDIES = {"unknown-token": "quorate token list"} | dict.fromkeys(
-    ("not-signed-in", "session-ended", "used-link", "old-link", "forged-link"), REMEDY
+    ("not-signed-in", "session-ended", "used-link", "old-link", "forged-link"), SIGN_IN_COMMAND
 )
 
 T = TypeVar("T")
@@ -68,7 +68,7 @@ class SessionGate:
         self, ask: Callable[[visits.Request], Awaitable[protocol.Answer]], node: str, *, is_plain: bool
     ) -> None:
         self.ask = ask
-        self.cookie = f"quorate-{node}" if is_plain else f"__Host-quorate-{node}"
+        self.cookie_name = f"quorate-{node}" if is_plain else f"__Host-quorate-{node}"
         self.is_plain = is_plain
 
     async def visit(self, request: Request) -> Authentication | None:
@@ -83,11 +83,11 @@ class SessionGate:
             text = "This request has no token. Send one as `Authorization: Bearer TOKEN`."
             raise Refused(401, "not-signed-in", text, remedy="quorate token create NAME --user USER", rc=4)
         if not cookies:
-            raise Refused(401, "not-signed-in", say("entry.no-session"), remedy=REMEDY, rc=4)
+            raise Refused(401, "not-signed-in", say("entry.no-session"), remedy=SIGN_IN_COMMAND, rc=4)
         return await self._authenticate(await self._first_valid(cookies))
 
     async def _authenticate(self, proof: str) -> Authentication:
-        identity = await self._call(visits.Judge(proof=proof), Judged)
+        identity = await self._call(visits.Judge(proof=proof), AuthenticatedUser)
         principal = Principal(
             user=identity.user,
             scope=identity.scope,
@@ -109,11 +109,11 @@ class SessionGate:
         parameters = dict(request.query_params)
         if request.headers.get("content-type", "").startswith(FORM_TYPE):
             parameters |= parse_form(FORM_TYPE, body)
-        code, link, mark = (parameters.get(name, "") for name in ("code", "t", "s"))
+        code, link, signature = (parameters.get(name, "") for name in ("code", "t", "s"))
         if not (proofs := tuple(self._cookies(request))) and not code and not link:
             return ""
         try:
-            return await self._call(visits.Guest(proofs=proofs, code=code, link=link, mark=mark), str)
+            return await self._call(visits.Guest(proofs=proofs, code=code, link=link, mark=signature), str)
         except Refused:
             return ""
 
@@ -122,14 +122,14 @@ class SessionGate:
         service signs nobody out.
         """
         try:
-            await self._call(visits.Judge(proof=proof), Judged)
+            await self._call(visits.Judge(proof=proof), AuthenticatedUser)
         except Refused as refusal:
             return refusal.status == 503
         return True
 
     def _cookies(self, request: Request) -> list[str]:
         """Return the request's cookies as proofs: the user's own session, and the session from an alert link."""
-        values = (request.cookies.get(self.cookie + kind, "") for kind in ("", _ON_DUTY))
+        values = (request.cookies.get(self.cookie_name + suffix, "") for suffix in ("", _ALERT_COOKIE_SUFFIX))
         return [f"{SESSION} {value}" for value in values if value]
 
     async def _first_valid(self, proofs: list[str]) -> str:
@@ -143,45 +143,47 @@ class SessionGate:
         """Check the code of a link without using it up. Raises Refused if the link is invalid."""
         await self._call(visits.CheckLink(code=code))
 
-    async def enter(self, code: str) -> str:
+    async def redeem_link(self, code: str) -> str:
         """Redeem the code of a link, and return the Set-Cookie header for the new session. Raises Refused."""
-        return self._format_cookie(await self._call(visits.Enter(code=code), Entered))
+        return self._format_cookie(await self._call(visits.Enter(code=code), NewSession))
 
-    async def duty(self, link: str) -> Duty:
+    async def alert_subject(self, link: str) -> Duty:
         """Return what the alert with this link was about. Raises Refused."""
         return await self._call(visits.OnDuty(link=link), Duty)
 
-    async def begin_duty(self, link: str, incident: str) -> str:
+    async def start_alert_session(self, link: str, incident: str) -> str:
         """Start a session as `redeem_link` does, but limited to one incident. It coexists with any session that the
         browser already has.
         """
-        return self._format_cookie(await self._call(visits.OnDuty(link=link, incident=incident), Entered), _ON_DUTY)
+        return self._format_cookie(
+            await self._call(visits.OnDuty(link=link, incident=incident), NewSession), _ALERT_COOKIE_SUFFIX
+        )
 
-    async def leave(self, request: Request) -> str:
+    async def end_session(self, request: Request) -> str:
         """End the session, including for any copy of the cookie. Return the Set-Cookie header that deletes the cookie."""
         proof = await self._first_valid(self._cookies(request))
         await self._call(visits.Leave(proof=proof))
-        is_own = proof == f"{SESSION} {request.cookies.get(self.cookie, '')}"
-        return self._format_cookie(Entered(cookie="", seconds=0), "" if is_own else _ON_DUTY)
+        is_main_session = proof == f"{SESSION} {request.cookies.get(self.cookie_name, '')}"
+        return self._format_cookie(NewSession(cookie="", seconds=0), "" if is_main_session else _ALERT_COOKIE_SUFFIX)
 
-    def _format_cookie(self, entered: Entered, kind: str = "") -> str:
+    def _format_cookie(self, session: NewSession, suffix: str = "") -> str:
         secure = "" if self.is_plain else "; Secure"
-        return f"{self.cookie}{kind}={entered.cookie}; Path=/; Max-Age={entered.seconds}; HttpOnly; SameSite=Strict{secure}"
+        return f"{self.cookie_name}{suffix}={session.cookie}; Path=/; Max-Age={session.seconds}; HttpOnly; SameSite=Strict{secure}"
 
-    async def _call(self, request: visits.Request, kind: type[T] = type(None)) -> T:  # type: ignore[assignment]
+    async def _call(self, request: visits.Request, reply_type: type[T] = type(None)) -> T:  # type: ignore[assignment]
         """Send a request to the peer RPC service, and return its reply as a `reply_type`. Raises Refused."""
         try:
             answer = await self.ask(request)
-        except ManagerUnavailable as silence:
-            raise manager_unavailable_error(silence) from None
+        except ManagerUnavailable as error:
+            raise manager_unavailable_error(error) from None
         assert isinstance(answer, protocol.Reply)
         if answer.rc == 0:
-            return msgspec.convert(answer.data, kind)
+            return msgspec.convert(answer.data, reply_type)
         code = answer.data["code"] if isinstance(answer.data, dict) else ""
         if not code:
             raise manager_unavailable_error(ManagerUnavailable(answer.message))
         raise Refused(
-            _STATUSES.get(code, 401), code, _refusal_message(answer), remedy=_REMEDIES.get(code, ""), rc=answer.rc
+            _STATUS_BY_CODE.get(code, 401), code, _refusal_message(answer), remedy=_REMEDIES.get(code, ""), rc=answer.rc
         )
 
 
@@ -203,47 +205,53 @@ def form_token(proof: str) -> str:
     return hashlib.sha256(f"form {proof}".encode()).hexdigest()
 
 
-def asking(connection: ManagerConnection) -> Callable[[visits.Request], Awaitable[protocol.Answer]]:
+def make_sender(connection: ManagerConnection) -> Callable[[visits.Request], Awaitable[protocol.Answer]]:
     """Return the `ask` function that sends a request over this connection, with a timeout."""
     return lambda request: connection.ask(request, ANSWER_SECONDS)
 
 
-def routes(entry: SessionGate, authority: Path) -> list[BaseRoute]:
+def routes(gate: SessionGate, ca_file: Path) -> list[BaseRoute]:
     """Return the routes to sign in, to sign out and to fetch the CA certificate. `ca_file` may not exist."""
 
     async def show_enter_page(request: Request) -> Response:
         """Show a page with a button. Chat programs open links for previews, so only the button redeems the code."""
         code = request.query_params.get("code", "")
-        await entry.check_link(code)
+        await gate.check_link(code)
         hours = SESSION_SECONDS // 3600
         text = localize(request, say("entry.opens", hours=hours))
-        title, hidden = localize(request, say("entry.open")), element("input", type="hidden", name="code", value=code)
+        title, hidden_input = (
+            localize(request, say("entry.open")),
+            element("input", type="hidden", name="code", value=code),
+        )
         return page(
-            request, title, element("p", text), element("form", hidden, button(title), method="post", action="/enter")
+            request,
+            title,
+            element("p", text),
+            element("form", hidden_input, button(title), method="post", action="/enter"),
         )
 
-    async def enter(request: Request) -> Response:
+    async def on_enter(request: Request) -> Response:
         code = (await read_form(request)).get("code", "")
-        return RedirectResponse("/", 303, {"Set-Cookie": await entry.enter(code)})
+        return RedirectResponse("/", 303, {"Set-Cookie": await gate.redeem_link(code)})
 
-    async def leave(request: Request) -> Response:
-        header = {"Set-Cookie": await entry.leave(request)}
+    async def on_leave(request: Request) -> Response:
+        header = {"Set-Cookie": await gate.end_session(request)}
         text = localize(request, say("entry.open-again"))
         return page(
             request,
             localize(request, say("entry.left")),
-            element("p", text, " ", element("code", REMEDY)),
+            element("p", text, " ", element("code", SIGN_IN_COMMAND)),
             headers=header,
         )
 
-    async def certificate(request: Request) -> Response:
-        if not authority.exists():
+    async def on_get_certificate(request: Request) -> Response:
+        if not ca_file.exists():
             raise Refused(404, "no-authority", "This console has a certificate of its administrator's, or none.")
-        return PlainTextResponse(authority.read_text(), media_type="application/x-x509-ca-cert")
+        return PlainTextResponse(ca_file.read_text(), media_type="application/x-x509-ca-cert")
 
     return [
         Route("/enter", show_enter_page),
-        Route("/enter", enter, methods=["POST"]),
-        Route("/leave", leave, methods=["POST"]),
-        Route("/authority.pem", certificate),
+        Route("/enter", on_enter, methods=["POST"]),
+        Route("/leave", on_leave, methods=["POST"]),
+        Route("/authority.pem", on_get_certificate),
     ]

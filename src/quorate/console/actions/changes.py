@@ -25,7 +25,7 @@ from quorate.model.reports import ExitCode
 from quorate.model.sentences import say
 from quorate.model.untrusted import decode_json
 from quorate.tools.failure import CommandFailed
-from quorate.tools.masks import HIDDEN, Masks
+from quorate.tools.masks import HIDDEN, SecretMasker
 from quorate.tools.shell.obscured import refuse_masked_urls
 from quorate.tools.shell.obscured import restore_secrets as reveal_pairs
 
@@ -39,9 +39,9 @@ from .trial import change_of, difference_between
 # the configuration, so no other user may read it.
 
 
-FORMAT = 1  # The version of the file format, as listed in docs/upgrade.md.
+FORMAT_VERSION = 1  # The version of the file format, as listed in docs/upgrade.md.
 FILE_BYTES_MAX = 64 * 1024 * 1024  # The file is compacted when it grows beyond this size.
-_TITLE = "quorate-staged"
+_FILE_HEADER = "quorate-staged"
 
 
 class StagedChange(msgspec.Struct, frozen=True, kw_only=True):
@@ -53,7 +53,7 @@ class StagedChange(msgspec.Struct, frozen=True, kw_only=True):
     patch: bytes
     lines: tuple[str, ...]  # The difference in readable form.
     epoch: tuple[int, int]  # (admin_epoch, epoch) of the configuration that the patch applies to.
-    shown: Effects | None = None  # Its effects at the time it was staged.
+    staged_effects: Effects | None = msgspec.field(default=None, name="shown")  # Its effects at the time it was staged.
 
 
 class _Line(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -70,24 +70,24 @@ class StagedStore:
     """
 
     def __init__(self, path: Path | None = None, report_error: Callable[[str], None] = lambda text: None) -> None:
-        self.loaded: dict[str, StagedChange] = {}
+        self.loaded_changes: dict[str, StagedChange] = {}
         self._report_error = report_error
         self._fd = -1
         if path is None:
             return
         try:
-            self.loaded = _read_changes(path)
+            self.loaded_changes = _read_changes(path)
             temporary_path = path.with_name(f"{path.name}.new")
             temporary_path.unlink(missing_ok=True)
             self._fd = os.open(temporary_path, os.O_RDWR | os.O_CREAT | os.O_EXCL | os.O_APPEND | os.O_CLOEXEC, 0o600)
-            self.rewrite(self.loaded.values())
+            self.rewrite(self.loaded_changes.values())
             if self._fd >= 0:  # Otherwise the disk is full, and the old file is more complete.
                 os.replace(temporary_path, path)
         except (OSError, ValueError) as error:
             self._stop_persisting(f"{path}: {error}")
 
     @property
-    def file(self) -> int:
+    def descriptor(self) -> int:
         """The file descriptor, or -1 if there is no file."""
         return self._fd
 
@@ -104,7 +104,7 @@ class StagedStore:
         """Replace the content of the file with `changes`."""
         if self._fd >= 0:
             os.ftruncate(self._fd, 0)
-            self._append_line(f"{_TITLE} {FORMAT}".encode())
+            self._append_line(f"{_FILE_HEADER} {FORMAT_VERSION}".encode())
             for change in changes:
                 self._append_record(_Line(change))
 
@@ -135,9 +135,9 @@ def _read_changes(path: Path) -> dict[str, StagedChange]:
     """
     if not path.exists():
         return {}
-    title, *lines = path.read_bytes().split(b"\n")
-    if lines and title != f"{_TITLE} {FORMAT}".encode():
-        raise ValueError(f"it begins with {title[:40]!r}, and this release reads format {FORMAT}")
+    header, *lines = path.read_bytes().split(b"\n")
+    if lines and header != f"{_FILE_HEADER} {FORMAT_VERSION}".encode():
+        raise ValueError(f"it begins with {header[:40]!r}, and this release reads format {FORMAT_VERSION}")
     changes: dict[str, StagedChange] = {}
     for text in filter(None, lines):
         try:
@@ -150,9 +150,9 @@ def _read_changes(path: Path) -> dict[str, StagedChange]:
     return changes
 
 
-KEPT_MAX = 32
+COUNT_MAX = 32
 BYTES_MAX = 32 * 1024 * 1024  # The total for all staged changes.
-KEPT_S = 86_400
+AGE_MAX_S = 86_400
 
 
 def staged_effects(change: StagedChange, context: PlanContext) -> Effects:
@@ -164,10 +164,10 @@ def staged_effects(change: StagedChange, context: PlanContext) -> Effects:
 
 def cib_with_change(change: StagedChange, context: PlanContext) -> bytes:
     """Return the complete CIB with the change applied. Raises CommandFailed if the cluster would refuse the change."""
-    whole = parse_cib(context.whole)
-    if refusal := apply_stored_change(whole, change_of(change.patch, context.now), is_new=True):
+    full_cib = parse_cib(context.full_status)
+    if refusal := apply_stored_change(full_cib, change_of(change.patch, context.now), is_new=True):
         raise CommandFailed(ExitCode.CONFIG, refusal)
-    return whole.serialize()
+    return full_cib.serialize()
 
 
 def stage_configuration(context: PlanContext, xml: bytes) -> StagedChange:
@@ -176,7 +176,7 @@ def stage_configuration(context: PlanContext, xml: bytes) -> StagedChange:
     Raises CommandFailed if `xml` is not a configuration, changes nothing, or would be refused.
     """
     current = context.visible_cib()
-    difference = difference_between(current, target_cib(current, xml), context.now, is_whole=context.can_read_all)
+    difference = difference_between(current, target_cib(current, xml), context.now, is_complete=context.can_read_all)
     if not difference.patch:
         raise CommandRefused(ExitCode.EXISTS, say("reasons.nothing-new"))
     change = StagedChange(
@@ -187,7 +187,7 @@ def stage_configuration(context: PlanContext, xml: bytes) -> StagedChange:
         lines=difference.lines,
         epoch=epoch_of(current),
     )
-    return msgspec.structs.replace(change, shown=staged_effects(change, context))
+    return msgspec.structs.replace(change, staged_effects=staged_effects(change, context))
 
 
 class StagedChanges:
@@ -197,12 +197,12 @@ class StagedChanges:
 
     def __init__(self, store: StagedStore) -> None:
         self._staged_store = store
-        self._by_id = store.loaded
+        self._by_id = store.loaded_changes
 
     def add(self, change: StagedChange) -> None:
         """Add a change, after discarding expired ones and evicting others as needed to make room."""
         self._by_id = {
-            key: other for key, other in self._by_id.items() if change.created_at - other.created_at < KEPT_S
+            key: other for key, other in self._by_id.items() if change.created_at - other.created_at < AGE_MAX_S
         }
         while self._by_id and _size(change, *self._by_id.values()) > BYTES_MAX:
             self._evict_one()
@@ -241,7 +241,7 @@ def _size(*changes: StagedChange) -> int:
 
     Each counts for at least `BYTES_MAX // COUNT_MAX`, which also limits their number to `COUNT_MAX`.
     """
-    return sum(max(BYTES_MAX // KEPT_MAX, len(change.patch) + sum(map(len, change.lines))) for change in changes)
+    return sum(max(BYTES_MAX // COUNT_MAX, len(change.patch) + sum(map(len, change.lines))) for change in changes)
 
 
 def epoch_of(cib: Cib) -> tuple[int, int]:
@@ -273,14 +273,16 @@ def target_cib(current: Cib, xml: bytes) -> Cib:
     target.root.replace(target.configuration, configuration)
     _restore_secrets(configuration, current)
     refuse_masked_urls(configuration, current)
-    target.touch()
+    target.invalidate_caches()
     return target
 
 
 def new_change_value(change: StagedChange) -> Change:
     """Return the API value for a change that has just been staged."""
-    assert change.shown is not None
-    return Change(id=change.id, by=change.by, created_at=change.created_at, effects=change.shown, is_stale=False)
+    assert change.staged_effects is not None
+    return Change(
+        id=change.id, by=change.by, created_at=change.created_at, effects=change.staged_effects, is_stale=False
+    )
 
 
 def change_value(change: StagedChange, context: PlanContext) -> Change:
@@ -290,7 +292,9 @@ def change_value(change: StagedChange, context: PlanContext) -> Change:
     when it was staged.
     """
     is_stale = epoch_of(context.visible_cib()) != change.epoch
-    current_effects = change.shown if is_stale and change.shown is not None else staged_effects(change, context)
+    current_effects = (
+        change.staged_effects if is_stale and change.staged_effects is not None else staged_effects(change, context)
+    )
     return Change(id=change.id, by=change.by, created_at=change.created_at, effects=current_effects, is_stale=is_stale)
 
 
@@ -301,7 +305,7 @@ def change_value(change: StagedChange, context: PlanContext) -> Change:
 
 Element = etree._Element
 ValueKey = tuple[str, ...]
-_PIECES_MAX = 8  # The most masks in one value that are restored when the text around them has changed.
+_MASKS_MAX = 8  # The most masks in one value that are restored when the text around them has changed.
 
 
 class _Value:
@@ -334,19 +338,19 @@ class _Value:
 def _restore_secrets(configuration: Element, current: Cib) -> None:
     """Replace the masks in `configuration` with the values from `current`, wherever those would be masked again."""
     secrets_by_key: dict[ValueKey, list[tuple[str, str]]] = {}
-    for value, shown in zip(_values(current.configuration), _masked_texts(current.configuration), strict=True):
-        if value.text != shown:
-            secrets_by_key.setdefault(value.key, []).append((value.text, shown))
+    for value, masked_text in zip(_values(current.configuration), _masked_texts(current.configuration), strict=True):
+        if value.text != masked_text:
+            secrets_by_key.setdefault(value.key, []).append((value.text, masked_text))
     values = list(_values(configuration))
     uploaded_texts = [value.text for value in values]
     for value, text in zip(values, uploaded_texts, strict=True):
-        for original, shown in secrets_by_key.get(value.key, ()) if HIDDEN in text else ():
-            if (restored := _unmask(text, original, shown)) != text:
+        for original, masked_text in secrets_by_key.get(value.key, ()) if HIDDEN in text else ():
+            if (restored := _unmask(text, original, masked_text)) != text:
                 value.text = restored
                 break
     reveal_pairs(configuration, current)  # Handles attribute sets whose ids have changed.
-    for value, text, shown in zip(values, uploaded_texts, _masked_texts(configuration), strict=True):
-        if value.text != text != shown:
+    for value, text, masked_text in zip(values, uploaded_texts, _masked_texts(configuration), strict=True):
+        if value.text != text != masked_text:
             value.text = text
 
 
@@ -359,16 +363,19 @@ def _values(root: Element) -> Iterator[_Value]:
 
 
 def _masked_texts(root: Element) -> list[str]:
-    return [value.text for value in _values(etree.fromstring(Masks().xml(etree.tostring(root, with_tail=False))))]
+    return [
+        value.text
+        for value in _values(etree.fromstring(SecretMasker().mask_xml(etree.tostring(root, with_tail=False))))
+    ]
 
 
-def _unmask(text: str, original: str, shown: str) -> str:
+def _unmask(text: str, original: str, masked: str) -> str:
     """Return `text` with its masks filled in from `original`. `masked` is the masked form of `original`."""
-    if text == shown:
+    if text == masked:
         return original
-    count = shown.count(HIDDEN)
-    if not 0 < count <= _PIECES_MAX or text.count(HIDDEN) != count:
+    count = masked.count(HIDDEN)
+    if not 0 < count <= _MASKS_MAX or text.count(HIDDEN) != count:
         return text
-    match = re.fullmatch("(.*)".join(map(re.escape, shown.split(HIDDEN))), original, re.DOTALL)
+    match = re.fullmatch("(.*)".join(map(re.escape, masked.split(HIDDEN))), original, re.DOTALL)
     pieces = iter(match.groups() if match is not None else (HIDDEN,) * count)
     return re.sub(re.escape(HIDDEN), lambda _: next(pieces), text)

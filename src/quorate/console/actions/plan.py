@@ -18,7 +18,7 @@ from lxml import etree
 
 from quorate.console.reading.snapshot import parse_cib
 from quorate.core.access import changes
-from quorate.core.access.visible import RESOURCES, hidden_names, mentions_any, resources_of
+from quorate.core.access.visible import RESOURCE_TAGS, hidden_names, mentions_any, resources_of
 from quorate.core.doctor import Facts, Finding, Running, Severity, examine
 from quorate.core.doctor.departure import quorum_without
 from quorate.core.replication.stored import apply_stored_change
@@ -45,9 +45,9 @@ from quorate.tools.simulate.timetable import Timetable
 
 from ..cluster import CommandRefused
 from ..reading.status import digest
-from ..reading.texts import effect_text, mask_secrets, message_text, plain
+from ..reading.texts import effect_text, mask_secrets, message_text, plain_text
 from ..values import Answer, ConfirmOff, ConsoleAction, Effects, Fence, Level, Maintenance, Move, Text
-from .trial import ExtraRequest, change_of, command_of, difference_between, history_cleared_entry, try_command
+from .trial import ExtraRequest, change_of, command_of, difference_between, dry_run_command, history_cleared_entry
 
 # Findings that the doctor (the configuration checker) would report for the new configuration but not for the current
 # one.
@@ -57,11 +57,11 @@ _LEVELS: Mapping[Severity, Level] = {Severity.ADVICE: "notice", Severity.WARNING
 
 
 def _new_findings(settings: Settings, reply: StatusReply, before: Cib, after: Cib, now: int) -> list[Text]:
-    known = [(finding.code, finding.what) for finding in _doctor_findings(settings, reply, before, now)]
+    existing_findings = [(finding.code, finding.problem) for finding in _doctor_findings(settings, reply, before, now)]
     return [
         _text_of_finding(finding)
         for finding in _doctor_findings(settings, reply, after, now)
-        if (finding.code, finding.what) not in known
+        if (finding.code, finding.problem) not in existing_findings
     ]
 
 
@@ -71,10 +71,10 @@ def _doctor_findings(settings: Settings, reply: StatusReply, cib: Cib, now: int)
 
 def _text_of_finding(finding: Finding) -> Text:
     return Text(
-        text=f"{in_words(finding.what)}. {in_words(finding.remedy)}".strip(),
+        text=f"{in_words(finding.problem)}. {in_words(finding.remedy)}".strip(),
         level=_LEVELS.get(finding.severity, "error"),
         code=f"doctor.{finding.code}",
-        said=finding.what,
+        said=finding.problem,
         command=finding.lines[0] if finding.lines else "",
     )
 
@@ -90,7 +90,7 @@ class Prediction(msgspec.Struct, frozen=True, kw_only=True):
     """What the scheduler would do with a CIB."""
 
     actions: tuple[Text, ...]
-    away_s: dict[str, float]  # Downtime in seconds, by resource.
+    downtime_s: dict[str, float]  # Downtime in seconds, by resource.
     stopped: tuple[str, ...]  # Resources that are stopped and not started again.
     started: tuple[str, ...] = ()  # Resources that are started and were not running anywhere.
 
@@ -104,29 +104,29 @@ def predict(root: etree._Element, now: LocalTime, lost_with_node: Collection[str
     result = schedule(root, now)
     ws = result.working_set
     assert ws is not None
-    times = Timetable(result.graph, ws)
-    down_at, up_at = times.first_start_times(_STOPPING_OPERATIONS), times.last_end_times(_STARTING_OPERATIONS)
+    timetable = Timetable(result.graph, ws)
+    down_at, up_at = timetable.first_start_times(_STOPPING_OPERATIONS), timetable.last_end_times(_STARTING_OPERATIONS)
     # A short outage of a fence device affects no user.
-    devices = {rsc.id for rsc in ws.all_resources if rsc.is_fencing_device}
+    fence_devices = {rsc.id for rsc in ws.all_resources if rsc.is_fencing_device}
     changes = sorted(resource_changes(ws), key=lambda change: down_at.get(change.resource.partition(":")[0], 0))
     for change in changes:  # These go down at once, without a stop action.
         if change.resource in up_at and (change.resource in lost_with_node or change.verb in ("Move", "Recover")):
             down_at[change.resource] = 0
-    stopped = [change.resource for change in changes if change.verb == "Stop"]
-    stopped += [name for name in lost_with_node if name not in up_at and name not in stopped]
+    stopped_resources = [change.resource for change in changes if change.verb == "Stop"]
+    stopped_resources += [name for name in lost_with_node if name not in up_at and name not in stopped_resources]
     fencings = node_changes(ws)
     return Prediction(
         actions=(*(message_text(fencing, "warning") for fencing in fencings), *map(_text_of_action, changes)),
-        away_s={
+        downtime_s={
             name: round((up_at[name] - at) / 1000, 1)
             for name, at in sorted(down_at.items())
-            if name in up_at.keys() - devices
+            if name in up_at.keys() - fence_devices
         },
-        stopped=tuple(name for name in stopped if name not in devices),
+        stopped=tuple(name for name in stopped_resources if name not in fence_devices),
         started=tuple(
             change.resource
             for change in changes
-            if change.verb == "Start" and change.resource in up_at.keys() - devices - down_at.keys()
+            if change.verb == "Start" and change.resource in up_at.keys() - fence_devices - down_at.keys()
         ),
     )
 
@@ -137,7 +137,7 @@ def _text_of_action(change: SummaryLine) -> Text:
     return msgspec.structs.replace(text, text=f"{text.text} {reason}".strip())
 
 
-NO_ACTIONS = Prediction(actions=(), away_s={}, stopped=())
+NO_ACTIONS = Prediction(actions=(), downtime_s={}, stopped=())
 # The expiry of a temporary move. It depends on when the move is executed, so the ETag ignores it.
 _MOVE_EXPIRY = lazy_pattern(r'\bdate lt "[^"]*"')
 
@@ -145,8 +145,8 @@ _MOVE_EXPIRY = lazy_pattern(r'\bdate lt "[^"]*"')
 class PlanContext(msgspec.Struct, frozen=True, kw_only=True):
     """The cluster state and the user for which an action is planned."""
 
-    whole: protocol.StatusReply  # The manager's complete status reply.
-    seen: protocol.StatusReply  # The part of it that the user may see.
+    full_status: protocol.StatusReply = msgspec.field(name="whole")  # The manager's complete status reply.
+    visible_status: protocol.StatusReply = msgspec.field(name="seen")  # The part of it that the user may see.
     user: str
     groups: tuple[str, ...]
     now: LocalTime
@@ -155,21 +155,21 @@ class PlanContext(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def can_read_all(self) -> bool:
         """Whether the user may read the whole CIB."""
-        return self.seen is self.whole
+        return self.visible_status is self.full_status
 
     def hidden_names(self) -> frozenset[str]:
         """Return the names of the nodes and resources that the user may not see."""
         if self.can_read_all:
             return frozenset()
-        return hidden_names(self.whole, parse_cib(self.seen), resources_of(parse_cib(self.whole)))
+        return hidden_names(self.full_status, parse_cib(self.visible_status), resources_of(parse_cib(self.full_status)))
 
     def visible_cib(self) -> Cib:
         """Return a private copy of the CIB as the user sees it, with the schema version and all sections so that
         commands can run on it.
         """
-        cib = parse_cib(self.seen)
+        cib = parse_cib(self.visible_status)
         if not self.can_read_all:
-            full_cib = parse_cib(self.whole)
+            full_cib = parse_cib(self.full_status)
             for name, value in full_cib.root.attrib.items():
                 cib.root.set(name, value)
             add_sections(cib.configuration, full_cib.configuration)
@@ -193,7 +193,7 @@ class ActionPlan(msgspec.Struct, frozen=True, kw_only=True):
     patch: bytes = b""  # The configuration patch, or b"" if there is none.
     extra_requests: tuple[protocol.Request, ...] = ()  # Requests other than the patch.
     command_line: str = ""  # The equivalent command, for the change history.
-    confirm: str = ""  # The text that the user must type to confirm the action.
+    confirmation_text: str = ""  # The text that the user must type to confirm the action.
 
 
 def plan_action(context: PlanContext, action: ConsoleAction) -> ActionPlan:
@@ -203,11 +203,11 @@ def plan_action(context: PlanContext, action: ConsoleAction) -> ActionPlan:
     command = command_of(action)
     if command is None:
         return _plan_operator_decision(context, action)
-    trial = try_command(command, current, context.seen, context.now)
+    trial = dry_run_command(command, current, context.visible_status, context.now)
     target = current.copy()
     target.root.replace(target.configuration, trial.cib.copy().configuration)
-    target.touch()
-    difference = difference_between(current, target, context.now, is_whole=context.can_read_all)
+    target.invalidate_caches()
+    difference = difference_between(current, target, context.now, is_complete=context.can_read_all)
     patch, lines = difference.patch, difference.lines
     command_line = " ".join(command)
     effects = effects_of(
@@ -215,7 +215,7 @@ def plan_action(context: PlanContext, action: ConsoleAction) -> ActionPlan:
         patch,
         trial.extra_requests,
         lines,
-        [plain(mask_secrets(text), "warning") for text in trial.warnings],
+        [plain_text(mask_secrets(text), "warning") for text in trial.warnings],
         repr(action),
     )
     return ActionPlan(
@@ -242,7 +242,7 @@ def _resolve_names(cib: Cib, action: ConsoleAction) -> ConsoleAction:
             raise CommandRefused(ExitCode.NOSUCH, say("reasons.no-node", node=node))
         action = msgspec.structs.replace(action, node=cib_name)
     element = cib.find_id(resource) if resource else None
-    if resource and (element is None or element.tag not in RESOURCES):
+    if resource and (element is None or element.tag not in RESOURCE_TAGS):
         raise CommandRefused(ExitCode.NOSUCH, say("reasons.no-resource", resource=resource))
     return action
 
@@ -256,17 +256,17 @@ def effects_of(
     subject: str,
 ) -> Effects:
     """Return the effects of a configuration change. Raises CommandFailed if the user may not make it."""
-    full_cib = parse_cib(context.whole)
+    full_cib = parse_cib(context.full_status)
     _check_change(context, full_cib, patch, extra_requests)
     if patch:
         before = full_cib.copy()
         if refusal := apply_stored_change(full_cib, change_of(patch, context.now), is_new=True):
             raise CommandFailed(ExitCode.CONFIG, refusal)
         if context.settings is not None and context.can_read_all:
-            findings = [*findings, *_new_findings(context.settings, context.whole, before, full_cib, context.now)]
+            findings = [*findings, *_new_findings(context.settings, context.full_status, before, full_cib, context.now)]
     for request in extra_requests:
         if isinstance(request, protocol.AttributeSet):
-            status.set_attribute(full_cib, request.node or context.whole.node, request.name, request.value)
+            status.set_attribute(full_cib, request.node or context.full_status.node, request.name, request.value)
         else:
             clear_history(full_cib, history_cleared_entry(request))
     return _visible_effects(context, predict(full_cib.root, context.now), lines, findings, subject)
@@ -281,7 +281,7 @@ def _check_change(context: PlanContext, full_cib: Cib, patch: bytes, extra_reque
     refusal: changes.ChangeRefusal | entries.Change | None = None
     if patch:
         request = protocol.CibChange(serial=0, request="", kind="patch", xml=patch)
-        refusal = changes.refusal(full_cib, request, user, groups, now) or changes.settled(
+        refusal = changes.request_refusal(full_cib, request, user, groups, now) or changes.prepare_for_log(
             full_cib, change_of(patch, now, user, groups)
         )
     for extra_request in extra_requests:
@@ -307,20 +307,22 @@ def _visible_effects(
 
     `subject` identifies the action in the ETag. `rebooting_node` is a node that will come back by itself.
     """
-    hidden = context.hidden_names()
-    actions = tuple(shown for text in prediction.actions if (shown := _redact(text, hidden)) is not None)
-    downtime_s = {name: seconds for name, seconds in prediction.away_s.items() if not mentions_any(name, hidden)}
-    stopped = tuple(name for name in prediction.stopped if not mentions_any(name, hidden))
+    hidden_names = context.hidden_names()
+    actions = tuple(redacted for text in prediction.actions if (redacted := _redact(text, hidden_names)) is not None)
+    downtime_s = {
+        name: seconds for name, seconds in prediction.downtime_s.items() if not mentions_any(name, hidden_names)
+    }
+    stopped = tuple(name for name in prediction.stopped if not mentions_any(name, hidden_names))
     started = tuple(
-        dict.fromkeys(name.partition(":")[0] for name in prediction.started if not mentions_any(name, hidden))
+        dict.fromkeys(name.partition(":")[0] for name in prediction.started if not mentions_any(name, hidden_names))
     )
     return Effects(
         etag=digest((subject, _caused_actions(context, actions), [_MOVE_EXPIRY.sub("", line) for line in lines])),
-        text=_summary(actions, downtime_s, stopped, started, sees_all=not hidden, rebooting_node=rebooting_node),
+        text=_summary(actions, downtime_s, stopped, started, sees_all=not hidden_names, rebooting_node=rebooting_node),
         actions=actions,
         difference=tuple(lines),
         stopped_s=downtime_s,
-        findings=(*findings, effect_text("notice", "unseen")) if hidden else tuple(findings),
+        findings=(*findings, effect_text("notice", "unseen")) if hidden_names else tuple(findings),
     )
 
 
@@ -330,7 +332,7 @@ def _caused_actions(context: PlanContext, actions: Sequence[Text]) -> list[str]:
     """
     if not actions:
         return []
-    baseline = {_without_reason(text) for text in predict(parse_cib(context.whole).root, context.now).actions}
+    baseline = {_without_reason(text) for text in predict(parse_cib(context.full_status).root, context.now).actions}
     return [action for text in actions if (action := _without_reason(text)) not in baseline]
 
 
@@ -338,12 +340,12 @@ def _without_reason(text: Text) -> str:
     return in_words(text.said) if text.said is not None else text.text
 
 
-def _redact(text: Text, hidden: frozenset[str]) -> Text | None:
+def _redact(text: Text, hidden_names: frozenset[str]) -> Text | None:
     """Remove the reason from an action's text if it names something hidden. Return None if the action itself does."""
-    if not mentions_any(text.text, hidden):
+    if not mentions_any(text.text, hidden_names):
         return text
     action = _without_reason(text)
-    return None if mentions_any(action, hidden) else msgspec.structs.replace(text, text=action)
+    return None if mentions_any(action, hidden_names) else msgspec.structs.replace(text, text=action)
 
 
 def _summary(
@@ -371,7 +373,7 @@ def _summary(
 def _leftover_notes(context: PlanContext, action: ConsoleAction, lines: Sequence[str]) -> tuple[Text, ...]:
     """Return notes on what remains after the action: the constraints of a move, or cluster-wide maintenance mode."""
     if isinstance(action, Maintenance) and not action.on and (action.resource or action.node):
-        is_cluster_in_maintenance = options_at(parse_cib(context.whole), context.now).maintenance_mode
+        is_cluster_in_maintenance = options_at(parse_cib(context.full_status), context.now).maintenance_mode
         return (
             (effect_text("warning", "stays-maintained", command="crm maintenance off"),)
             if is_cluster_in_maintenance
@@ -393,13 +395,13 @@ def _plan_operator_decision(context: PlanContext, action: ConsoleAction) -> Acti
     """Plan a fencing request, a fencing confirmation or an answer to a question, by simulating the cluster's state
     afterwards.
     """
-    if acl.is_restricted(parse_cib(context.whole), context.user, context.now):
+    if acl.is_restricted(parse_cib(context.full_status), context.user, context.now):
         raise CommandRefused(ExitCode.INSUFFICIENT_PRIV, say("refusals.restricted", user=context.user))
     match action:
         case Fence(node=node, action=fence_action):
             request = protocol.FenceAsked(serial=0, request="", target=node, action=fence_action)
             return ActionPlan(
-                effects=_fencing_effects(context, node, fence_action), extra_requests=(request,), confirm=node
+                effects=_fencing_effects(context, node, fence_action), extra_requests=(request,), confirmation_text=node
             )
         case ConfirmOff(node=node):
             return _plan_confirm_off(context, node)
@@ -414,10 +416,10 @@ def _fencing_effects(context: PlanContext, node: str, action: str) -> Effects:
     The remaining nodes may lose quorum, and a node that reboots takes its services back. Without a fence device nothing
     happens.
     """
-    cib = parse_cib(context.whole)
-    has_watchdogs = any(entry.node == node and entry.promise.resets_when_idle for entry in context.whole.promises)
+    cib = parse_cib(context.full_status)
+    has_watchdogs = any(entry.node == node and entry.promise.resets_when_idle for entry in context.full_status.promises)
     unfenceable = unfenceable_nodes(cib, context.now, has_watchdogs=has_watchdogs)
-    reason = next((candidate.why for candidate in unfenceable if candidate.node == node), None)
+    reason = next((candidate.reason for candidate in unfenceable if candidate.node == node), None)
     if reason is None and not has_watchdogs and not read_devices(cib):
         reason = say("effects.no-device")
     if reason is not None:
@@ -436,23 +438,30 @@ def _fencing_effects(context: PlanContext, node: str, action: str) -> Effects:
 def _plan_confirm_off(context: PlanContext, node: str) -> ActionPlan:
     request = protocol.FenceConfirmed(serial=0, request="", target=node)
     return ActionPlan(
-        effects=_node_event_effects(context, "node-down", node, "off"), extra_requests=(request,), confirm=node
+        effects=_node_event_effects(context, "node-down", node, "off"),
+        extra_requests=(request,),
+        confirmation_text=node,
     )
 
 
 def _plan_answer(context: PlanContext, action: Answer) -> ActionPlan:
-    question = next((candidate for candidate in context.whole.questions if candidate.id == action.question), None)
+    question = next((candidate for candidate in context.full_status.questions if candidate.id == action.question), None)
     if question is None:
         raise CommandRefused(ExitCode.NOSUCH, say("reasons.no-question", question=action.question))
-    if action.word not in question.words:
+    if action.word not in question.choices:
         raise CommandRefused(
-            ExitCode.USAGE, say("reasons.no-answer-to-this", word=action.word, words=tuple(question.words))
+            ExitCode.USAGE, say("reasons.no-answer-to-this", word=action.word, words=tuple(question.choices))
         )
     node = question.node
     if action.word == "off":
         return _plan_confirm_off(context, node)
     request = protocol.TakeoverAsked(
-        serial=0, request="", node=node, word=action.word, boot_id=question.boot_id, loss=question.loss
+        serial=0,
+        request="",
+        node=node,
+        decision=action.word,
+        boot_id=question.boot_id,
+        loss_number=question.loss_number,
     )
     return ActionPlan(
         effects=_node_event_effects(context, "node-down" if action.word == "now" else "", node, action.word),
@@ -464,7 +473,7 @@ def _node_event_effects(context: PlanContext, event: str, node: str, subject: st
     """Return the effects of a node event, such as a failure. `rebooting_node` is set if the node will come back by
     itself.
     """
-    full_cib, status = parse_cib(context.whole), context.whole
+    full_cib, status = parse_cib(context.full_status), context.full_status
     lost_resources = possibly_active(full_cib, node) if event == "node-fail" else ()
     if event:
         inject([(event, node)], full_cib.root, context.now)

@@ -19,13 +19,13 @@ from quorate.core.replication.stored import apply_stored_change
 from quorate.model import entries
 from quorate.model.cib import Cib, CibError, diff, query, status
 from quorate.model.cib.clearing import clear_history
-from quorate.model.cib.private import known_attribute
+from quorate.model.cib.private import get_any_attribute
 from quorate.model.messages import protocol
 from quorate.model.reports import ExitCode
 from quorate.model.zones import LocalTime
 from quorate.tools.client import ANSWER_SECONDS, AnswerT, request_id
 from quorate.tools.failure import CommandFailed
-from quorate.tools.history.difference import difference
+from quorate.tools.history.difference import format_difference
 from quorate.tools.invocation import Invocation
 from quorate.tools.pacemaker_commands import execute
 
@@ -83,7 +83,7 @@ ExtraRequest = protocol.AttributeSet | protocol.ClearHistory
 _SEVERITY_PREFIX = re.compile(r"^(?:\w+: )?(?:error|warning|note|info): ", re.IGNORECASE)
 
 
-class TrialWire:
+class DryRunConnection:
     """A stand-in for the connection to the manager.
 
     Configuration changes are applied to `cib`. Other requests that change something are also collected in
@@ -95,7 +95,7 @@ class TrialWire:
         self.user = "root"  # The real user's permissions are checked when the action is executed.
         self.cib = cib
         self.extra_requests: list[ExtraRequest] = []
-        self._reply = reply
+        self._status = reply
         self._now = now
         self._serial = 0
 
@@ -123,13 +123,13 @@ class TrialWire:
         match request:
             case protocol.StatusQuery(cib=with_document):
                 document = self.cib.serialize() if with_document else None
-                return msgspec.structs.replace(self._reply, serial=serial, cib=document)
+                return msgspec.structs.replace(self._status, serial=serial, cib=document)
             case protocol.CibQuery():
                 return self._on_query(request)
             case protocol.AttributeQuery(name=name, node=node):
-                names = status.node_names(self.cib) if node == "" else [node or self._reply.node]
+                names = status.node_names(self.cib) if node == "" else [node or self._status.node]
                 node_values = (
-                    (node_name, known_attribute(self.cib, node_name, name, "instance_attributes"))
+                    (node_name, get_any_attribute(self.cib, node_name, name, "instance_attributes"))
                     for node_name in names
                 )
                 values = tuple(
@@ -141,8 +141,8 @@ class TrialWire:
             case protocol.CibChange():
                 return self._on_change(request)
             case protocol.AttributeSet(name=name, value=value):
-                node = request.node or self._reply.node
-                if known_attribute(self.cib, node, name, request.set_type) != value:
+                node = request.node or self._status.node
+                if get_any_attribute(self.cib, node, name, request.set_type) != value:
                     status.set_attribute(self.cib, node, name, value)
                     self.extra_requests.append(request)
                 return protocol.Reply(serial=serial)
@@ -192,7 +192,7 @@ def history_cleared_entry(request: protocol.ClearHistory) -> entries.HistoryClea
     )
 
 
-class TrialResult(msgspec.Struct, frozen=True, kw_only=True):
+class DryRunResult(msgspec.Struct, frozen=True, kw_only=True):
     """The result of a command's dry run."""
 
     cib: Cib  # The CIB after the command.
@@ -200,19 +200,21 @@ class TrialResult(msgspec.Struct, frozen=True, kw_only=True):
     warnings: tuple[str, ...]  # The lines that the command wrote to standard error.
 
 
-def try_command(command: Command, cib: Cib, reply: protocol.StatusReply, now: LocalTime) -> TrialResult:
+def dry_run_command(command: Command, cib: Cib, reply: protocol.StatusReply, now: LocalTime) -> DryRunResult:
     """Run a command against a copy of `cib`. Raises CommandFailed if the command fails."""
-    wire = TrialWire(cib.copy(), reply, now)
+    connection = DryRunConnection(cib.copy(), reply, now)
     out, err = io.StringIO(), io.StringIO()
     name, *args = command
-    call = Invocation(name=name, args=args, out=out, err=err, user="root", wall=lambda: float(now), wire=wire)
+    call = Invocation(
+        name=name, args=args, out=out, err=err, user="root", wall_clock=lambda: float(now), wire=connection
+    )
     code = execute(call)
     messages = tuple(
         _SEVERITY_PREFIX.sub("", line.removeprefix(f"{name}: ")) for line in err.getvalue().splitlines() if line.strip()
     )
     if code != 0:
         raise CommandFailed(code, " ".join(messages) or f"`{' '.join(command)}` exited with {code}")
-    return TrialResult(cib=wire.cib, extra_requests=tuple(wire.extra_requests), warnings=messages)
+    return DryRunResult(cib=connection.cib, extra_requests=tuple(connection.extra_requests), warnings=messages)
 
 
 # The difference between the current and a target configuration, as a patch for the manager and as readable lines.
@@ -228,7 +230,7 @@ class Difference(msgspec.Struct, frozen=True, kw_only=True):
     lines: tuple[str, ...] = ()
 
 
-def difference_between(current: Cib, target: Cib, now: int, *, is_whole: bool) -> Difference:
+def difference_between(current: Cib, target: Cib, now: int, *, is_complete: bool) -> Difference:
     """Return the difference between two CIBs. Raises CommandFailed if the cluster would refuse the change.
 
     `is_complete` means that ACLs hide nothing in them. Otherwise the change is not validated here: references to hidden
@@ -238,10 +240,10 @@ def difference_between(current: Cib, target: Cib, now: int, *, is_whole: bool) -
     for source in patch.iterfind("version/source"):
         source.attrib.pop("num_updates", "")
     xml: bytes = etree.tostring(patch, encoding="utf-8", xml_declaration=False)
-    result = current.copy() if is_whole else target
-    if is_whole and (refusal := apply_stored_change(result, change_of(xml, now), is_new=True)):
+    result = current.copy() if is_complete else target
+    if is_complete and (refusal := apply_stored_change(result, change_of(xml, now), is_new=True)):
         raise CommandFailed(ExitCode.CONFIG, refusal)
-    lines = difference(current, result)  # Also omits what the cluster would put back.
+    lines = format_difference(current, result)  # Also omits what the cluster would put back.
     return Difference(patch=xml, lines=tuple(lines)) if lines else Difference()
 
 

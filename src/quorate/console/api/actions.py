@@ -53,10 +53,10 @@ def _action_handler(kind: type[ConsoleAction], path_field: str = "") -> Handler:
         if _query_flag(call, "dry_run"):
             effects = await _run_while_connected(call, call.cluster.effects(call.principal, action))
             return ApiResult(value=effects, etag=effects.etag)
-        done = await call.cluster.do(
+        result = await call.cluster.do(
             call.principal, action, etag=required_etag(call), request=_idempotency_key(call), wait_s=wait_s(call)
         )
-        return ApiResult(value=done)
+        return ApiResult(value=result)
 
     return handler
 
@@ -77,17 +77,17 @@ def _parse_action(call: ApiCall, kind: type[ConsoleAction], body: bytes, path_fi
     if not isinstance(fields, dict):
         raise Refused(400, "no-object", "The body must be a JSON object, such as {}", rc=65)
     allowed_fields = body_fields(kind, path_field)
-    if unknown := [name for name in fields if name not in allowed_fields]:
+    if unknown_fields := [name for name in fields if name not in allowed_fields]:
         remedy = f"It may have {', '.join(allowed_fields)}" if allowed_fields else "It needs no fields"
         raise Refused(
             422,
             "unknown-field",
-            f"The body has a field {str(unknown[0])!r} that this does not know",
+            f"The body has a field {str(unknown_fields[0])!r} that this does not know",
             remedy=remedy,
             rc=65,
         )
-    blank = {"confirm": ""} if "confirm" in allowed_fields else {}  # A dry run needs no typed confirmation.
-    return _to_action(blank | fields | ({path_field: call.path_parameter(path_field)} if path_field else {}), kind)
+    defaults = {"confirm": ""} if "confirm" in allowed_fields else {}  # A dry run needs no typed confirmation.
+    return _to_action(defaults | fields | ({path_field: call.path_parameter(path_field)} if path_field else {}), kind)
 
 
 def _to_action(fields: dict[str, Any], kind: type[ConsoleAction]) -> ConsoleAction:
@@ -201,7 +201,7 @@ def _action_endpoint(path: str, summary: str, kind: type[ConsoleAction], path_fi
     )
 
 
-ROWS: Collection[Endpoint] = (
+ENDPOINTS: Collection[Endpoint] = (
     _action_endpoint(
         "/nodes/{node}/standby", "Put a node into standby, so that its services move away, or end this", Standby, "node"
     ),

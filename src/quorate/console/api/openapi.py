@@ -22,15 +22,15 @@ from .actions import body_fields
 from .endpoint import ROOT, Endpoint
 
 Schema = dict[str, Any]
-_REFERENCE = "#/components/schemas/{name}"
+_REF_TEMPLATE = "#/components/schemas/{name}"
 JSON = "application/json"
 _PATH_PARAMETER = re.compile(r"\{(\w+)\}")
-_SCOPES: dict[Scope, str] = {
+_SCOPE_DESCRIPTIONS: dict[Scope, str] = {
     "read": "",
     "operate": "Needs the scope operate. ",
     "configure": "Needs the scope configure. ",
 }
-EVENTS = {
+EVENTS_PATH_ITEM = {
     "get": {
         "operationId": "events",
         "summary": "A stream of server-sent events: one at once, and one after each change",
@@ -43,23 +43,23 @@ EVENTS = {
 }
 
 
-def description(endpoints: Sequence[Endpoint]) -> Schema:
+def openapi_document(endpoints: Sequence[Endpoint]) -> Schema:
     """Return the OpenAPI document for these endpoints."""
-    kinds = {
+    response_types = {
         _name_of(endpoint): endpoint.response_type for endpoint in endpoints if endpoint.response_type is not None
     } | {"Problem": Problem}
-    references, components = msgspec.json.schema_components(list(kinds.values()), ref_template=_REFERENCE)
-    schemas = dict(zip(kinds, references, strict=True))
-    bodies = {endpoint.request_type for endpoint in endpoints if endpoint.is_action}
+    references, components = msgspec.json.schema_components(list(response_types.values()), ref_template=_REF_TEMPLATE)
+    schemas = dict(zip(response_types, references, strict=True))
+    request_types = {endpoint.request_type for endpoint in endpoints if endpoint.is_action}
     _, action_schemas = msgspec.json.schema_components(
-        sorted(bodies, key=lambda kind: kind.__name__), ref_template=_REFERENCE
+        sorted(request_types, key=lambda kind: kind.__name__), ref_template=_REF_TEMPLATE
     )
     paths: dict[str, Schema] = {}
     for endpoint in endpoints:
         paths.setdefault(ROOT + endpoint.path, {})[endpoint.method.lower()] = _operation(
             endpoint, schemas, action_schemas
         )
-    paths[f"{ROOT}/events"] = copy.deepcopy(EVENTS)
+    paths[f"{ROOT}/events"] = copy.deepcopy(EVENTS_PATH_ITEM)
     return {
         "openapi": "3.1.0",
         "info": {
@@ -82,7 +82,7 @@ def _name_of(endpoint: Endpoint) -> str:
 
 def _operation(endpoint: Endpoint, schemas: dict[str, Schema], action_schemas: dict[str, Schema]) -> Schema:
     operation: Schema = {"operationId": _operation_id(endpoint), "summary": endpoint.summary}
-    if text := _SCOPES[endpoint.scope]:
+    if text := _SCOPE_DESCRIPTIONS[endpoint.scope]:
         operation["description"] = text.strip()
     if parameters := [*_parameters(endpoint)]:
         operation["parameters"] = parameters
@@ -118,17 +118,17 @@ def _parameters(endpoint: Endpoint) -> Iterable[Schema]:
             "schema": {"type": "boolean", "default": False},
         }
         help_text = "If a request is sent again with the same key, it is done only once"
-        yield {"name": "Idempotency-Key", "in": "header", "description": help_text, "schema": _TEXT}
+        yield {"name": "Idempotency-Key", "in": "header", "description": help_text, "schema": _STRING_SCHEMA}
     if endpoint.is_action or endpoint.path.endswith("/commit"):
         help_text = (
             f"How long to wait until the cluster has nothing left to do, such as 30s; at most {WAIT_SECONDS_MAX:g}s"
         )
-        yield {"name": "wait", "in": "query", "description": help_text, "schema": _TEXT}
+        yield {"name": "wait", "in": "query", "description": help_text, "schema": _STRING_SCHEMA}
         help_text = "The ETag of the effects. If the effects would be different now, the request is refused (412)"
-        yield {"name": "If-Match", "in": "header", "description": help_text, "schema": _TEXT}
+        yield {"name": "If-Match", "in": "header", "description": help_text, "schema": _STRING_SCHEMA}
 
 
-_TEXT = {"type": "string"}
+_STRING_SCHEMA = {"type": "string"}
 
 
 def _body_schema(endpoint: Endpoint, action_schema: Schema) -> Schema:
@@ -148,13 +148,13 @@ def _body_schema(endpoint: Endpoint, action_schema: Schema) -> Schema:
 def _success_response(endpoint: Endpoint, schemas: dict[str, Schema]) -> Schema:
     if endpoint.response_type is None and endpoint.status == 204:
         return {"description": "Done"}
-    content: Schema = {} if endpoint.media == JSON else {endpoint.media: {"schema": _TEXT}}
+    content: Schema = {} if endpoint.media == JSON else {endpoint.media: {"schema": _STRING_SCHEMA}}
     if endpoint.response_type is not None:
         schema = schemas[_name_of(endpoint)]
         content[JSON] = {
             "schema": {"anyOf": [schema, schemas["GET /changes/{change}/effects"]]} if endpoint.is_action else schema
         }
-    return {"description": "The answer", "headers": {"ETag": {"schema": _TEXT}}, "content": content}
+    return {"description": "The answer", "headers": {"ETag": {"schema": _STRING_SCHEMA}}, "content": content}
 
 
 def _error_response(schemas: dict[str, Schema]) -> Schema:

@@ -27,12 +27,12 @@ T = TypeVar("T")
 XML = "application/xml"
 
 
-def _status_handler(choose: Callable[[Status, ApiCall], object]) -> Handler:
+def _status_handler(select_part: Callable[[Status, ApiCall], object]) -> Handler:
     """Return a handler that responds with the part of the status that `select_part` selects."""
 
     async def handler(call: ApiCall) -> ApiResult:
         status = await call.cluster.status(call.principal)
-        return ApiResult(value=choose(status, call), etag=status.etag)
+        return ApiResult(value=select_part(status, call), etag=status.etag)
 
     return handler
 
@@ -70,8 +70,8 @@ async def _on_get_incident(call: ApiCall) -> ApiResult:
 async def _on_get_configuration(call: ApiCall) -> ApiResult:
     """Return the configuration as XML, or as JSON if the client accepts only that."""
     xml = await call.cluster.configuration(call.principal)
-    accepted = call.request.headers.get("accept", "")
-    if "json" not in accepted or "xml" in accepted:
+    accept_header = call.request.headers.get("accept", "")
+    if "json" not in accept_header or "xml" in accept_header:
         return ApiResult(value=xml)
     # Converting a large CIB is slow.
     return ApiResult(value=await asyncio.to_thread(lambda: _to_xml_element(etree.fromstring(xml))))
@@ -94,7 +94,7 @@ def _to_xml_element(element: etree._Element) -> XmlElement:
     )
 
 
-ROWS = (
+ENDPOINTS = (
     Endpoint(
         method="GET",
         path="/status",
@@ -194,16 +194,16 @@ KEEPALIVE_SECONDS = 15.0  # Proxies close idle connections.
 RETRY_MS = 1_000
 
 
-async def events(cluster: Cluster, request: Request) -> StreamingResponse:
+async def on_get_events(cluster: Cluster, request: Request) -> StreamingResponse:
     """Return the event stream for the requesting user. A refusal is raised before the stream begins."""
     etags = cluster.events(request.state.visitor)
-    first = await anext(etags)
+    first_etag = await anext(etags)
     headers = {"Cache-Control": "no-store", "X-Accel-Buffering": "no"}
-    return StreamingResponse(_event_stream(first, etags), headers=headers, media_type="text/event-stream")
+    return StreamingResponse(_event_stream(first_etag, etags), headers=headers, media_type="text/event-stream")
 
 
-async def _event_stream(first: str, etags: AsyncIterator[str]) -> AsyncIterator[bytes]:
-    yield f"retry: {RETRY_MS}\n\n".encode() + _format_event(first)
+async def _event_stream(first_etag: str, etags: AsyncIterator[str]) -> AsyncIterator[bytes]:
+    yield f"retry: {RETRY_MS}\n\n".encode() + _format_event(first_etag)
     async with aclosing(etags):  # type: ignore[type-var]  # an asynchronous generator
         next_etag = asyncio.ensure_future(anext(etags))
         try:

@@ -12,12 +12,12 @@ from pathlib import Path
 import msgspec
 
 from .endpoint import Endpoint
-from .openapi import description
-from .routes import ROWS
+from .openapi import openapi_document
+from .routes import ENDPOINTS
 
-BEGIN, END = "<!-- routes: written by `make docs` -->\n", "<!-- end of routes -->\n"
+BEGIN_MARKER, END_MARKER = "<!-- routes: written by `make docs` -->\n", "<!-- end of routes -->\n"
 SCOPES = ("read", "operate", "configure")
-_HEAD = ("Route", "What it does", *SCOPES)
+_COLUMN_TITLES = ("Route", "What it does", *SCOPES)
 
 
 def is_allowed(endpoint: Endpoint, scope: str) -> bool:
@@ -25,8 +25,8 @@ def is_allowed(endpoint: Endpoint, scope: str) -> bool:
 
 
 def format_table() -> str:
-    lines = [_HEAD, ("---",) * len(_HEAD)]
-    for endpoint in ROWS:
+    lines = [_COLUMN_TITLES, ("---",) * len(_COLUMN_TITLES)]
+    for endpoint in ENDPOINTS:
         lines.append(
             (
                 f"`{endpoint.method} {endpoint.path}`",
@@ -40,13 +40,13 @@ def format_table() -> str:
 
 def updated_page(text: str) -> str:
     """Return the text of the documentation page with its route table regenerated."""
-    before, _, rest = text.partition(BEGIN)
-    _, _, after = rest.partition(END)
-    return f"{before}{BEGIN}{format_table()}{END}{after}"
+    before, _, rest = text.partition(BEGIN_MARKER)
+    _, _, after = rest.partition(END_MARKER)
+    return f"{before}{BEGIN_MARKER}{format_table()}{END_MARKER}{after}"
 
 
 def openapi_json() -> bytes:
-    return msgspec.json.format(msgspec.json.encode(description(ROWS)), indent=1) + b"\n"
+    return msgspec.json.format(msgspec.json.encode(openapi_document(ENDPOINTS)), indent=1) + b"\n"
 
 
 if __name__ == "__main__":

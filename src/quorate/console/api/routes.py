@@ -14,38 +14,38 @@ from ..cluster import Cluster
 from ..reading.status import digest
 from . import actions, reads
 from .endpoint import ROOT, ApiCall, ApiResult, Endpoint, parse_etags
-from .openapi import description
-from .reads import events
+from .openapi import openapi_document
+from .reads import on_get_events
 
-ROWS = (*reads.ROWS, *actions.ROWS)
+ENDPOINTS = (*reads.ENDPOINTS, *actions.ENDPOINTS)
 
 
 def routes(cluster: Cluster) -> list[BaseRoute]:
     table_routes: list[BaseRoute] = [
-        Route(ROOT + row.path, _endpoint(cluster, row), methods=[row.method]) for row in ROWS
+        Route(ROOT + row.path, _make_route_handler(cluster, row), methods=[row.method]) for row in ENDPOINTS
     ]
     return [
         *table_routes,
-        Route(f"{ROOT}/events", partial(events, cluster), methods=["GET"]),
+        Route(f"{ROOT}/events", partial(on_get_events, cluster), methods=["GET"]),
         Route(f"{ROOT}/openapi.json", _on_get_openapi, methods=["GET"]),
     ]
 
 
 async def _on_get_openapi(request: Request) -> Response:
-    return _response(request, ApiResult(value=_description()))
+    return _response(request, ApiResult(value=_cached_openapi_document()))
 
 
 @cache
-def _description() -> dict[str, object]:
-    return description(ROWS)
+def _cached_openapi_document() -> dict[str, object]:
+    return openapi_document(ENDPOINTS)
 
 
-def _endpoint(cluster: Cluster, row: Endpoint) -> Callable[[Request], Awaitable[Response]]:
-    async def endpoint(request: Request) -> Response:
+def _make_route_handler(cluster: Cluster, row: Endpoint) -> Callable[[Request], Awaitable[Response]]:
+    async def on_request(request: Request) -> Response:
         call = ApiCall(cluster=cluster, principal=request.state.visitor, request=request)
         return _response(request, await row.handler(call))
 
-    return endpoint
+    return on_request
 
 
 def _response(request: Request, result: ApiResult) -> Response:

@@ -62,17 +62,17 @@ from .visible_status import (
     queue_key_of,
     require_scope,
 )
-from .workers import Proofs, Workers, WorkQueue
+from .workers import ProofRunner, Workers, WorkQueue
 
 # Each planned request is executed by the manager at most once. Its id is derived from the user and the idempotency key.
 # If the reply is lost, the manager is asked for the outcome, and the request is sent again only if the manager does not
 # know it.
 
 
-CHANGE_SECONDS = 40.0  # The manager itself answers sooner than this.
-FENCING_SECONDS = 150.0
-LOST_SECONDS = 10.0  # How long to wait for a manager that has exited to come back.
-COMMAND_MAX = 1_000
+CHANGE_TIMEOUT_SECONDS = 40.0  # The manager itself answers sooner than this.
+FENCING_TIMEOUT_SECONDS = 150.0
+RECONNECT_SECONDS = 10.0  # How long to wait for a manager that has exited to come back.
+COMMAND_LENGTH_MAX = 1_000
 
 
 class Submitter:
@@ -81,21 +81,23 @@ class Submitter:
     def __init__(self, connection: ManagerConnection) -> None:
         self._connection = connection
 
-    async def patch(self, id: str, patch: bytes, command_line: str, view: VisibleStatus) -> None:
+    async def apply_patch(self, id: str, patch: bytes, command_line: str, view: VisibleStatus) -> None:
         """Apply a patch to the configuration atomically. Raises Refused."""
         await self.send(
             id,
-            protocol.CibChange(serial=0, request=id, kind="patch", xml=patch, command=command_line[:COMMAND_MAX]),
+            protocol.CibChange(
+                serial=0, request=id, kind="patch", xml=patch, command=command_line[:COMMAND_LENGTH_MAX]
+            ),
             view,
         )
 
     async def send(self, id: str, request: protocol.Request, view: VisibleStatus) -> None:
         request = msgspec.structs.replace(request, request=id, user=view.user, groups=view.groups, client=CLIENT)
-        seconds = FENCING_SECONDS if isinstance(request, protocol.FenceAsked) else CHANGE_SECONDS
-        deadline = asyncio.get_running_loop().time() + LOST_SECONDS
+        timeout_s = FENCING_TIMEOUT_SECONDS if isinstance(request, protocol.FenceAsked) else CHANGE_TIMEOUT_SECONDS
+        deadline = asyncio.get_running_loop().time() + RECONNECT_SECONDS
         while True:
             try:
-                answer = await self._connection.ask(request, seconds, view.proof)
+                answer = await self._connection.ask(request, timeout_s, view.proof)
                 break
             except ManagerUnavailable as error:
                 if await self.was_executed(id, view.proof, deadline):
@@ -113,7 +115,7 @@ class Submitter:
         while True:
             try:
                 answer = await self._connection.ask(
-                    protocol.Fate(serial=0, request=id, user=CONSOLE_USER, client=CLIENT), CHANGE_SECONDS, proof
+                    protocol.Fate(serial=0, request=id, user=CONSOLE_USER, client=CLIENT), CHANGE_TIMEOUT_SECONDS, proof
                 )
             except ManagerUnavailable as error:
                 if asyncio.get_running_loop().time() > deadline:
@@ -138,17 +140,17 @@ class Submitter:
 
 
 def _outcome_unknown_error(error: ManagerUnavailable) -> Refused:
-    why = say("reasons.not-known", why=error_message(error))
-    return Refused(504, "indeterminate", why, remedy=say("reasons.same-key"), rc=ExitCode.INDETERMINATE)
+    reason = say("reasons.not-known", why=error_message(error))
+    return Refused(504, "indeterminate", reason, remedy=say("reasons.same-key"), rc=ExitCode.INDETERMINATE)
 
 
 T = TypeVar("T")
 Work = Callable[[], Coroutine[Any, Any, None]]
-KEYS_MAX = 1_000
+IDEMPOTENCY_KEYS_MAX = 1_000
 WAIT_SECONDS_MAX = 300.0
 PRECONDITION_FAILED = 412
 # How often an action is tried if the configuration changes concurrently but its effects stay the same.
-ATTEMPTS = 4
+ATTEMPTS_MAX = 4
 
 
 class ActionService:
@@ -167,7 +169,7 @@ class ActionService:
         self._workers = workers
         self._settings = settings
         self._changes = StagedChanges(store)
-        self._proofs = Proofs(clock.wall)
+        self._proofs = ProofRunner(clock.wall)
         # Request id -> (what it is about, the task that executes it).
         self._requests: dict[str, tuple[str, asyncio.Task[Done]]] = {}
 
@@ -179,7 +181,9 @@ class ActionService:
         context = self._plan_context(await self._fresh_view(principal))
         return (await self._run_in_worker(principal, self._queue_for(action), plan_action, context, action)).effects
 
-    async def do(self, principal: Principal, action: ConsoleAction, *, etag: str, request: str, wait_s: float) -> Done:
+    async def run_action(
+        self, principal: Principal, action: ConsoleAction, *, etag: str, request: str, wait_s: float
+    ) -> Done:
         """Execute an action. Once started, it runs to completion even if the caller disconnects."""
         _require_permission(principal, action)
         id = digest((principal.user, principal.incident, request or request_id()))
@@ -197,29 +201,31 @@ class ActionService:
         view = await self._fresh_view(principal)  # If the manager is down, this reports it as such.
         if may_be_retry and await self._is_done(id, principal.proof):
             return
-        for attempt in _attempt_ids(id):
+        for attempt_id in _attempt_ids(id):
             context = self._plan_context(view)
             action_plan = await self._run_in_worker(principal, self._queue_for(action), plan_action, context, action)
-            if action_plan.confirm and not is_same_name(getattr(action, "confirm", ""), action_plan.confirm):
-                raise refusal_for_code(107, say("reasons.type-name", node=action_plan.confirm))
+            if action_plan.confirmation_text and not is_same_name(
+                getattr(action, "confirm", ""), action_plan.confirmation_text
+            ):
+                raise refusal_for_code(107, say("reasons.type-name", node=action_plan.confirmation_text))
             if not (
-                may_be_retry and any(fence.id == id for fence in view.whole.fences)
+                may_be_retry and any(fence.id == id for fence in view.full_status.fences)
             ):  # If this fencing has already begun, the manager reports its outcome.
                 _check_etag(etag, action_plan.effects)
             try:
                 return await self._submit_plan(
-                    action_plan, view, attempt, by=f"the link of {principal.incident}" if principal.incident else ""
+                    action_plan, view, attempt_id, by=f"the link of {principal.incident}" if principal.incident else ""
                 )
             except Refused as refusal:
-                if refusal.status != PRECONDITION_FAILED or attempt == _attempt_ids(id)[-1]:
+                if refusal.status != PRECONDITION_FAILED or attempt_id == _attempt_ids(id)[-1]:
                     raise
             view = await self._fresh_view(principal)
 
     async def _is_done(self, id: str, proof: str) -> bool:
         """Return whether any attempt of this request was executed. Raises Refused."""
-        for attempt in _attempt_ids(id):
+        for attempt_id in _attempt_ids(id):
             try:
-                return await self._submitter.was_executed(attempt, proof)
+                return await self._submitter.was_executed(attempt_id, proof)
             except Refused as refusal:
                 if refusal.status != PRECONDITION_FAILED:
                     raise
@@ -229,16 +235,16 @@ class ActionService:
         """Send the requests of a plan. The last one gets `id` itself, so if the manager knows that id, the whole plan
         was executed.
         """
-        remaining = len(action_plan.extra_requests)
+        remaining_count = len(action_plan.extra_requests)
         if action_plan.patch:
-            await self._submitter.patch(
-                f"{id}-{remaining}" if remaining else id, action_plan.patch, action_plan.command_line, view
+            await self._submitter.apply_patch(
+                f"{id}-{remaining_count}" if remaining_count else id, action_plan.patch, action_plan.command_line, view
             )
         for request in action_plan.extra_requests:
-            remaining -= 1
-            step_id = f"{id}-{remaining}" if remaining else id
+            remaining_count -= 1
+            step_id = f"{id}-{remaining_count}" if remaining_count else id
             if isinstance(request, protocol.TakeoverAsked) and by:
-                request = msgspec.structs.replace(request, by=by)
+                request = msgspec.structs.replace(request, decided_by=by)
             await self._submitter.send(step_id, request, view)
 
     async def _run_once(self, id: str, subject: str, work: Work, wait_s: float, principal: Principal) -> Done:
@@ -254,15 +260,15 @@ class ActionService:
                 rc=64,
             )
         if entry is None:
-            while len(self._requests) >= KEYS_MAX:
+            while len(self._requests) >= IDEMPOTENCY_KEYS_MAX:
                 del self._requests[next(iter(self._requests))]
             entry = self._requests[id] = (subject, asyncio.create_task(self._run_work(id, work, principal)))
-        done = await asyncio.shield(entry[1])
+        result = await asyncio.shield(entry[1])
         if not wait_s:
-            return done
+            return result
         is_idle = await self._submitter.wait_idle(min(wait_s, WAIT_SECONDS_MAX), principal.proof)
         text = effect_text("ok", "done-idle") if is_idle else effect_text("notice", "done-busy")
-        return msgspec.structs.replace(done, is_idle=is_idle, text=text)
+        return msgspec.structs.replace(result, is_idle=is_idle, text=text)
 
     async def _run_work(self, id: str, work: Work, principal: Principal) -> Done:
         try:
@@ -270,7 +276,7 @@ class ActionService:
         except BaseException:
             self._requests.pop(id, None)  # The next request with this key tries again.
             raise
-        version = parse_cib((await self._fresh_view(principal)).whole).version
+        version = parse_cib((await self._fresh_view(principal)).full_status).version
         return Done(
             request=id,
             text=effect_text("ok", "done"),
@@ -314,7 +320,7 @@ class ActionService:
                     _check_etag(
                         etag, await self._run_in_worker(principal, self._workers.documents, effects_of, change, context)
                     )
-                await self._submitter.patch(id, change.patch, f"staged change {name}", view)
+                await self._submitter.apply_patch(id, change.patch, f"staged change {name}", view)
             self._changes.drop(name)
 
         return await self._run_once(id, name, work, wait_s, principal)
@@ -332,7 +338,7 @@ class ActionService:
         epoch = _epoch(context)
         return tuple(
             msgspec.structs.replace(proof, is_stale=proof.version != epoch)
-            for proof in self._proofs.known()
+            for proof in self._proofs.all_proofs()
             if not proof.change or (principal.scope == "configure" and self._changes.is_visible(context, proof.change))
         )
 
@@ -341,14 +347,14 @@ class ActionService:
         context = await self._unrestricted_context(principal)
         if context.settings is None:
             raise Refused(409, "no-settings", say("reasons.no-settings"), rc=78)
-        current_cib = context.whole.cib or b""
+        current_cib = context.full_status.cib or b""
         cib = current_cib
         if name:
             cib = await self._run_in_worker(
                 principal, self._workers.documents, cib_with_change, self._find_change(context, name), context
             )
         task = Task(settings=context.settings, cib=cib, present=current_cib if name else b"")
-        return self._proofs.begin(task, name, _epoch(context), queue_key_of(principal))
+        return self._proofs.start_proof(task, name, _epoch(context), queue_key_of(principal))
 
     async def _unrestricted_context(self, principal: Principal) -> PlanContext:
         """Return the planning context. Raises Refused if ACLs hide any node or resource from the user."""
@@ -362,7 +368,7 @@ class ActionService:
 
     async def _run_in_worker(self, principal: Principal, queue: WorkQueue, work: Callable[..., T], *args: object) -> T:
         try:
-            return await self._workers.do(queue, queue_key_of(principal), work, *args)
+            return await self._workers.run_job(queue, queue_key_of(principal), work, *args)
         except CommandFailed as failure:
             raise refusal_for_code(failure.code, error_message(failure)) from None
 
@@ -372,8 +378,8 @@ class ActionService:
 
     def _plan_context(self, view: VisibleStatus) -> PlanContext:
         return PlanContext(
-            whole=view.whole,
-            seen=view.seen,
+            full_status=view.full_status,
+            visible_status=view.visible_status,
             user=view.user,
             groups=view.groups,
             now=local_now(),
@@ -382,12 +388,12 @@ class ActionService:
 
 
 def _epoch(context: PlanContext) -> str:
-    return ".".join(map(str, epoch_of(parse_cib(context.whole))))
+    return ".".join(map(str, epoch_of(parse_cib(context.full_status))))
 
 
 def _attempt_ids(id: str) -> list[str]:
     """Return a distinct request id for each attempt, because the manager remembers the ids that it has refused."""
-    return [id, *(f"{id}+{number}" for number in range(1, ATTEMPTS))]
+    return [id, *(f"{id}+{number}" for number in range(1, ATTEMPTS_MAX))]
 
 
 def _require_permission(principal: Principal, action: ConsoleAction) -> None:

@@ -132,9 +132,9 @@ class ManagerConnection:
         elif (
             isinstance(answer, protocol.Reply) and answer.serial == 0
         ):  # The manager is refusing the connection, and this reply says why.
-            for other in self._pending.values():
-                if not other.done():
-                    other.set_exception(ManagerUnavailable(answer.message))
+            for pending_future in self._pending.values():
+                if not pending_future.done():
+                    pending_future.set_exception(ManagerUnavailable(answer.message))
 
 
 def _connection_lost_message(error: OSError | None) -> Sentence:
@@ -145,7 +145,7 @@ def _connection_lost_message(error: OSError | None) -> Sentence:
 # Refusals by the manager and by commands become HTTP errors. Pacemaker's exit code determines the status code.
 
 
-STATUSES: Mapping[int, int] = {
+STATUS_BY_EXIT_CODE: Mapping[int, int] = {
     ExitCode.INSUFFICIENT_PRIV: 403,
     ExitCode.NOPERM: 403,
     ExitCode.USAGE: 400,
@@ -168,7 +168,7 @@ def refusal_for_code(rc: int, reason: Said, *, remedy: Said = "") -> Refused:
         code = ExitCode(rc).name.lower().replace("_", "-")
     except ValueError:
         code = "error"
-    return Refused(STATUSES.get(rc, 409), code, mask_message(reason), remedy=remedy, rc=rc or 1)
+    return Refused(STATUS_BY_EXIT_CODE.get(rc, 409), code, mask_message(reason), remedy=remedy, rc=rc or 1)
 
 
 def refusal_for_answer(answer: protocol.Answer) -> Refused:

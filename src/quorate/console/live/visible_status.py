@@ -37,7 +37,7 @@ from .workers import FairQueue
 
 POLL_SECONDS = 0.25
 MAX_AGE_SECONDS = 60
-ANSWER_SECONDS = 10.0
+QUERY_TIMEOUT_SECONDS = 10.0
 
 T = TypeVar("T")
 _SCHEDULER_THREAD = ThreadPoolExecutor(max_workers=1, thread_name_prefix="reasons")
@@ -58,7 +58,7 @@ class StatusCache:
         self._queried_at = 0.0
         self._cached_at = 0.0
         self._query_task: asyncio.Task[protocol.StatusReply] | None = None
-        self._derived: dict[Hashable, asyncio.Future[Any]] = {}
+        self._derived_values: dict[Hashable, asyncio.Future[Any]] = {}
         self._scheduler_queue = scheduler_queue
 
     async def reply(self, since: float = 0.0) -> protocol.StatusReply:
@@ -82,16 +82,16 @@ class StatusCache:
         await asyncio.sleep(max(0.0, self._queried_at + POLL_SECONDS - monotonic_seconds()))
         self._queried_at = monotonic_seconds()
         answer = await self._connection.ask(
-            protocol.StatusQuery(serial=0, user=user, client=CLIENT), ANSWER_SECONDS, proof
+            protocol.StatusQuery(serial=0, user=user, client=CLIENT), QUERY_TIMEOUT_SECONDS, proof
         )
         if not isinstance(answer, protocol.StatusReply):
             raise refusal_for_answer(answer)
         if answer.cib is None:
             raise Refused(503, "no-configuration", say("reasons.no-configuration"), rc=102)
-        fresh = msgspec.structs.replace(answer, serial=0)
-        if self._reply is None or fresh != self._reply or monotonic_seconds() - self._cached_at > MAX_AGE_SECONDS:
-            self._reply, self._cached_at = fresh, monotonic_seconds()
-            self._derived = {}
+        new_reply = msgspec.structs.replace(answer, serial=0)
+        if self._reply is None or new_reply != self._reply or monotonic_seconds() - self._cached_at > MAX_AGE_SECONDS:
+            self._reply, self._cached_at = new_reply, monotonic_seconds()
+            self._derived_values = {}
         return self._reply
 
     async def derive(
@@ -102,12 +102,12 @@ class StatusCache:
         If `compute` runs the scheduler, `queue_key` names the user in whose turn it runs. Raises Refused if that user
         has too many requests waiting.
         """
-        work = partial(self._run_on_scheduler_thread, queue_key) if queue_key else asyncio.to_thread
-        future = self._derived.get(key) if reply is self._reply else None
+        run_in_thread = partial(self._run_on_scheduler_thread, queue_key) if queue_key else asyncio.to_thread
+        future = self._derived_values.get(key) if reply is self._reply else None
         if reply is not self._reply:  # A newer reply has arrived in the meantime.
-            return await work(compute)
+            return await run_in_thread(compute)
         if future is None:
-            future = self._derived[key] = asyncio.ensure_future(work(compute))
+            future = self._derived_values[key] = asyncio.ensure_future(run_in_thread(compute))
         return cast(T, await asyncio.shield(future))
 
     async def _run_on_scheduler_thread(self, queue_key: str, compute: Callable[[], T]) -> T:
@@ -119,7 +119,7 @@ class StatusCache:
 
 
 def local_now() -> LocalTime:
-    return LocalTime(clock.wall(), clock.zone())
+    return LocalTime(clock.wall(), clock.local_zone())
 
 
 def monotonic_seconds() -> float:
@@ -136,8 +136,8 @@ class VisibleStatus(msgspec.Struct, frozen=True, kw_only=True):
     the same object as `full_status`.
     """
 
-    whole: StatusReply
-    seen: StatusReply
+    full_status: StatusReply
+    visible_status: StatusReply
     user: str
     groups: tuple[str, ...]
     proof: str = ""  # The user's credential.
@@ -149,15 +149,15 @@ class StatusViewer:
     def __init__(self, connection: ManagerConnection) -> None:
         self._connection = connection
         self._scheduler_queue = FairQueue(1)
-        self._own, self._unrestricted = (
+        self._console_cache, self._unrestricted_cache = (
             StatusCache(connection, self._scheduler_queue),
             StatusCache(connection, self._scheduler_queue),
         )
-        self._restricted: dict[tuple[str, tuple[str, ...]], StatusCache] = {}
+        self._restricted_caches: dict[tuple[str, tuple[str, ...]], StatusCache] = {}
 
     async def reply(self, since: float = 0.0) -> StatusReply:
         """Return the console's own view of the status, no older than `since` (see `monotonic_seconds`). Raises Refused."""
-        return await _cached_status(self._own, since)
+        return await _cached_status(self._console_cache, since)
 
     async def reply_for(self, principal: Principal, since: float) -> StatusReply:
         """Return the status like `reply`, but as this user sees it."""
@@ -172,15 +172,21 @@ class StatusViewer:
         user may read nothing.
         """
         cache = self._cache_of(principal, allow_alert_link=allow_alert_link)
-        user = CONSOLE_USER if cache is self._own else principal.user
-        if not _is_restricted(principal) or cache is self._own:
-            seen = whole = await _cached_status(cache, since, principal.proof)
+        user = CONSOLE_USER if cache is self._console_cache else principal.user
+        if not _is_restricted(principal) or cache is self._console_cache:
+            visible_reply = full_reply = await _cached_status(cache, since, principal.proof)
         else:
-            whole = await self.reply(since)
-            seen = await _cached_status(
+            full_reply = await self.reply(since)
+            visible_reply = await _cached_status(
                 cache, monotonic_seconds(), principal.proof
             )  # Query this one last: a change that is based on an older CIB would be refused.
-        return VisibleStatus(whole=whole, seen=seen, user=user, groups=principal.groups, proof=principal.proof)
+        return VisibleStatus(
+            full_status=full_reply,
+            visible_status=visible_reply,
+            user=user,
+            groups=principal.groups,
+            proof=principal.proof,
+        )
 
     async def read(
         self,
@@ -189,7 +195,7 @@ class StatusViewer:
         compute: Callable[[ClusterSnapshot], T],
         *,
         allow_alert_link: bool = False,
-        is_long: bool = False,
+        runs_scheduler: bool = False,
     ) -> T:
         """Return the result of `compute` on the user's view, computed once for each version of the status.
 
@@ -197,12 +203,12 @@ class StatusViewer:
         """
         cache = self._cache_of(principal, allow_alert_link=allow_alert_link)
         return await _read(
-            cache, key, compute, proof=principal.proof, queue_key=queue_key_of(principal) if is_long else ""
+            cache, key, compute, proof=principal.proof, queue_key=queue_key_of(principal) if runs_scheduler else ""
         )
 
     async def read_all(self, key: Hashable, compute: Callable[[ClusterSnapshot], T]) -> T:
         """Work like `read`, but on the console's own view."""
-        return await _read(self._own, key, compute)
+        return await _read(self._console_cache, key, compute)
 
     def _cache_of(self, principal: Principal, *, allow_alert_link: bool = False) -> StatusCache:
         """Return the cache for the user's permissions.
@@ -210,22 +216,22 @@ class StatusViewer:
         Raises Refused if the client may see only one incident, unless `allow_alert_link` is set.
         """
         if allow_alert_link and principal.incident:
-            return self._own
+            return self._console_cache
         if principal.incident:
             raise incident_only_error(principal)
         if not principal.user:
             raise Refused(403, "insufficient-priv", say("reasons.nobody-asks"), rc=4)
-        cache = self._unrestricted
+        cache = self._unrestricted_cache
         if _is_restricted(principal):
             identity = (principal.user, principal.groups)
             cache = (
-                self._restricted.pop(identity)
-                if identity in self._restricted
+                self._restricted_caches.pop(identity)
+                if identity in self._restricted_caches
                 else StatusCache(self._connection, self._scheduler_queue)
             )
-            self._restricted[identity] = cache  # Move it to the end, as the most recently used.
-            while len(self._restricted) > RESTRICTED_CACHES_MAX:
-                del self._restricted[next(iter(self._restricted))]
+            self._restricted_caches[identity] = cache  # Move it to the end, as the most recently used.
+            while len(self._restricted_caches) > RESTRICTED_CACHES_MAX:
+                del self._restricted_caches[next(iter(self._restricted_caches))]
         cache.user, cache.proof = principal.user, principal.proof
         return cache
 
@@ -238,8 +244,8 @@ def queue_key_of(principal: Principal) -> str:
 async def _read(
     cache: StatusCache, key: Hashable, compute: Callable[[ClusterSnapshot], T], *, proof: str = "", queue_key: str = ""
 ) -> T:
-    seen = await _cached_status(cache, 0.0, proof)
-    return await cache.derive(seen, key, lambda: compute(build_snapshot(seen, local_now())), queue_key=queue_key)
+    reply = await _cached_status(cache, 0.0, proof)
+    return await cache.derive(reply, key, lambda: compute(build_snapshot(reply, local_now())), queue_key=queue_key)
 
 
 async def _cached_status(cache: StatusCache, since: float, proof: str = "") -> StatusReply:
@@ -265,7 +271,7 @@ def manager_unavailable_error(error: ManagerUnavailable) -> Refused:
 
 
 def _is_restricted(principal: Principal) -> bool:
-    return principal.is_restricted and principal.user not in acl.UNRESTRICTED
+    return principal.is_restricted and principal.user not in acl.UNRESTRICTED_USERS
 
 
 def require_scope(principal: Principal, scope: Scope) -> None:

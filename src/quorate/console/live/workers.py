@@ -35,7 +35,7 @@ from ..values import Proof
 
 T = TypeVar("T")
 WAITING_MAX = 20  # Per user.
-ACTION_SECONDS, DOCUMENT_SECONDS = 300, 30
+ACTION_TIMEOUT_SECONDS, DOCUMENT_TIMEOUT_SECONDS = 300, 30
 MEMORY_BYTES_MAX = 2 * 1024**3  # Per process, and therefore also per frame to or from it.
 _LOW_PRIORITY_NICE, _LOW_PRIORITY_OOM_SCORE = (
     10,
@@ -51,25 +51,25 @@ class FairQueue:
     def __init__(self, concurrency: int) -> None:
         self._slots = asyncio.Semaphore(concurrency)
         self._user_locks: dict[str, asyncio.Lock] = {}
-        self._waiting: Counter[str] = Counter()
+        self._job_counts: Counter[str] = Counter()
 
-    def waiting(self, user: str) -> int:
+    def job_count(self, user: str) -> int:
         """Return how many jobs of this user are waiting or running."""
-        return self._waiting[user]
+        return self._job_counts[user]
 
     @contextlib.asynccontextmanager
     async def slot(self, user: str) -> AsyncIterator[None]:
         """Wait for a slot for this user, and hold it. Raises Refused if the user has too many jobs waiting."""
-        if self._waiting[user] >= WAITING_MAX:
+        if self._job_counts[user] >= WAITING_MAX:
             raise Refused(503, "busy", say("reasons.questions"), rc=11)
-        self._waiting[user] += 1
+        self._job_counts[user] += 1
         try:
             async with self._user_locks.setdefault(user, asyncio.Lock()), self._slots:
                 yield
         finally:
-            self._waiting[user] -= 1
-            if not self._waiting[user]:
-                del self._waiting[user], self._user_locks[user]
+            self._job_counts[user] -= 1
+            if not self._job_counts[user]:
+                del self._job_counts[user], self._user_locks[user]
 
 
 class WorkQueue:
@@ -85,14 +85,14 @@ class Workers:
     """The worker processes that plan actions and changes, with a queue for each of three kinds of job."""
 
     def __init__(self) -> None:
-        self.decisions = WorkQueue(1, ACTION_SECONDS)  # Direct requests to the manager, such as fencing a node.
+        self.decisions = WorkQueue(1, ACTION_TIMEOUT_SECONDS)  # Direct requests to the manager, such as fencing a node.
         # Changes to the cluster, whose cost depends only on the size of the cluster.
-        self.actions = WorkQueue(2, ACTION_SECONDS)
+        self.actions = WorkQueue(2, ACTION_TIMEOUT_SECONDS)
         # Configurations that a user has uploaded.
-        self.documents = WorkQueue(PROCESSES_MAX - 3, DOCUMENT_SECONDS, is_low_priority=True)
+        self.documents = WorkQueue(PROCESSES_MAX - 3, DOCUMENT_TIMEOUT_SECONDS, is_low_priority=True)
         self._pool: WorkerPool | None = None
 
-    def begin(self) -> None:
+    def start(self) -> None:
         """Start the process that forks the workers. Without it, all jobs run in threads.
 
         Call this while the process has no threads yet, and no privilege that the jobs should not have.
@@ -104,21 +104,21 @@ class Workers:
         if self._pool is not None:
             self._pool.close()
 
-    async def do(self, queue: WorkQueue, user: str, work: Callable[..., T], *args: object) -> T:
+    async def run_job(self, queue: WorkQueue, user: str, work: Callable[..., T], *args: object) -> T:
         """Run `work(*args)` in a worker process. `work` must be a module-level function.
 
         Raises Refused, and CommandFailed if `work` does.
         """
         async with queue.fair_queue.slot(user):
-            ours, theirs = socket.socketpair()
-            with theirs:
+            parent_socket, worker_socket = socket.socketpair()
+            with worker_socket:
                 is_accepted = self._pool is not None and self._pool.hand_over(
-                    theirs, b"%d %d" % (queue.seconds, queue.is_low_priority)
+                    worker_socket, b"%d %d" % (queue.seconds, queue.is_low_priority)
                 )
             if not is_accepted:
-                ours.close()
+                parent_socket.close()
                 return await asyncio.to_thread(work, *args)
-            return cast(T, await _run_job(ours, queue.seconds, pickle.dumps((work, args))))
+            return cast(T, await _run_job(parent_socket, queue.seconds, pickle.dumps((work, args))))
 
 
 async def _run_job(connection: socket.socket, seconds: int, job: bytes) -> object:
@@ -183,7 +183,7 @@ PROOFS_MAX = 16
 PROOF_WORKER = tuple(python.module("quorate.console.proving.worker"))
 
 
-class Proofs:
+class ProofRunner:
     """The running and finished proofs. `now` returns wall-clock seconds."""
 
     def __init__(self, now: Callable[[], int]) -> None:
@@ -192,17 +192,21 @@ class Proofs:
         self._queue = FairQueue(1)
         self._tasks: dict[str, asyncio.Task[None]] = {}  # By user.
 
-    def known(self) -> tuple[Proof, ...]:
+    def all_proofs(self) -> tuple[Proof, ...]:
         """Return the proofs, newest first."""
         return tuple(reversed(self._by_change.values()))
 
-    def begin(self, task: Task, change: str, version: str, user: str) -> Proof:
+    def start_proof(self, task: Task, change: str, version: str, user: str) -> Proof:
         """Start a proof, which waits its turn behind those of other users. Raises Refused.
 
         `change` is the id of the staged change to prove, or "" for the current configuration.
         """
-        before = self._by_change.get(change)
-        if user in self._tasks or len(self._tasks) >= PROOFS_MAX or (before is not None and before.state == "running"):
+        previous_proof = self._by_change.get(change)
+        if (
+            user in self._tasks
+            or len(self._tasks) >= PROOFS_MAX
+            or (previous_proof is not None and previous_proof.state == "running")
+        ):
             raise Refused(409, "busy", say("reasons.proof-busy"), rc=11)
         self._by_change.pop(change, None)  # The new proof goes to the end of the order.
         proof = self._by_change[change] = Proof(change=change, version=version, state="running", began_at=self._now())

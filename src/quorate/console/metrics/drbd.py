@@ -16,8 +16,8 @@ from quorate.model.untrusted import decode_json
 
 from .samples import Family, Samples
 
-_VOLUME = ("resource", "volume")
-_PEER = ("resource", "peer_node_id", "volume")
+_VOLUME_LABELS = ("resource", "volume")
+_PEER_LABELS = ("resource", "peer_node_id", "volume")
 
 
 class DrbdDevice(msgspec.Struct, frozen=True, rename="kebab"):
@@ -56,7 +56,7 @@ class DrbdResource(msgspec.Struct, frozen=True):
     connections: tuple[DrbdConnection, ...] = ()
 
 
-class Drbd(msgspec.Struct, frozen=True, kw_only=True):
+class DrbdState(msgspec.Struct, frozen=True, kw_only=True):
     """The state of DRBD on this node."""
 
     resources: tuple[DrbdResource, ...] | None = None  # None if the status could not be read.
@@ -83,11 +83,11 @@ CONNECTIONS = Family(
     text="The state of a DRBD volume on a peer, as this node sees it. Always 1",
 )
 REPLICA = Family(
-    name="quorate_drbd_replica_current", labels=_PEER, text="Whether a peer that should have a disk has all data"
+    name="quorate_drbd_replica_current", labels=_PEER_LABELS, text="Whether a peer that should have a disk has all data"
 )
 SPLIT_BRAIN = Family(
     name="ha_cluster_drbd_split_brain",
-    labels=_VOLUME,
+    labels=_VOLUME_LABELS,
     text="1 while DRBD reports a split brain. Otherwise there is no row",
 )
 
@@ -96,25 +96,27 @@ def _family(name: str, text: str, labels: tuple[str, ...]) -> Family:
     return Family(name=f"ha_cluster_drbd_{name}", text=text, labels=labels)
 
 
-DEVICE = {  # The metric family of each `DrbdDevice` field.
-    "written": _family("written", "KiB written to the volume", _VOLUME),
-    "read": _family("read", "KiB read from the volume", _VOLUME),
-    "al_writes": _family("al_writes", "Writes to the activity log", _VOLUME),
-    "bm_writes": _family("bm_writes", "Writes to the bitmap", _VOLUME),
-    "upper_pending": _family("upper_pending", "Requests to DRBD without an answer yet", _VOLUME),
-    "lower_pending": _family("lower_pending", "Requests of DRBD to the disk without an answer yet", _VOLUME),
-    "quorum": _family("quorum", "Whether the volume has DRBD's quorum", _VOLUME),
+DEVICE_FAMILIES = {  # The metric family of each `DrbdDevice` field.
+    "written": _family("written", "KiB written to the volume", _VOLUME_LABELS),
+    "read": _family("read", "KiB read from the volume", _VOLUME_LABELS),
+    "al_writes": _family("al_writes", "Writes to the activity log", _VOLUME_LABELS),
+    "bm_writes": _family("bm_writes", "Writes to the bitmap", _VOLUME_LABELS),
+    "upper_pending": _family("upper_pending", "Requests to DRBD without an answer yet", _VOLUME_LABELS),
+    "lower_pending": _family("lower_pending", "Requests of DRBD to the disk without an answer yet", _VOLUME_LABELS),
+    "quorum": _family("quorum", "Whether the volume has DRBD's quorum", _VOLUME_LABELS),
 }
-PEER_DEVICE = {
-    "percent_in_sync": _family("connections_sync", "Percentage of the volume that is in sync with the peer", _PEER),
-    "received": _family("connections_received", "KiB received from the peer", _PEER),
-    "sent": _family("connections_sent", "KiB sent to the peer", _PEER),
-    "pending": _family("connections_pending", "Requests to the peer without an answer yet", _PEER),
-    "unacked": _family("connections_unacked", "Requests of the peer that are not answered yet", _PEER),
+PEER_DEVICE_FAMILIES = {
+    "percent_in_sync": _family(
+        "connections_sync", "Percentage of the volume that is in sync with the peer", _PEER_LABELS
+    ),
+    "received": _family("connections_received", "KiB received from the peer", _PEER_LABELS),
+    "sent": _family("connections_sent", "KiB sent to the peer", _PEER_LABELS),
+    "pending": _family("connections_pending", "Requests to the peer without an answer yet", _PEER_LABELS),
+    "unacked": _family("connections_unacked", "Requests of the peer that are not answered yet", _PEER_LABELS),
 }
 
 
-def fill(samples: Samples, drbd: Drbd) -> None:
+def add_samples(samples: Samples, drbd: DrbdState) -> None:
     for name, split_volume in drbd.split_brains:
         samples.put(SPLIT_BRAIN, 1, resource=name, volume=split_volume)
     for resource in drbd.resources or ():
@@ -128,13 +130,13 @@ def fill(samples: Samples, drbd: Drbd) -> None:
                 volume=volume,
                 disk_state=device.disk_state.lower(),
             )
-            for field, family in DEVICE.items():
+            for field, family in DEVICE_FAMILIES.items():
                 samples.put(family, getattr(device, field), resource=resource.name, volume=volume)
         for connection in resource.connections:
-            _fill_connection(samples, resource.name, connection)
+            _add_connection_samples(samples, resource.name, connection)
 
 
-def _fill_connection(samples: Samples, resource: str, connection: DrbdConnection) -> None:
+def _add_connection_samples(samples: Samples, resource: str, connection: DrbdConnection) -> None:
     peer = str(connection.peer_node_id)
     for device in connection.peer_devices:
         volume, state = str(device.volume), device.peer_disk_state.lower()
@@ -149,7 +151,7 @@ def _fill_connection(samples: Samples, resource: str, connection: DrbdConnection
         )
         if not device.peer_client:
             samples.put(REPLICA, state == "uptodate", resource=resource, peer_node_id=peer, volume=volume)
-        for field, family in PEER_DEVICE.items():
+        for field, family in PEER_DEVICE_FAMILIES.items():
             samples.put(family, getattr(device, field), resource=resource, peer_node_id=peer, volume=volume)
 
 
@@ -157,8 +159,8 @@ def _fill_connection(samples: Samples, resource: str, connection: DrbdConnection
 # has no node id. Source: Linux, drivers/block/drbd/drbd_proc.c.
 
 
-_DEVICE = lazy_pattern(r"^ *(\d+): (cs:\S+ ro:\S+ ds:.*(?:\n +(?!\d+: ).*)*)", re.MULTILINE)
-_PAIR = lazy_pattern(r"\b([a-z]+):(\S+)")
+_DEVICE_PATTERN = lazy_pattern(r"^ *(\d+): (cs:\S+ ro:\S+ ds:.*(?:\n +(?!\d+: ).*)*)", re.MULTILINE)
+_FIELD_PATTERN = lazy_pattern(r"\b([a-z]+):(\S+)")
 
 
 def drbd8_resources(root: Path = Path("/")) -> tuple[DrbdResource, ...] | None:
@@ -169,11 +171,11 @@ def drbd8_resources(root: Path = Path("/")) -> tuple[DrbdResource, ...] | None:
         return None
     if not text.startswith("version: 8"):
         return None
-    names = _names(root)
+    names = _resources_by_minor(root)
     # resource name -> (role, devices, peer devices, peer role)
     by_name: dict[str, tuple[str, list[DrbdDevice], list[PeerDevice], str]] = {}
-    for match in _DEVICE.finditer(text):
-        minor, fields = int(match[1]), dict(_PAIR.findall(match[2]))
+    for match in _DEVICE_PATTERN.finditer(text):
+        minor, fields = int(match[1]), dict(_FIELD_PATTERN.findall(match[2]))
         name, volume = names.get(minor, (f"drbd{minor}", 0))
         (role, peer_role), (disk, peer_disk) = (_split_local_and_peer(fields.get(key, "")) for key in ("ro", "ds"))
         _, devices, peer_devices, _ = by_name.setdefault(name, (role, [], [], peer_role))
@@ -191,8 +193,8 @@ def drbd8_resources(root: Path = Path("/")) -> tuple[DrbdResource, ...] | None:
 
 
 def _split_local_and_peer(text: str) -> tuple[str, str]:
-    own, _, peer = text.partition("/")
-    return own or "Unknown", peer or "Unknown"
+    local, _, peer = text.partition("/")
+    return local or "Unknown", peer or "Unknown"
 
 
 def _number(fields: Mapping[str, str], key: str) -> int:
@@ -213,14 +215,16 @@ def _device(volume: int, state: str, fields: Mapping[str, str]) -> DrbdDevice:
     )
 
 
-def _peer_device(volume: int, state: str, fields: Mapping[str, str], size: int) -> PeerDevice:
+def _peer_device(volume: int, state: str, fields: Mapping[str, str], size_kib: int) -> PeerDevice:
     """Return the state of a volume on the peer."""
-    out_of_sync = _number(fields, "oos")
-    in_sync = 100.0 * max(0, size - out_of_sync) / size if size else 100.0 * (not out_of_sync)
+    out_of_sync_kib = _number(fields, "oos")
+    percent_in_sync = (
+        100.0 * max(0, size_kib - out_of_sync_kib) / size_kib if size_kib else 100.0 * (not out_of_sync_kib)
+    )
     return PeerDevice(
         volume=volume,
         peer_disk_state=state,
-        percent_in_sync=round(in_sync, 2),
+        percent_in_sync=round(percent_in_sync, 2),
         received=_number(fields, "nr"),
         sent=_number(fields, "ns"),
         pending=_number(fields, "pe"),
@@ -235,7 +239,7 @@ def _size_kib(root: Path, minor: int) -> int:
         return 0
 
 
-def _names(root: Path) -> dict[int, tuple[str, int]]:
+def _resources_by_minor(root: Path) -> dict[int, tuple[str, int]]:
     """Return (resource, volume) by minor number, from udev's symlinks: by-res/NAME/VOLUME, or by-res/NAME if there is
     only one volume.
     """

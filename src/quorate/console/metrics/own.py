@@ -17,7 +17,7 @@ from quorate.model.sentences import Sentence
 from quorate.model.words import in_words
 from quorate.tools.monitor.resources import is_disabled
 from quorate.tools.monitor.status import ClusterStatus
-from quorate.tools.monitor.storage_sets import Cache, SetLocation, SetState, states
+from quorate.tools.monitor.storage_sets import CacheMode, SetLocation, SetState, storage_set_states
 from quorate.tools.overview import RIGHTS
 
 from .samples import Family, Samples
@@ -91,21 +91,21 @@ RESOURCE_PROCESSORS = _family(
 MIB = 1024 * 1024
 
 
-def fill(samples: Samples, reply: StatusReply, status: ClusterStatus | None) -> None:
+def add_samples(samples: Samples, reply: StatusReply, status: ClusterStatus | None) -> None:
     """Add the metrics that come from the manager's status reply. `status` is None if the configuration cannot be read."""
     cluster = reply.cluster
     samples.put(INFO, 1, cluster=cluster, node=reply.node, engine=reply.engine, version=reply.version)
     for right in RIGHTS:
         samples.put(RIGHT, right in reply.rights, cluster=cluster, right=right)
     samples.put(SYNCED, reply.configuration_synced, cluster=cluster)
-    points = () if status is None else verdict(Cib(status.cib), status.now, reply)
-    for rank, point in enumerate(points, 1):
-        samples.put(VERDICT, rank, cluster=cluster, code=point.code, level=point.level, text=in_words(point.said))
-    warnings = reply.banners if status is None else status.first_lines
+    verdict_items = () if status is None else verdict(Cib(status.cib), status.now, reply)
+    for rank, item in enumerate(verdict_items, 1):
+        samples.put(VERDICT, rank, cluster=cluster, code=item.code, level=item.level, text=in_words(item.message))
+    warnings = reply.banners if status is None else status.top_lines
     samples.put(WARNINGS, len(warnings), cluster=cluster)
     for reason in reply.waiting:
         samples.put(WAITING, 1, cluster=cluster, code=reason.code)
-    for message in reply.sentences:
+    for message in reply.banner_messages:
         if message.code == "manager.store-closed" and isinstance(cause := message.fields["why"], Sentence):
             samples.put(
                 STORE_CLOSED, 1, cluster=cluster, node=str(message.fields["node"]), reason=cause.code.partition(".")[2]
@@ -120,7 +120,7 @@ def fill(samples: Samples, reply: StatusReply, status: ClusterStatus | None) -> 
         samples.put(ARBITER_SILENT, arbiter.last == SILENT, cluster=cluster, arbiter=arbiter.name, kind=arbiter.kind)
     for question in reply.questions:
         samples.put(QUESTION_OPEN, 1, cluster=cluster, question=question.id.partition(":")[0], node=question.node)
-    _fill_usage(samples, reply)
+    _add_usage_samples(samples, reply)
     # The records are in log order, so the last one wins.
     last_by_target = {record.target: record for record in reply.fences}
     for target, record in last_by_target.items():
@@ -129,7 +129,7 @@ def fill(samples: Samples, reply: StatusReply, status: ClusterStatus | None) -> 
         samples.put(FENCED_AT, record.began_at, cluster=cluster, target=target)
 
 
-def _fill_usage(samples: Samples, reply: StatusReply) -> None:
+def _add_usage_samples(samples: Samples, reply: StatusReply) -> None:
     """Add the measured memory and CPU usage of nodes and services."""
     for usage in reply.usage:
         labels = {"cluster": reply.cluster, "node": usage.node}
@@ -142,7 +142,7 @@ def _fill_usage(samples: Samples, reply: StatusReply) -> None:
             samples.put(RESOURCE_PROCESSORS, service.cpu_percent / 100, **labels, resource=service.name)
 
 
-def fill_resources(samples: Samples, cluster: str, status: ClusterStatus) -> None:
+def add_resource_samples(samples: Samples, cluster: str, status: ClusterStatus) -> None:
     failures = failed_resource_ids(status.ws)
     for rsc in status.ws.resources:
         if rsc.managed and not (rsc.maintenance or rsc.removed or is_disabled(rsc)):
@@ -175,19 +175,19 @@ VOLUME_UP = _storage_family("volume_up", "Whether clients reach the volume, by i
 WRITE_BACK = _storage_family("write_back", "Whether the write cache of the storage set is on")
 
 
-def fill_storage(samples: Samples, cluster: str, ws: WorkingSet) -> None:
-    for state in states(ws):
+def add_storage_samples(samples: Samples, cluster: str, ws: WorkingSet) -> None:
+    for state in storage_set_states(ws):
         labels = {"cluster": cluster, "set": state.storage_set.name}
-        if state.whereabouts in (SetLocation.HOME, SetLocation.AWAY):
-            samples.put(AT_HOME, state.whereabouts is SetLocation.HOME, **labels, node=state.node)
-        if state.worry is not None:
-            samples.put(WHOLE, not state.worry, **labels)
-        if state.worry:
-            samples.put(PROBLEM, 1, **labels, text=state.worry)
-        if state.cache in (Cache.WRITE_BACK, Cache.WRITE_THROUGH):
-            samples.put(WRITE_BACK, state.cache is Cache.WRITE_BACK, **labels)
+        if state.location in (SetLocation.HOME, SetLocation.AWAY):
+            samples.put(AT_HOME, state.location is SetLocation.HOME, **labels, node=state.node)
+        if state.degraded_reason is not None:
+            samples.put(WHOLE, not state.degraded_reason, **labels)
+        if state.degraded_reason:
+            samples.put(PROBLEM, 1, **labels, text=state.degraded_reason)
+        if state.cache in (CacheMode.WRITE_BACK, CacheMode.WRITE_THROUGH):
+            samples.put(WRITE_BACK, state.cache is CacheMode.WRITE_BACK, **labels)
         for volume, is_up in _reachable_volumes(state).items():
-            if volume not in state.unsure:
+            if volume not in state.uncertain_volumes:
                 samples.put(VOLUME_UP, is_up, **labels, volume=volume)
 
 
@@ -195,5 +195,5 @@ def _reachable_volumes(state: SetState) -> dict[str, bool]:
     """Return whether clients can reach each volume. Only the best path counts, because the other controller merely
     forwards to it.
     """
-    disks = {volume: any(path.is_best for path in paths) for volume, paths in state.paths.items()}
-    return disks | {volume: not missing for volume, missing in state.unserved.items()}
+    disks = {volume: any(path.is_direct for path in paths) for volume, paths in state.paths.items()}
+    return disks | {volume: not stopped_resources for volume, stopped_resources in state.missing_resources.items()}

@@ -65,25 +65,25 @@ CONSTRAINTS = Family(
 )
 
 
-def fill(samples: Samples, status: ClusterStatus) -> None:
+def add_samples(samples: Samples, status: ClusterStatus) -> None:
     ws = status.ws
     samples.put(STONITH_ENABLED, ws.fencing_enabled)
     samples.put(MAINTENANCE, ws.maintenance_mode)
     dc = status.reply.dc if status.reply is not None else None
     for node in sorted_nodes(ws):
-        _fill_node(samples, node, dc)
+        _add_node_samples(samples, node, dc)
     for rsc in ws.resources:
-        if not rsc.removed or is_active(rsc, wholly=True):
-            _fill_resource(samples, rsc)
-    _fill_fail_counts(samples, status)
+        if not rsc.removed or is_active(rsc, fully=True):
+            _add_resource_samples(samples, rsc)
+    _add_fail_count_samples(samples, status)
     for location in status.cib.iterfind("configuration/constraints/rsc_location"):
-        _fill_constraint(samples, status, location)
+        _add_constraint_samples(samples, status, location)
     changed_at = _parse_timestamp(status.cib.get("cib-last-written", ""))
     if changed_at is not None:
         samples.put(LAST_CHANGE, changed_at)
 
 
-def _fill_node(samples: Samples, node: Node, dc: str | None) -> None:
+def _add_node_samples(samples: Samples, node: Node, dc: str | None) -> None:
     states = {
         "online": node.online,
         "standby": node.standby,
@@ -101,25 +101,25 @@ def _fill_node(samples: Samples, node: Node, dc: str | None) -> None:
         samples.put(NODE_ATTRIBUTES, 1, node=node.name, name=name, value=value)
 
 
-def _fill_resource(samples: Samples, rsc: Resource, group: str = "", clone: str = "") -> None:
+def _add_resource_samples(samples: Samples, rsc: Resource, group: str = "", clone: str = "") -> None:
     """Add the samples of a resource and its descendants. `clone` may also be the id of a bundle."""
     match rsc.kind:
         case ResourceVariant.PRIMITIVE:
-            _fill_primitive(samples, rsc, group, clone)
+            _add_primitive_samples(samples, rsc, group, clone)
         case ResourceVariant.GROUP:
             for child in rsc.children:
-                _fill_resource(samples, child, display_id(rsc), clone)
+                _add_resource_samples(samples, child, display_id(rsc), clone)
         case ResourceVariant.BUNDLE:
             for part in bundle_parts(rsc):
-                _fill_resource(samples, part, group, rsc.id)
+                _add_resource_samples(samples, part, group, rsc.id)
         case _:
             for child in rsc.children:
-                _fill_resource(samples, child, group, rsc.id)
+                _add_resource_samples(samples, child, group, rsc.id)
 
 
-def _fill_primitive(samples: Samples, rsc: Resource, group: str, clone: str) -> None:
+def _add_primitive_samples(samples: Samples, rsc: Resource, group: str, clone: str) -> None:
     states = {
-        "active": is_active(rsc, wholly=True),
+        "active": is_active(rsc, fully=True),
         "orphaned": rsc.removed,
         "blocked": rsc.blocked,
         "failed": rsc.failed,
@@ -141,7 +141,7 @@ def _fill_primitive(samples: Samples, rsc: Resource, group: str, clone: str) -> 
             )
 
 
-def _fill_fail_counts(samples: Samples, status: ClusterStatus) -> None:
+def _add_fail_count_samples(samples: Samples, status: ClusterStatus) -> None:
     for node, entries in histories(status, operations=True):
         for entry in entries:
             count = math.inf if entry.fail_count >= INFINITY else entry.fail_count
@@ -149,7 +149,7 @@ def _fill_fail_counts(samples: Samples, status: ClusterStatus) -> None:
             samples.put(MIGRATION_THRESHOLD, entry.threshold, node=node.name, resource=entry.id)
 
 
-def _fill_constraint(samples: Samples, status: ClusterStatus, location: etree._Element) -> None:
+def _add_constraint_samples(samples: Samples, status: ClusterStatus, location: etree._Element) -> None:
     """Add a location constraint. One with rules, resource sets or patterns is added as it currently evaluates."""
     role = (location.get("role") or "").lower()
     resource, node = location.get("rsc"), location.get("node")

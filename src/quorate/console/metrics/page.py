@@ -11,22 +11,22 @@ import msgspec
 from quorate.model.cib import CibError, parse_fragment
 from quorate.model.messages.protocol import StatusReply
 from quorate.model.settings import Settings
-from quorate.tools.monitor.options import XML_DEFAULT, ShownParts
-from quorate.tools.monitor.status import ClusterStatus, build
+from quorate.tools.monitor.options import XML_DEFAULT, DisplayOptions
+from quorate.tools.monitor.status import ClusterStatus, build_status
 
 from . import drbd, own, pacemaker, quorum
-from .drbd import Drbd
+from .drbd import DrbdState
 from .samples import Family, Samples
 
 
-class MetricFacts(msgspec.Struct, frozen=True, kw_only=True):
+class MetricInputs(msgspec.Struct, frozen=True, kw_only=True):
     """The input from which the metrics are computed."""
 
     now: int  # Wall-clock seconds.
     reply: StatusReply | None = None  # None if the manager does not answer.
     settings: Settings | None = None  # None if the console's user may not read quorate.toml.
-    missing: frozenset[str] = frozenset()  # Devices of quorum disks that do not exist.
-    drbd: Drbd | None = None
+    missing_devices: frozenset[str] = frozenset()  # Devices of quorum disks that do not exist.
+    drbd: DrbdState | None = None
 
 
 SUCCESS = Family(
@@ -37,28 +37,28 @@ DURATION = Family(
 )
 
 
-def format_metrics(facts: MetricFacts) -> bytes:
+def format_metrics(inputs: MetricInputs) -> bytes:
     samples = Samples()
-    reply, settings = facts.reply, facts.settings
+    reply, settings = inputs.reply, inputs.settings
     cluster = reply.cluster if reply is not None else settings.cluster if settings is not None else ""
     node = reply.node if reply is not None else settings.node if settings is not None else ""
     samples.put(own.UP, reply is not None, cluster=cluster, node=node)
     samples.put(SUCCESS, reply is not None, collector="corosync")
-    status = _cluster_status(facts)
+    status = _cluster_status(inputs)
     samples.put(SUCCESS, status is not None, collector="pacemaker")
     if reply is not None:
-        quorum.fill_votes_and_rings(samples, reply, settings)
-        own.fill(samples, reply, status)
+        quorum.add_vote_and_ring_samples(samples, reply, settings)
+        own.add_samples(samples, reply, status)
     if status is not None:
-        pacemaker.fill(samples, status)
-        own.fill_resources(samples, cluster, status)
-        own.fill_storage(samples, cluster, status.ws)
+        pacemaker.add_samples(samples, status)
+        own.add_resource_samples(samples, cluster, status)
+        own.add_storage_samples(samples, cluster, status.ws)
     if settings is not None:
-        quorum.fill_disks(samples, settings, reply, facts.missing)
-    if facts.drbd is not None:
-        samples.put(SUCCESS, facts.drbd.resources is not None, collector="drbd")
-        drbd.fill(samples, facts.drbd)
-    return samples.page()
+        quorum.add_disk_samples(samples, settings, reply, inputs.missing_devices)
+    if inputs.drbd is not None:
+        samples.put(SUCCESS, inputs.drbd.resources is not None, collector="drbd")
+        drbd.add_samples(samples, inputs.drbd)
+    return samples.render()
 
 
 def format_durations(durations: dict[str, float]) -> bytes:
@@ -66,20 +66,20 @@ def format_durations(durations: dict[str, float]) -> bytes:
     samples = Samples()
     for collector, seconds in durations.items():
         samples.put(DURATION, seconds, collector=collector)
-    return samples.page()
+    return samples.render()
 
 
-def _cluster_status(facts: MetricFacts) -> ClusterStatus | None:
+def _cluster_status(inputs: MetricInputs) -> ClusterStatus | None:
     """Return the cluster status as `crm_mon` builds it, or None if there is no readable configuration."""
-    if facts.reply is None or not facts.reply.cib:
+    if inputs.reply is None or not inputs.reply.cib:
         return None
     try:
-        root = parse_fragment(facts.reply.cib)
+        root = parse_fragment(inputs.reply.cib)
     except CibError:
         return None
-    return build(
+    return build_status(
         root,
-        facts.now,
-        reply=facts.reply,
-        shown=ShownParts(sections=set(XML_DEFAULT), inactive=True, timing=True, fence_level=3),
+        inputs.now,
+        reply=inputs.reply,
+        options=DisplayOptions(sections=set(XML_DEFAULT), inactive=True, timing=True, fence_level=3),
     )

@@ -32,7 +32,7 @@ QUORUM_VOTES = Family(
 )
 
 
-def fill_votes_and_rings(samples: Samples, reply: StatusReply, settings: Settings | None) -> None:
+def add_vote_and_ring_samples(samples: Samples, reply: StatusReply, settings: Settings | None) -> None:
     samples.put(QUORATE, reply.quorate)
     votes = {
         "expected_votes": reply.expected_votes,
@@ -51,7 +51,7 @@ def fill_votes_and_rings(samples: Samples, reply: StatusReply, settings: Setting
                 node=node.name,
                 local="true" if node.id == reply.node_id else "false",
             )
-    _fill_rings(samples, reply, settings)
+    _add_ring_samples(samples, reply, settings)
 
 
 def _votes_needed(reply: StatusReply, settings: Settings | None) -> int:
@@ -60,22 +60,22 @@ def _votes_needed(reply: StatusReply, settings: Settings | None) -> int:
     return reply.expected_votes // 2 + 1
 
 
-def _fill_rings(samples: Samples, reply: StatusReply, settings: Settings | None) -> None:
+def _add_ring_samples(samples: Samples, reply: StatusReply, settings: Settings | None) -> None:
     """Add the state of each link. A link does not count as faulty just because a peer is offline."""
-    up = {node.name for node in reply.nodes if node.in_view}
-    faulty = {link.link for link in reply.links if not link.up and link.peer in up}
+    online_nodes = {node.name for node in reply.nodes if node.in_view}
+    faulty_links = {link.link for link in reply.links if not link.up and link.peer in online_nodes}
     counter, coordinator, _ = reply.view
     addresses = _addresses(reply, settings)
     for number, (name, address) in enumerate(addresses.items()):
         samples.put(
             RINGS,
-            name not in faulty,
+            name not in faulty_links,
             ring_id=f"{coordinator:x}.{counter:x}",
             node_id=str(reply.node_id),
             number=str(number),
             address=address,
         )
-    samples.put(RING_ERRORS, len(faulty & addresses.keys()))
+    samples.put(RING_ERRORS, len(faulty_links & addresses.keys()))
 
 
 def _addresses(reply: StatusReply, settings: Settings | None) -> dict[str, str]:
@@ -102,14 +102,16 @@ TIMEOUTS = Family(
 )
 
 
-def fill_disks(samples: Samples, settings: Settings, reply: StatusReply | None, missing: frozenset[str]) -> None:
+def add_disk_samples(
+    samples: Samples, settings: Settings, reply: StatusReply | None, missing_devices: frozenset[str]
+) -> None:
     arbiter_states = reply.arbiters if reply is not None else ()
-    silent = {arbiter.name for arbiter in arbiter_states if arbiter.last == Verdict.SILENT.value}
+    silent_arbiters = {arbiter.name for arbiter in arbiter_states if arbiter.last == Verdict.SILENT.value}
     for arbiter in settings.arbiters:
         if arbiter.kind != "disk":
             continue
         device = arbiter.options["device"]
-        is_healthy = device not in missing and arbiter.name not in silent
+        is_healthy = device not in missing_devices and arbiter.name not in silent_arbiters
         samples.put(DEVICES, 1, device=device, status="healthy" if is_healthy else "unhealthy")
         times = disk_timing.times_of(settings, arbiter)
         if times.watchdog_ms:

@@ -25,13 +25,13 @@ from quorate.model.settings import Settings, SettingsError
 from quorate.model.zones import LocalTime
 
 from ..cluster import Cluster, Refused
-from .drbd import Drbd, drbd8_resources, parse_resources
-from .page import MetricFacts, format_durations, format_metrics
+from .drbd import DrbdState, drbd8_resources, parse_resources
+from .page import MetricInputs, format_durations, format_metrics
 from .samples import CONTENT_TYPE
 
 CACHE_NS = SECOND  # How long one page is served to all scrapers.
 # Prometheus usually waits ten seconds, and a hung manager must be reported within that time.
-ANSWER_SECONDS = 5.0
+MANAGER_TIMEOUT_SECONDS = 5.0
 _DATE_SECONDS = 60  # The resolution with which date-based rules are evaluated.
 
 T = TypeVar("T")
@@ -39,17 +39,18 @@ T = TypeVar("T")
 
 def routes(cluster: Cluster, settings: Settings) -> list[BaseRoute]:
     """Return the route `/metrics`. `settings` are those that this node started with."""
-    return [Route("/metrics", _Metrics(cluster, settings).on_scrape, methods=["GET"])]
+    return [Route("/metrics", _MetricsEndpoint(cluster, settings).on_scrape, methods=["GET"])]
 
 
-class _Metrics:
+class _MetricsEndpoint:
     """Collects the metrics, and caches the page for `CACHE_NS`."""
+
     def __init__(self, cluster: Cluster, settings: Settings) -> None:
         self._cluster = cluster
         self._settings = settings  # This process may lack permission to read the file.
         self._lock = asyncio.Lock()
         self._page = b""
-        self._facts: MetricFacts | None = None
+        self._inputs: MetricInputs | None = None
         self._text = b""
         self._collected_at: int | None = None
 
@@ -63,18 +64,21 @@ class _Metrics:
     async def _collect(self) -> bytes:
         durations: dict[str, float] = {}
         reply = await _measure(
-            _or_none(asyncio.wait_for(self._cluster.reply(), ANSWER_SECONDS)), durations, "corosync", "pacemaker"
+            _or_none(asyncio.wait_for(self._cluster.reply(), MANAGER_TIMEOUT_SECONDS)),
+            durations,
+            "corosync",
+            "pacemaker",
         )
         drbd = await _measure(read_drbd(), durations, "drbd")
         settings = self._settings = _read_settings() or self._settings
-        missing = _missing_devices(settings)
+        missing_devices = _missing_devices(settings)
         if drbd is None:
             del durations["drbd"]
-        now = LocalTime(clock.wall() // _DATE_SECONDS * _DATE_SECONDS, clock.zone())
-        facts = MetricFacts(now=now, reply=reply, settings=settings, missing=missing, drbd=drbd)
-        if facts != self._facts:  # Otherwise the text would be the same.
-            self._text = await asyncio.to_thread(format_metrics, facts)
-            self._facts = facts
+        now = LocalTime(clock.wall() // _DATE_SECONDS * _DATE_SECONDS, clock.local_zone())
+        inputs = MetricInputs(now=now, reply=reply, settings=settings, missing_devices=missing_devices, drbd=drbd)
+        if inputs != self._inputs:  # Otherwise the text would be the same.
+            self._text = await asyncio.to_thread(format_metrics, inputs)
+            self._inputs = inputs
         return self._text + format_durations(durations)
 
 
@@ -97,10 +101,10 @@ async def _measure(awaitable: Awaitable[T], durations: dict[str, float], *collec
 # root privileges.
 
 
-PROGRAM, PROGRAM_PATH = "drbdsetup", "/usr/sbin:/sbin:/usr/bin:/bin"
-PROGRAM_SECONDS = 5
-SPLIT_BRAINS = Path("/run/drbd/splitbrain")  # The same directory that ha_cluster_exporter reads.
-_SPLIT_BRAIN = re.compile(r"drbd-split-brain-detected-([\w-]+)-([\w-]+)")
+DRBDSETUP, DRBDSETUP_PATH = "drbdsetup", "/usr/sbin:/sbin:/usr/bin:/bin"
+COMMAND_TIMEOUT_SECONDS = 5
+SPLIT_BRAIN_DIRECTORY = Path("/run/drbd/splitbrain")  # The same directory that ha_cluster_exporter reads.
+_SPLIT_BRAIN_FILE_PATTERN = re.compile(r"drbd-split-brain-detected-([\w-]+)-([\w-]+)")
 
 
 def _read_settings() -> Settings | None:
@@ -118,13 +122,13 @@ def _missing_devices(settings: Settings) -> frozenset[str]:
     return frozenset(device for device in devices if not os.path.exists(device))
 
 
-async def read_drbd() -> Drbd | None:
+async def read_drbd() -> DrbdState | None:
     """Return the state of DRBD on this machine, or None if DRBD is not installed."""
-    program = shutil.which(PROGRAM, path=PROGRAM_PATH)
+    program = shutil.which(DRBDSETUP, path=DRBDSETUP_PATH)
     if program is None:
         return None
-    output = await _output(program, "status", "--json")  # DRBD 8.4 does not support this.
-    return Drbd(
+    output = await _command_output(program, "status", "--json")  # DRBD 8.4 does not support this.
+    return DrbdState(
         resources=drbd8_resources() if output is None else parse_resources(output), split_brains=_split_brains()
     )
 
@@ -132,13 +136,13 @@ async def read_drbd() -> Drbd | None:
 def _split_brains() -> tuple[tuple[str, str], ...]:
     """Return (resource, volume) for each split brain. DRBD's handler creates one file for each."""
     try:
-        names = sorted(os.listdir(SPLIT_BRAINS))
+        names = sorted(os.listdir(SPLIT_BRAIN_DIRECTORY))
     except OSError:
         return ()
-    return tuple((match[1], match[2]) for name in names if (match := _SPLIT_BRAIN.fullmatch(name)))
+    return tuple((match[1], match[2]) for name in names if (match := _SPLIT_BRAIN_FILE_PATTERN.fullmatch(name)))
 
 
-async def _output(*command: str) -> bytes | None:
+async def _command_output(*command: str) -> bytes | None:
     """Run a command and return its standard output, or None if it fails or times out."""
     try:
         process = await asyncio.create_subprocess_exec(
@@ -150,7 +154,7 @@ async def _output(*command: str) -> bytes | None:
     except OSError:
         return None
     try:
-        output, _ = await asyncio.wait_for(process.communicate(), PROGRAM_SECONDS)
+        output, _ = await asyncio.wait_for(process.communicate(), COMMAND_TIMEOUT_SECONDS)
     except TimeoutError:
         with contextlib.suppress(ProcessLookupError):
             process.kill()

@@ -48,7 +48,7 @@ class Samples:
         key = tuple(labels[name] for name in family.labels)
         rows[key] = max(value, rows.get(key, value))
 
-    def page(self) -> bytes:
+    def render(self) -> bytes:
         return "".join(self._lines()).encode()
 
     def _lines(self) -> Iterator[str]:

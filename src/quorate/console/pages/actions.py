@@ -51,7 +51,7 @@ def parse_action(kind: str, fields: Mapping[str, str]) -> ConsoleAction:
 # The label of each action, and an explanation for users who have never executed it.
 
 
-_ANSWERS = {"now": "pages.about-now", "no": "pages.about-no", "off": "pages.about-confirm"}
+_ANSWER_EXPLANATIONS = {"now": "pages.about-now", "no": "pages.about-no", "off": "pages.about-confirm"}
 
 
 def _action_label(i18n: Localizer, action: ConsoleAction, status: Status) -> Child:
@@ -77,15 +77,15 @@ def _action_label(i18n: Localizer, action: ConsoleAction, status: Status) -> Chi
             return i18n("pages.act-reboot" if fence_action == "reboot" else "pages.act-off", node=node)
         case ConfirmOff(node=node):
             return i18n("pages.act-confirm", node=node)
-        case Answer(question=question, word=word):
+        case Answer(question=question, word=answer):
             texts = [
                 choice.text
                 for candidate in status.questions
                 if candidate.id == question
                 for choice in candidate.choices
-                if choice.word == word
+                if choice.word == answer
             ]
-            return i18n.text(texts[0]) if texts else word
+            return i18n.text(texts[0]) if texts else answer
 
 
 def _maintenance_label(i18n: Localizer, action: Maintenance) -> str:
@@ -96,9 +96,9 @@ def _maintenance_label(i18n: Localizer, action: Maintenance) -> str:
 
 def _explanation(i18n: Localizer, action: ConsoleAction, status: Status) -> str | None:
     match action:
-        case Answer(question=question, word=word) if word in _ANSWERS:
+        case Answer(question=question, word=answer) if answer in _ANSWER_EXPLANATIONS:
             nodes = [candidate.node for candidate in status.questions if candidate.id == question]
-            return i18n(_ANSWERS[word], node=nodes[0]) if nodes else None
+            return i18n(_ANSWER_EXPLANATIONS[answer], node=nodes[0]) if nodes else None
         case Standby(on=True):
             return i18n("pages.about-standby")
         case Maintenance(on=True):
@@ -130,7 +130,7 @@ def _confirmation_text(action: ConsoleAction, status: Status) -> str:
     return ""
 
 
-def page_of(action: ConsoleAction) -> str:
+def target_page_url(action: ConsoleAction) -> str:
     """Return the URL of the page that shows the action's target. The user returns there after the action, or on
     cancelling it.
     """
@@ -177,8 +177,11 @@ def _effects_details(view: PageView, effects: Effects) -> list[Element]:
     """Return the collapsed details of the effects, which appear below the buttons."""
     i18n, details = view.i18n, []
     if len(effects.stopped_s) > 1:
-        longest = sorted(effects.stopped_s.items(), key=lambda item: -item[1])
-        rows = [element("div", element("dt", name), element("dd", i18n.span(seconds))) for name, seconds in longest]
+        downtimes = sorted(effects.stopped_s.items(), key=lambda item: -item[1])
+        rows = [
+            element("div", element("dt", name), element("dd", i18n.format_duration(seconds)))
+            for name, seconds in downtimes
+        ]
         details.append(element("details", element("summary", i18n("pages.each-away")), element("dl", rows)))
     if effects.actions:
         steps = [element("li", i18n.text(action)) for action in effects.actions]
@@ -200,7 +203,7 @@ def _effects_details(view: PageView, effects: Effects) -> list[Element]:
     return details
 
 
-MINUTES = (0, 60, 480)  # The lifetimes offered for a move. 0 means until it is cleared.
+MOVE_LIFETIMES_MINUTES = (0, 60, 480)  # The lifetimes offered for a move. 0 means until it is cleared.
 
 
 def confirmation_page(
@@ -210,14 +213,14 @@ def confirmation_page(
     was refused.
     """
     i18n = view.i18n
-    name = _action_label(i18n, action, view.status)
+    label = _action_label(i18n, action, view.status)
     return document(
         view,
         i18n("pages.ask-title"),
-        back_link(i18n, page_of(action), i18n("pages.back")),
+        back_link(i18n, target_page_url(action), i18n("pages.back")),
         _refusal_note(view, refusal) if refusal else None,
-        element("h1", name, i18n("pages.ask-behind")),
-        element("p", explained, class_="soft") if (explained := _explanation(i18n, action, view.status)) else None,
+        element("h1", label, i18n("pages.ask-behind")),
+        element("p", explanation, class_="soft") if (explanation := _explanation(i18n, action, view.status)) else None,
         effects_summary(view, effects),
         _lifetime_choices(view, action) if isinstance(action, Move) else None,
         element(
@@ -228,15 +231,15 @@ def confirmation_page(
                 "p",
                 element(
                     "button",
-                    name,
+                    label,
                     type="submit",
                     class_=f"button main {'danger' if isinstance(action, Fence) else ''}".strip(),
                 ),
-                button(i18n("pages.cancel"), page_of(action)),
+                button(i18n("pages.cancel"), target_page_url(action)),
                 class_="choices",
             ),
             method="post",
-            action=paths.act(action).partition("?")[0],
+            action=paths.action_preview(action).partition("?")[0],
         ),
         element("p", i18n("pages.nothing-yet"), class_="soft"),
         _effects_details(view, effects),
@@ -259,7 +262,7 @@ def _form_fields(view: PageView, action: ConsoleAction, effects: Effects) -> dic
     fields = paths.fields_of(action)
     del fields["act"]
     fields.pop("confirm", None)
-    return {**fields, "etag": effects.etag, "request": secrets.token_hex(16), **view.hidden}
+    return {**fields, "etag": effects.etag, "request": secrets.token_hex(16), **view.hidden_fields}
 
 
 def _confirmation_input(view: PageView, text: str) -> Element | None:
@@ -287,10 +290,10 @@ def _lifetime_choices(view: PageView, action: Move) -> Element:
         element(
             "a",
             i18n("pages.hours", count=minutes // 60) if minutes else i18n("pages.until-clear"),
-            href=paths.act(msgspec.structs.replace(action, minutes=minutes)),
+            href=paths.action_preview(msgspec.structs.replace(action, minutes=minutes)),
             aria_current="true" if minutes == action.minutes else None,
         )
-        for minutes in MINUTES
+        for minutes in MOVE_LIFETIMES_MINUTES
     ]
     return element(
         "p", element("span", i18n("pages.keep-there" if action.node else "pages.keep-away")), choices, class_="either"
@@ -305,7 +308,7 @@ def change_page(
 ) -> Element:
     """Return the page of a staged change. `proof` is the paragraph about its fault simulation."""
     i18n = view.i18n
-    stale = (
+    stale_note = (
         element("p", icon("warning"), element("span", i18n("pages.stale")), class_="note warning")
         if change.is_stale
         else None
@@ -314,23 +317,23 @@ def change_page(
         view,
         f"{i18n('pages.change')} {change.id}",
         back_link(i18n, "/"),
-        _refusal_note(view, refusal) if refusal else stale,
+        _refusal_note(view, refusal) if refusal else stale_note,
         element("h1", i18n("pages.change-ask", name=change.id)),
         element("p", i18n("pages.change-by", user=change.by, at=i18n.format_time(change.created_at)), class_="soft"),
         effects_summary(view, change.effects),
         proof,
-        _form(view, change) if view.may_act else None,
+        _change_form(view, change) if view.may_act else None,
         _effects_details(view, change.effects),
         auto_update=False,
     )
 
 
-def _form(view: PageView, change: Change) -> Element:
+def _change_form(view: PageView, change: Change) -> Element:
     """Return the form that commits or drops a staged change. A change based on an outdated configuration can only be
     dropped.
     """
     i18n = view.i18n
-    fields = {"etag": change.effects.etag, **view.hidden}
+    fields = {"etag": change.effects.etag, **view.hidden_fields}
     return element(
         "form",
         hidden_fields(fields),
@@ -370,4 +373,4 @@ def maintenance_note(view: PageView, action: Maintenance) -> Element:
 
 
 def end_maintenance_button(view: PageView, action: Maintenance) -> Element:
-    return button(_action_label(view.i18n, action, view.status), paths.act(action))
+    return button(_action_label(view.i18n, action, view.status), paths.action_preview(action))

@@ -13,13 +13,13 @@ import msgspec
 
 from ..cluster import Principal, Refused
 from ..values import Level, Status
-from ..web.elements import Child, Element, element, remedy
-from ..web.page import TAGS
+from ..web.elements import Child, Element, element, render_remedy
+from ..web.page import LANGUAGE_TAGS
 from . import files
 from .language import Localizer
 from .marks import Mark, icon
 
-EVENTS = "/api/v1/events"
+EVENTS_URL = "/api/v1/events"
 _TITLE_PREFIXES = {"error": "\u2715 ", "warning": "! "}  # These make a problem visible on a background tab.
 
 
@@ -29,8 +29,8 @@ class PageView(msgspec.Struct, frozen=True):
     principal: Principal
     i18n: Localizer
     status: Status
-    hidden: dict[str, str] = {}  # Hidden fields for every form: the session's form token.
-    done: Child = None  # The confirmation of the action that the user has just executed.
+    hidden_fields: dict[str, str] = {}  # Hidden fields for every form: the session's form token.
+    confirmation: Child = None  # The confirmation of the action that the user has just executed.
 
     @property
     def may_act(self) -> bool:
@@ -52,7 +52,7 @@ def document(view: PageView, title: str, *content: Child, auto_update: bool = Tr
         element("title", f"{_TITLE_PREFIXES.get(level, '')}{title}"),
         element("link", rel="icon", href=files.url(files.ICON)),
         element("link", rel="stylesheet", href=files.url(files.STYLE)),
-        element("script", src=files.url(files.MERGE), defer=True),
+        element("script", src=files.url(files.MORPH_SCRIPT), defer=True),
         element("script", src=files.url(files.SCRIPT), defer=True),
     )
     body = element(
@@ -67,11 +67,11 @@ def document(view: PageView, title: str, *content: Child, auto_update: bool = Tr
             if status.node
             else None,
         ),
-        element("main", view.done, *content, id="main"),
+        element("main", view.confirmation, *content, id="main"),
         element("footer", _footer(view), class_="soft"),
-        data_follow=EVENTS if auto_update else None,
+        data_follow=EVENTS_URL if auto_update else None,
     )
-    return element("html", head, body, lang=TAGS[i18n.language])
+    return element("html", head, body, lang=LANGUAGE_TAGS[i18n.language])
 
 
 def _rate_limit_banner(view: PageView) -> Element:
@@ -118,8 +118,8 @@ def _footer(view: PageView) -> Child:
     logout_button = element("button", i18n("pages.leave"), type="submit", class_="button quiet")
     return [
         element("noscript", element("p", element("a", i18n("pages.again"), href=""))),
-        element("form", hidden_fields(view.hidden), logout_button, method="post", action="/leave")
-        if any(view.hidden.values())
+        element("form", hidden_fields(view.hidden_fields), logout_button, method="post", action="/leave")
+        if any(view.hidden_fields.values())
         else None,
         element("p", i18n("pages.zone", zone=zone, version=status.version)),
     ]
@@ -149,21 +149,21 @@ def section(title: Child, *content: Child, name: str, class_: str = "") -> Eleme
     return element("section", element("h2", title, id=name), *content, aria_labelledby=name, class_=class_ or None)
 
 
-def row(mark: Mark, title: Child, *below: Child, href: str | None = None) -> Element:
+def row(mark: Mark, title: Child, *status_lines: Child, href: str | None = None) -> Element:
     """Return a list item with an icon, a title and status lines in muted text below it. With `href`, the whole item is
     a link.
     """
-    inside = (
+    content = (
         icon(mark),
         element(
             "span",
             element("strong", title),
-            [element("span", line, class_="soft") for line in below if line is not None and line != ""],
+            [element("span", line, class_="soft") for line in status_lines if line is not None and line != ""],
             class_="what",
         ),
     )
     return element(
-        "li", element("a", *inside, href=href, class_="row") if href else element("div", *inside, class_="row")
+        "li", element("a", *content, href=href, class_="row") if href else element("div", *content, class_="row")
     )
 
 
@@ -183,7 +183,7 @@ def button(text: Child, href: str, kind: str = "") -> Element:
 # The error page, for a request that was refused or an object that does not exist.
 
 
-_TITLES: Mapping[int, str] = {
+_TITLES_BY_STATUS: Mapping[int, str] = {
     400: "pages.status-400",
     403: "pages.status-403",
     404: "pages.status-404",
@@ -198,19 +198,19 @@ def _remedy(i18n: Localizer, refusal: Refused) -> Child:
     """Return the remedy. If the outcome is unknown (504), it is to resubmit the form, which carries the same
     idempotency key.
     """
-    return i18n("pages.send-again") if refusal.status == 504 else remedy(i18n.plain(refusal.help))
+    return i18n("pages.send-again") if refusal.status == 504 else render_remedy(i18n.plain(refusal.help))
 
 
 def refusal_page(view: PageView, refusal: Refused) -> Element:
     i18n = view.i18n
     return document(
         view,
-        i18n(_TITLES.get(refusal.status, "pages.status-400")),
+        i18n(_TITLES_BY_STATUS.get(refusal.status, "pages.status-400")),
         back_link(i18n, "/"),
         element(
             "section",
             icon("warning"),
-            element("h1", i18n(_TITLES.get(refusal.status, "pages.status-400"))),
+            element("h1", i18n(_TITLES_BY_STATUS.get(refusal.status, "pages.status-400"))),
             element("p", i18n.text(refusal.text), class_="lead"),
             element("p", i18n("pages.remedy"), " ", _remedy(i18n, refusal)) if refusal.remedy else None,
             _other_consoles(view) if refusal.status == 503 else None,

@@ -13,8 +13,8 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 _DIRECTORY = Path(__file__).parent / "static"
-STYLE, SCRIPT, MERGE, ICON = "page.css", "page.js", "idiomorph-0.8.0.min.js", "icon.svg"
-_MEDIA_TYPES = {STYLE: "text/css", SCRIPT: "text/javascript", MERGE: "text/javascript", ICON: "image/svg+xml"}
+STYLE, SCRIPT, MORPH_SCRIPT, ICON = "page.css", "page.js", "idiomorph-0.8.0.min.js", "icon.svg"
+_MEDIA_TYPES = {STYLE: "text/css", SCRIPT: "text/javascript", MORPH_SCRIPT: "text/javascript", ICON: "image/svg+xml"}
 
 
 @cache

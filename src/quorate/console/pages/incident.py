@@ -38,18 +38,18 @@ EVENT_ICONS: Mapping[str, Picture] = {
 
 def incident_page(view: PageView, timeline: TimeLine) -> Element:
     i18n, incident = view.i18n, timeline.incident
-    marks = sorted(timeline.marks, key=lambda mark: mark.at)
+    events = sorted(timeline.marks, key=lambda mark: mark.at)
     if incident.ended_at is None:
-        when = i18n(
+        period_text = i18n(
             "pages.goes-on",
             at=i18n.format_time(incident.began_at),
-            span=i18n.span(max(i18n.now - incident.began_at, 0)),
+            span=i18n.format_duration(max(i18n.now - incident.began_at, 0)),
         )
     else:
-        when = i18n(
+        period_text = i18n(
             "pages.lasted",
             at=i18n.format_time(incident.began_at),
-            span=i18n.span(incident.ended_at - incident.began_at),
+            span=i18n.format_duration(incident.ended_at - incident.began_at),
         )
     return document(
         view,
@@ -59,13 +59,13 @@ def incident_page(view: PageView, timeline: TimeLine) -> Element:
             "section",
             icon("off" if incident.ended_at is not None else "error" if incident.text.level == "error" else "warning"),
             element("h1", i18n.text(incident.text)),
-            element("p", when, class_="lead"),
+            element("p", period_text, class_="lead"),
             class_="verdict plain",
         ),
         questions(view, timeline.questions),
-        _lanes(i18n, timeline, marks),
-        section(i18n("pages.events"), element("ol", _events(view, marks), class_="events"), name="events")
-        if marks
+        _lanes(i18n, timeline, events),
+        section(i18n("pages.events"), element("ol", _events(view, events), class_="events"), name="events")
+        if events
         else None,
     )
 
@@ -96,14 +96,35 @@ def _events(view: PageView, marks: Sequence[Mark]) -> list[Element]:
 NUMBERED_EVENTS = ("lost", "fencing", "fenced", "failure", "return", "decision")
 OFFLINE_EVENTS = ("lost", "fencing", "fenced")
 DAY_S = 86_400
-STEPS_S = (1, 2, 5, 10, 15, 20, 30, 60, 120, 300, 600, 900, 1200, 1800, 3600, 7200, 21_600, 43_200, DAY_S, 2 * DAY_S)
+TICK_STEPS_S = (
+    1,
+    2,
+    5,
+    10,
+    15,
+    20,
+    30,
+    60,
+    120,
+    300,
+    600,
+    900,
+    1200,
+    1800,
+    3600,
+    7200,
+    21_600,
+    43_200,
+    DAY_S,
+    2 * DAY_S,
+)
 TICK_MARGIN = 12.0  # No tick is closer than this to either end, in percent.
 TICK_SPACING = 0.26  # The minimum distance between ticks, as a fraction of the width.
 MARKER_SPACING = 12.0  # Markers that are closer than this, in percent, are merged.
 _BAR_HEIGHT, _MARKER_ROW_HEIGHT = 22, 26
 
 
-class Span(msgspec.Struct, frozen=True):
+class TimeRange(msgspec.Struct, frozen=True):
     """The displayed time range: all events, with a small margin before and after."""
 
     start: float
@@ -114,17 +135,17 @@ class Span(msgspec.Struct, frozen=True):
         return round(100 * min(max((at - self.start) / (self.end - self.start), 0), 1), 2)
 
 
-def _span_of(timeline: TimeLine) -> Span:
-    ends = (at for bar in timeline.bars for at in (bar.began_at, bar.ended_at))
-    moments = [
+def _time_range_of(timeline: TimeLine) -> TimeRange:
+    bar_ends = (at for bar in timeline.bars for at in (bar.began_at, bar.ended_at))
+    times = [
         timeline.incident.began_at,
         *(mark.at for mark in timeline.marks),
-        *(at for at in ends if at is not None),
+        *(at for at in bar_ends if at is not None),
     ]
     if timeline.incident.ended_at is not None:
-        moments.append(timeline.incident.ended_at)
-    margin = max((max(moments) - min(moments)) * 0.12, 2)
-    return Span(min(moments) - margin, max(moments) + margin)
+        times.append(timeline.incident.ended_at)
+    margin = max((max(times) - min(times)) * 0.12, 2)
+    return TimeRange(min(times) - margin, max(times) + margin)
 
 
 def _lanes(i18n: Localizer, timeline: TimeLine, marks: Sequence[Mark]) -> Element | None:
@@ -139,7 +160,7 @@ def _lanes(i18n: Localizer, timeline: TimeLine, marks: Sequence[Mark]) -> Elemen
     )
     if not nodes:
         return None
-    span = _span_of(timeline)
+    span = _time_range_of(timeline)
     return section(
         i18n("pages.time-line"),
         [_lane(i18n, span, node, timeline.bars, marks) for node in nodes],
@@ -149,12 +170,12 @@ def _lanes(i18n: Localizer, timeline: TimeLine, marks: Sequence[Mark]) -> Elemen
     )
 
 
-def _lane(i18n: Localizer, span: Span, node: str, bars: Sequence[Bar], marks: Sequence[Mark]) -> Element:
+def _lane(i18n: Localizer, span: TimeRange, node: str, bars: Sequence[Bar], marks: Sequence[Mark]) -> Element:
     services = dict.fromkeys(bar.resource for bar in bars if bar.node == node)
-    numbers = list(_markers(i18n, span, node, marks))
+    markers = list(_markers(i18n, span, node, marks))
     return element(
         "div",
-        element("div", element("h3", node), _row(_MARKER_ROW_HEIGHT, numbers, i18n("pages.events")), class_="lane-row"),
+        element("div", element("h3", node), _row(_MARKER_ROW_HEIGHT, markers, i18n("pages.events")), class_="lane-row"),
         [
             element(
                 "div",
@@ -185,7 +206,7 @@ def _row(height: int, content: Sequence[Element], label: str | None) -> Element:
     return element("svg", content, width="100%", height=height, role="group" if label else None, aria_label=label)
 
 
-def _offline_blocks(span: Span, node: str, marks: Sequence[Mark]) -> Iterator[Element]:
+def _offline_blocks(span: TimeRange, node: str, marks: Sequence[Mark]) -> Iterator[Element]:
     """Yield a block for each period in which the node was offline, from its loss to its return."""
     start: int | None = None
     for mark in (mark for mark in marks if mark.node == node):
@@ -198,7 +219,7 @@ def _offline_blocks(span: Span, node: str, marks: Sequence[Mark]) -> Iterator[El
         yield _block(span, start, span.end, "away")
 
 
-def _block(span: Span, start: float, end: float, class_: str, title: str = "") -> Element:
+def _block(span: TimeRange, start: float, end: float, class_: str, title: str = "") -> Element:
     left = span.position(start)
     inset = 0 if class_ == "away" else 4
     return element(
@@ -213,25 +234,29 @@ def _block(span: Span, start: float, end: float, class_: str, title: str = "") -
     )
 
 
-def _bar(i18n: Localizer, span: Span, bar: Bar) -> Element:
-    ends = [i18n.format_time(at) if at is not None else "\u2026" for at in (bar.began_at, bar.ended_at)]
+def _bar(i18n: Localizer, span: TimeRange, bar: Bar) -> Element:
+    end_labels = [i18n.format_time(at) if at is not None else "\u2026" for at in (bar.began_at, bar.ended_at)]
     start = span.start if bar.began_at is None else bar.began_at
     end = span.end if bar.ended_at is None else bar.ended_at
     return _block(
-        span, start, end, f"bar {bar.role.lower()}", f"{bar.resource}, {bar.node}: {ends[0]} \u2013 {ends[1]}"
+        span,
+        start,
+        end,
+        f"bar {bar.role.lower()}",
+        f"{bar.resource}, {bar.node}: {end_labels[0]} \u2013 {end_labels[1]}",
     )
 
 
-def _markers(i18n: Localizer, span: Span, node: str, marks: Sequence[Mark]) -> Iterator[Element]:
+def _markers(i18n: Localizer, span: TimeRange, node: str, marks: Sequence[Mark]) -> Iterator[Element]:
     """Yield the numbered markers of a node, each linked to its entry in the event list. If two would overlap, only the
     first is drawn.
     """
-    last = -MARKER_SPACING
+    last_position = -MARKER_SPACING
     for number, mark in enumerate(marks, 1):
         position = span.position(mark.at)
-        if mark.node != node or mark.kind not in NUMBERED_EVENTS or position - last < MARKER_SPACING:
+        if mark.node != node or mark.kind not in NUMBERED_EVENTS or position - last_position < MARKER_SPACING:
             continue
-        last = position
+        last_position = position
         yield element(
             "a",
             element("title", f"{i18n.format_time(mark.at)} {i18n.plain(mark.text)}"),
@@ -242,10 +267,10 @@ def _markers(i18n: Localizer, span: Span, node: str, marks: Sequence[Mark]) -> I
         )
 
 
-def _axis(span: Span) -> Element:
+def _axis(span: TimeRange) -> Element:
     """Return the time axis, with a few ticks at round times, far enough apart for a phone screen."""
     min_step = TICK_SPACING * (span.end - span.start)
-    step = next((step for step in STEPS_S if step >= min_step), int(min_step))
+    step = next((step for step in TICK_STEPS_S if step >= min_step), int(min_step))
     time_format = "%H:%M:%S" if step < 60 else "%H:%M" if step < DAY_S else "%m-%d"
     texts = [
         element(
@@ -260,10 +285,12 @@ def _axis(span: Span) -> Element:
     return element("svg", texts, class_="axis", width="100%", height=22, aria_hidden="true")
 
 
-def _ticks(span: Span, step: int) -> list[int]:
+def _ticks(span: TimeRange, step: int) -> list[int]:
     """Return tick times that are round in local time, except those so close to an end that their label would be cut
     off.
     """
-    zone = time.localtime(clamp_to_calendar(span.start)).tm_gmtoff
-    first = (int(span.start + zone) // step + 1) * step - zone
-    return [at for at in range(first, int(span.end) + 1, step) if TICK_MARGIN <= span.position(at) <= 100 - TICK_MARGIN]
+    utc_offset_s = time.localtime(clamp_to_calendar(span.start)).tm_gmtoff
+    first_tick = (int(span.start + utc_offset_s) // step + 1) * step - utc_offset_s
+    return [
+        at for at in range(first_tick, int(span.end) + 1, step) if TICK_MARGIN <= span.position(at) <= 100 - TICK_MARGIN
+    ]

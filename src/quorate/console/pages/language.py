@@ -15,9 +15,9 @@ from quorate.model.time import clamp_to_calendar
 
 from ..values import Text
 from ..web.elements import Child, Element, element, with_commands
-from ..web.page import ENGLISH, TAGS
+from ..web.page import ENGLISH, LANGUAGE_TAGS
 
-_DAY = 86_400
+_DAY_SECONDS = 86_400
 _MESSAGE_TABLES = (
     "pages",
     "cluster",
@@ -47,18 +47,18 @@ class Localizer(msgspec.Struct, frozen=True):
     def __call__(self, code: str, /, **fields: Field) -> str:
         return tables.in_words(say(code, **fields), self.language)
 
-    def format_message(self, format_message: Said) -> str:
+    def message(self, format_message: Said) -> str:
         return tables.in_words(format_message, self.language)
 
     def text(self, text: Text) -> Child:
         """Return a text in the reader's language if a translation exists, and otherwise in English and marked as such."""
         message = self._translatable_message(text)
-        return self.english(text.text) if message is None else with_commands(self.format_message(message))
+        return self.english(text.text) if message is None else with_commands(self.message(message))
 
     def plain(self, text: Text) -> str:
         """Return the same as `text`, but as a plain string, for where no element is allowed."""
         message = self._translatable_message(text)
-        return text.text if message is None else self.format_message(message)
+        return text.text if message is None else self.message(message)
 
     def _translatable_message(self, text: Text) -> Sentence | None:
         """Return the text's localized message if it has a translation in the reader's language, and otherwise None."""
@@ -73,8 +73,8 @@ class Localizer(msgspec.Struct, frozen=True):
 
     def format_time(self, at: int) -> str:
         """Format the time of day, with the date if it is not today."""
-        then, now = time.localtime(clamp_to_calendar(at)), time.localtime(self.now)
-        return time.strftime("%H:%M:%S" if then[:3] == now[:3] else "%Y-%m-%d %H:%M", then)
+        local_time, now = time.localtime(clamp_to_calendar(at)), time.localtime(self.now)
+        return time.strftime("%H:%M:%S" if local_time[:3] == now[:3] else "%Y-%m-%d %H:%M", local_time)
 
     def time(self, at: int) -> Element:
         return element(
@@ -83,7 +83,7 @@ class Localizer(msgspec.Struct, frozen=True):
             datetime=time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(clamp_to_calendar(at))),
         )
 
-    def span(self, seconds: float) -> str:
+    def format_duration(self, seconds: float) -> str:
         """Format a duration in the unit that suits its length."""
         if not seconds:
             return self("pages.instant")
@@ -93,13 +93,13 @@ class Localizer(msgspec.Struct, frozen=True):
             return self("pages.minutes", count=int(seconds // 60))
         return (
             self("pages.hours", count=int(seconds // 3600))
-            if seconds < 2 * _DAY
-            else self("pages.days", count=int(seconds // _DAY))
+            if seconds < 2 * _DAY_SECONDS
+            else self("pages.days", count=int(seconds // _DAY_SECONDS))
         )
 
 
 def load() -> None:
     """Load all message tables that the pages use. The serving process may be unable to read files later."""
-    for language in TAGS:
+    for language in LANGUAGE_TAGS:
         for part in _MESSAGE_TABLES:
             tables.table(language, part)

@@ -10,7 +10,7 @@ from collections.abc import Iterator, Mapping
 from functools import reduce
 from typing import Literal
 
-from ..reading.status import POSTPONING
+from ..reading.status import POSTPONING_KINDS
 from ..values import Arbiter, Failure, Level, Node, Resource, Text
 from ..web.elements import Child, Element, element
 from .language import Localizer
@@ -52,7 +52,7 @@ ARBITER_MARKS: Mapping[str, Mark] = {
     "silent": "error",
     "unknown": "off",
 }
-_ORDER: tuple[Mark, ...] = ("error", "warning", "busy", "notice", "off", "ok")
+_MARKS_BY_URGENCY: tuple[Mark, ...] = ("error", "warning", "busy", "notice", "off", "ok")
 
 
 def shape(mark: Mark, **attributes: str | int) -> Element:
@@ -65,7 +65,7 @@ def icon(mark: Mark | Level) -> Element:
 
 def urgency(resource: Resource) -> int:
     """Return a sort key that puts the resources that need attention first."""
-    return _ORDER.index(resource_mark(resource))
+    return _MARKS_BY_URGENCY.index(resource_mark(resource))
 
 
 def resource_mark(resource: Resource) -> Mark:
@@ -84,7 +84,7 @@ def _has_failed(resource: Resource) -> bool:
     return bool(resource.failures) or any(map(_has_failed, resource.children))
 
 
-_RESOURCES: Mapping[str, str] = {
+_RESOURCE_STATE_MESSAGES: Mapping[str, str] = {
     "partly": "pages.partly",
     "stopped": "pages.stopped",
     "disabled": "pages.disabled",
@@ -92,15 +92,15 @@ _RESOURCES: Mapping[str, str] = {
     "blocked": "pages.blocked",
     "unknown": "pages.unknown",
 }
-_ROLES: Mapping[str, str] = {"Promoted": "pages.promoted", "Unpromoted": "pages.unpromoted"}
-_NODES: Mapping[str, str] = {
+_ROLE_MESSAGES: Mapping[str, str] = {"Promoted": "pages.promoted", "Unpromoted": "pages.unpromoted"}
+_NODE_STATE_MESSAGES: Mapping[str, str] = {
     "online": "pages.node-online",
     "joining": "pages.node-joining",
     "absent": "pages.node-absent",
     "fencing": "pages.node-fencing",
     "off": "pages.node-off",
 }
-_ARBITERS: Mapping[str, str] = {
+_ARBITER_STATE_MESSAGES: Mapping[str, str] = {
     "granted": "pages.arbiter-granted",
     "free": "pages.arbiter-free",
     "refused": "pages.arbiter-refused",
@@ -119,14 +119,14 @@ def format_resource_state(i18n: Localizer, resource: Resource) -> str:
         return i18n("pages.starts-on" if resource.state == "starting" else "pages.stops-on", nodes=nodes)
     if resource.state == "running" or (resource.state == "partly" and location_text):
         return location_text if resource.state == "running" else i18n("pages.partly-on", places=location_text)
-    return i18n(_RESOURCES[resource.state])
+    return i18n(_RESOURCE_STATE_MESSAGES[resource.state])
 
 
 def _location_phrases(i18n: Localizer, resource: Resource) -> Iterator[str]:
     """Yield a phrase for each role that says where the resource runs, starting with the promoted role."""
     by_role: dict[str, list[str]] = {}
     for location in sorted(resource.places, key=lambda location: location.role != "Promoted"):
-        by_role.setdefault(_ROLES.get(location.role, "pages.runs"), []).append(location.node)
+        by_role.setdefault(_ROLE_MESSAGES.get(location.role, "pages.runs"), []).append(location.node)
     for code, nodes in by_role.items():
         yield i18n(code, nodes=tuple(nodes))
 
@@ -146,7 +146,7 @@ def notes(i18n: Localizer, resource: Resource, *, with_text: bool = True) -> Ite
 def format_node_state(i18n: Localizer, node: Node) -> str:
     if node.state == "online" and (node.is_standby or node.is_maintenance):
         return i18n("pages.node-standby" if node.is_standby else "pages.node-maintenance")
-    return i18n(_NODES[node.state])
+    return i18n(_NODE_STATE_MESSAGES[node.state])
 
 
 def format_node_state_since(i18n: Localizer, node: Node) -> str:
@@ -159,9 +159,9 @@ def format_node_state_since(i18n: Localizer, node: Node) -> str:
 
 
 def format_arbiter_state(i18n: Localizer, arbiter: Arbiter) -> str:
-    if arbiter.kind in POSTPONING and arbiter.state == "refused":
+    if arbiter.kind in POSTPONING_KINDS and arbiter.state == "refused":
         return i18n("pages.arbiter-postpones")
-    return i18n(_ARBITERS[arbiter.state])
+    return i18n(_ARBITER_STATE_MESSAGES[arbiter.state])
 
 
 def format_failure(i18n: Localizer, failure: Failure) -> str:

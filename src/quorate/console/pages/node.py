@@ -15,7 +15,7 @@ from .document import PageView, back_link, button, document, row, section
 from .marks import format_node_state_since, icon
 from .overview import node_mark, service_row
 
-MENTIONED_MIB = 512  # A service that needs less memory than this is not worth mentioning.
+NOTABLE_MEMORY_MIB = 512  # A service that needs less memory than this is not worth mentioning.
 
 
 def node_page(view: PageView, name: str) -> Element:
@@ -71,10 +71,12 @@ def _notes(view: PageView, node: Node) -> Iterator[str]:
     if node.health != "green":
         yield i18n("pages.health-red" if node.health == "red" else "pages.health-yellow")
     if node.memory_mib:
-        yield i18n("pages.memory", needed=_gib(node.memory_needed_mib), total=_gib(node.memory_mib))
-        largest = max(node.services_memory_mib, key=lambda name: node.services_memory_mib[name], default="")
-        if largest and node.services_memory_mib[largest] >= MENTIONED_MIB:
-            yield i18n("pages.memory-most", name=largest, needed=_gib(node.services_memory_mib[largest]))
+        yield i18n("pages.memory", needed=_format_gib(node.memory_needed_mib), total=_format_gib(node.memory_mib))
+        largest_service = max(node.services_memory_mib, key=lambda name: node.services_memory_mib[name], default="")
+        if largest_service and node.services_memory_mib[largest_service] >= NOTABLE_MEMORY_MIB:
+            yield i18n(
+                "pages.memory-most", name=largest_service, needed=_format_gib(node.services_memory_mib[largest_service])
+            )
     if node.promise is not None:
         yield i18n.plain(node.promise)
     if node.store_keys:
@@ -85,7 +87,7 @@ def _notes(view: PageView, node: Node) -> Iterator[str]:
         yield i18n("pages.is-dc")
 
 
-def _gib(mib: int) -> str:
+def _format_gib(mib: int) -> str:
     return f"{mib / 1024:.1f}"
 
 
@@ -113,16 +115,21 @@ def _links(view: PageView, node: Node) -> Element | None:
 def _actions_section(view: PageView, node: Node) -> Element | None:
     if not view.may_act:
         return None
-    i18n, inherited = view.i18n, actions.inherited_maintenance(view.status)
+    i18n, inherited_maintenance = view.i18n, actions.inherited_maintenance(view.status)
     buttons = [
-        button(i18n(code), paths.act(action), "danger" if isinstance(action, Fence) else "")
+        button(i18n(code), paths.action_preview(action), "danger" if isinstance(action, Fence) else "")
         for code, action in _available_actions(node)
-        if not (inherited and isinstance(action, Maintenance))
+        if not (inherited_maintenance and isinstance(action, Maintenance))
     ]
     return section(
         i18n("pages.acts"),
-        actions.maintenance_note(view, inherited) if inherited else None,
-        element("p", buttons, actions.end_maintenance_button(view, inherited) if inherited else None, class_="choices"),
+        actions.maintenance_note(view, inherited_maintenance) if inherited_maintenance else None,
+        element(
+            "p",
+            buttons,
+            actions.end_maintenance_button(view, inherited_maintenance) if inherited_maintenance else None,
+            class_="choices",
+        ),
         name="acts",
     )
 

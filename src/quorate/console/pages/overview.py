@@ -53,7 +53,12 @@ def overview_page(view: PageView) -> Element:
         verdict,
         questions(view, status.questions),
         [_note(view, note) for note in status.notes if _repeats_question(view, note)],
-        element("div", services(view), element("div", nodes(view), arbiters(view), class_="column"), class_="columns"),
+        element(
+            "div",
+            services_section(view),
+            element("div", nodes_section(view), arbiters_section(view), class_="column"),
+            class_="columns",
+        ),
         _past_incidents(view),
         _fence_devices(view),
         _cluster_actions(view),
@@ -74,9 +79,9 @@ def _should_show_command(text: Text, notes: Sequence[Text]) -> bool:
     """Return whether to show the text's command next to it. It is omitted if a later note has the same command and
     explains when it helps.
     """
-    later = notes[notes.index(text) + 1 :] if text in notes else notes
+    later_notes = notes[notes.index(text) + 1 :] if text in notes else notes
     return bool(text.command) and not any(
-        text.command == note.command or f"`{text.command}`" in note.text for note in later
+        text.command == note.command or f"`{text.command}`" in note.text for note in later_notes
     )
 
 
@@ -95,8 +100,8 @@ def _cluster_actions(view: PageView) -> Element | None:
         return None
     on = not view.status.is_maintenance
     text = view.i18n("pages.act-maintenance-all" if on else "pages.act-maintenance-all-off")
-    proof = button(view.i18n("pages.proof"), paths.proof())
-    return element("p", proof, button(text, paths.act(Maintenance(on=on))), class_="choices end")
+    proof_button = button(view.i18n("pages.proof"), paths.proof())
+    return element("p", proof_button, button(text, paths.action_preview(Maintenance(on=on))), class_="choices end")
 
 
 # Questions that only an operator can decide. Each answer links to a page that previews its effects.
@@ -112,7 +117,7 @@ def _question(view: PageView, question: Question) -> Element:
     choices: Child = [
         button(
             i18n.text(choice.text),
-            paths.act(Answer(question=question.id, word=choice.word)),
+            paths.action_preview(Answer(question=question.id, word=choice.word)),
             "main" if not number else "",
         )
         for number, choice in enumerate(question.choices)
@@ -121,7 +126,7 @@ def _question(view: PageView, question: Question) -> Element:
     return element(
         "section",
         element("h2", i18n.text(question.text), id=name),
-        _until(view, question.until) if question.until is not None else None,
+        _deadline_note(view, question.until) if question.until is not None else None,
         element("p", choices, class_="choices")
         if may_answer
         else element("p", i18n("pages.may-not-answer"), class_="soft"),
@@ -130,10 +135,10 @@ def _question(view: PageView, question: Question) -> Element:
     )
 
 
-def _until(view: PageView, until: int) -> Element:
+def _deadline_note(view: PageView, deadline: int) -> Element:
     i18n = view.i18n
-    time_left = i18n.span(max(until - i18n.now, 0))
-    return element("p", i18n("pages.time-left", left=time_left, until=i18n.format_time(until)), class_="soft")
+    time_left = i18n.format_duration(max(deadline - i18n.now, 0))
+    return element("p", i18n("pages.time-left", left=time_left, until=i18n.format_time(deadline)), class_="soft")
 
 
 # The services. Those that need attention come first. If many are healthy, the rest of the list is collapsed.
@@ -142,7 +147,7 @@ def _until(view: PageView, until: int) -> Element:
 SERVICES_SHOWN_MAX = 12
 
 
-def services(view: PageView) -> Element:
+def services_section(view: PageView) -> Element:
     resources = sorted((resource for resource in view.status.resources if is_service(resource)), key=urgency)
     content = (
         _service_list(view, resources) if resources else element("p", view.i18n("pages.no-services"), class_="soft")
@@ -176,7 +181,7 @@ def _service_list(view: PageView, resources: Sequence[Resource]) -> Child:
 
 def service_row(view: PageView, resource: Resource) -> Element:
     """Return the list item of a service. A group lists its members; an unhealthy member is reported in the notes."""
-    inside = (
+    members_text = (
         "" if resource.kind == "clone" else view.i18n("pages.row", names=tuple(child.id for child in resource.children))
     )
     return row(
@@ -184,7 +189,7 @@ def service_row(view: PageView, resource: Resource) -> Element:
         resource.id,
         format_resource_state(view.i18n, resource),
         *notes(view.i18n, resource),
-        inside,
+        members_text,
         href=paths.resource(resource.id),
     )
 
@@ -195,26 +200,30 @@ def service_row(view: PageView, resource: Resource) -> Element:
 NODES_SHOWN_MAX = 8
 
 
-def nodes(view: PageView) -> Element:
+def nodes_section(view: PageView) -> Element:
     i18n, status = view.i18n, view.status
-    drawn = _is_drawn(status)
+    has_diagram = _has_diagram(status)
     sorted_nodes = sorted(status.nodes, key=lambda node: NODE_MARKS[node.state] != "error")
     visible_count = max(NODES_SHOWN_MAX, sum(node.state != "online" for node in sorted_nodes))
-    rest = sorted_nodes[visible_count:] if len(sorted_nodes) > visible_count + 1 else []
+    collapsed_nodes = sorted_nodes[visible_count:] if len(sorted_nodes) > visible_count + 1 else []
     return section(
         i18n("pages.nodes"),
-        _drawing(view) if drawn else None,
+        _diagram(view) if has_diagram else None,
         element(
             "div",
-            element("ul", [_node(view, node) for node in sorted_nodes[: len(sorted_nodes) - len(rest)]], class_="rows"),
+            element(
+                "ul",
+                [_node_row(view, node) for node in sorted_nodes[: len(sorted_nodes) - len(collapsed_nodes)]],
+                class_="rows",
+            ),
             element(
                 "details",
-                element("summary", i18n("pages.more-nodes", count=len(rest))),
-                element("ul", [_node(view, node) for node in rest], class_="rows"),
+                element("summary", i18n("pages.more-nodes", count=len(collapsed_nodes))),
+                element("ul", [_node_row(view, node) for node in collapsed_nodes], class_="rows"),
             )
-            if rest
+            if collapsed_nodes
             else None,
-            class_="narrow" if drawn else None,
+            class_="narrow" if has_diagram else None,
         ),
         name="nodes",
     )
@@ -224,9 +233,9 @@ def node_mark(node: Node) -> Mark:
     return "notice" if node.state == "online" and (node.is_standby or node.is_maintenance) else NODE_MARKS[node.state]
 
 
-def _node(view: PageView, node: Node) -> Element:
+def _node_row(view: PageView, node: Node) -> Element:
     i18n = view.i18n
-    down = (
+    down_links = (
         tuple(link.name for link in view.status.links if link.peer == node.name and not link.is_up)
         if node.state == "online"
         else ()
@@ -235,7 +244,7 @@ def _node(view: PageView, node: Node) -> Element:
         node_mark(node),
         node.name,
         format_node_state_since(i18n, node),
-        i18n("pages.links-down", names=down) if down else None,
+        i18n("pages.links-down", names=down_links) if down_links else None,
         href=paths.node(node.name),
     )
 
@@ -244,7 +253,7 @@ def _arbiter_message(view: PageView, arbiter: Arbiter) -> Child:
     return view.i18n.text(Text(text=arbiter.text, said=arbiter.said)) if arbiter.text else None
 
 
-def arbiters(view: PageView) -> Element | None:
+def arbiters_section(view: PageView) -> Element | None:
     all_arbiters = view.status.arbiters
     if not all_arbiters:
         return None
@@ -265,28 +274,28 @@ def arbiters(view: PageView) -> Element | None:
 
 
 PEERS_MAX = 6  # More would be an unreadable wall of boxes.
-_WIDTH, _BOX, _HEIGHT, _ROW = 440, 150, 60, 84
+_WIDTH, _BOX_WIDTH, _BOX_HEIGHT, _ROW_HEIGHT = 440, 150, 60, 84
 _LINK_SPACING = 16  # The distance between two links to the same node.
 _NAME_COLUMNS = 12
 
 
-def _is_drawn(status: Status) -> bool:
+def _has_diagram(status: Status) -> bool:
     return any(node.is_here for node in status.nodes) and 1 < len(status.nodes) <= PEERS_MAX + 1
 
 
-def _drawing(view: PageView) -> Element:
+def _diagram(view: PageView) -> Element:
     local_node = next(node for node in view.status.nodes if node.is_here)
     peers = [node for node in view.status.nodes if not node.is_here]
-    height = len(peers) * _ROW
+    height = len(peers) * _ROW_HEIGHT
     links = [
-        _links(peer, [link for link in view.status.links if link.peer == peer.name], height / 2, _middle(number))
+        _links(peer, [link for link in view.status.links if link.peer == peer.name], height / 2, _row_centre_y(number))
         for number, peer in enumerate(peers)
     ]
     return element(
         "svg",
         links,
         _box(view, local_node, 1, height / 2),
-        [_box(view, peer, _WIDTH - _BOX - 1, _middle(number)) for number, peer in enumerate(peers)],
+        [_box(view, peer, _WIDTH - _BOX_WIDTH - 1, _row_centre_y(number)) for number, peer in enumerate(peers)],
         class_="picture wide",
         viewBox=f"0 0 {_WIDTH} {height}",
         width=_WIDTH,
@@ -296,18 +305,18 @@ def _drawing(view: PageView) -> Element:
     )
 
 
-def _middle(number: int) -> float:
-    return (number + 0.5) * _ROW
+def _row_centre_y(number: int) -> float:
+    return (number + 0.5) * _ROW_HEIGHT
 
 
 def _box(view: PageView, node: Node, x: float, middle: float) -> Element:
 
-    top = middle - _HEIGHT / 2
+    top = middle - _BOX_HEIGHT / 2
     state = format_node_state(view.i18n, node)
     return element(
         "a",
         element("title", f"{node.name}: {state}"),
-        element("rect", x=x, y=top, width=_BOX, height=_HEIGHT, rx=10, class_="box"),
+        element("rect", x=x, y=top, width=_BOX_WIDTH, height=_BOX_HEIGHT, rx=10, class_="box"),
         element("g", shape(node_mark(node)), transform=f"translate({x + 12} {top + 10}) scale(0.9)"),
         element("text", truncate(node.name, _NAME_COLUMNS), x=x + 38, y=top + 25, class_="name"),
         element("text", truncate(state, _NAME_COLUMNS + 4), x=x + 38, y=top + 45, class_="soft"),
@@ -317,15 +326,15 @@ def _box(view: PageView, node: Node, x: float, middle: float) -> Element:
 
 def _links(peer: Node, links: Sequence[Link], start: float, end: float) -> list[Element]:
     """Return the links to a peer as parallel curves that start and end horizontally."""
-    left, right = 1 + _BOX, _WIDTH - _BOX - 1
+    left, right = 1 + _BOX_WIDTH, _WIDTH - _BOX_WIDTH - 1
     middle = (left + right) / 2
-    drawn = []
+    curves = []
     for number, link in enumerate(links):
         offset = (number - (len(links) - 1) / 2) * _LINK_SPACING
         state = "up" if link.is_up else "off" if peer.state == "off" else "down"
         path = f"M{left} {start + offset}C{middle} {start + offset} {middle} {end + offset} {right} {end + offset}"
         name = truncate(link.name, 10) + (" \u2715" if state == "down" else "")
-        drawn.append(
+        curves.append(
             element(
                 "g",
                 element("title", f"{link.name}: {link.address}"),
@@ -334,7 +343,7 @@ def _links(peer: Node, links: Sequence[Link], start: float, end: float) -> list[
                 class_=f"link {state}",
             )
         )
-    return drawn
+    return curves
 
 
 def truncate(text: str, columns: int) -> str:
@@ -351,7 +360,7 @@ def truncate(text: str, columns: int) -> str:
 # of the page.
 
 
-EARLIER_MAX = 5
+PAST_INCIDENTS_MAX = 5
 
 
 def _ongoing_incidents(view: PageView) -> list[Element]:
@@ -372,12 +381,16 @@ def _past_incidents(view: PageView) -> Element | None:
     incidents = [incident for incident in view.status.incidents if incident.ended_at is not None]
     if not incidents:
         return None
-    rest = incidents[EARLIER_MAX:]
+    collapsed_incidents = incidents[PAST_INCIDENTS_MAX:]
     return section(
         view.i18n("pages.earlier"),
-        _incident_list(view, incidents[:EARLIER_MAX]),
-        element("details", element("summary", view.i18n("pages.more", count=len(rest))), _incident_list(view, rest))
-        if rest
+        _incident_list(view, incidents[:PAST_INCIDENTS_MAX]),
+        element(
+            "details",
+            element("summary", view.i18n("pages.more", count=len(collapsed_incidents))),
+            _incident_list(view, collapsed_incidents),
+        )
+        if collapsed_incidents
         else None,
         name="earlier",
         class_="quiet",
@@ -385,14 +398,14 @@ def _past_incidents(view: PageView) -> Element | None:
 
 
 def _incident_list(view: PageView, incidents: list[Incident]) -> Element:
-    return element("ul", [_incident(view, incident) for incident in incidents], class_="rows")
+    return element("ul", [_incident_row(view, incident) for incident in incidents], class_="rows")
 
 
-def _incident(view: PageView, incident: Incident) -> Element:
+def _incident_row(view: PageView, incident: Incident) -> Element:
     i18n = view.i18n
-    when = i18n(
+    period_text = i18n(
         "pages.lasted",
         at=i18n.format_time(incident.began_at),
-        span=i18n.span((incident.ended_at or i18n.now) - incident.began_at),
+        span=i18n.format_duration((incident.ended_at or i18n.now) - incident.began_at),
     )
-    return row("off", i18n.text(incident.text), when, href=paths.incident(incident.id))
+    return row("off", i18n.text(incident.text), period_text, href=paths.incident(incident.id))

@@ -33,7 +33,7 @@ def proof(change: str = "") -> str:
     return f"/proof?{urlencode({'change': change})}" if change else "/proof"
 
 
-def act(action: ConsoleAction) -> str:
+def action_preview(action: ConsoleAction) -> str:
     """Return the path of the page that previews an action."""
     fields = fields_of(action)
     return f"/act/{fields.pop('act')}?{urlencode(fields)}"

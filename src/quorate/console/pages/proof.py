@@ -16,7 +16,7 @@ from .document import PageView, back_link, button, document, hidden_fields, row,
 from .language import Localizer
 from .marks import Mark, icon
 
-_MARKS: Mapping[str, Mark] = {
+_ICONS_BY_VERDICT: Mapping[str, Mark] = {
     "unsafe": "error",
     "all-down": "error",
     "stays-down": "error",
@@ -47,7 +47,7 @@ def proof_page(view: PageView, change: str, proof: Proof | None) -> Element:
         back_link(i18n, paths.change(change), i18n("pages.back")) if change else back_link(i18n, "/"),
         element(
             "section",
-            icon(_mark(proof)),
+            icon(_proof_icon(proof)),
             element("h1", headline(i18n, proof)),
             _summary(i18n, proof),
             class_="verdict plain",
@@ -61,13 +61,14 @@ def headline(i18n: Localizer, proof: Proof | None) -> str:
     """Return the result in one sentence or, if there is no result yet, the page's title question."""
     if proof is None or proof.state != "done":
         return i18n("pages.proof")
-    if bad := sum(_is_bad(proof, fault) for fault in proof.faults):
-        return i18n("pages.proof-worse" if proof.change else "pages.proof-grave", count=bad)
-    if unknown := [
+    if bad_count := sum(_is_bad(proof, fault) for fault in proof.faults):
+        return i18n("pages.proof-worse" if proof.change else "pages.proof-grave", count=bad_count)
+    if unsimulated_faults := [
         i18n.plain(Text(text=fault.text, said=fault.said)) for fault in proof.faults if fault.verdict == "not-played"
     ]:
         return i18n(
-            "pages.proof-without", names=", ".join([*unknown[:NAMED_MAX], *(["..."] if unknown[NAMED_MAX:] else [])])
+            "pages.proof-without",
+            names=", ".join([*unsimulated_faults[:NAMED_MAX], *(["..."] if unsimulated_faults[NAMED_MAX:] else [])]),
         )
     if proof.change:
         return i18n(
@@ -80,7 +81,7 @@ def _is_bad(proof: Proof, fault: Fault) -> bool:
     return fault.change == "worse" if proof.change else fault.verdict in SEVERE_VERDICTS
 
 
-def _mark(proof: Proof | None) -> Mark:
+def _proof_icon(proof: Proof | None) -> Mark:
     if proof is None or proof.state != "done":
         return "notice" if proof is None else "busy" if proof.state == "running" else "warning"
     is_weak = bool(proof.powerless) or any(
@@ -96,11 +97,11 @@ def _summary(i18n: Localizer, proof: Proof | None) -> Child:
         return element("p", i18n("pages.proof-runs", at=i18n.format_time(proof.began_at)))
     if proof.state == "failed":
         return element("p", i18n.text(Text(text=proof.problem, said=proof.said_problem)))
-    old = element("p", i18n("pages.proof-old"), class_="soft") if proof.is_stale else None
+    stale_note = element("p", i18n("pages.proof-old"), class_="soft") if proof.is_stale else None
     summary = i18n("pages.proof-at", at=i18n.format_time(proof.ended_at or proof.began_at), count=len(proof.faults))
     left_out = ", ".join(proof.not_simulated)
     return [
-        old,
+        stale_note,
         [element("p", i18n("pages.proof-powerless"), " ", i18n.english(warning)) for warning in proof.powerless],
         element("p", i18n("pages.proof-maintained")) if proof.is_maintained else None,
         element("p", summary, class_="soft"),
@@ -112,7 +113,7 @@ def _form(view: PageView, change: str, proof: Proof | None) -> Element:
     text = view.i18n("pages.do-prove" if proof is None else "pages.do-prove-again")
     return element(
         "form",
-        hidden_fields({"change": change, **view.hidden}),
+        hidden_fields({"change": change, **view.hidden_fields}),
         element(
             "p",
             element("button", text, type="submit", class_="button main" if proof is None else "button"),
@@ -124,34 +125,44 @@ def _form(view: PageView, change: str, proof: Proof | None) -> Element:
 
 
 def _faults(view: PageView, proof: Proof) -> list[Element]:
-    order = list(_MARKS)
+    order = list(_ICONS_BY_VERDICT)
     faults = sorted(
         proof.faults,
         key=lambda fault: (fault.change != "worse", not fault.change, order.index(fault.verdict), -fault.seconds),
     )
-    first = [
+    prominent_faults = [
         fault
         for fault in faults
         if fault.change or (not proof.change and fault.verdict not in ("survives", "not-played"))
     ]
-    rest = [fault for fault in faults if fault not in first]
+    collapsed_faults = [fault for fault in faults if fault not in prominent_faults]
     return [
-        *([section(view.i18n("pages.faults"), _list(view, first), name="faults")] if first else []),
         *(
-            [element("details", element("summary", view.i18n("pages.more-faults", count=len(rest))), _list(view, rest))]
-            if rest
+            [section(view.i18n("pages.faults"), _fault_list(view, prominent_faults), name="faults")]
+            if prominent_faults
+            else []
+        ),
+        *(
+            [
+                element(
+                    "details",
+                    element("summary", view.i18n("pages.more-faults", count=len(collapsed_faults))),
+                    _fault_list(view, collapsed_faults),
+                )
+            ]
+            if collapsed_faults
             else []
         ),
     ]
 
 
-def _list(view: PageView, faults: Sequence[Fault]) -> Element:
-    return element("ul", [_fault(view, fault) for fault in faults], class_="rows")
+def _fault_list(view: PageView, faults: Sequence[Fault]) -> Element:
+    return element("ul", [_fault_row(view, fault) for fault in faults], class_="rows")
 
 
-def _fault(view: PageView, fault: Fault) -> Element:
+def _fault_row(view: PageView, fault: Fault) -> Element:
     i18n = view.i18n
-    outcome = i18n(_VERDICT_MESSAGES[fault.verdict], span=i18n.span(fault.seconds))
+    outcome = i18n(_VERDICT_MESSAGES[fault.verdict], span=i18n.format_duration(fault.seconds))
     if fault.change:
         outcome = i18n(
             "pages.worse" if fault.change == "worse" else "pages.better",
@@ -160,7 +171,7 @@ def _fault(view: PageView, fault: Fault) -> Element:
         )
     remedy = [element("code", line) for line in fault.remedy]
     return row(
-        _MARKS[fault.verdict],
+        _ICONS_BY_VERDICT[fault.verdict],
         i18n.text(Text(text=fault.text, said=fault.said)),
         outcome,
         i18n.text(Text(text=fault.why, said=fault.said_why)) if fault.why else None,

@@ -38,7 +38,7 @@ from .marks import resource_mark as mark_of
 from .overview import service_row
 
 MOVE_COMMANDS = ("crm resource move ", "crm_resource -M ")
-_VERDICTS: Mapping[str, tuple[Mark, str]] = {
+_ICON_AND_LABEL_BY_VERDICT: Mapping[str, tuple[Mark, str]] = {
     "chosen": ("ok", "pages.chosen"),
     "possible": ("off", "pages.possible"),
     "forbidden": ("warning", "pages.forbidden"),
@@ -46,7 +46,7 @@ _VERDICTS: Mapping[str, tuple[Mark, str]] = {
 }
 
 
-def _find(status: Status, name: str) -> tuple[Resource, Resource | None]:
+def _find_resource(status: Status, name: str) -> tuple[Resource, Resource | None]:
     """Return the resource with this name, and its parent. Raises Refused if there is none."""
 
     def search(siblings: tuple[Resource, ...], parent: Resource | None) -> Iterator[tuple[Resource, Resource | None]]:
@@ -60,9 +60,9 @@ def _find(status: Status, name: str) -> tuple[Resource, Resource | None]:
     raise Refused(404, "no-such-resource", say("reasons.no-resource", resource=name))
 
 
-def resource_page(view: PageView, name: str, why: Why) -> Element:
+def resource_page(view: PageView, name: str, explanation: Why) -> Element:
     i18n = view.i18n
-    resource, parent = _find(view.status, name)
+    resource, parent = _find_resource(view.status, name)
     return document(
         view,
         f"{name} \u00b7 {view.status.cluster}",
@@ -72,16 +72,19 @@ def resource_page(view: PageView, name: str, why: Why) -> Element:
             icon(mark_of(resource)),
             element("h1", name),
             element("p", format_resource_state(i18n, resource), class_="lead"),
-            element("p", i18n.text(why.text)) if why.text.level != "ok" else None,
-            [element("p", note, class_="soft") for note in notes(i18n, resource, with_text=why.text.level == "ok")],
+            element("p", i18n.text(explanation.text)) if explanation.text.level != "ok" else None,
+            [
+                element("p", note, class_="soft")
+                for note in notes(i18n, resource, with_text=explanation.text.level == "ok")
+            ],
             [
                 element("p", format_reason(i18n, entry), class_="soft")
-                for entry in {entry.text.text: entry for entry in why.reasons}.values()
+                for entry in {entry.text.text: entry for entry in explanation.reasons}.values()
             ],
             class_="verdict plain",
         ),
-        _failures(view, resource),
-        _placement_section(view, resource, why) if is_service(resource) else None,
+        _failures_section(view, resource),
+        _placement_section(view, resource, explanation) if is_service(resource) else None,
         _children_section(view, resource),
         _actions_section(view, resource),
         element("p", i18n("pages.agent", agent=resource.agent), class_="soft") if resource.agent else None,
@@ -102,7 +105,7 @@ def _all_failures(resource: Resource) -> Iterator[Failure]:
         yield from _all_failures(child)
 
 
-def _failures(view: PageView, resource: Resource) -> Element | None:
+def _failures_section(view: PageView, resource: Resource) -> Element | None:
     failures = sorted(_all_failures(resource), key=lambda failure: -(failure.at or 0))
     if not failures:
         return None
@@ -116,7 +119,7 @@ def _failures(view: PageView, resource: Resource) -> Element | None:
         )
         for failure in failures
     ]
-    cleanup_button = button(i18n("pages.do-cleanup"), paths.act(Cleanup(resource=resource.id)))
+    cleanup_button = button(i18n("pages.do-cleanup"), paths.action_preview(Cleanup(resource=resource.id)))
     return section(
         i18n("pages.failures"),
         element("ul", rows, class_="rows"),
@@ -125,11 +128,11 @@ def _failures(view: PageView, resource: Resource) -> Element | None:
     )
 
 
-def _placement_section(view: PageView, resource: Resource, why: Why) -> Element | None:
-    if not why.nodes:
+def _placement_section(view: PageView, resource: Resource, explanation: Why) -> Element | None:
+    if not explanation.nodes:
         return None
-    order = list(_VERDICTS)
-    nodes = sorted(why.nodes, key=lambda node: order.index(node.verdict))
+    order = list(_ICON_AND_LABEL_BY_VERDICT)
+    nodes = sorted(explanation.nodes, key=lambda node: order.index(node.verdict))
     return section(
         view.i18n("pages.where"),
         element("ul", [_node_card(view, resource, node_reasons) for node_reasons in nodes], class_="cards"),
@@ -139,14 +142,14 @@ def _placement_section(view: PageView, resource: Resource, why: Why) -> Element 
 
 def _node_card(view: PageView, resource: Resource, node_reasons: NodeReasons) -> Element:
     i18n = view.i18n
-    mark, code = _VERDICTS[node_reasons.verdict]
-    is_there = any(location.node == node_reasons.node for location in resource.places)
+    mark, code = _ICON_AND_LABEL_BY_VERDICT[node_reasons.verdict]
+    runs_on_node = any(location.node == node_reasons.node for location in resource.places)
     reasons = (
         element("ul", [element("li", format_reason(i18n, entry)) for entry in node_reasons.reasons])
         if node_reasons.reasons
         else None
     )
-    can_move = _may_act(view, resource) and node_reasons.verdict == "possible" and not is_there
+    can_move = _may_act(view, resource) and node_reasons.verdict == "possible" and not runs_on_node
     moves = [
         element("li", i18n.text(suggestion), [" ", element("code", suggestion.command)] if suggestion.command else None)
         for suggestion in node_reasons.moves
@@ -159,13 +162,15 @@ def _node_card(view: PageView, resource: Resource, node_reasons: NodeReasons) ->
             icon(mark),
             node_reasons.node,
             " ",
-            element("span", i18n("pages.runs-here" if is_there else code), class_="soft"),
+            element("span", i18n("pages.runs-here" if runs_on_node else code), class_="soft"),
         ),
         reasons,
         [element("p", i18n("pages.would-help")), element("ul", moves)] if moves else None,
         element(
             "p",
-            button(i18n("pages.do-move-here"), paths.act(Move(resource=resource.id, node=node_reasons.node))),
+            button(
+                i18n("pages.do-move-here"), paths.action_preview(Move(resource=resource.id, node=node_reasons.node))
+            ),
             class_="choices",
         )
         if can_move
@@ -239,20 +244,22 @@ def format_reason(i18n: Localizer, reason: Reason) -> Child:
 def _actions_section(view: PageView, resource: Resource) -> Element | None:
     if not _may_act(view, resource):
         return None
-    inherited = (
+    inherited_action = (
         inherited_maintenance(view.status, {location.node for location in resource.places})
         if resource.is_maintenance
         else None
     )
     buttons = [
-        button(view.i18n(code), paths.act(action))
+        button(view.i18n(code), paths.action_preview(action))
         for code, action in _available_actions(resource, len(view.status.nodes))
-        if not (inherited and isinstance(action, Maintenance))
+        if not (inherited_action and isinstance(action, Maintenance))
     ]
     return section(
         view.i18n("pages.acts"),
-        maintenance_note(view, inherited) if inherited else None,
-        element("p", buttons, end_maintenance_button(view, inherited) if inherited else None, class_="choices"),
+        maintenance_note(view, inherited_action) if inherited_action else None,
+        element(
+            "p", buttons, end_maintenance_button(view, inherited_action) if inherited_action else None, class_="choices"
+        ),
         name="acts",
     )
 

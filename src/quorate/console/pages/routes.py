@@ -23,7 +23,7 @@ from ..web.guard import FORM_TOKEN, form_token, read_form
 from ..web.page import language_of
 from ..web.page import refusal_response as plain_refusal
 from . import files, language, paths
-from .actions import COMMIT, DROP, change_page, confirmation_page, page_of, parse_action
+from .actions import COMMIT, DROP, change_page, confirmation_page, parse_action, target_page_url
 from .document import PageView, document, refusal_page
 from .incident import incident_page
 from .language import Localizer
@@ -37,26 +37,26 @@ from .resource import resource_page
 # here until the target page displays it.
 
 
-KEPT_MAX = 256
+RESULTS_MAX = 256
 
 
-class Receipts:
+class ActionResults:
     """The results of the most recent actions."""
 
     def __init__(self) -> None:
         self._by_request: dict[str, tuple[Principal, Done]] = {}
 
-    def keep(self, principal: Principal, done: Done) -> str:
+    def store(self, principal: Principal, result: Done) -> str:
         """Store a result and return its id. Only the same user can retrieve it."""
-        self._by_request.pop(done.request, None)
-        self._by_request[done.request] = principal, done
-        while len(self._by_request) > KEPT_MAX:
+        self._by_request.pop(result.request, None)
+        self._by_request[result.request] = principal, result
+        while len(self._by_request) > RESULTS_MAX:
             del self._by_request[next(iter(self._by_request))]
-        return done.request
+        return result.request
 
     def find(self, principal: Principal, name: str) -> Done | None:
-        owner, done = self._by_request.get(name, (None, None))
-        return done if owner == principal else None
+        owner, result = self._by_request.get(name, (None, None))
+        return result if owner == principal else None
 
 
 Handler = Callable[[Request, Principal], Awaitable[Response]]
@@ -87,31 +87,31 @@ class _Pages:
 
     def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
-        self._receipts = Receipts()
+        self._action_results = ActionResults()
         # The last user and status, for the page that reports that the manager is down.
-        self._last: tuple[str, Status] | None = None
+        self._last_status: tuple[str, Status] | None = None
 
     def with_error_page(self, handler: Handler) -> Callable[[Request], Awaitable[Response]]:
         """Wrap a handler so that a refusal is rendered as a regular page, provided that some cluster status is
         available.
         """
 
-        async def answer(request: Request) -> Response:
+        async def endpoint(request: Request) -> Response:
             principal: Principal = request.state.visitor
             try:
                 return await handler(request, principal)
             except Refused as refusal:
                 return await self._error_response(request, principal, refusal)
 
-        return answer
+        return endpoint
 
     async def _error_response(self, request: Request, principal: Principal, refusal: Refused) -> Response:
         try:
             view = await self._view(request, principal)
         except Refused:
-            if self._last is None or self._last[0] != principal.user:
+            if self._last_status is None or self._last_status[0] != principal.user:
                 return plain_refusal(request, refusal)
-            view = _view_of(request, principal, self._last[1])
+            view = _view_of(request, principal, self._last_status[1])
         return _page(refusal_page(view, refusal), refusal.status)
 
     async def _view(self, request: Request, principal: Principal) -> PageView:
@@ -119,9 +119,9 @@ class _Pages:
             status = await self._incident_only_status(principal)
         else:
             status = await self._cluster.status(principal)
-            self._last = principal.user, status
+            self._last_status = principal.user, status
         return _view_of(
-            request, principal, status, self._receipts.find(principal, request.query_params.get("done", ""))
+            request, principal, status, self._action_results.find(principal, request.query_params.get("done", ""))
         )
 
     async def _incident_only_status(self, principal: Principal) -> Status:
@@ -164,7 +164,7 @@ class _Pages:
         try:
             return _page(incident_page(view, await self._cluster.incident(principal, request.path_params["name"])))
         except Refused as refusal:
-            if refusal.status != 404 or view.done is None:
+            if refusal.status != 404 or view.confirmation is None:
                 raise
             return _page(
                 document(
@@ -181,7 +181,7 @@ class _Pages:
         fields = await read_form(request)
         action = parse_action(request.path_params["act"], fields)
         try:
-            done = await self._cluster.do(principal, action, etag=_etag(fields), request=fields.get("request", ""))
+            result = await self._cluster.do(principal, action, etag=_etag(fields), request=fields.get("request", ""))
         except Refused as refusal:
             if refusal.status not in RETRYABLE_STATUSES:
                 raise
@@ -189,8 +189,8 @@ class _Pages:
             return _page(
                 confirmation_page(view, action, await self._cluster.effects(principal, action), refusal), refusal.status
             )
-        return self._redirect_with_receipt(
-            principal, done, paths.incident(principal.incident) if principal.incident else page_of(action)
+        return self._redirect_with_result(
+            principal, result, paths.incident(principal.incident) if principal.incident else target_page_url(action)
         )
 
     async def on_change(self, request: Request, principal: Principal) -> Response:
@@ -212,13 +212,13 @@ class _Pages:
                 400, "bad-form", "This form says neither that the change is to be made nor that it is to be dropped."
             )
         try:
-            done = await self._cluster.commit(principal, name, etag=_etag(fields))
+            result = await self._cluster.commit(principal, name, etag=_etag(fields))
         except Refused as refusal:
             if refusal.status not in RETRYABLE_STATUSES:
                 raise
             view = await self._view(request, principal)
             return _page(change_page(view, await self._cluster.change(principal, name), refusal), refusal.status)
-        return self._redirect_with_receipt(principal, done, "/")
+        return self._redirect_with_result(principal, result, "/")
 
     async def on_proof(self, request: Request, principal: Principal) -> Response:
         name = request.query_params.get("change", "")
@@ -245,8 +245,8 @@ class _Pages:
                 raise
             return None
 
-    def _redirect_with_receipt(self, principal: Principal, done: Done, to: str) -> Response:
-        return RedirectResponse(f"{to}?{urlencode({'done': self._receipts.keep(principal, done)})}", 303)
+    def _redirect_with_result(self, principal: Principal, result: Done, url: str) -> Response:
+        return RedirectResponse(f"{url}?{urlencode({'done': self._action_results.store(principal, result)})}", 303)
 
 
 def _etag(fields: dict[str, str]) -> str:
@@ -258,13 +258,15 @@ def _etag(fields: dict[str, str]) -> str:
     return fields["etag"]
 
 
-def _view_of(request: Request, principal: Principal, status: Status, done: Done | None = None) -> PageView:
+def _view_of(request: Request, principal: Principal, status: Status, result: Done | None = None) -> PageView:
     i18n = Localizer(language_of(request.headers.get("accept-language", "")), status.at)
-    return PageView(principal, i18n, status, {FORM_TOKEN: form_token(request)}, _receipt(i18n, done) if done else None)
+    return PageView(
+        principal, i18n, status, {FORM_TOKEN: form_token(request)}, _result_note(i18n, result) if result else None
+    )
 
 
-def _receipt(i18n: Localizer, done: Done) -> Element:
-    return element("p", icon("ok"), element("span", i18n.text(done.text)), class_="note ok", role="status")
+def _result_note(i18n: Localizer, result: Done) -> Element:
+    return element("p", icon("ok"), element("span", i18n.text(result.text)), class_="note ok", role="status")
 
 
 def _page(root: Element, status: int = 200) -> Response:

@@ -13,10 +13,10 @@ import sys
 
 import msgspec
 
-from quorate.analysis.proof.inputs import Inputs, NothingToProve, given
+from quorate.analysis.proof.inputs import Inputs, NothingToProve, inputs_for_node
 from quorate.analysis.proof.proof import NO_FAULT, Proof, prove
 from quorate.analysis.proof.remedies import find_remedies
-from quorate.analysis.proof.text import differences, format_outcome, remark
+from quorate.analysis.proof.text import detail_message, differences, format_outcome
 from quorate.analysis.proof.verdicts import Verdict
 from quorate.core.recording import format_1, tags
 from quorate.host import realtime
@@ -27,7 +27,7 @@ from quorate.model.words import in_words
 from ..values import Fault
 from .task import ProofResult, Task
 
-MEMORY_MAX = 2 * 1024**3
+MEMORY_BYTES_MAX = 2 * 1024**3
 _OOM_SCORE = 1000
 
 
@@ -36,28 +36,29 @@ def run_task(task: Task) -> ProofResult:
     for remedies.
     """
     try:
-        inputs = given(task.settings, Cib.parse(task.cib), "the configuration", is_own=True)
-        before = (
-            given(task.settings, Cib.parse(task.present), "the present configuration", is_own=True)
+        inputs = inputs_for_node(task.settings, Cib.parse(task.cib), "the configuration", is_local_cluster=True)
+        current_inputs = (
+            inputs_for_node(task.settings, Cib.parse(task.present), "the present configuration", is_local_cluster=True)
             if task.present
             else None
         )
     except NothingToProve as error:
         return ProofResult(problem=" ".join(map(str, error.args)))
     proof = prove(inputs.settings, inputs.cib, jobs=1)
-    if before is None:
+    if current_inputs is None:
         commands = {name: remedy.lines for name, remedy in find_remedies(inputs, proof, jobs=1).items()}
         return _result(
-            inputs, [_fault(verdict, proof, remedy=commands.get(verdict.id, ())) for verdict in proof.verdicts]
+            inputs,
+            [_fault_of_verdict(verdict, proof, remedy=commands.get(verdict.id, ())) for verdict in proof.verdicts],
         )
-    old = prove(before.settings, before.cib, jobs=1)
-    worse, better = ({verdict.key for verdict in verdicts} for verdicts in differences(old, proof))
-    previous = {verdict.key: format_outcome(verdict) for verdict in old.verdicts}
+    current_proof = prove(current_inputs.settings, current_inputs.cib, jobs=1)
+    worse_keys, better_keys = ({verdict.key for verdict in verdicts} for verdicts in differences(current_proof, proof))
+    previous_outcomes = {verdict.key: format_outcome(verdict) for verdict in current_proof.verdicts}
     faults = [
         msgspec.structs.replace(
-            _fault(verdict, proof),
-            change="worse" if verdict.key in worse else "better" if verdict.key in better else "",
-            was=previous.get(verdict.key, ""),
+            _fault_of_verdict(verdict, proof),
+            change="worse" if verdict.key in worse_keys else "better" if verdict.key in better_keys else "",
+            was=previous_outcomes.get(verdict.key, ""),
         )
         for verdict in proof.verdicts
     ]
@@ -68,21 +69,21 @@ def _result(inputs: Inputs, faults: list[Fault]) -> ProofResult:
     return ProofResult(
         faults=tuple(sorted(faults, key=lambda fault: not fault.change)),
         not_simulated=inputs.not_simulated,
-        powerless=tuple(warning.text for warning in inputs.powerless),
-        is_maintained=inputs.is_maintained,
+        powerless=tuple(warning.text for warning in inputs.broken_devices),
+        is_maintained=inputs.is_in_maintenance,
     )
 
 
-def _fault(verdict: Verdict, proof: Proof, remedy: tuple[str, ...] = ()) -> Fault:
+def _fault_of_verdict(verdict: Verdict, proof: Proof, remedy: tuple[str, ...] = ()) -> Fault:
     message = verdict.said if verdict.text != NO_FAULT else say("proving.nothing-fails")
-    reason = verdict.problem or remark(verdict, proof)
+    reason = verdict.problem or detail_message(verdict, proof)
     return Fault(
         id=verdict.id,
         text=in_words(message),
         kind=verdict.kind,
-        verdict=verdict.word.name.lower().replace("_", "-") if verdict.is_simulated else "not-played",  # type: ignore[arg-type]
-        faults_at_once=verdict.count,
-        seconds=round(verdict.seconds, 1),
+        verdict=verdict.outcome.name.lower().replace("_", "-") if verdict.is_simulated else "not-played",  # type: ignore[arg-type]
+        faults_at_once=verdict.fault_count,
+        seconds=round(verdict.outage_seconds, 1),
         services=verdict.services,
         why=in_words(reason),
         remedy=remedy,
@@ -105,7 +106,7 @@ def _limit_process() -> None:
     realtime.end_with_parent(int(sys.argv[1]))
     realtime.set_oom_score(_OOM_SCORE)
     os.sched_setscheduler(0, os.SCHED_IDLE, os.sched_param(0))
-    resource.setrlimit(resource.RLIMIT_AS, (MEMORY_MAX, MEMORY_MAX))
+    resource.setrlimit(resource.RLIMIT_AS, (MEMORY_BYTES_MAX, MEMORY_BYTES_MAX))
 
 
 if __name__ == "__main__":

@@ -54,18 +54,20 @@ def all_failures(snapshot: ClusterSnapshot) -> list[Failure]:
     return [_failure(failed) for failed in failures(snapshot.status)]
 
 
-def _failure(failed: Failed) -> Failure:
+def _failure(failed_operation: Failed) -> Failure:
     return Failure(
-        resource=failed.resource,
-        node=failed.node,
-        operation=failed.task,
-        interval_ms=failed.interval_ms,
-        code=failed.rc,
-        reason=rc_text(failed.rc) if failed.status == 0 else status_text(failed.status),
-        said=mask_secrets(failed.reason),
-        at=failed.last_change,
-        said_reason=result_message(failed.rc, failed.status),
-        told=mask_message(failed.localized_reason) if isinstance(failed.localized_reason, Sentence) else None,
+        resource=failed_operation.resource,
+        node=failed_operation.node,
+        operation=failed_operation.task,
+        interval_ms=failed_operation.interval_ms,
+        code=failed_operation.rc,
+        reason=rc_text(failed_operation.rc) if failed_operation.status == 0 else status_text(failed_operation.status),
+        said=mask_secrets(failed_operation.reason),
+        at=failed_operation.last_change,
+        said_reason=result_message(failed_operation.rc, failed_operation.status),
+        told=mask_message(failed_operation.localized_reason)
+        if isinstance(failed_operation.localized_reason, Sentence)
+        else None,
     )
 
 
@@ -80,8 +82,8 @@ def _resource(rsc: Known, recorded_failures: list[Failure], failed_names: Collec
         if rsc.kind is ResourceVariant.PRIMITIVE
         else ()
     )
-    inner = (place for child in children for place in child.places)
-    places = tuple(_places(rsc)) if rsc.kind is ResourceVariant.PRIMITIVE else tuple(dict.fromkeys(inner))
+    child_places = (place for child in children for place in child.places)
+    places = tuple(_places(rsc)) if rsc.kind is ResourceVariant.PRIMITIVE else tuple(dict.fromkeys(child_places))
     state = state_of(rsc, failed_names)
     return Resource(
         id=rsc.id if rsc.unique else name,
@@ -103,8 +105,8 @@ def _without_idle_instances(rsc: Known, children: tuple[Resource, ...]) -> tuple
     """
     if rsc.kind is not ResourceVariant.CLONE or rsc.unique:
         return children
-    active = tuple(child for child in children if child.places or child.state not in STABLE_STATES)
-    return active or children[:1]
+    active_children = tuple(child for child in children if child.places or child.state not in STABLE_STATES)
+    return active_children or children[:1]
 
 
 def _places(rsc: Known) -> Iterator[Place]:
@@ -120,19 +122,19 @@ def _problem_text(
     """Return why the resource is not in its desired state, or None if there is nothing to say."""
     if state == "disabled":
         return cluster_text("notice", "disabled")
-    if inner := [child.text for child in children if child.state == state and child.text is not None]:
-        return inner[0]
+    if child_texts := [child.text for child in children if child.state == state and child.text is not None]:
+        return child_texts[0]
     if state == "unknown":
         return cluster_text("error", "where-unknown", nodes=tuple(node.name for node in rsc.running_on))
     if own_failures and state in ("failed", "blocked", "stopped"):
-        last = max(own_failures, key=lambda failure: failure.at or 0)
-        reason = last.told or last.said or last.said_reason or last.reason
+        last_failure = max(own_failures, key=lambda failure: failure.at or 0)
+        reason = last_failure.told or last_failure.said or last_failure.said_reason or last_failure.reason
         return cluster_text(
             "error",
             "failed-there",
-            operation=last.operation,
-            node=last.node,
-            nodes=(last.node,),
+            operation=last_failure.operation,
+            node=last_failure.node,
+            nodes=(last_failure.node,),
             last="",
             reason=reason,
         )
@@ -160,40 +162,50 @@ def explain_placement(snapshot: ClusterSnapshot, name: str) -> Why | None:
         scheduler_failure := next((reason for reason in waiting if reason.code == "scheduler"), None)
     ) is not None:  # The scheduler would fail here too.
         return Why(resource=name, text=manager_text(scheduler_failure.text, scheduler_failure.said, "error"))
-    schedule_result = schedule(parse_cib(snapshot.reply).root, snapshot.now, explained=True)
+    schedule_result = schedule(parse_cib(snapshot.reply).root, snapshot.now, record_causes=True)
     ws = schedule_result.working_set
     assert ws is not None
     rsc = causes.find(ws, name)
     assert rsc is not None
-    views = [causes.explain(schedule_result, part) for part in primitives(rsc)]
-    move_trials = trials.find_moves(schedule_result, rsc, views, snapshot.now)
-    for view in views:
-        if is_held_up(view, waiting):
-            view.not_running.append(causes.Because(kind="waiting", resource=view.resource))
+    explanations = [causes.explain(schedule_result, part) for part in primitives(rsc)]
+    move_trials = trials.find_moves(schedule_result, rsc, explanations, snapshot.now)
+    for explanation in explanations:
+        if is_held_up(explanation, waiting):
+            explanation.not_running.append(causes.ExplainedCause(kind="waiting", resource=explanation.resource))
     obstacles = [
-        cause for view in views for cause in (*view.blocked, *view.failures, *view.not_running, *view.not_promoted)
+        cause
+        for explanation in explanations
+        for cause in (*explanation.blocked, *explanation.failures, *explanation.not_running, *explanation.not_promoted)
     ]
     return Why(
         resource=name,
-        text=_placement_summary(name, views),
-        nodes=tuple(_node(node.name, views, move_trials) for node in ws.ordered_nodes),
+        text=_placement_summary(name, explanations),
+        nodes=tuple(_node_reasons(node.name, explanations, move_trials) for node in ws.ordered_nodes),
         reasons=_reasons(obstacles),
     )
 
 
-def _placement_summary(name: str, views: Sequence[causes.Explanation]) -> Text:
-    current_nodes = tuple(dict.fromkeys(node for view in views for node in view.running_on))
-    planned_nodes = tuple(dict.fromkeys(view.node for view in views if view.node is not None and not view.not_running))
-    if current_nodes and all(text.lost_node_state(view) for view in views if view.running_on):
+def _placement_summary(name: str, explanations: Sequence[causes.Explanation]) -> Text:
+    current_nodes = tuple(dict.fromkeys(node for explanation in explanations for node in explanation.running_on))
+    planned_nodes = tuple(
+        dict.fromkeys(
+            explanation.node
+            for explanation in explanations
+            if explanation.node is not None and not explanation.not_running
+        )
+    )
+    if current_nodes and all(
+        text.lost_node_state(explanation) for explanation in explanations if explanation.running_on
+    ):
         target_nodes = [
-            view.node
-            for view in views
-            if view.node is not None and all(cause.kind == "waiting" for cause in view.not_running)
+            explanation.node
+            for explanation in explanations
+            if explanation.node is not None and all(cause.kind == "waiting" for cause in explanation.not_running)
         ]
-        others = tuple(dict.fromkeys(node for node in target_nodes if node not in current_nodes))
+        other_nodes = tuple(dict.fromkeys(node for node in target_nodes if node not in current_nodes))
         return (
-            cluster_text("warning", "why-lost-moves", name=name, nodes=current_nodes, others=others)
-            if others
+            cluster_text("warning", "why-lost-moves", name=name, nodes=current_nodes, others=other_nodes)
+            if other_nodes
             else (cluster_text("error", "why-lost", name=name, nodes=current_nodes))
         )
     if not current_nodes and not planned_nodes:
@@ -209,23 +221,27 @@ def _placement_summary(name: str, views: Sequence[causes.Explanation]) -> Text:
     )
 
 
-_ORDER = ("chosen", "possible", "forbidden", "unavailable")
+_VERDICTS_BEST_FIRST = ("chosen", "possible", "forbidden", "unavailable")
 
 
-def _node(name: str, views: Sequence[causes.Explanation], move_trials: Sequence[trials.Trial]) -> NodeReasons:
-    best = min(
-        (candidate for view in views for candidate in view.nodes if candidate.node == name),
-        key=lambda candidate: _ORDER.index(candidate.verdict),
+def _node_reasons(
+    name: str, explanations: Sequence[causes.Explanation], move_trials: Sequence[trials.Trial]
+) -> NodeReasons:
+    best_candidate = min(
+        (candidate for explanation in explanations for candidate in explanation.nodes if candidate.node == name),
+        key=lambda candidate: _VERDICTS_BEST_FIRST.index(candidate.verdict),
     )
-    is_here = any(view.node == name for view in views)
+    is_here = any(explanation.node == name for explanation in explanations)
     helpful_trials = [
-        trial for trial in move_trials if not is_here and any(place.partition(" ")[0] == name for place in trial.places)
+        trial
+        for trial in move_trials
+        if not is_here and any(place.partition(" ")[0] == name for place in trial.target_nodes)
     ]
     return NodeReasons(
         node=name,
-        verdict=best.verdict,  # type: ignore[arg-type]  # one of the four
-        score=best.score,
-        reasons=_reasons(best.because),
+        verdict=best_candidate.verdict,  # type: ignore[arg-type]  # one of the four
+        score=best_candidate.score,
+        reasons=_reasons(best_candidate.causes),
         moves=tuple(
             explanation_text(text.change_message(trial), _command(trial.remedy or "")) for trial in helpful_trials
         ),
@@ -237,7 +253,7 @@ def _command(remedy: str) -> str:
     return remedy if remedy.startswith("crm") else ""
 
 
-def _reasons(explanations: Iterable[causes.Because]) -> tuple[Reason, ...]:
+def _reasons(explanations: Iterable[causes.ExplainedCause]) -> tuple[Reason, ...]:
     return tuple(
         Reason(
             kind=cause.kind,

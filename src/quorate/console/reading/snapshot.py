@@ -11,7 +11,7 @@ from quorate.core.scheduler.working_set import WorkingSet
 from quorate.model.cib import Cib
 from quorate.model.messages.protocol import StatusReply
 from quorate.model.zones import LocalTime
-from quorate.tools.monitor.status import ClusterStatus, build
+from quorate.tools.monitor.status import ClusterStatus, build_status
 
 
 class ClusterSnapshot(msgspec.Struct, frozen=True, kw_only=True):
@@ -27,7 +27,7 @@ class ClusterSnapshot(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def build_snapshot(reply: StatusReply, now: LocalTime) -> ClusterSnapshot:
-    return ClusterSnapshot(reply=reply, now=now, status=build(parse_cib(reply).root, now, reply=reply))
+    return ClusterSnapshot(reply=reply, now=now, status=build_status(parse_cib(reply).root, now, reply=reply))
 
 
 def parse_cib(reply: StatusReply) -> Cib:

@@ -17,8 +17,8 @@ from msgspec.structs import replace
 from quorate.core.doctor import (
     NodeState,
     Point,
-    being_fenced,
     format_point,
+    pending_fencings,
     state_of_node,
     state_of_remote_node,
     verdict,
@@ -31,9 +31,9 @@ from quorate.model.messages.protocol import StatusReply
 from quorate.model.promise_summary import summarize_promises
 from quorate.model.sentences import Said, Sentence
 from quorate.model.state.usage import NodeUsage
-from quorate.model.store.won import Won
+from quorate.model.store.won import WonKeysReport
 from quorate.model.words import in_words
-from quorate.tools.masks import HIDDEN, Masks
+from quorate.tools.masks import HIDDEN, SecretMasker
 from quorate.tools.monitor.status import attributes_of, sorted_nodes
 
 from ..values import Arbiter, Fencing, Level, Link, Node, Status, Text
@@ -49,10 +49,12 @@ def status(snapshot: ClusterSnapshot, consoles: Mapping[str, str]) -> Status:
     """Return the cluster status for the pages and the API. Its `etag` is a digest of everything in it except the time."""
     reply = snapshot.reply
     services = tuple(resources(snapshot))
-    verdict, *more = verdict_texts(snapshot)
-    pairs = zip_longest(snapshot.status.banners, reply.sentences)
+    verdict, *other_verdict_texts = verdict_texts(snapshot)
+    pairs = zip_longest(snapshot.status.banners, reply.banner_messages)
     warnings = [
-        manager_text(text, message, "warning") for text, message in pairs if not is_covered(message, (verdict, *more))
+        manager_text(text, message, "warning")
+        for text, message in pairs
+        if not is_covered(message, (verdict, *other_verdict_texts))
     ]
     result = Status(
         cluster=reply.cluster,
@@ -67,7 +69,7 @@ def status(snapshot: ClusterSnapshot, consoles: Mapping[str, str]) -> Status:
         dc=reply.dc or "",
         is_idle=not _has_pending_operation(snapshot.ws) and not any(fence.state == "pending" for fence in reply.fences),
         is_maintenance=snapshot.ws.maintenance_mode,
-        notes=(*more, *warnings),
+        notes=(*other_verdict_texts, *warnings),
         questions=tuple(questions(reply)),
         nodes=tuple(nodes(snapshot, consoles)),
         links=tuple(links(reply)),
@@ -101,8 +103,8 @@ def fencing(reply: StatusReply) -> tuple[Fencing, ...]:
             asked_by=record.client,
             cause=mask_secrets(record.cause),
             reason=mask_secrets(record.reason),
-            said_cause=mask_message(record.why) if record.said_cause else None,
-            said_reason=mask_message(record.outcome) if record.said_reason else None,
+            said_cause=mask_message(record.cause_message) if record.said_cause else None,
+            said_reason=mask_message(record.failure_message) if record.said_reason else None,
             began_at=record.began_at,
             ended_at=record.ended_at or None,
         )
@@ -114,11 +116,11 @@ def fencing(reply: StatusReply) -> tuple[Fencing, ...]:
 
 
 # Verdicts whose reason is already given by the manager's own messages, which are shown too.
-_BY_MANAGER = ("no-quorum", "stands-still", "warned")
+_CODES_EXPLAINED_BY_MANAGER = ("no-quorum", "stands-still", "warned")
 # The code prefix of next steps to show here. The others come from the manager, whose messages are shown too.
-_OWN = "cluster."
+_OWN_CODE_PREFIX = "cluster."
 # Where an operator must decide, showing the command for only one of the two answers does not help.
-_ANSWER = "quorate takeover"
+_ANSWER_COMMAND = "quorate takeover"
 _EQUIVALENT_CODES = {  # For a message of the manager: the code of the verdict point that says the same.
     "manager.thin-quorum": "cluster.next-quorum",
     "manager.being-fenced": "cluster.down-fencing",
@@ -131,43 +133,50 @@ def verdict_texts(snapshot: ClusterSnapshot) -> list[Text]:
 
     The first text is complete, with the reason and the next step. Those two also follow as separate texts.
     """
-    first, *others = verdict(Cib(snapshot.status.cib), snapshot.now, snapshot.reply)
+    first_point, *other_points = verdict(Cib(snapshot.status.cib), snapshot.now, snapshot.reply)
     # Without its age, which would change the text every minute.
-    full_text = mask_secrets(in_words(format_point(replace(first, since=None), snapshot.now)))
-    texts = [replace(_with_command(first), text=full_text)]
-    if first.why and first.code not in _BY_MANAGER:
-        texts.append(_text(first.why, first.level))
-    if isinstance(first.step, Sentence) and first.step.code.startswith(_OWN) and not first.has_condition:
-        texts.append(_text(first.step, first.level))
-    texts += _condition(first)
-    for point in others:
+    full_text = mask_secrets(in_words(format_point(replace(first_point, since=None), snapshot.now)))
+    texts = [replace(_with_command(first_point), text=full_text)]
+    if first_point.reason and first_point.code not in _CODES_EXPLAINED_BY_MANAGER:
+        texts.append(_text(first_point.reason, first_point.level))
+    if (
+        isinstance(first_point.step, Sentence)
+        and first_point.step.code.startswith(_OWN_CODE_PREFIX)
+        and not first_point.has_condition
+    ):
+        texts.append(_text(first_point.step, first_point.level))
+    texts += _condition(first_point)
+    for point in other_points:
         texts += [_with_command(point), *_condition(point)]
     return texts
 
 
 def _with_command(point: Point) -> Text:
-    return replace(_text(point.said, point.level), command="" if point.line.startswith(_ANSWER) else point.line)
+    return replace(
+        _text(point.message, point.level),
+        command="" if point.command_line.startswith(_ANSWER_COMMAND) else point.command_line,
+    )
 
 
 def _condition(point: Point) -> list[Text]:
     """Return the text that says when or where a command applies, if it has such a condition. It is shown before the
     command.
     """
-    return [replace(_text(point.step, point.level), command=point.line)] if point.has_condition else []
+    return [replace(_text(point.step, point.level), command=point.command_line)] if point.has_condition else []
 
 
 def is_covered(message: Sentence | None, points: Sequence[Text]) -> bool:
     """Return whether one of `points` already says the same as this message from the manager."""
     if message is None:
         return False
-    first = [
+    quoted_warnings = [
         point.said.fields.get("first")
         for point in points
         if isinstance(point.said, Sentence) and point.code == "cluster.warned"
     ]
-    same = _EQUIVALENT_CODES.get(message.code)
-    return any(point.code == same for point in points) or any(
-        isinstance(warning, Sentence) and warning.code == message.code for warning in first
+    equivalent_code = _EQUIVALENT_CODES.get(message.code)
+    return any(point.code == equivalent_code for point in points) or any(
+        isinstance(warning, Sentence) and warning.code == message.code for warning in quoted_warnings
     )
 
 
@@ -179,8 +188,8 @@ def _text(message: Said, level: Level) -> Text:
 # time.
 
 
-TASKS = ("start", "stop", "promote", "demote", "migrate_from", "migrate_to")
-PENDING = "-1"
+STATE_CHANGING_TASKS = ("start", "stop", "promote", "demote", "migrate_from", "migrate_to")
+OP_STATUS_PENDING = "-1"
 
 
 class PastOperation(msgspec.Struct, frozen=True, kw_only=True):
@@ -205,22 +214,24 @@ def operations(ws: WorkingSet) -> Iterator[PastOperation]:
                     resource=resource.get("id") or "",
                     node=state.get("uname") or "",
                     task=task,
-                    is_done=task in TASKS and record.get("op-status") == "0" and record.get("rc-code") in ("0", "8"),
+                    is_done=task in STATE_CHANGING_TASKS
+                    and record.get("op-status") == "0"
+                    and record.get("rc-code") in ("0", "8"),
                 )
 
 
 def _has_pending_operation(ws: WorkingSet) -> bool:
     """Return whether an operation is pending on any node, not counting the first run of a recurring monitor."""
     return any(
-        record.get("op-status") == PENDING and record.get("interval", "0") == "0"
+        record.get("op-status") == OP_STATUS_PENDING and record.get("interval", "0") == "0"
         for record in ws.cib.iterfind("status/node_state/lrm/lrm_resources/lrm_resource/lrm_rsc_op")
     )
 
 
 Health = Literal["green", "yellow", "red"]
-_HEALTH: tuple[Health, ...] = ("red", "yellow")
-_REFUSED = ("held", "stale", "objects")
-POSTPONING = ("manual", "delay")  # Kinds of arbiter that only delay a failover.
+_BAD_HEALTH_COLOURS: tuple[Health, ...] = ("red", "yellow")
+_REFUSING_ANSWERS = ("held", "stale", "objects")
+POSTPONING_KINDS = ("manual", "delay")  # Kinds of arbiter that only delay a failover.
 
 
 def nodes(snapshot: ClusterSnapshot, consoles: Mapping[str, str]) -> Iterator[Node]:
@@ -228,32 +239,32 @@ def nodes(snapshot: ClusterSnapshot, consoles: Mapping[str, str]) -> Iterator[No
     console by name.
     """
     reply = snapshot.reply
-    fencing = being_fenced(reply)
+    fencing = pending_fencings(reply)
     usage = {node_usage.node: node_usage for node_usage in reply.usage}
-    won = dict(reply.won)
+    store_holdings = dict(reply.won)
     promises = {entry.node: entry for entry in reply.promises}
-    for facts in sorted(reply.nodes, key=lambda node: node.id):
-        state = state_of_node(facts, fencing)
-        scheduler_node = snapshot.ws.node_by_name.get(facts.name)
-        entry = promises.get(facts.name)
+    for member in sorted(reply.nodes, key=lambda node: node.id):
+        state = state_of_node(member, fencing)
+        scheduler_node = snapshot.ws.node_by_name.get(member.name)
+        entry = promises.get(member.name)
         yield Node(
-            name=facts.name,
-            id=facts.id,
+            name=member.name,
+            id=member.id,
             state=state,
-            since=_since(reply, facts, state),
-            is_dc=facts.name == reply.dc,
-            is_here=facts.name == reply.node,
+            since=_state_since(reply, member, state),
+            is_dc=member.name == reply.dc,
+            is_here=member.name == reply.node,
             is_standby=scheduler_node is not None and scheduler_node.standby,
             is_maintenance=scheduler_node is not None and scheduler_node.maintenance,
-            votes=facts.votes,
+            votes=member.votes,
             health=_health(scheduler_node.attributes if scheduler_node is not None else {}),
             attributes=shown_attributes(scheduler_node),
-            console=consoles.get(facts.name, ""),
-            store_keys=won.get(facts.name, Won()).keys,
-            has_claims=won.get(facts.name, Won()).claims > 0,
+            console=consoles.get(member.name, ""),
+            store_keys=store_holdings.get(member.name, WonKeysReport()).keys,
+            has_claims=store_holdings.get(member.name, WonKeysReport()).claims > 0,
             promise=_text(summarize_promises([entry])[0], "notice") if entry is not None else None,
             self_fence_ms=entry.promise.off_ms if entry is not None else 0,
-            **_memory(usage.get(facts.name)),
+            **_memory(usage.get(member.name)),
         )
     for node in sorted_nodes(snapshot.ws):
         if node.is_remote_or_guest:
@@ -288,22 +299,22 @@ def _remote_node(node: Known, state: NodeState) -> Node:
 
 def shown_attributes(node: Known | None) -> dict[str, str]:
     """Return a node's attributes with secrets masked."""
-    masks = Masks()
+    masks = SecretMasker()
     attributes = attributes_of(node) if node is not None else []
-    return {name: HIDDEN if masks.hides(name) else masks.text(value) for name, value in attributes}
+    return {name: HIDDEN if masks.is_secret(name) else masks.mask_text(value) for name, value in attributes}
 
 
-def _since(reply: protocol.StatusReply, facts: protocol.NodeFacts, state: NodeState) -> int | None:
+def _state_since(reply: protocol.StatusReply, member: protocol.NodeInfo, state: NodeState) -> int | None:
     if state == "off":
-        fences = [fence for fence in reply.fences if fence.target == facts.name and fence.action != "on"]
+        fences = [fence for fence in reply.fences if fence.target == member.name and fence.action != "on"]
         end_times = [fence.ended_at for fence in fences if fence.state == "success"]
-        return end_times[-1] if end_times and facts.presence == "down" else None
-    return facts.lost_at or None
+        return end_times[-1] if end_times and member.presence == "down" else None
+    return member.lost_at or None
 
 
 def _health(attributes: Mapping[str, str]) -> Health:
     colours = {value.lower() for name, value in attributes.items() if name.startswith("#health")}
-    return next((colour for colour in _HEALTH if colour in colours), "green")
+    return next((colour for colour in _BAD_HEALTH_COLOURS if colour in colours), "green")
 
 
 def links(reply: protocol.StatusReply) -> Iterator[Link]:
@@ -324,10 +335,10 @@ def arbiters(reply: protocol.StatusReply) -> Iterator[Arbiter]:
 
 def _arbiter_state(arbiter: protocol.ArbiterState) -> Literal["granted", "free", "refused", "silent", "unknown"]:
     """Return the state of an arbiter. "silent" takes precedence, because a grant that is not renewed will expire."""
-    if arbiter.kind in POSTPONING:
+    if arbiter.kind in POSTPONING_KINDS:
         return "free" if arbiter.granted else "refused"
     if arbiter.last == "silent":
         return "silent"
     if arbiter.granted:
         return "granted"
-    return "refused" if arbiter.last in _REFUSED else "free" if arbiter.last else "unknown"
+    return "refused" if arbiter.last in _REFUSING_ANSWERS else "free" if arbiter.last else "unknown"

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from quorate.model.sentences import Field, Said, Sentence, map_texts, say
 from quorate.model.words import in_words
-from quorate.tools.masks import Masks
+from quorate.tools.masks import SecretMasker
 
 from ..values import Level, Text
 
@@ -27,7 +27,7 @@ def _text(level: Level, message: Sentence, command: str) -> Text:
     return Text(text=in_words(message), level=level, code=message.code, said=message, command=command)
 
 
-def plain(text: str, level: Level = "notice", command: str = "") -> Text:
+def plain_text(text: str, level: Level = "notice", command: str = "") -> Text:
     return Text(text=text, level=level, command=command)
 
 
@@ -36,7 +36,7 @@ def manager_text(text: str, message: Sentence | None, level: Level) -> Text:
     none.
     """
     if message is None:
-        return plain(mask_secrets(text), level)
+        return plain_text(mask_secrets(text), level)
     return Text(text=mask_secrets(text), level=level, code=message.code, said=map_texts(message, mask_secrets))
 
 
@@ -57,4 +57,4 @@ def mask_message(message: Said) -> Said:
 
 def mask_secrets(text: str) -> str:
     """Mask the secrets in a string. An agent's output may contain the parameters that were passed to it."""
-    return Masks().text(text) if text else ""
+    return SecretMasker().mask_text(text) if text else ""

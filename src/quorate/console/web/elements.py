@@ -10,21 +10,21 @@ from typing import TypeAlias, Union
 
 from lxml import etree
 
-from quorate.model.escaping import UNSEEN
+from quorate.model.escaping import UNSAFE_CHARACTERS
 
 Element: TypeAlias = "etree._Element"
 Child: TypeAlias = Union[Element, str, None, Iterable["Child"]]
-Value = str | int | float | bool | None
+AttributeValue = str | int | float | bool | None
 
 
 def sanitize(text: str) -> str:
     """Replace characters that XML forbids, and bidirectional control characters, which could make one name look like
     another.
     """
-    return UNSEEN.sub("\ufffd", text)
+    return UNSAFE_CHARACTERS.sub("\ufffd", text)
 
 
-def element(tag: str, /, *children: Child, **attributes: Value) -> Element:
+def element(tag: str, /, *children: Child, **attributes: AttributeValue) -> Element:
     """Create an HTML element.
 
     `class_` becomes `class`, and `aria_label` becomes `aria-label`. An attribute that is None or False is omitted, and
@@ -46,7 +46,7 @@ def with_commands(text: str) -> Child:
     return [element("code", part) if number % 2 else part for number, part in enumerate(parts)]
 
 
-def remedy(text: str) -> Child:
+def render_remedy(text: str) -> Child:
     """Render the remedy of a refusal. It is a sentence if it starts with a capital letter, and otherwise a command."""
     return with_commands(text) if text[:1].isupper() else element("code", text)
 

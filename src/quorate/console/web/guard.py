@@ -58,16 +58,16 @@ def parse_form(content_type: str, body: bytes) -> dict[str, str]:
 
 
 RATE_PER_S = 10.0
-TOO_MANY = say("entry.too-many")
+RATE_LIMIT_MESSAGE = say("entry.too-many")
 STREAMS_MAX = 16
 BODY_BYTES_MAX = 8 * 1024 * 1024
 ANONYMOUS_BODY_BYTES_MAX = 4096
-BODIES_BYTES_MAX = 4 * BODY_BYTES_MAX  # The total for all requests in flight. One user may use a quarter of it.
+TOTAL_BODY_BYTES_MAX = 4 * BODY_BYTES_MAX  # The total for all requests in flight. One user may use a quarter of it.
 SMALL_BODY_BYTES = 64 * 1024  # A body up to this size, such as an action, is always accepted.
 SAFE_METHODS = ("GET", "HEAD", "OPTIONS")
-STATIC = "/static/"  # Not rate-limited, because serving a static file costs no more than refusing it.
-SESSION_SECONDS = 5.0  # How soon a stream notices that its session has ended.
-HEADERS = {
+STATIC_PREFIX = "/static/"  # Not rate-limited, because serving a static file costs no more than refusing it.
+SESSION_CHECK_SECONDS = 5.0  # How soon a stream notices that its session has ended.
+SECURITY_HEADERS = {
     "Content-Security-Policy": "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; "
     "font-src 'self'; manifest-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'; "
     "require-trusted-types-for 'script'",
@@ -112,10 +112,10 @@ class Guard:
     ) -> None:
         self._app = app
         self._authenticator = authenticator
-        self._names = frozenset(names)
+        self._host_names = frozenset(names)
         self._now = now
         self._rates = RateLimiter()
-        self._streams: Counter[str] = Counter()
+        self._stream_counts: Counter[str] = Counter()
         # Bytes of request bodies in memory, by user. "" stands for anonymous clients.
         self._body_bytes: Counter[str] = Counter()
 
@@ -137,7 +137,7 @@ class Guard:
                 body = await self._read_checked_body(request, authentication, user)
                 body_size = len(body)
                 receive = _replay_body(body, receive)
-            await _ResponseRunner(self._app, scope, receive, send, authentication, self._streams).run()
+            await _ResponseRunner(self._app, scope, receive, send, authentication, self._stream_counts).run()
         except Refused as error:
             await refusal_response(request, error)(scope, receive, _with_headers(send))
         except ClientDisconnect:
@@ -150,7 +150,7 @@ class Guard:
             name = urlsplit(f"//{request.headers.get('host', '')}").hostname or ""
         except ValueError:
             name = ""
-        if self._names and name not in self._names:
+        if self._host_names and name not in self._host_names:
             remedy = f'[console] names = ["{name}"]' if name else ""
             raise Refused(421, "unknown-host", f"This console is not known as {name or 'nothing'}.", remedy=remedy)
 
@@ -163,7 +163,7 @@ class Guard:
             raise
         if authentication is not None:
             self._check_rate(authentication.client)
-        elif request.method in SAFE_METHODS and not request.url.path.startswith(STATIC):
+        elif request.method in SAFE_METHODS and not request.url.path.startswith(STATIC_PREFIX):
             await self._count_public_request(request, b"")
         return authentication
 
@@ -191,26 +191,26 @@ class Guard:
 
     def _check_rate(self, client: str) -> None:
         if not self._rates.allows(client, RATE_PER_S, self._now()):
-            raise Refused(429, "too-many-requests", TOO_MANY)
+            raise Refused(429, "too-many-requests", RATE_LIMIT_MESSAGE)
 
     async def _read_body(self, request: Request, limit: int, user: str) -> bytes:
         """Read the body of a request. It counts toward `_body_bytes` from its first chunk until the response is sent.
         Raises Refused.
         """
-        announced = request.headers.get("content-length", "0")
-        if not announced.isdigit():
+        content_length = request.headers.get("content-length", "0")
+        if not content_length.isdigit():
             raise Refused(400, "bad-length", "The length of the request is not a number.")
-        pieces = bytearray()
+        body = bytearray()
         try:
-            self._check_size(int(announced), limit, user)
-            async for piece in request.stream():
-                pieces += piece
-                self._body_bytes[user] += len(piece)
-                self._check_size(len(pieces), limit, user)
+            self._check_size(int(content_length), limit, user)
+            async for chunk in request.stream():
+                body += chunk
+                self._body_bytes[user] += len(chunk)
+                self._check_size(len(body), limit, user)
         except BaseException:
-            self._release(user, len(pieces))
+            self._release(user, len(body))
             raise
-        return bytes(pieces)
+        return bytes(body)
 
     def _release(self, user: str, size: int) -> None:
         self._body_bytes[user] -= size
@@ -221,7 +221,7 @@ class Guard:
         if size > limit:
             raise Refused(413, "too-large", f"The request is too large: at most {limit // 1024} KiB are accepted.")
         if size > SMALL_BODY_BYTES and (
-            self._body_bytes[user] > BODIES_BYTES_MAX // 4 or self._body_bytes.total() > BODIES_BYTES_MAX
+            self._body_bytes[user] > TOTAL_BODY_BYTES_MAX // 4 or self._body_bytes.total() > TOTAL_BODY_BYTES_MAX
         ):
             raise Refused(503, "busy", "Too many large requests are under way. Try again in a moment.")
 
@@ -248,10 +248,10 @@ def _check_form(request: Request, body: bytes, expected: str) -> None:
 
 def _replay_body(body: bytes, receive: Receive) -> Receive:
     """Return an ASGI `receive` function that first yields the body that has already been read."""
-    waiting: list[Message] = [{"type": "http.request", "body": body, "more_body": False}]
+    pending_messages: list[Message] = [{"type": "http.request", "body": body, "more_body": False}]
 
     async def replay_receive() -> Message:
-        return waiting.pop() if waiting else await receive()
+        return pending_messages.pop() if pending_messages else await receive()
 
     return replay_receive
 
@@ -260,7 +260,7 @@ def _with_headers(send: Send) -> Send:
     async def send_with_headers(message: Message) -> None:
         if message["type"] == "http.response.start":
             headers = MutableHeaders(scope=message)
-            for name, value in HEADERS.items():
+            for name, value in SECURITY_HEADERS.items():
                 headers.setdefault(name, value)
         await send(message)
 
@@ -284,8 +284,8 @@ class _ResponseRunner:
         self._app, self._scope, self._receive = app, scope, receive
         self._send = _with_headers(send)
         self._authentication = authentication
-        self._streams = streams
-        self._is_stream = self._is_too_many = False
+        self._stream_counts = streams
+        self._is_stream = self._has_too_many_streams = False
 
     async def _call_app(self) -> None:
         await self._app(self._scope, self._receive, self._on_send)
@@ -297,8 +297,8 @@ class _ResponseRunner:
         task = asyncio.create_task(self._call_app())
         try:
             while not task.done():
-                await asyncio.wait([task], timeout=SESSION_SECONDS if self._authentication else None)
-                if self._is_too_many:
+                await asyncio.wait([task], timeout=SESSION_CHECK_SECONDS if self._authentication else None)
+                if self._has_too_many_streams:
                     raise Refused(429, "too-many-streams", f"{STREAMS_MAX} streams are open already. Close some.")
                 if (
                     not task.done()
@@ -313,15 +313,15 @@ class _ResponseRunner:
         finally:
             task.cancel()
             if self._is_stream and self._authentication:
-                self._streams[self._authentication.client] -= 1
-                self._streams += Counter()  # Drops the clients whose count is zero.
+                self._stream_counts[self._authentication.client] -= 1
+                self._stream_counts += Counter()  # Drops the clients whose count is zero.
 
     async def _on_send(self, message: Message) -> None:
         if message["type"] == "http.response.start" and self._authentication:
             if MutableHeaders(scope=message).get("content-type", "").startswith("text/event-stream"):
-                if self._streams[self._authentication.client] >= STREAMS_MAX:
-                    self._is_too_many = True
+                if self._stream_counts[self._authentication.client] >= STREAMS_MAX:
+                    self._has_too_many_streams = True
                     raise asyncio.CancelledError
                 self._is_stream = True
-                self._streams[self._authentication.client] += 1
+                self._stream_counts[self._authentication.client] += 1
         await self._send(message)

@@ -16,19 +16,19 @@ from quorate.model.sentences import Said, say
 from quorate.model.words import in_words
 
 from ..cluster import Refused
-from .elements import Child, Element, element, html, remedy
+from .elements import Child, Element, element, html, render_remedy
 
 # The languages of the pages, and selection of the one that a browser prefers.
 
 
 ENGLISH, CHINESE = "english", "chinese"
-TAGS = {ENGLISH: "en", CHINESE: "zh-Hans"}
+LANGUAGE_TAGS = {ENGLISH: "en", CHINESE: "zh-Hans"}
 
 
-def language_of(accepted: str) -> str:
+def language_of(accept_language: str) -> str:
     """Return the supported language with the highest weight in an Accept-Language header, or English if there is none."""
     preferences: list[tuple[float, str]] = []
-    for part in accepted.split(",")[:20]:
+    for part in accept_language.split(",")[:20]:
         tag, _, weight = part.strip().partition(";q=")
         try:
             preferences.append((-float(weight or 1), tag.lower()))
@@ -66,7 +66,9 @@ def page(
     )
     header = element("header", element("a", element("span", name), href="/", class_="home"))
     body = element("body", header, element("main", element("h1", title), *content))
-    return Response(html(element("html", head, body, lang=TAGS[_language(request)])), status, headers, "text/html")
+    return Response(
+        html(element("html", head, body, lang=LANGUAGE_TAGS[_language(request)])), status, headers, "text/html"
+    )
 
 
 def _language(request: Request) -> str:
@@ -76,7 +78,7 @@ def _language(request: Request) -> str:
 # The response for a refusal: an HTML page for browsers, and `application/problem+json` for programs.
 
 
-API = "/api/"
+API_PREFIX = "/api/"
 _RETRY_SECONDS = "1"
 
 
@@ -104,7 +106,7 @@ def refusal_response(request: Request, error: Refused) -> Response:
     if error.status == 413:
         headers["Connection"] = "close"
     title = HTTPStatus(error.status).phrase
-    if request.url.path.startswith(API) or "text/html" not in request.headers.get("accept", ""):
+    if request.url.path.startswith(API_PREFIX) or "text/html" not in request.headers.get("accept", ""):
         problem = Problem(
             title=title,
             status=error.status,
@@ -118,7 +120,7 @@ def refusal_response(request: Request, error: Refused) -> Response:
     if error.status == 429 and request.method == "GET":
         headers["Refresh"] = _RETRY_SECONDS  # The browser retries by itself.
     remedy_paragraph = (
-        element("p", localize(request, say("entry.to-do")), " ", remedy(error.remedy)) if error.remedy else None
+        element("p", localize(request, say("entry.to-do")), " ", render_remedy(error.remedy)) if error.remedy else None
     )
     return page(
         request,

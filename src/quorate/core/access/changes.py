@@ -25,8 +25,8 @@ from quorate.model import entries
 from quorate.model.cib import Cib, CibError, acl, acl_changes, clearing, parse_fragment, patch_paths, paths
 from quorate.model.cib.acl import CODE
 from quorate.model.cib.document import CONFIGURATION_SECTIONS, Element, ancestors, attributes_of
-from quorate.model.cib.edit import CROWDED
-from quorate.model.cib.edit import too_many_attributes as flaw_of_crowded
+from quorate.model.cib.edit import TOO_MANY_ATTRIBUTES_CODE
+from quorate.model.cib.edit import too_many_attributes_diagnostic as flaw_of_crowded
 from quorate.model.cib.operations import Operation, apply
 from quorate.model.messages import protocol
 from quorate.model.patterns import lazy_pattern
@@ -63,7 +63,7 @@ def slow_search_refusal(search: str) -> ChangeRefusal:
 
 
 def cleanup_refusal(
-    cib: Cib, cleared: entries.HistoryCleared, user: str, groups: tuple[str, ...], wall_time: int
+    cib: Cib, cleanup_entry: entries.HistoryCleared, user: str, groups: tuple[str, ...], wall_time: int
 ) -> ChangeRefusal | None:
     """Return why the user may not clean up a resource, or None.
 
@@ -74,11 +74,11 @@ def cleanup_refusal(
     if rejection := _read_only_refusal(cib, user, groups):
         return rejection
     permissions = acl.Permissions(cib, acl.permissions_of(cib, user, groups))
-    if all(acl_changes.may_remove(permissions, element) for element in clearing.affected_elements(cib, cleared)):
+    if all(acl_changes.may_remove(permissions, element) for element in clearing.affected_elements(cib, cleanup_entry)):
         return None
     # Do not name other resources: they may be hidden from the user.
-    resource = cleared.resource or say("refusals.every-resource")
-    location = say("refusals.on-node", node=cleared.node) if cleared.node else ""
+    resource = cleanup_entry.resource or say("refusals.every-resource")
+    location = say("refusals.on-node", node=cleanup_entry.node) if cleanup_entry.node else ""
     return ChangeRefusal(RC_PERMISSION, say("refusals.clears-nothing", user=user, resource=resource, where=location))
 
 
@@ -114,7 +114,7 @@ def _count_elements(xml: bytes) -> int:
         return 0  # The error is reported when the change is applied.
 
 
-def refusal(
+def request_refusal(
     cib: Cib, request: protocol.CibChange, user: str, groups: tuple[str, ...], wall_time: int
 ) -> ChangeRefusal | None:
     """Return why a change is refused, or None. Only the request itself is examined, not what its XPath would match."""
@@ -127,7 +127,7 @@ def refusal(
         return slow_search_refusal(request.xpath)
     if request.kind == "patch" and (path := _first_rejected_path(request.xml, SEARCHES_MAX if is_restricted else None)):
         return ChangeRefusal(RC_DATA, say("refusals.no-patch-path", path=path[:200]))
-    if not request.forced and (text := acl.objection(cib, request.xml)):
+    if not request.forced and (text := acl.xpath_refusal_reason(cib, request.xml)):
         return ChangeRefusal(RC_CONFIGURATION, say("refusals.stored-by-force", problem=text))
     return None
 
@@ -142,13 +142,13 @@ def _first_rejected_path(xml: bytes | None, searches_max: int | None) -> str:
         root = parse_fragment(xml or b"")
     except CibError:
         return ""  # The error is reported when the change is applied.
-    searched = 0
+    search_count = 0
     for change in root.iterchildren("change"):
         path = change.get("path", "/cib")
         if patch_paths.is_indexable(path):
             continue
-        searched += 1
-        if not paths.is_path(path) or (searches_max is not None and searched > searches_max):
+        search_count += 1
+        if not paths.is_path(path) or (searches_max is not None and search_count > searches_max):
             return path
     return ""
 
@@ -181,7 +181,7 @@ def _may_exceed_attribute_limit(xml: bytes) -> bool:
     return any(tag.count(b"=") > ATTRIBUTES_MAX for tag in xml.split(b"<"))
 
 
-def settled(cib: Cib, entry: entries.Change) -> entries.Change | ChangeRefusal:
+def prepare_for_log(cib: Cib, entry: entries.Change) -> entries.Change | ChangeRefusal:
     """Return the entry as it will be logged, with its XPath resolved to ids and its author's permissions checked, or a
     refusal.
     """
@@ -199,10 +199,10 @@ def settled(cib: Cib, entry: entries.Change) -> entries.Change | ChangeRefusal:
                 matches = _readable_matches(cib, entry, matches)
                 if entry.kind == "delete-all" and len(matches) > MATCHES_MAX:
                     return ChangeRefusal(RC_USAGE, say("refusals.too-many-found", count=len(matches), most=MATCHES_MAX))
-            resolved = _resolve_to_ids(entry, matches)
-            if isinstance(resolved, ChangeRefusal):
-                return resolved
-            entry = resolved
+            resolved_entry = _resolve_to_ids(entry, matches)
+            if isinstance(resolved_entry, ChangeRefusal):
+                return resolved_entry
+            entry = resolved_entry
         if is_restricted:
             if rejection := _dry_run_refusal(cib, entry):
                 return rejection
@@ -222,7 +222,7 @@ def _dry_run_refusal(cib: Cib, entry: entries.Change) -> ChangeRefusal | None:
         raise
     except Exception as error:
         return ChangeRefusal(FAULT, say("refusals.fault", kind=type(error).__name__, error=str(error)))
-    if reports and reports[0].code == CROWDED:
+    if reports and reports[0].code == TOO_MANY_ATTRIBUTES_CODE:
         return ChangeRefusal(RC_DATA, reports[0].said)
     if reports:
         return ChangeRefusal(RC_PERMISSION, say("refusals.denied", reason=reports[0].said))
@@ -254,10 +254,10 @@ def _resolve_to_ids(entry: entries.Change, matches: list[Element]) -> entries.Ch
         if entry.kind.startswith("delete"):
             return ChangeRefusal(0, "")
         return ChangeRefusal(RC_NO_SUCH, say("refusals.nothing-matches", xpath=entry.xpath))
-    if (path := paths.path_to(targets, entry.xpath)) is not None:
+    if (path := paths.single_match_path(targets, entry.xpath)) is not None:
         return msgspec.structs.replace(entry, xpath=path)
     return msgspec.structs.replace(
-        entry, kind="patch", section=None, xpath=None, xml=paths.deletions(targets, entry.xpath)
+        entry, kind="patch", section=None, xpath=None, xml=paths.deletion_patch(targets, entry.xpath)
     )
 
 
@@ -283,10 +283,10 @@ def _cib_for_dry_run(cib: Cib, entry: entries.Change) -> Cib:
     cannot involve it.
     """
     if entry.xpath is not None:
-        is_inside = entry.xpath.startswith("/cib/configuration/")
+        is_in_configuration = entry.xpath.startswith("/cib/configuration/")
     else:
-        is_inside = entry.kind != "patch" and entry.section in ("configuration", *CONFIGURATION_SECTIONS)
-    if not is_inside:
+        is_in_configuration = entry.kind != "patch" and entry.section in ("configuration", *CONFIGURATION_SECTIONS)
+    if not is_in_configuration:
         return cib
     root = etree.Element("cib", dict(attributes_of(cib.root)))
     root.append(copy.deepcopy(cib.configuration))
@@ -306,7 +306,7 @@ def dry_run(
     after = cib.copy()
     user_operation = msgspec.structs.replace(operation, user=user, groups=tuple(groups))
     outcome = apply(after, user_operation, with_patch=False, attributes_max=ATTRIBUTES_MAX)
-    return after, [report for report in outcome.reports if report.code in (CODE, CROWDED)]
+    return after, [report for report in outcome.reports if report.code in (CODE, TOO_MANY_ATTRIBUTES_CODE)]
 
 
 # Limits on write permissions in the status section. An ACL cannot allow deletion alone. So, as in Pacemaker, a user who
@@ -338,14 +338,14 @@ def status_write_objection(
         return None
     if _failure_like_pairs(after) - _failure_like_pairs(before):
         return say("refusals.failure-elsewhere")
-    if added := _permanent_control_attributes(after) - _permanent_control_attributes(before):
-        return say("refusals.attribute-by-hand", name=min(added)[1])
+    if added_attributes := _permanent_control_attributes(after) - _permanent_control_attributes(before):
+        return say("refusals.attribute-by-hand", name=min(added_attributes)[1])
     if keeps_status:
         return None
     states, old_states = _node_states(after), _node_states(before)
     if states.keys() != old_states.keys():
         return say("refusals.node-state-by-hand")
-    changed: list[tuple[Element, str]] = []
+    changed_attributes: list[tuple[Element, str]] = []
     for key, state in states.items():
         if _serialize(state) == _serialize(old_states[key]):
             continue
@@ -354,8 +354,8 @@ def status_write_objection(
         for name in _changed_attributes(old_states[key], state):
             if name in CONTROL_ATTRIBUTES or _is_failure_attribute(name):
                 return say("refusals.attribute-by-hand", name=name)
-            changed.append((state, name))
-    return _wildcard_permission_objection(after, rules, changed)
+            changed_attributes.append((state, name))
+    return _wildcard_permission_objection(after, rules, changed_attributes)
 
 
 def _permanent_control_attributes(cib: Cib) -> set[tuple[str, str, str]]:
@@ -402,7 +402,7 @@ def _node_states(cib: Cib) -> dict[str, Element]:
 
 
 def _preserves_node_state(before: Element, after: Element) -> bool:
-    """Return whether nothing was added to or altered in a `node_state`, apart from node attributes. Whole resource
+    """Return whether nothing was added to or altered in a `format_node_state`, apart from node attributes. Whole resource
     histories may be deleted.
     """
     if dict(attributes_of(before)) != dict(attributes_of(after)):
@@ -414,7 +414,7 @@ def _preserves_node_state(before: Element, after: Element) -> bool:
 
 
 def _skeleton(state: Element) -> set[tuple[str, frozenset[tuple[str, str]]]]:
-    """Return the elements of a `node_state` other than resource histories and attributes. Attribute sets that have only
+    """Return the elements of a `format_node_state` other than resource histories and attributes. Attribute sets that have only
     an id are ignored.
     """
     return {
@@ -439,14 +439,14 @@ def _pairs(state: Element) -> set[frozenset[tuple[str, str]]]:
 
 
 def _wildcard_permission_objection(
-    cib: Cib, rules: list[acl.AclRule], changed: list[tuple[Element, str]]
+    cib: Cib, rules: list[acl.AclRule], changed_attributes: list[tuple[Element, str]]
 ) -> Sentence | None:
     """Refuse the changed attributes if the user's permissions would also allow an arbitrary attribute on those nodes.
 
     Such a permission was given for cleaning up failures. It is detected by adding a probe attribute to `cib`.
     """
     probes = []
-    for state in {state: None for state, _ in changed}:
+    for state in {state: None for state, _ in changed_attributes}:
         attribute_sets = state.findall("transient_attributes/instance_attributes")
         for attribute_set in attribute_sets or [
             etree.SubElement(etree.SubElement(state, "transient_attributes"), "instance_attributes")
@@ -460,7 +460,7 @@ def _wildcard_permission_objection(
         return None
     permissions = acl.Permissions(cib, rules)
     if any(permissions.may_write(probe) for probe in probes):
-        return say("refusals.attribute-unnamed", name=changed[0][1])
+        return say("refusals.attribute-unnamed", name=changed_attributes[0][1])
     return None
 
 

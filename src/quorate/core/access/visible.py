@@ -18,7 +18,7 @@ from quorate.model.messages import protocol
 from quorate.model.state.usage import NodeUsage
 from quorate.model.words import in_words
 
-RESOURCES: Final = ("primitive", "group", "clone", "master", "bundle")
+RESOURCE_TAGS: Final = ("primitive", "group", "clone", "master", "bundle")
 
 
 def filter_status(
@@ -29,26 +29,30 @@ def filter_status(
     `visible_cib` is the part of the CIB that the user may read, and `resources` has the ids of all resources. A message
     that names a hidden node or resource is left out.
     """
-    names = _nodes_of(visible_cib)
+    visible_nodes = _nodes_of(visible_cib)
     hidden = hidden_names(status, visible_cib, resources)
-    banners = [pair for pair in zip(status.banners, status.sentences, strict=True) if not mentions_any(pair[0], hidden)]
+    banners = [
+        pair for pair in zip(status.banners, status.banner_messages, strict=True) if not mentions_any(pair[0], hidden)
+    ]
     return msgspec.structs.replace(
         status,
         cib=visible_cib.serialize() if with_document else None,
-        nodes=tuple(node for node in status.nodes if node.name in names),
-        links=tuple(link for link in status.links if link.peer in names),
-        fences=tuple(_redact_fence(fence, hidden) for fence in status.fences if fence.target in names),
-        keys_behind=tuple(name for name in status.keys_behind if name in names),
+        nodes=tuple(node for node in status.nodes if node.name in visible_nodes),
+        links=tuple(link for link in status.links if link.peer in visible_nodes),
+        fences=tuple(_redact_fence(fence, hidden) for fence in status.fences if fence.target in visible_nodes),
+        keys_behind=tuple(name for name in status.keys_behind if name in visible_nodes),
         banners=tuple(text for text, _ in banners),
-        sentences=tuple(message for _, message in banners),
+        banner_messages=tuple(message for _, message in banners),
         waiting=tuple(item for item in status.waiting if not mentions_any(f"{item.text} {item.command}", hidden)),
         arbiters=(),  # The user may not query these directly either.
         questions=(),
-        slow=tuple((name, message) for name, message in status.slow if not mentions_any(in_words(message), hidden)),
-        losses=tuple(loss for loss in status.losses if loss.node in names),
-        promises=tuple(entry for entry in status.promises if entry.node in names),
-        polled=tuple(name for name in status.polled if name not in hidden),
-        usage=tuple(_redact_usage(usage, hidden) for usage in status.usage if usage.node in names),
+        slow_actions=tuple(
+            (name, message) for name, message in status.slow_actions if not mentions_any(in_words(message), hidden)
+        ),
+        losses=tuple(loss for loss in status.losses if loss.node in visible_nodes),
+        promises=tuple(entry for entry in status.promises if entry.node in visible_nodes),
+        polled_services=tuple(name for name in status.polled_services if name not in hidden),
+        usage=tuple(_redact_usage(usage, hidden) for usage in status.usage if usage.node in visible_nodes),
     )
 
 
@@ -85,7 +89,9 @@ def _redact_usage(usage: NodeUsage, hidden: Collection[str]) -> NodeUsage:
 
 def resources_of(cib: Cib) -> frozenset[str]:
     section = cib.section("resources")
-    return frozenset() if section is None else frozenset(element.get("id", "") for element in section.iter(*RESOURCES))
+    return (
+        frozenset() if section is None else frozenset(element.get("id", "") for element in section.iter(*RESOURCE_TAGS))
+    )
 
 
 def mentions_any(text: str, names: Iterable[str]) -> bool:

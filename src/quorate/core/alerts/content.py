@@ -18,9 +18,9 @@ import msgspec
 from quorate.core import effects as fx
 from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
-from quorate.model.cib.handovers import is_replaced
+from quorate.model.cib.handovers import is_reloading
 from quorate.model.cib.status import transition_target
-from quorate.model.engine.group import ENGINE_ENDED
+from quorate.model.engine.group import ENGINE_EXIT_CAUSES
 from quorate.model.ids import SECOND
 from quorate.model.patterns import lazy_pattern
 
@@ -41,8 +41,8 @@ _RC_TEXTS = {
     191: "promoted (degraded)",
     193: "unknown",
 }
-_DEGRADED = (190, 191)
-_TIME = lazy_pattern(r"\d{4}-\d\d-\d\d \d\d:\d\d")
+_DEGRADED_CODES = (190, 191)
+_TIME_PATTERN = lazy_pattern(r"\d{4}-\d\d-\d\d \d\d:\d\d")
 _STATUS_TEXTS = {
     -1: "pending",
     1: "Cancelled",
@@ -60,9 +60,9 @@ _STATUS_TEXTS = {
 
 
 def resource_values(result: entries.ActionResult) -> dict[str, str]:
-    complete = result.status == COMPLETE
-    description = _RC_TEXTS.get(result.rc, "unknown") if complete else _STATUS_TEXTS.get(result.status, "UNKNOWN!")
-    target = transition_target(result.key)
+    is_complete = result.status == COMPLETE
+    description = _RC_TEXTS.get(result.rc, "unknown") if is_complete else _STATUS_TEXTS.get(result.status, "UNKNOWN!")
+    target_rc = transition_target(result.key)
     return {
         "node": result.node,
         "rsc": result.resource,
@@ -71,7 +71,7 @@ def resource_values(result: entries.ActionResult) -> dict[str, str]:
         "desc": description,
         "status": str(result.status),
         "rc": str(result.rc),
-        "target_rc": str(0 if target is None else target),
+        "target_rc": str(0 if target_rc is None else target_rc),
         "exec_time": str(result.execution_ms),
     }
 
@@ -97,8 +97,8 @@ def observed_state(result: entries.ActionResult) -> tuple[str, str] | None:
     if result.status == CANCELLED:
         return None
     state = f"{result.status}:{result.rc}"
-    if result.rc in _DEGRADED:  # another reason for being degraded is new; another expected end time is not
-        state += f":{_TIME.sub('', result.reason)}"
+    if result.rc in _DEGRADED_CODES:  # another reason for being degraded is new; another expected end time is not
+        state += f":{_TIME_PATTERN.sub('', result.reason)}"
     if result.operation == "monitor" and result.interval_ms:
         return f"rsc:{result.resource}:{result.node}:{result.interval_ms}", state
     if _is_probe(result):
@@ -145,29 +145,40 @@ class AlertRule(msgspec.Struct, frozen=True, kw_only=True):
 
 class _Fields(dict[str, str]):
     """Report fields for `format_map`, in which a missing field is empty."""
+
     def __missing__(self, key: str) -> str:
         return ""
 
 
-_HOUR = 3600
-_LINK, _ARBITER = "link:{peer}:{link}", "arbiter:{arbiter}"
-_OWED, _TAKEOVER = "owed:{target}", "takeover:{target}:{boot_id}"
-_WAITING = "waiting:{what}"
-REPORTS: dict[str, AlertRule] = {
-    "link-down": AlertRule(kind="link", task="down", subject=_LINK, node="peer"),
-    "link-up": AlertRule(kind="link", task="up", subject=_LINK, clears=True, node="peer"),
-    "fencing-no-executor": AlertRule(kind="fencing-owed", task="owed", subject=_OWED, dc_only=True, node="target"),
-    "fencing-devices-unusable": AlertRule(kind="fencing-owed", task="owed", subject=_OWED, dc_only=True, node="target"),
-    "takeover-postponed": AlertRule(kind="takeover", task="postponed", subject=_TAKEOVER, dc_only=True, node="target"),
-    "takeover-decided": AlertRule(kind="takeover", task="decided", subject=_TAKEOVER, dc_only=True, node="target"),
-    "takeover-ended": AlertRule(
-        kind="takeover", task="ended", subject=_TAKEOVER, clears=True, dc_only=True, node="target"
+_HOUR_S = 3600
+_LINK_SUBJECT, _ARBITER_SUBJECT = "link:{peer}:{link}", "arbiter:{arbiter}"
+_UNFENCED_SUBJECT, _FAILOVER_SUBJECT = "owed:{target}", "takeover:{target}:{boot_id}"
+_WAITING_SUBJECT = "waiting:{what}"
+RULES_BY_CODE: dict[str, AlertRule] = {
+    "link-down": AlertRule(kind="link", task="down", subject=_LINK_SUBJECT, node="peer"),
+    "link-up": AlertRule(kind="link", task="up", subject=_LINK_SUBJECT, clears=True, node="peer"),
+    "fencing-no-executor": AlertRule(
+        kind="fencing-owed", task="owed", subject=_UNFENCED_SUBJECT, dc_only=True, node="target"
     ),
-    "arbiter-silent": AlertRule(kind="arbiter", task="silent", subject=_ARBITER, dc_only=True),
-    "arbiter-objects": AlertRule(kind="arbiter", task="objects", subject=_ARBITER, dc_only=True),
-    "arbiter-answers": AlertRule(kind="arbiter", task="answers", subject=_ARBITER, clears=True, dc_only=True),
-    "waiting": AlertRule(kind="quorum", task="waiting", subject=_WAITING, dc_only=True),
-    "waiting-ended": AlertRule(kind="quorum", task="waiting-ended", subject=_WAITING, clears=True, dc_only=True),
+    "fencing-devices-unusable": AlertRule(
+        kind="fencing-owed", task="owed", subject=_UNFENCED_SUBJECT, dc_only=True, node="target"
+    ),
+    "takeover-postponed": AlertRule(
+        kind="takeover", task="postponed", subject=_FAILOVER_SUBJECT, dc_only=True, node="target"
+    ),
+    "takeover-decided": AlertRule(
+        kind="takeover", task="decided", subject=_FAILOVER_SUBJECT, dc_only=True, node="target"
+    ),
+    "takeover-ended": AlertRule(
+        kind="takeover", task="ended", subject=_FAILOVER_SUBJECT, clears=True, dc_only=True, node="target"
+    ),
+    "arbiter-silent": AlertRule(kind="arbiter", task="silent", subject=_ARBITER_SUBJECT, dc_only=True),
+    "arbiter-objects": AlertRule(kind="arbiter", task="objects", subject=_ARBITER_SUBJECT, dc_only=True),
+    "arbiter-answers": AlertRule(kind="arbiter", task="answers", subject=_ARBITER_SUBJECT, clears=True, dc_only=True),
+    "waiting": AlertRule(kind="quorum", task="waiting", subject=_WAITING_SUBJECT, dc_only=True),
+    "waiting-ended": AlertRule(
+        kind="quorum", task="waiting-ended", subject=_WAITING_SUBJECT, clears=True, dc_only=True
+    ),
     **{
         f"update-{task}": AlertRule(kind="update", task=task, dc_only=True)
         for task in ("begun", "held", "stopped", "done", "abandoned")
@@ -175,19 +186,19 @@ REPORTS: dict[str, AlertRule] = {
     "fenced-and-alive": AlertRule(kind="split-brain", task="fenced-and-alive"),
     "configuration-lost": AlertRule(kind="configuration", task="lost"),
     "part-disabled": AlertRule(
-        kind="configuration", task="part-disabled", subject="part:{node}:{part}", again_s=_HOUR, node="node"
+        kind="configuration", task="part-disabled", subject="part:{node}:{part}", again_s=_HOUR_S, node="node"
     ),
     "replica-differs": AlertRule(kind="configuration", task="differs"),
     "storage-low": AlertRule(kind="storage", task="low", subject="room"),
     "storage-room": AlertRule(kind="storage", task="room", subject="room", clears=True),
-    "storage-failed": AlertRule(kind="storage", task="failed", subject="storage", again_s=_HOUR),
-    "foreign-state": AlertRule(kind="configuration", task="foreign-state", subject="foreign:{node}", again_s=_HOUR),
+    "storage-failed": AlertRule(kind="storage", task="failed", subject="storage", again_s=_HOUR_S),
+    "foreign-state": AlertRule(kind="configuration", task="foreign-state", subject="foreign:{node}", again_s=_HOUR_S),
     "settings-differ": AlertRule(
-        kind="configuration", task="settings-differ", subject="settings:{node}", again_s=_HOUR
+        kind="configuration", task="settings-differ", subject="settings:{node}", again_s=_HOUR_S
     ),
 }
 # Network diagnoses that lead to split brain if they go unnoticed. The other diagnoses are only logged.
-_WIRE = (
+_NETWORK_DIAGNOSES = (
     "wrong-key",
     "foreign-cluster",
     "one-way",
@@ -199,15 +210,15 @@ _WIRE = (
     "unknown-node",
     "large-lost",
 )
-REPORTS |= {
+RULES_BY_CODE |= {
     f"wire-{code}": AlertRule(
         kind="split-brain" if code == "duplicate-id" else "link",
         task=code,
         subject="wire:" + code + ":{peer}:{link}:{source}",
-        again_s=_HOUR,
+        again_s=_HOUR_S,
         node="peer",
     )
-    for code in _WIRE
+    for code in _NETWORK_DIAGNOSES
 }
 
 
@@ -232,7 +243,7 @@ class PlannedOutages:
 
         A node whose own engine is being replaced loses all other nodes for a moment.
         """
-        if name not in self._until and (is_replaced(state.cib, name) or is_replaced(state.cib, self._node)):
+        if name not in self._until and (is_reloading(state.cib, name) or is_reloading(state.cib, self._node)):
             self._until[name] = now + RETURN_WAIT_NS
         return now < self._until.get(name, 0)
 
@@ -241,10 +252,12 @@ class PlannedOutages:
 
     def timers(self, now: int) -> list[fx.Effect]:
         """Return the timer for the next deadline, if there is one."""
-        waiting = [
-            until for until in (*self._until.values(), *(until for until, _ in self._links.values())) if now < until
+        deadlines = [
+            deadline
+            for deadline in (*self._until.values(), *(deadline for deadline, _ in self._links.values()))
+            if now < deadline
         ]
-        return [fx.SetTimer(name=TIMER, at=min(waiting))] if waiting else []
+        return [fx.SetTimer(name=TIMER, at=min(deadlines))] if deadlines else []
 
     def hold_back(self, report: fx.Report, state: ReplicatedState, now: int) -> bool:
         """Hold back a link-down report if the engine at either end is being replaced. Return whether it was held back."""
@@ -254,13 +267,13 @@ class PlannedOutages:
             self._links.pop(link, None)
         if report.code != "link-down":
             return False
-        is_peer_reloading = report.fields.get("cause") in ENGINE_ENDED and is_replaced(state.cib, peer)
-        if not is_peer_reloading and not is_replaced(state.cib, self._node):
+        is_peer_reloading = report.fields.get("cause") in ENGINE_EXIT_CAUSES and is_reloading(state.cib, peer)
+        if not is_peer_reloading and not is_reloading(state.cib, self._node):
             return False
         self._links[link] = now + RETURN_WAIT_NS, report
         return True
 
     def pop_overdue_reports(self, now: int) -> list[fx.Report]:
         """Remove and return the held-back reports of the links that are still down after their deadline."""
-        overdue = [link for link, (until, _) in self._links.items() if now >= until]
-        return [self._links.pop(link)[1] for link in overdue]
+        overdue_links = [link for link, (deadline, _) in self._links.items() if now >= deadline]
+        return [self._links.pop(link)[1] for link in overdue_links]

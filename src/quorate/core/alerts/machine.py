@@ -44,7 +44,7 @@ from quorate.model.zones import UTC, LocalTime
 
 from .content import (
     CANCELLED,
-    REPORTS,
+    RULES_BY_CODE,
     AlertRule,
     PlannedOutages,
     fencing_values,
@@ -59,7 +59,7 @@ from .questions import Questions
 from .queue import Queue
 
 SUBJECTS_MAX = 5_000
-SEEN_MAX = 500
+RECENT_RESULTS_MAX = 500
 TEXT_CHARACTERS_MAX = 2_000
 RECORDS_MAX = 2_000  # records on disk before they are compacted into one
 _DC_SUBJECTS = ("takeover:", "owed:", "arbiter:", "waiting:")
@@ -141,14 +141,12 @@ class Alerts(ManagerPart):
                     self._on_planned_timer(state)
         return self._finish_event()
 
-    def on_result(
-        self, on_result: entries.ActionResult, now: int, wall: int, state: ReplicatedState
-    ) -> list[fx.Effect]:
+    def on_result(self, result: entries.ActionResult, now: int, wall: int, state: ReplicatedState) -> list[fx.Effect]:
         """Handle the result of an operation that this node ran, just before the result is submitted to the log."""
-        if on_result.executor != self._node:
+        if result.executor != self._node:
             return []
         self._begin_event(now, wall, state)
-        self._report_operation(on_result)
+        self._report_operation(result)
         return self._finish_event()
 
     def set_nodes(self, nodes: Sequence[tuple[str, int]]) -> None:
@@ -165,7 +163,7 @@ class Alerts(ManagerPart):
     def _on_planned_timer(self, state: ReplicatedState) -> None:
         """Send the alerts for links and nodes that did not come back in time after an engine reload."""
         for report in self._planned.pop_overdue_reports(self._now):
-            self._apply_rule(report, REPORTS[report.code])
+            self._apply_rule(report, RULES_BY_CODE[report.code])
         if self._view is not None:
             self._report_membership(self._view, state)
 
@@ -192,7 +190,7 @@ class Alerts(ManagerPart):
         self, report: fx.Report, situation: ev.Situation, now: int, wall: int, state: ReplicatedState
     ) -> list[fx.Effect]:
         """Send an alert for a report of the manager, if `RULES_BY_CODE` has a rule for it."""
-        rule = REPORTS.get(report.code)
+        rule = RULES_BY_CODE.get(report.code)
         if rule is None or (rule.dc_only and situation.dc != self._node):
             return []
         self._begin_event(now, wall, state)
@@ -219,9 +217,9 @@ class Alerts(ManagerPart):
     def _begin_event(self, now: int, wall: int, state: ReplicatedState) -> None:
         """Note the current time, and read the configured alerts again if they may have changed."""
         self._now, self._wall = now, wall
-        at = (state.cib.configuration_changes, wall)
-        if at != self._read_at or self._cib_read is not state.cib:
-            self._read_at, self._cib_read = at, state.cib
+        read_key = (state.cib.configuration_changes, wall)
+        if read_key != self._read_at or self._cib_read is not state.cib:
+            self._read_at, self._cib_read = read_key, state.cib
             self._alerts = model.read_alerts(state.cib, LocalTime(wall, self._zone))
 
     def _finish_event(self) -> list[fx.Effect]:
@@ -240,21 +238,21 @@ class Alerts(ManagerPart):
         if not self._has_journal:
             self._compact()  # the journal begins with the boot that it belongs to
         self._records += 1
-        self._effects.append(fx.KeepAlert(record=record))
+        self._effects.append(fx.JournalAlert(record=record))
 
     def _compact(self) -> None:
         """Replace the journal on disk with one record that holds the whole state."""
         self._has_journal = True
-        whole = model.JournalSnapshot(
+        snapshot = model.JournalSnapshot(
             boot_id=self._boot_id,
             sequence=self._sequence,
             wall=self._wall,
-            told=dict(self._last_reported),
+            last_reported=dict(self._last_reported),
             queued=self._queue.records(),
-            asked=self._questions.records(),
+            questions=self._questions.records(),
         )
         self._records = 0
-        self._effects.append(fx.KeepAlert(record=whole, replaces=True))
+        self._effects.append(fx.JournalAlert(record=snapshot, replaces=True))
 
     def _restore(self, records: Sequence[model.Record], boot_id: str) -> None:
         """Restore the state from the journal. If it is from an earlier boot, drop the per-boot subjects and the open
@@ -266,16 +264,16 @@ class Alerts(ManagerPart):
                 case model.JournalSnapshot():
                     stored_boot_id = record.boot_id
                     self._sequence = max(self._sequence, record.sequence)
-                    self._last_reported = OrderedDict(record.told)
+                    self._last_reported = OrderedDict(record.last_reported)
                     self._last_wall = max(self._last_wall, record.wall)
-                    for queued in record.queued:
-                        self._queue.put(queued.event, queued.lanes, keep=False)
-                    for asked in record.asked:
-                        self._questions.restore(asked)
+                    for queued_event in record.queued:
+                        self._queue.put(queued_event.event, queued_event.destinations, persist=False)
+                    for question_record in record.questions:
+                        self._questions.restore(question_record)
                 case model.Queued():
                     self._sequence = max(self._sequence, record.event.sequence)
                     self._last_wall = max(self._last_wall, record.event.wall)
-                    self._queue.put(record.event, record.lanes, keep=False)
+                    self._queue.put(record.event, record.destinations, persist=False)
                 case model.AlertDone():
                     self._queue.forget(record.sequence, (record.alert, record.recipient))
                 case model.LastReported():
@@ -314,20 +312,20 @@ class Alerts(ManagerPart):
             values=values,
         )
 
-    def _dropped_event(self, number: int) -> model.AlertEvent:
-        desc = f"{number} alerts for you were left out: too many, or too old"
+    def _dropped_event(self, count: int) -> model.AlertEvent:
+        desc = f"{count} alerts for you were left out: too many, or too old"
         return self._new_event("alerts", {"node": self._node, "task": "dropped", "desc": desc})
 
-    def _lanes(self, kind: str, attribute: str = "", *, skip_asked: bool = False) -> list[tuple[str, str]]:
+    def _lanes(self, kind: str, attribute: str = "", *, skip_questioned: bool = False) -> list[tuple[str, str]]:
         """Return the lanes that receive this kind of alert. With `skip_questioned`, leave out the recipients who get a
         question instead.
         """
         return [
             (alert.id, recipient.id)
             for alert in self._alerts
-            if alert.wants(kind, attribute)
+            if alert.accepts(kind, attribute)
             for recipient in alert.recipients
-            if not (skip_asked and alert.asks and recipient.value)
+            if not (skip_questioned and alert.sends_questions and recipient.value)
         ]
 
     def _enqueue(
@@ -358,7 +356,7 @@ class Alerts(ManagerPart):
         if not is_reportable(result) or identity in self._seen:
             return
         self._seen[identity] = None
-        if len(self._seen) > SEEN_MAX:
+        if len(self._seen) > RECENT_RESULTS_MAX:
             self._seen.popitem(last=False)
         subject_state = observed_state(result)
         if subject_state is not None:
@@ -397,9 +395,9 @@ class Alerts(ManagerPart):
         situation = self._situation
         if result.confirmed or result.action == "on" or situation is None or situation.dc != self._node:
             return
-        self._report_fencing_owed(result.target, result.reason)
+        self._report_unfenced_node(result.target, result.reason)
 
-    def _report_fencing_owed(self, target: str, reason: str) -> None:
+    def _report_unfenced_node(self, target: str, reason: str) -> None:
         """Send an alert, once, that `target` still has to be fenced."""
         if self._last_reported.get(f"owed:{target}") == "owed":
             return
@@ -422,47 +420,51 @@ class Alerts(ManagerPart):
             else:
                 self._set_reported(f"fence:{result.id}", "told")
 
-    def _on_attribute_update(self, update: entries.AttributeUpdate, mine: bool, state: ReplicatedState) -> None:
+    def _on_attribute_update(
+        self, update: entries.AttributeUpdate, is_from_this_node: bool, state: ReplicatedState
+    ) -> None:
         if update.name == optional_parts.ATTRIBUTE:
             self._report_disabled_parts(update.node, optional_parts.decode(update.value))
         if not update.pattern and not is_private_on(state.cib, update.node, update.name):
-            self._report_attribute(update.node, update.name, update.set_type, mine, state)
+            self._report_attribute(update.node, update.name, update.set_type, is_from_this_node, state)
 
-    def _report_disabled_parts(self, node: str, disabled: Sequence[str]) -> None:
+    def _report_disabled_parts(self, node: str, disabled_parts: Sequence[str]) -> None:
         """Raise the alerts about a node's disabled parts if that node cannot, because it is a remote node or its alerts
         are disabled.
 
         The first of the other online nodes does this.
         """
-        online = self._situation.online if self._situation is not None else ()
-        if next((name for name in online if name != node), None) == self._node and (
-            "alerts" in disabled or node not in online
+        online_nodes = self._situation.online if self._situation is not None else ()
+        if next((name for name in online_nodes if name != node), None) == self._node and (
+            "alerts" in disabled_parts or node not in online_nodes
         ):
-            for part in disabled:
+            for part in disabled_parts:
                 fields = {"node": node, "part": part, "error": f"see the log of {node}"}
                 self._apply_rule(
-                    fx.Report(severity="error", code=optional_parts.REPORT, fields=fields),
-                    REPORTS[optional_parts.REPORT],
+                    fx.Report(severity="error", code=optional_parts.LOG_CODE, fields=fields),
+                    RULES_BY_CODE[optional_parts.LOG_CODE],
                 )
 
-    def _report_fail_count(self, result: entries.ActionResult, mine: bool, state: ReplicatedState) -> None:
+    def _report_fail_count(self, result: entries.ActionResult, is_from_this_node: bool, state: ReplicatedState) -> None:
         """Send attribute alerts for the fail count and the last failure time, which a failed operation updates."""
         if status.has_failed(result.rc, result.status, result.key):
             for name in ("last-failure", "fail-count"):
                 attribute = f"{name}-{result.resource}#{result.operation}_{result.interval_ms}"
                 if status.get_attribute(state.cib, result.node, attribute) is not None:
-                    self._report_attribute(result.node, attribute, "instance_attributes", mine, state)
+                    self._report_attribute(result.node, attribute, "instance_attributes", is_from_this_node, state)
 
-    def _report_attribute(self, node: str, name: str, set_type: str, mine: bool, state: ReplicatedState) -> None:
+    def _report_attribute(
+        self, node: str, name: str, set_type: str, is_from_this_node: bool, state: ReplicatedState
+    ) -> None:
         lanes = self._lanes("attribute", name)
         if not lanes:
             return
         value = status.get_attribute(state.cib, node, name, set_type) or ""
-        previous = self._attributes.get((node, name))
+        previous_value = self._attributes.get((node, name))
         self._attributes[(node, name)] = value
         if len(self._attributes) > SUBJECTS_MAX:
             del self._attributes[next(iter(self._attributes))]
-        if previous == value or not mine:
+        if previous_value == value or not is_from_this_node:
             return
         values = {"node": node, "attribute_name": name, "attribute_value": value}
         record = state.nodes.get(node)
@@ -490,10 +492,10 @@ class Alerts(ManagerPart):
         for question, target in self._questions.targets():
             presence = state.presence(target)
             if presence is not Presence.LOST:
-                how = "came back" if is_present(presence) else "fenced"
-                fields = {"target": target, "boot_id": question.rpartition(":")[2], "how": how}
+                outcome = "came back" if is_present(presence) else "fenced"
+                fields = {"target": target, "boot_id": question.rpartition(":")[2], "how": outcome}
                 report = fx.Report(severity="notice", code="takeover-ended", fields=fields)
-                self._apply_rule(report, REPORTS["takeover-ended"])
+                self._apply_rule(report, RULES_BY_CODE["takeover-ended"])
 
     def _report_quorum(self, situation: ev.Situation) -> None:
         if situation.rights.deliberating:
@@ -531,7 +533,7 @@ class Alerts(ManagerPart):
                 return
             self._set_reported(subject, "" if rule.clears else state)
         values = {"task": rule.task, "node": fields.get(rule.node, "") or self._node}
-        node_id = next((number for number, name in self._nodes.items() if name == values["node"]), 0)
+        node_id = next((candidate_id for candidate_id, name in self._nodes.items() if name == values["node"]), 0)
         if node_id:
             values["nodeid"] = str(node_id)
         if rule.kind == "takeover":
@@ -549,13 +551,13 @@ class Alerts(ManagerPart):
             until=int(until) if until.isdecimal() else 0,
             loss=int(fields.get("loss", "0")),
         )
-        lanes = self._lanes("takeover", skip_asked=True)
+        lanes = self._lanes("takeover", skip_questioned=True)
         if rule.task == "postponed":
             self._enqueue("takeover", values, report=report, lanes=lanes)
             self._effects += self._questions.ask(question, self._alerts, self._now, self._wall)
         else:
-            asked = self._questions.close(question.id, self._alerts)
-            self._enqueue("takeover", values, report=report, lanes=[*lanes, *asked])
+            questioned_lanes = self._questions.close(question.id, self._alerts)
+            self._enqueue("takeover", values, report=report, lanes=[*lanes, *questioned_lanes])
 
     def _on_failover_decision(self, decision: entries.TakeoverWord, state: ReplicatedState) -> None:
         """Handle an operator's decision on a postponed failover: notify the recipients who were asked, and ask no
@@ -566,15 +568,15 @@ class Alerts(ManagerPart):
             return
         fields = {"target": decision.node, "boot_id": decision.boot_id, "word": decision.word, "by": decision.user}
         report = fx.Report(severity="notice", code="takeover-decided", fields=fields)
-        rule = REPORTS["takeover-decided"]
+        rule = RULES_BY_CODE["takeover-decided"]
         self._set_reported(rule.subject_of(fields), rule.task)
         values = {"task": f"decided-{decision.word}", "node": decision.node}
         self._report_failover(report, rule, values)
 
-    def _enqueue_question(self, question: model.TakeoverQuestion, lane: tuple[str, str], asked_before: int) -> None:
-        fields = {"target": question.target, "before": str(asked_before) if asked_before else ""}
+    def _enqueue_question(self, question: model.TakeoverQuestion, lane: tuple[str, str], previous_count: int) -> None:
+        fields = {"target": question.target, "before": str(previous_count) if previous_count else ""}
         event = self._new_event(
-            "takeover", {"task": "question", "node": question.target}, f"{question.id}:{asked_before}"
+            "takeover", {"task": "question", "node": question.target}, f"{question.id}:{previous_count}"
         )
         event = msgspec.structs.replace(event, question=question, code="takeover-question", fields=fields)
         self._queue.put(event, [lane])

@@ -44,8 +44,8 @@ class Questions:
 
     def records(self) -> tuple[model.QuestionAsked, ...]:
         return tuple(
-            model.QuestionAsked(question=asked.question, alert=asked.alert, number=asked.number, wall=asked.wall)
-            for asked in self._open.values()
+            model.QuestionAsked(question=entry.question, alert=entry.alert, number=entry.number, wall=entry.wall)
+            for entry in self._open.values()
         )
 
     def restore(self, record: model.QuestionAsked) -> None:
@@ -58,12 +58,12 @@ class Questions:
 
     def resume(self, alerts: Sequence[model.Alert], now: int, wall: int) -> list[fx.Effect]:
         """Continue after a restart with the remaining time of each wait."""
-        for asked in self._open.values():
-            recipients = _recipients_to_ask(alerts, asked.alert)
+        for entry in self._open.values():
+            recipients = _recipients_to_ask(alerts, entry.alert)
             if recipients:
-                wait_ms = recipients[asked.number % len(recipients)].escalate_ms
-                remaining_ns = max(0, wait_ms * MILLISECOND - max(0, wall - asked.wall) * SECOND)
-                asked.next_at = now + remaining_ns
+                wait_ms = recipients[entry.number % len(recipients)].escalate_ms
+                remaining_ns = max(0, wait_ms * MILLISECOND - max(0, wall - entry.wall) * SECOND)
+                entry.next_at = now + remaining_ns
         return self._timer_effects()
 
     def ask(
@@ -79,21 +79,21 @@ class Questions:
         return self._timer_effects()
 
     def on_timer(self, alerts: Sequence[model.Alert], now: int, wall: int) -> list[fx.Effect]:
-        for asked in list(self._open.values()):
-            if asked.next_at <= now:
-                self._ask_next(asked, alerts, now, wall)
+        for entry in list(self._open.values()):
+            if entry.next_at <= now:
+                self._ask_next(entry, alerts, now, wall)
         return self._timer_effects()
 
     def close(self, question_id: str, alerts: Sequence[model.Alert]) -> list[tuple[str, str]]:
         """Close a question, and return the lanes of the recipients who were asked."""
         lanes: list[tuple[str, str]] = []
-        for key, asked in list(self._open.items()):
+        for key, entry in list(self._open.items()):
             if key[0] == question_id:
                 del self._open[key]
-                self._store(model.QuestionAsked(question=asked.question, alert=asked.alert, number=-1, wall=asked.wall))
+                self._store(model.QuestionAsked(question=entry.question, alert=entry.alert, number=-1, wall=entry.wall))
                 lanes += [
-                    (asked.alert, recipient.id)
-                    for recipient in _recipients_to_ask(alerts, asked.alert)[: asked.number + 1]
+                    (entry.alert, recipient.id)
+                    for recipient in _recipients_to_ask(alerts, entry.alert)[: entry.number + 1]
                 ]
         return lanes
 
@@ -102,18 +102,18 @@ class Questions:
 
     def targets(self) -> tuple[tuple[str, str], ...]:
         """Return (question id, target node) for each open question."""
-        return tuple(dict.fromkeys((key[0], asked.question.target) for key, asked in self._open.items()))
+        return tuple(dict.fromkeys((key[0], entry.question.target) for key, entry in self._open.items()))
 
-    def _ask_next(self, asked: AskedQuestion, alerts: Sequence[model.Alert], now: int, wall: int) -> None:
-        recipients = _recipients_to_ask(alerts, asked.alert)
+    def _ask_next(self, entry: AskedQuestion, alerts: Sequence[model.Alert], now: int, wall: int) -> None:
+        recipients = _recipients_to_ask(alerts, entry.alert)
         if not recipients:
-            asked.next_at = now + 60 * SECOND  # no recipient is on duty at this hour, so check again later
+            entry.next_at = now + 60 * SECOND  # no recipient is on duty at this hour, so check again later
             return
-        asked.number += 1
-        recipient = recipients[asked.number % len(recipients)]
-        asked.wall, asked.next_at = wall, now + recipient.escalate_ms * MILLISECOND
-        self._store(model.QuestionAsked(question=asked.question, alert=asked.alert, number=asked.number, wall=wall))
-        self._send(asked.question, (asked.alert, recipient.id), asked.number)
+        entry.number += 1
+        recipient = recipients[entry.number % len(recipients)]
+        entry.wall, entry.next_at = wall, now + recipient.escalate_ms * MILLISECOND
+        self._store(model.QuestionAsked(question=entry.question, alert=entry.alert, number=entry.number, wall=wall))
+        self._send(entry.question, (entry.alert, recipient.id), entry.number)
 
     def _timer_effects(self) -> list[fx.Effect]:
         if not self._open:
@@ -124,6 +124,6 @@ class Questions:
 def _recipients_to_ask(alerts: Sequence[model.Alert], alert_id: str) -> tuple[model.Recipient, ...]:
     """Return the recipients who can be asked through this alert now."""
     alert = next((candidate for candidate in alerts if candidate.id == alert_id), None)
-    if alert is None or not alert.asks or not alert.wants("takeover"):
+    if alert is None or not alert.sends_questions or not alert.accepts("takeover"):
         return ()
     return tuple(recipient for recipient in alert.recipients if recipient.value)

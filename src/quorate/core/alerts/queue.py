@@ -25,11 +25,11 @@ from quorate.core import events as ev
 from quorate.model import alerts as model
 from quorate.model.ids import SECOND
 
-LANE_MAX = 500
+LANE_EVENTS_MAX = 500
 LANES_MAX = 1_000
 RUNNING_MAX = 16
-TRY_AGAIN = 75
-PAUSE_NS_MAX = 60 * SECOND
+EX_TEMPFAIL = 75
+RETRY_DELAY_NS_MAX = 60 * SECOND
 TIMER = "alerts-queue"
 
 
@@ -74,17 +74,18 @@ class Queue:
             for sequence in lane.waiting:
                 lanes.setdefault(sequence, []).append(lane.key)
         return tuple(
-            model.Queued(event=self._events[sequence], lanes=tuple(lanes[sequence])) for sequence in sorted(lanes)
+            model.Queued(event=self._events[sequence], destinations=tuple(lanes[sequence]))
+            for sequence in sorted(lanes)
         )
 
-    def put(self, event: model.AlertEvent, lanes: Sequence[tuple[str, str]], *, keep: bool = True) -> None:
+    def put(self, event: model.AlertEvent, lanes: Sequence[tuple[str, str]], *, persist: bool = True) -> None:
         """Add an event to each of the lanes. Store it on disk if `persist` is true, which it is not for an event read
         from disk.
         """
         if not lanes:
             return
-        if keep:
-            self._store(model.Queued(event=event, lanes=tuple(lanes)))
+        if persist:
+            self._store(model.Queued(event=event, destinations=tuple(lanes)))
         self._events[event.sequence] = event
         for lane_key in lanes:
             lane = self._lanes.get(lane_key)
@@ -96,7 +97,7 @@ class Queue:
                 lane.waiting.append(event.sequence)
             else:
                 lane.waiting.insert(1 if lane.running else 0, event.sequence)
-            if len(lane.waiting) > LANE_MAX:
+            if len(lane.waiting) > LANE_EVENTS_MAX:
                 self._drop(lane, self._index_to_drop(lane))
 
     def forget(self, sequence: int, lane_key: tuple[str, str]) -> None:
@@ -110,12 +111,12 @@ class Queue:
         """Return the index of the oldest event that is neither a question nor being sent, or else that of the oldest
         question.
         """
-        events = (
+        droppable_indexes = (
             index
             for index, sequence in enumerate(lane.waiting)
             if self._events[sequence].question is None and not (index == 0 and lane.running)
         )
-        return next(events, len(lane.waiting) - 1)
+        return next(droppable_indexes, len(lane.waiting) - 1)
 
     def _drop(self, lane: Lane, index: int) -> None:
         sequence = lane.waiting[index]
@@ -173,7 +174,7 @@ class Queue:
             effects.append(fx.Report(severity="warning", code="alerts-dropped", fields=fields))
             dropped_event = self._make_dropped_event(lane.dropped)
             lane.dropped = 0
-            self._store(model.Queued(event=dropped_event, lanes=(lane.key,)))
+            self._store(model.Queued(event=dropped_event, destinations=(lane.key,)))
             self._events[dropped_event.sequence] = dropped_event
             lane.waiting.appendleft(dropped_event.sequence)
         if not lane.waiting:
@@ -193,11 +194,11 @@ class Queue:
             return []
         lane.running = ""
         fields = {"alert": lane.alert, "recipient": lane.recipient, "reason": event.reason}
-        if event.rc == TRY_AGAIN and not event.timed_out:
+        if event.rc == EX_TEMPFAIL and not event.timed_out:
             lane.failures += 1
-            pause = min(PAUSE_NS_MAX, SECOND << min(lane.failures - 1, 10))
-            lane.not_before = now + pause
-            fields["delay_s"] = str(pause // SECOND)
+            delay_ns = min(RETRY_DELAY_NS_MAX, SECOND << min(lane.failures - 1, 10))
+            lane.not_before = now + delay_ns
+            fields["delay_s"] = str(delay_ns // SECOND)
             return [fx.Report(severity="warning", code="alert-again", fields=fields)]
         lane.failures = lane.not_before = 0
         if lane.waiting:

@@ -15,7 +15,7 @@ import msgspec
 
 from quorate.model.arbiters import COMING, Arbiter, ArbiterAnswer, Nature, Question, Verdict
 
-POSITIVE = (Verdict.GRANTED, Verdict.CLEAR)
+POSITIVE_VERDICTS = (Verdict.GRANTED, Verdict.CLEAR)
 
 
 class LoggedVerdict(msgspec.Struct, frozen=True, kw_only=True):
@@ -30,7 +30,7 @@ class LoggedVerdict(msgspec.Struct, frozen=True, kw_only=True):
 
     def is_in_force(self, now: int) -> bool:
         """Return whether the verdict is positive and has not expired."""
-        return self.verdict in POSITIVE and now < self.until
+        return self.verdict in POSITIVE_VERDICTS and now < self.until
 
 
 class PendingQuestion(msgspec.Struct):
@@ -46,21 +46,31 @@ class ArbiterState(msgspec.Struct):
 
     arbiter: Arbiter
     # This view's logged verdicts, by holder. For a voting arbiter, only the last one.
-    words: dict[str, LoggedVerdict] = msgspec.field(default_factory=dict)
+    verdicts_by_holder: dict[str, LoggedVerdict] = msgspec.field(name="words", default_factory=dict)
     # The verdict in effect for the partition: the one in `verdicts_by_holder` that expires last.
-    heard: LoggedVerdict | None = None
+    effective_verdict: LoggedVerdict | None = msgspec.field(default=None, name="heard")
     next_at: int = 0  # When the next request is due.
-    open: PendingQuestion | None = None  # The request in flight.
+    pending_question: PendingQuestion | None = msgspec.field(default=None, name="open")  # The request in flight.
     token: int = 0  # The fencing token of this node's grant.
     is_holder: bool = False  # The arbiter may have this node recorded as the holder.
-    told: tuple[str, ...] = ()  # The other members of this view that count this node's grant.
-    told_until: int = 0  # From this time on, by the local clock, none of them counts it.
+    counting_members: tuple[str, ...] = msgspec.field(
+        default=(), name="told"
+    )  # The other members of this view that count this node's grant.
+    counted_until: int = msgspec.field(
+        default=0, name="told_until"
+    )  # From this time on, by the local clock, none of them counts it.
     # Until this time a lost member may still count the grant. That member notices the loss at most one token timeout
     # later.
     lost_until: int = 0
-    taken_back_at: int = 0  # The index in this view's log of the entry that withdrew the grant; 0 if none.
-    unreleased: int = -1  # The epoch of a release request that was not answered; -1 if none.
-    floor: int = 0  # An epoch of this lineage that the arbiter has recorded. Requests use at least this epoch.
+    withdrawal_index: int = msgspec.field(
+        default=0, name="taken_back_at"
+    )  # The index in this view's log of the entry that withdrew the grant; 0 if none.
+    unreleased_epoch: int = msgspec.field(
+        default=-1, name="unreleased"
+    )  # The epoch of a release request that was not answered; -1 if none.
+    min_epoch: int = msgspec.field(
+        default=0, name="floor"
+    )  # An epoch of this lineage that the arbiter has recorded. Requests use at least this epoch.
     last: ArbiterAnswer | None = None  # The last answer that this node received.
     last_at: int = 0  # When it received that answer.
     # Request key -> expiry of its grant, kept until the grant is delivered through the log.
@@ -100,6 +110,6 @@ def _claim_state(unclaimed: dict[str, ArbiterState], arbiter: Arbiter, names: It
         return None
     state = unclaimed.pop(name)
     if state.arbiter.name != arbiter.name:
-        state.open = None  # The answer would arrive under the old name.
+        state.pending_question = None  # The answer would arrive under the old name.
     state.arbiter = arbiter
     return state

@@ -14,15 +14,15 @@ class Continuity:
     def __init__(self) -> None:
         self.exclusive_until: int | None = None  # BOOTTIME ns; None if this node has never had quorum.
         self.view_began = 0  # When the current view (membership) began, in BOOTTIME ns.
-        self._by_nodes = False  # The partition has quorum from the nodes' votes alone.
+        self._has_node_quorum = False  # The partition has quorum from the nodes' votes alone.
 
     def note_quorum(self, now: int, *, by_nodes: bool = False, leases_until: int = 0) -> None:
         """Note the current quorum: from the nodes' votes alone, from grants whose earliest lease expires at
         `leases_until`, or none.
         """
-        if by_nodes or self._by_nodes or leases_until:
+        if by_nodes or self._has_node_quorum or leases_until:
             self.exclusive_until = max(now, leases_until)
-        self._by_nodes = by_nodes
+        self._has_node_quorum = by_nodes
 
     def on_release(self, now: int) -> None:
         """Note that this node releases a grant, which another partition may acquire from now on."""
@@ -31,7 +31,7 @@ class Continuity:
 
     def remaining_ns(self, lease_ns: int, now: int) -> int:
         """Return how long `is_unbroken` stays true without a new quorum, at most one lease."""
-        if self._by_nodes:
+        if self._has_node_quorum:
             return lease_ns
         return 0 if self.exclusive_until is None else max(0, min(lease_ns, self.exclusive_until + lease_ns - now))
 
@@ -46,4 +46,4 @@ class Continuity:
 
         That is so if a lease that another partition had acquired in between could not have expired yet.
         """
-        return self._by_nodes or (self.exclusive_until is not None and now < self.exclusive_until + lease_ns)
+        return self._has_node_quorum or (self.exclusive_until is not None and now < self.exclusive_until + lease_ns)

@@ -35,9 +35,9 @@ from quorate.model.ids import MILLISECOND
 from quorate.model.sentences import Said, Sentence, say
 from quorate.model.words import in_words
 
-BEAT_TIMER = "disk-beat"
-ASK_TIMER = "disk-ask"
-END_TIMER = "disk-end"
+HEARTBEAT_TIMER = "disk-beat"
+REPLY_TIMER = "disk-ask"
+SELF_FENCE_TIMER = "disk-end"
 MANAGER_STATUS_NS_MAX = 1_500 * MILLISECOND  # How long the manager's status report stays valid.
 # Self-fencing waits at most this long for the poison pill's acknowledgement to be written.
 _PILL_ACK_NS = 1_000 * MILLISECOND
@@ -238,11 +238,11 @@ class DiskNode:
                 return []
 
     def _on_timer(self, name: str, now: int) -> list[Effect]:
-        if name == BEAT_TIMER:
+        if name == HEARTBEAT_TIMER:
             return self._start_heartbeat(now)
-        if name == ASK_TIMER and self._client is not None and now >= self._reply_deadline:
+        if name == REPLY_TIMER and self._client is not None and now >= self._reply_deadline:
             return self._reply_silent(self._wait_reason or self._timeout_reason(now))
-        if name == END_TIMER:
+        if name == SELF_FENCE_TIMER:
             return self._self_fence()
         return []
 
@@ -259,7 +259,7 @@ class DiskNode:
             return self._start_read(now)
         self._beat_at = now
         self._beat_at_once = False
-        sees, at = self._manager_status.sees, self._manager_status.at
+        members_mask, reported_at = self._manager_status.sees, self._manager_status.at
         self._record = msgspec.structs.replace(
             self._record,
             sequence=self._record.sequence + 1,
@@ -268,9 +268,9 @@ class DiskNode:
             watchdog_ms=self._setup.watchdog_ms if self._manager_status.armed else 0,
             death_ms=self._setup.death_ms if self._manager_status.armed else 0,
             end_ms=self._setup.end_ms,
-            sees=sees,
+            sees=members_mask,
             complete=self._manager_status.is_majority(now),
-            manager=at > 0 and now - at <= MANAGER_STATUS_NS_MAX,
+            manager=reported_at > 0 and now - reported_at <= MANAGER_STATUS_NS_MAX,
         )
         self._key += 1
         self._issued_at = now
@@ -326,7 +326,7 @@ class DiskNode:
         at = self._beat_at + self._setup.interval_ms * MILLISECOND
         if self._io_error and self._client is not None:
             at = min(at, now + _RETRY_NS)
-        return [Alarm(name=BEAT_TIMER, at=max(now + MILLISECOND, at))]
+        return [Alarm(name=HEARTBEAT_TIMER, at=max(now + MILLISECOND, at))]
 
     def _on_disk_error(self, error: Said) -> list[Effect]:
         self._lease.interrupted()
@@ -337,28 +337,28 @@ class DiskNode:
         self._io_error = error
         return [self._log("error", "disk-fails", error=error)]
 
-    def _load_own_slot(self, own: Record | Fault) -> list[Effect]:
+    def _load_own_slot(self, own_record: Record | Fault) -> list[Effect]:
         """Continue from the record that is already in this node's slot, so that nothing it promised on the disk is
         lost.
         """
-        if isinstance(own, Fault):
-            return self._on_disk_error(say("disk.own-slot", fault=own.what))
+        if isinstance(own_record, Fault):
+            return self._on_disk_error(say("disk.own-slot", fault=own_record.what))
         self._has_read_own_slot = True
         self._record = self._lease.started(
-            msgspec.structs.replace(own, boot=self._setup.boot, ending=False, end_failed=False)
+            msgspec.structs.replace(own_record, boot=self._setup.boot, ending=False, end_failed=False)
         )
         self._beat_at_once = True
         return self._clear_io_error()
 
     def _verify_and_step_lease(self, slots: Sequence[Record | Fault], now: int) -> list[Effect]:
         """Compare this node's slot with what was written. If they match, advance the lease by one step."""
-        written, own = self._written, slots[self._setup.slot]
+        written, stored_record = self._written, slots[self._setup.slot]
         assert written is not None
         self._written = None
-        if isinstance(own, Fault):
-            return self._on_disk_error(say("disk.not-found-again", fault=own.what))
-        if own != written:
-            if own.boot == written.boot and own.sequence < written.sequence:
+        if isinstance(stored_record, Fault):
+            return self._on_disk_error(say("disk.not-found-again", fault=stored_record.what))
+        if stored_record != written:
+            if stored_record.boot == written.boot and stored_record.sequence < written.sequence:
                 return self._on_disk_error(say("disk.lags"))
             self._halt_reason = say("disk.foreign")
             self._lease.interrupted()
@@ -404,7 +404,7 @@ class DiskNode:
         self._reply_deadline = now + self._setup.timeout_ms * MILLISECOND
         self._wait_reason = ""
         self._lease.ask(question)
-        return [*effects, Alarm(name=ASK_TIMER, at=self._reply_deadline), *self._start_heartbeat(now)]
+        return [*effects, Alarm(name=REPLY_TIMER, at=self._reply_deadline), *self._start_heartbeat(now)]
 
     def _reply_silent(self, cause: Said) -> list[Effect]:
         question, client = self._lease.question, self._client
@@ -473,20 +473,22 @@ class DiskNode:
                 unknown = peer.record is not None and peer.alive is None
                 messages.append(say("disk.peer-unknown" if unknown else "disk.peer-silent", node=name))
                 continue
-            sees = tuple(self._names[other] for other in range(len(self._peers)) if peer.record.sees >> other & 1)
+            peer_members = tuple(
+                self._names[other] for other in range(len(self._peers)) if peer.record.sees >> other & 1
+            )
             manager = say("disk.manager-silent")
             if peer.record.manager:
-                manager = say("disk.sees", nodes=sees) if sees else say("disk.sees-nobody")
+                manager = say("disk.sees", nodes=peer_members) if peer_members else say("disk.sees-nobody")
             messages.append(say("disk.peer-lives", node=name, manager=manager))
         return tuple(messages)
 
     def _check_mailbox(self, mailbox: Letter | Fault | None) -> list[Effect]:
         """Log once that the mailbox is unreadable. While it is, a poison pill cannot be seen."""
-        before, self._mailbox_fault = (
+        previous_fault, self._mailbox_fault = (
             self._mailbox_fault,
             say("disk.box", fault=mailbox.what) if isinstance(mailbox, Fault) else "",
         )
-        if not self._mailbox_fault or self._mailbox_fault == before:
+        if not self._mailbox_fault or self._mailbox_fault == previous_fault:
             return []
         return [self._log("error", "disk-fails", error=self._mailbox_fault)]
 
@@ -501,7 +503,7 @@ class DiskNode:
         return [
             self._log("critical", "disk-letter", how=pill.how, cause=cause),
             *self._reply_silent(say("disk.being-ended")),
-            Alarm(name=END_TIMER, at=now + _PILL_ACK_NS),
+            Alarm(name=SELF_FENCE_TIMER, at=now + _PILL_ACK_NS),
         ]
 
     def _self_fence(self) -> list[Effect]:

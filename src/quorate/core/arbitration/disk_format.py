@@ -45,9 +45,9 @@ _ENVELOPE = struct.Struct("<8sHBBIHHQ16s16s")
 _CRC = struct.Struct("<I")
 _HEADER = struct.Struct("<HQQ64s32I32s")
 _RECORD = struct.Struct("<I16sQIIIIIBQQB16sQQIQQQQQB16sQQI")
-_LETTER = struct.Struct("<16sQBIQ120s")
+_PILL = struct.Struct("<16sQBIQ120s")
 
-KIND_HEADER, KIND_RECORD, KIND_LETTER = 1, 2, 3
+KIND_HEADER, KIND_RECORD, KIND_PILL = 1, 2, 3
 
 
 class Fault(msgspec.Struct, frozen=True, kw_only=True):
@@ -92,7 +92,7 @@ class Value(msgspec.Struct, frozen=True, kw_only=True):
     lineage: int = 0
 
 
-NOBODY = Value()
+NO_HOLDER = Value()
 
 
 class Record(msgspec.Struct, frozen=True, kw_only=True):
@@ -117,16 +117,16 @@ class Record(msgspec.Struct, frozen=True, kw_only=True):
     answered: int = 0  # The number of the last poison pill that it obeyed.
     end_ms: int = 0  # How long it may take to self-fence after that.
     decided: int = 0  # The highest term whose holder is known.
-    holder: Value = NOBODY
+    holder: Value = NO_HOLDER
     released: int = 0  # The highest term that this node has released.
     renewal: int = 0  # Incremented with each claim (renewal of the lease) by this node.
     lease_ms: int = 0  # The duration of that claim.
     # How much longer the node may still act; 0 from releases that state a self-fencing promise instead.
     margin_ms: int = 0
     term: int = 0  # The term whose holder the ballot decides.
-    tried: int = 0  # The highest ballot number that this node has begun.
+    ballot: int = msgspec.field(default=0, name="tried")  # The highest ballot number that this node has begun.
     accepted: int = 0  # The ballot number under which `value` was accepted; 0 if none.
-    value: Value = NOBODY
+    value: Value = NO_HOLDER
     given_up: bool = True  # The ballot `ballot` is abandoned.
 
 
@@ -213,7 +213,7 @@ def encode_record(record: Record, slot: int, header: Header) -> bytes:
         record.released,
         record.renewal,
         record.term,
-        record.tried,
+        record.ballot,
         record.accepted,
         value.slot,
         value.boot,
@@ -227,8 +227,8 @@ def encode_record(record: Record, slot: int, header: Header) -> bytes:
 def encode_letter(pill: Letter, slot: int, header: Header) -> bytes:
     """Encode a poison pill as the block for a slot's mailbox."""
     cause = pill.cause.encode()[:CAUSE_BYTES_MAX]
-    payload = _LETTER.pack(pill.boot, pill.number, pill.how == "off", pill.by, pill.wall_ms, cause)
-    return _sign(header, KIND_LETTER, slot, pill.number, payload)
+    payload = _PILL.pack(pill.boot, pill.number, pill.how == "off", pill.by, pill.wall_ms, cause)
+    return _sign(header, KIND_PILL, slot, pill.number, payload)
 
 
 def _sign(header: Header, kind: int, slot: int, sequence: int, payload: bytes) -> bytes:
@@ -279,17 +279,17 @@ def read_header(data: bytes, cluster: str, keys: Sequence[bytes], size: int) -> 
     return header
 
 
-def read_again(data: bytes, known: Header) -> Header | None:
+def read_again(data: bytes, previous: Header) -> Header | None:
     """Decode the header of a disk whose header was `previous` when it was last open, including slots added since.
     Return None if this is no longer that disk.
     """
-    offsets = [header_at(known.block_bytes, copy) for copy in (0, 1)]
+    offsets = [header_at(previous.block_bytes, copy) for copy in (0, 1)]
     copies = [
-        _decode_header_copy(data[offset : offset + _CONTENT_BYTES], known.cluster, (), (known.key,))
+        _decode_header_copy(data[offset : offset + _CONTENT_BYTES], previous.cluster, (), (previous.key,))
         for offset in offsets
     ]
-    same = [header for header in copies if isinstance(header, Header) and header.disk == known.disk]
-    return max((known, *same), key=lambda header: len(header.nodes)) if same else None
+    matching_headers = [header for header in copies if isinstance(header, Header) and header.disk == previous.disk]
+    return max((previous, *matching_headers), key=lambda header: len(header.nodes)) if matching_headers else None
 
 
 def _decode_header_copy(
@@ -312,8 +312,8 @@ def _decode_header_copy(
     disk_key = next((key for key in own_keys if _is_signed(block, key)), None)
     if disk_key is None:
         return Fault(what=say("disk.other-key"))
-    used = nodes[:count]
-    ids = [node for node in used if node]
+    slot_owners = nodes[:count]
+    ids = [node for node in slot_owners if node]
     if not 1 <= count <= SLOTS_MAX or len(set(ids)) != len(ids) or envelope.block_bytes not in BLOCK_SIZES:
         return _malformed_fault()
     return Header(
@@ -323,7 +323,7 @@ def _decode_header_copy(
         cluster=cluster,
         created=created,
         base_term=base_term,
-        nodes=tuple(used),
+        nodes=tuple(slot_owners),
     )
 
 
@@ -352,10 +352,10 @@ def _decode_record_copy(data: bytes, slot: int, node_id: int, header: Header) ->
         interval_ms,
         watchdog_ms,
         death_ms,
-        sees,
+        members_mask,
         lease_ms,
         flags,
-        answered,
+        acknowledged_pill,
         decided,
         holder_slot,
         holder_boot,
@@ -365,7 +365,7 @@ def _decode_record_copy(data: bytes, slot: int, node_id: int, header: Header) ->
         released,
         renewal,
         term,
-        tried,
+        ballot,
         accepted,
         value_slot,
         value_boot,
@@ -383,12 +383,12 @@ def _decode_record_copy(data: bytes, slot: int, node_id: int, header: Header) ->
         interval_ms=interval_ms,
         watchdog_ms=watchdog_ms,
         death_ms=death_ms,
-        sees=sees,
+        sees=members_mask,
         complete=bool(flags & 1),
         manager=bool(flags & 2),
         ending=bool(flags & 4),
         end_failed=bool(flags & 8),
-        answered=answered,
+        answered=acknowledged_pill,
         end_ms=end_ms,
         decided=decided,
         holder=Value(slot=holder_slot, boot=holder_boot, epoch=holder_epoch, lineage=holder_lineage),
@@ -397,7 +397,7 @@ def _decode_record_copy(data: bytes, slot: int, node_id: int, header: Header) ->
         lease_ms=lease_ms,
         margin_ms=margin_ms,
         term=term,
-        tried=tried,
+        ballot=ballot,
         accepted=accepted,
         value=Value(slot=value_slot, boot=value_boot, epoch=value_epoch, lineage=value_lineage),
         given_up=bool(flags & 16),
@@ -406,12 +406,12 @@ def _decode_record_copy(data: bytes, slot: int, node_id: int, header: Header) ->
 
 def read_letter(data: bytes, slot: int, header: Header) -> Letter | Fault | None:
     """Decode the poison pill in a slot's mailbox. Return None if the mailbox is empty."""
-    envelope = _decode_authenticated(data, KIND_LETTER, slot, header)
+    envelope = _decode_authenticated(data, KIND_PILL, slot, header)
     if isinstance(envelope, Fault):
         return None if envelope.blank else envelope
-    if len(envelope.payload) != _LETTER.size:
+    if len(envelope.payload) != _PILL.size:
         return _malformed_fault()
-    boot, number, off, by, wall_ms, cause = _LETTER.unpack(envelope.payload)
+    boot, number, off, by, wall_ms, cause = _PILL.unpack(envelope.payload)
     text = cause.rstrip(b"\0").decode(errors="replace")
     return Letter(boot=boot, number=number, how="off" if off else "reboot", by=by, wall_ms=wall_ms, cause=text)
 

@@ -89,8 +89,8 @@ class Lease:
         self._own_ballot = False  # The current ballot is for the term after one that this node holds itself.
         self._pause_until = 0
         self._tries = 0
-        self._seen: tuple[int, int] = (-1, -1)  # The holder's last observed (term, renewal).
-        self._seen_at = 0  # When the first read that showed it completed.
+        self._last_claim: tuple[int, int] = (-1, -1)  # The holder's last observed (term, renewal).
+        self._last_claim_seen_at = 0  # When the first read that showed it completed.
 
     @property
     def question(self) -> Question | None:
@@ -191,10 +191,10 @@ class Lease:
     def _start_ballot(self, own_record: Record, scan: Look, *, is_holder: bool) -> LeaseStep:
         """Start a ballot for the term after the last decided one."""
         term = own_record.decided + 1
-        tried = max((record.tried for record in self._records(scan) if record.term == term), default=0)
-        tried = max(tried, own_record.tried if own_record.term == term else 0)
+        highest_ballot = max((record.ballot for record in self._records(scan) if record.term == term), default=0)
+        highest_ballot = max(highest_ballot, own_record.ballot if own_record.term == term else 0)
         ballot = msgspec.structs.replace(
-            own_record, term=term, tried=(tried // SLOTS_MAX + 1) * SLOTS_MAX + self._slot, given_up=False
+            own_record, term=term, ballot=(highest_ballot // SLOTS_MAX + 1) * SLOTS_MAX + self._slot, given_up=False
         )
         if own_record.term != term:
             ballot = msgspec.structs.replace(ballot, accepted=0, value=Value())
@@ -209,9 +209,9 @@ class Lease:
             is_free, reason = self._availability(own_record, scan, question)
             if not is_free:
                 self._stage = Stage.IDLE
-                given_up = msgspec.structs.replace(own_record, given_up=True)
+                abandoned_record = msgspec.structs.replace(own_record, given_up=True)
                 return LeaseStep(
-                    me=given_up, again=True, answer=self._answer(own_record, question, Verdict.HELD, reason)
+                    me=abandoned_record, again=True, answer=self._answer(own_record, question, Verdict.HELD, reason)
                 )
         best = max(
             (record for record in self._records(scan) if record.term == own_record.term and record.accepted),
@@ -222,7 +222,7 @@ class Lease:
         self._stage = Stage.ACCEPT
         return LeaseStep(
             me=msgspec.structs.replace(
-                own_record, accepted=own_record.tried, value=own_value if best is None else best.value
+                own_record, accepted=own_record.ballot, value=own_value if best is None else best.value
             ),
             again=True,
         )
@@ -230,13 +230,17 @@ class Lease:
     def _on_accept_written(self, own_record: Record, scan: Look, question: Question) -> LeaseStep:
         if self._is_outbid(own_record, scan):
             return self._back_off(own_record, scan)
-        decided = msgspec.structs.replace(own_record, decided=own_record.term, holder=own_record.value, given_up=True)
-        if not self._is_holder(decided):
+        decided_record = msgspec.structs.replace(
+            own_record, decided=own_record.term, holder=own_record.value, given_up=True
+        )
+        if not self._is_holder(decided_record):
             self._stage = Stage.IDLE
-            holder = self._name(decided.holder.slot)
-            detail = say("disk.stood-before", node=holder, term=decided.decided)
-            return LeaseStep(me=decided, again=True, answer=self._answer(decided, question, Verdict.HELD, detail))
-        return self._claim(decided, question)
+            holder = self._name(decided_record.holder.slot)
+            detail = say("disk.stood-before", node=holder, term=decided_record.decided)
+            return LeaseStep(
+                me=decided_record, again=True, answer=self._answer(decided_record, question, Verdict.HELD, detail)
+            )
+        return self._claim(decided_record, question)
 
     def _release(self, own_record: Record, scan: Look, question: Question) -> LeaseStep:
         if self._is_holder(own_record):
@@ -279,9 +283,9 @@ class Lease:
         holder = scan.slots[own_record.holder.slot] if own_record.holder.slot < len(scan.slots) else None
         if isinstance(holder, Fault):
             return
-        seen = (own_record.decided, holder.renewal if holder is not None else 0)
-        if seen != self._seen:
-            self._seen, self._seen_at = seen, scan.done
+        claim = (own_record.decided, holder.renewal if holder is not None else 0)
+        if claim != self._last_claim:
+            self._last_claim, self._last_claim_seen_at = claim, scan.done
 
     def _availability(self, own_record: Record, scan: Look, question: Question) -> tuple[bool, Sentence]:
         """Return whether a ballot for the next term may begin, and the reason."""
@@ -300,7 +304,7 @@ class Lease:
             return True, say("disk.held-by-former-boot", node=name)
         lease_ms = max(holder.lease_ms, question.lease_ms)
         wait_ns = stretched_ms(lease_ms + holder.margin_ms, self._drift_ppm) * MILLISECOND
-        silent_ns = scan.issued - self._seen_at
+        silent_ns = scan.issued - self._last_claim_seen_at
         if silent_ns >= wait_ns:
             return True, say("disk.lapsed", node=name, silent_ms=silent_ns // MILLISECOND)
         remaining_ms = (wait_ns - silent_ns) // MILLISECOND + 1
@@ -311,8 +315,8 @@ class Lease:
         continue.
         """
         return any(
-            record.accepted > own_record.tried
-            or (record.tried > own_record.tried and not (record.given_up and record.accepted < record.tried))
+            record.accepted > own_record.ballot
+            or (record.ballot > own_record.ballot and not (record.given_up and record.accepted < record.ballot))
             for record in self._records(scan)
             if record.term == own_record.term
         )

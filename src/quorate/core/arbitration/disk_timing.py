@@ -35,12 +35,12 @@ STALE_MS = 1_500
 VIEW_MS = 3_000
 WATCHDOG_MS_MIN = 2_000
 QUIET_MS = 2_000  # A slot counts as silent only after it is unchanged for this long.
-QUIET_BEATS = 4  # It must also be unchanged for this many of its node's heartbeat intervals.
+QUIET_HEARTBEATS = 4  # It must also be unchanged for this many of its node's heartbeat intervals.
 AGENT_OVERHEAD_MS = 2_000  # The time that the fence agent itself needs to start, read and write.
 MARGIN_MS = 1_000
 
 
-class Times(msgspec.Struct, frozen=True, kw_only=True):
+class DiskTimeouts(msgspec.Struct, frozen=True, kw_only=True):
     """The timeouts that must be consistent with each other, in milliseconds."""
 
     token_ms: int
@@ -53,13 +53,13 @@ class Times(msgspec.Struct, frozen=True, kw_only=True):
     ask_ms: int = 2_000  # How often the disk arbiter is asked.
     drift_ppm: int = 10_000
     fence_ms: int = 0  # The cluster's timeout for the fence device; 0 if there is no device.
-    letter_ms: int = 0  # How long that device waits for a poison pill to be acknowledged; 0 means automatic.
+    pill_timeout_ms: int = 0  # How long that device waits for a poison pill to be acknowledged; 0 means automatic.
 
 
-def times_of(settings: Settings, arbiter: Arbiter) -> Times:
+def times_of(settings: Settings, arbiter: Arbiter) -> DiskTimeouts:
     """Return the timeouts of a quorum disk and the watchdog as configured in quorate.toml."""
     beat_ms = int(arbiter.options.get("beat_ms") or INTERVAL_MS)
-    return Times(
+    return DiskTimeouts(
         token_ms=settings.token_ms,
         watchdog_ms=settings.watchdog.timeout_ms if settings.watchdog.device else 0,
         manager_stall_ms=settings.manager_stall_ms,
@@ -72,24 +72,24 @@ def times_of(settings: Settings, arbiter: Arbiter) -> Times:
     )
 
 
-def feed_ms(watchdog_ms: int) -> int:
+def feed_interval_ms(watchdog_ms: int) -> int:
     """Return the interval at which a watchdog with this timeout is fed."""
     return max(100, min(1_000, watchdog_ms // 5))
 
 
-def death_ms(times: Times) -> int:
+def death_ms(times: DiskTimeouts) -> int:
     """Return the longest time from a poison pill on the disk until its target is off, by the target's clock; 0 if no
     watchdog enforces it.
     """
     if not times.watchdog_ms:
         return 0
     unmonitored_ms = max(times.watch_ms, times.token_ms + VIEW_MS + STALE_MS)
-    return unmonitored_ms + STALE_MS + STAMP_MS + feed_ms(times.watchdog_ms) + times.watchdog_ms
+    return unmonitored_ms + STALE_MS + STAMP_MS + feed_interval_ms(times.watchdog_ms) + times.watchdog_ms
 
 
 def quiet_ms(interval_ms: int) -> int:
     """Return how long a slot must be unchanged before its node counts as silent."""
-    return max(QUIET_MS, QUIET_BEATS * interval_ms)
+    return max(QUIET_MS, QUIET_HEARTBEATS * interval_ms)
 
 
 def pill_wait_ms(target_death_ms: int, drift_ppm: int) -> int:
@@ -97,27 +97,27 @@ def pill_wait_ms(target_death_ms: int, drift_ppm: int) -> int:
     return stretched_ms(target_death_ms, drift_ppm) + MARGIN_MS
 
 
-def node_end_ms(manager_stall_ms: int, watchdog_ms: int) -> int:
+def hang_reset_ms(manager_stall_ms: int, watchdog_ms: int) -> int:
     """Return the longest time from a hang of a node's manager until the node is off.
 
     The result is 0 without a watchdog, because the node is then never certainly off.
     """
-    return manager_stall_ms + STAMP_MS + feed_ms(watchdog_ms) + watchdog_ms if watchdog_ms else 0
+    return manager_stall_ms + STAMP_MS + feed_interval_ms(watchdog_ms) + watchdog_ms if watchdog_ms else 0
 
 
 class TimingProblem(msgspec.Struct, frozen=True, kw_only=True):
     """A combination of timeouts that is invalid or unwise."""
 
-    what: Sentence
+    problem: Sentence
     remedy: Sentence
-    said: Sentence  # The full message, made of `problem` and `remedy`.
+    message: Sentence  # The full message, made of `problem` and `remedy`.
 
 
 def _timing_problem(problem: Sentence, remedy: Sentence, template: str = "flaws.and-remedy") -> TimingProblem:
-    return TimingProblem(what=problem, remedy=remedy, said=say(template, problem=problem, remedy=remedy))
+    return TimingProblem(problem=problem, remedy=remedy, message=say(template, problem=problem, remedy=remedy))
 
 
-def problems(times: Times) -> tuple[TimingProblem, ...]:
+def timing_problems(times: DiskTimeouts) -> tuple[TimingProblem, ...]:
     """Return the problems with these timeouts, the worst first."""
     results: list[TimingProblem] = []
     if times.fence_ms and not times.watchdog_ms:
@@ -134,10 +134,11 @@ def problems(times: Times) -> tuple[TimingProblem, ...]:
     if times.fence_ms and longest_ms > times.fence_ms:
         problem = say("disk.fencing-long", longest_ms=longest_ms, given_ms=times.fence_ms)
         results.append(_timing_problem(problem, say("disk.raise-timeouts"), "flaws.so"))
-    if times.letter_ms and times.letter_ms < wait_ms:
+    if times.pill_timeout_ms and times.pill_timeout_ms < wait_ms:
         results.append(
             _timing_problem(
-                say("disk.letter-short", letter_ms=times.letter_ms, wait_ms=wait_ms), say("disk.raise-or-leave-out")
+                say("disk.letter-short", letter_ms=times.pill_timeout_ms, wait_ms=wait_ms),
+                say("disk.raise-or-leave-out"),
             )
         )
     if times.watch_ms < 3 * times.interval_ms:
@@ -175,12 +176,12 @@ class EvictionResult(msgspec.Struct, frozen=True, kw_only=True):
     """The outcome of an eviction: whether the target is off, and a message that gives the reason."""
 
     off: bool
-    said: Sentence
+    message: Sentence
 
     @property
     def text(self) -> str:
         """The message in English."""
-        return in_words(self.said)
+        return in_words(self.message)
 
 
 class Eviction:
@@ -216,7 +217,7 @@ class Eviction:
         self._pill_timeout_ms = pill_timeout_ms
         self._death_ms = record.death_ms if record.boot == pill.boot else 0
         self._began_at = now
-        self.rewrite = True
+        self.needs_rewrite = True
 
     @staticmethod
     def refusal_reason(name: str, record: Record | Fault) -> Sentence | None:
@@ -244,7 +245,7 @@ class Eviction:
         """
         self._check_mailbox(mailbox, read_done)
         if isinstance(record, Fault):
-            return EvictionResult(off=False, said=say("disk.slot", node=self._name, fault=record.what))
+            return EvictionResult(off=False, message=say("disk.slot", node=self._name, fault=record.what))
         if (record.boot, record.sequence) != (self._last_record.boot, self._last_record.sequence):
             if record.boot != self._pill.boot:
                 return self._result_for_other_boot()
@@ -258,7 +259,7 @@ class Eviction:
             self._is_acknowledged, self._began_at = True, read_done
         quiet_ms = (read_began - self._changed_at) // MILLISECOND
         if self._is_self_fencing and quiet_ms >= self._required_quiet_ms + self._last_record.end_ms:
-            return EvictionResult(off=True, said=say("disk.answered", node=self._name))
+            return EvictionResult(off=True, message=say("disk.answered", node=self._name))
         return self._check_silence(quiet_ms, read_began)
 
     @property
@@ -271,8 +272,8 @@ class Eviction:
 
     def _result_for_other_boot(self) -> EvictionResult:
         if self._is_boot_confirmed:
-            return EvictionResult(off=True, said=say("disk.boot-over", node=self._name))
-        return EvictionResult(off=False, said=say("disk.another-boot", node=self._name))
+            return EvictionResult(off=True, message=say("disk.boot-over", node=self._name))
+        return EvictionResult(off=False, message=say("disk.another-boot", node=self._name))
 
     def _check_silence(self, quiet_ms: int, now: int) -> EvictionResult | None:
         if not self.wait_ms:
@@ -281,12 +282,12 @@ class Eviction:
         if (now - since) // MILLISECOND < self.wait_ms:
             return None
         if self._in_mailbox_since is None:
-            return EvictionResult(off=False, said=say("disk.letter-gone", node=self._name))
+            return EvictionResult(off=False, message=say("disk.letter-gone", node=self._name))
         if quiet_ms >= self._required_quiet_ms:
-            return EvictionResult(off=True, said=say("disk.silent-long", node=self._name, wait_ms=self.wait_ms))
+            return EvictionResult(off=True, message=say("disk.silent-long", node=self._name, wait_ms=self.wait_ms))
         if (self._changed_at - since) // MILLISECOND < self.wait_ms:
             return None  # The target may have stopped only just now.
-        return EvictionResult(off=False, said=say("disk.disobeys", node=self._name))
+        return EvictionResult(off=False, message=say("disk.disobeys", node=self._name))
 
     def _check_without_watchdog(self, quiet_ms: int, now: int) -> EvictionResult | None:
         """Fail after `NO_WATCHDOG_WAIT_MS` without an acknowledgement. After an acknowledgement, the target gets that
@@ -301,7 +302,7 @@ class Eviction:
             code = "disk.not-answered-anew"
         else:
             code = "disk.not-answered"
-        return EvictionResult(off=False, said=say(code, node=self._name))
+        return EvictionResult(off=False, message=say(code, node=self._name))
 
     def _pill_number(self, mailbox: Letter | Fault | None) -> int:
         """Return the number of the poison pill that the target must acknowledge."""
@@ -312,9 +313,9 @@ class Eviction:
         ours.
         """
         if isinstance(mailbox, Letter) and mailbox.boot == self._pill.boot:
-            self.rewrite = False
+            self.needs_rewrite = False
             if self._in_mailbox_since is None:
                 self._in_mailbox_since = now
         else:
-            self.rewrite = True
+            self.needs_rewrite = True
             self._in_mailbox_since = None

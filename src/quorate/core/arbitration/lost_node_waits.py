@@ -67,7 +67,7 @@ def manager_grace_until(gone_at: int, grace_ms: int) -> int:
 ENGINE_GRACE_MS = 5_000  # By then the node's manager, which has no membership, begins to stop its resources.
 # How long a sign of life is valid: a kernel may reject only one packet per second, and the new engine then has to join.
 SIGN_OF_LIFE_NS = 3 * SECOND
-STEADY_NS = 60 * SECOND  # A node that has been back for this long gets the full wait again.
+STABLE_UPTIME_NS = 60 * SECOND  # A node that has been back for this long gets the full wait again.
 # After more losses than this, with no stable period between them, a node gets no wait, even in an engine change.
 LOSSES_MAX = 5
 
@@ -122,7 +122,7 @@ def failover_delay_until(lost_at: int, decision: str, postponing: Iterable[Arbit
     if decision == "no":
         return NEVER
     ends = (
-        NEVER if arbiter.kind == "manual" else lost_at + arbiter.number("takeover_ms") * MILLISECOND
+        NEVER if arbiter.kind == "manual" else lost_at + arbiter.int_option("takeover_ms") * MILLISECOND
         for arbiter in postponing
     )
     return max((0, *ends))
@@ -156,7 +156,7 @@ def rejoin_until(planned_at: int, dc_deadtime_ms: int) -> int:
 
 
 # A request counts as hung after the longer of `HUNG_MIN_MS` and `HUNG_FACTOR` times what its device may need.
-HANGS_MS, HANGS_TIMES = (
+HUNG_MIN_MS, HUNG_FACTOR = (
     15_000,
     2,
 )
@@ -167,7 +167,7 @@ def late_order_until(begun_at: int, device_ms: int, delay_ms: int) -> int:
 
     After that the request counts as hung. The wait also ends when the request has a result.
     """
-    return begun_at + (max(HANGS_MS, HANGS_TIMES * device_ms) + max(0, delay_ms)) * MILLISECOND
+    return begun_at + (max(HUNG_MIN_MS, HUNG_FACTOR * device_ms) + max(0, delay_ms)) * MILLISECOND
 
 
 # The loss of a node is noticed within this many token timeouts plus this fixed time.

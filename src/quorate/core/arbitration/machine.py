@@ -51,7 +51,7 @@ from quorate.model.arbiters import Arbiter, ArbiterAnswer, Nature, Operation, Qu
 from quorate.model.ids import MILLISECOND, SECOND
 
 from . import lost_node_waits as waits
-from .arbiter_state import POSITIVE, ArbiterState, LoggedVerdict, PendingQuestion, carry_over_states
+from .arbiter_state import POSITIVE_VERDICTS, ArbiterState, LoggedVerdict, PendingQuestion, carry_over_states
 from .continuity import Continuity
 from .lost_node_waits import NEVER
 
@@ -68,7 +68,7 @@ class LostNode(msgspec.Struct, frozen=True, kw_only=True):
 
     name: str
     boot_id: str
-    word: str = ""  # The operator's failover decision: "now", "no" or "".
+    decision: str = msgspec.field(default="", name="word")  # The operator's failover decision: "now", "no" or "".
     loss: int = 0  # The sequence number of this loss of the node.
 
     @property
@@ -82,20 +82,26 @@ class ArbitrationFacts(msgspec.Struct, frozen=True, kw_only=True):
     synced: bool
     is_dc: bool
     votes: int  # The votes of the members that count.
-    largest: int  # The most votes that any one member has.
+    max_member_votes: int = msgspec.field(name="largest")  # The most votes that any one member has.
     # Every voting node is present with its manager. A node in its manager grace does not count: it may be lost next,
     # with no grace period.
     complete: bool
     members: tuple[str, ...]
     lost: tuple[LostNode, ...]
-    leads: bool = True  # The services of the members outweigh those that the other nodes ran.
+    has_most_services: bool = msgspec.field(
+        default=True, name="leads"
+    )  # The services of the members outweigh those that the other nodes ran.
     # Nodes that have announced themselves in this view but do not have the state yet.
     joining: tuple[str, ...] = ()
-    settled: tuple[str, ...] = ()  # Absent nodes that are known to run nothing.
-    holding: tuple[str, ...] = ()  # Absent nodes that left with services running.
+    known_stopped: tuple[str, ...] = msgspec.field(
+        default=(), name="settled"
+    )  # Absent nodes that are known to run nothing.
+    left_with_services: tuple[str, ...] = msgspec.field(
+        default=(), name="holding"
+    )  # Absent nodes that left with services running.
 
 
-NO_FACTS = ArbitrationFacts(synced=False, is_dc=False, votes=0, largest=0, complete=False, members=(), lost=())
+NO_FACTS = ArbitrationFacts(synced=False, is_dc=False, votes=0, max_member_votes=0, complete=False, members=(), lost=())
 
 
 class Arbitration:
@@ -132,7 +138,7 @@ class Arbitration:
         self.electorate = electorate
         # During a settings change: the arbiters that only the old settings count.
         self.leaving: frozenset[str] = frozenset()
-        self.coming: dict[str, int] = {}  # During a settings change: name -> votes under the new settings.
+        self.incoming_votes: dict[str, int] = {}  # During a settings change: name -> votes under the new settings.
         # Name -> a second name under which older members count the new settings' votes (see `_log_answer`).
         self._aliases: dict[str, str] = {}
         self.version = 0
@@ -168,7 +174,7 @@ class Arbitration:
         self._next_change = 0
         self._last_result: tuple[object, ...] = ()
         self._timer_at = 0
-        self._out: list[fx.Effect] = []
+        self._effects: list[fx.Effect] = []
 
     def set_token_timeout(self, token_ms: int) -> None:
         self._token_ns = token_ms * MILLISECOND
@@ -192,7 +198,7 @@ class Arbitration:
             arbiter.name: next((other.name for other in arbiters if arbiter.is_same_party(other)), arbiter.name)
             for arbiter in coming
         }
-        self.coming = {current_names[arbiter.name]: arbiter.weight for arbiter in coming}
+        self.incoming_votes = {current_names[arbiter.name]: arbiter.weight for arbiter in coming}
         self._aliases = {name: alias for alias, name in current_names.items() if name != alias}
         all_arbiters = (*arbiters, *(arbiter for arbiter in coming if current_names[arbiter.name] == arbiter.name))
         self._reassigned_names |= {
@@ -226,41 +232,55 @@ class Arbitration:
         """
         leaving = self.leaving if leaving is None else leaving
         in_grace = now < self._grace_until
-        granted = awaited = leaving_votes = coming_votes = 0
+        granted_votes = awaited_votes = leaving_votes = incoming_votes = 0
         objections: list[str] = []
-        unheard: list[str] = []
+        unanswered_arbiters: list[str] = []
         for name, state in self._states.items():
-            effective = state.heard
+            effective_verdict = state.effective_verdict
             if state.is_voter:
-                before = state.arbiter.weight if name in leaving else 0
-                after = self.coming.get(name, 0)
-                votes = before + after if name in leaving or name in self.coming else state.arbiter.weight
-                if effective is not None and effective.is_in_force(now) and lineage in (None, effective.lineage):
-                    granted, leaving_votes, coming_votes = granted + votes, leaving_votes + before, coming_votes + after
-                elif effective is None:
-                    awaited += votes
-            elif effective is not None and effective.is_in_force(now):
+                old_votes = state.arbiter.weight if name in leaving else 0
+                new_votes = self.incoming_votes.get(name, 0)
+                votes = (
+                    old_votes + new_votes if name in leaving or name in self.incoming_votes else state.arbiter.weight
+                )
+                if (
+                    effective_verdict is not None
+                    and effective_verdict.is_in_force(now)
+                    and lineage in (None, effective_verdict.lineage)
+                ):
+                    granted_votes, leaving_votes, incoming_votes = (
+                        granted_votes + votes,
+                        leaving_votes + old_votes,
+                        incoming_votes + new_votes,
+                    )
+                elif effective_verdict is None:
+                    awaited_votes += votes
+            elif effective_verdict is not None and effective_verdict.is_in_force(now):
                 continue
-            elif in_grace and len(state.words) < len(self.facts.members):
-                unheard.append(name)
+            elif in_grace and len(state.verdicts_by_holder) < len(self.facts.members):
+                unanswered_arbiters.append(name)
             else:
                 objections.append(
-                    f"{name}:{'objects' if effective is not None and effective.verdict is Verdict.OBJECTS else 'silent'}"
+                    f"{name}:{'objects' if effective_verdict is not None and effective_verdict.verdict is Verdict.OBJECTS else 'silent'}"
                 )
         return ArbiterAnswers(
-            granted=granted,
+            granted=granted_votes,
             leaving=leaving_votes,
-            coming=coming_votes,
-            awaited=awaited,
+            coming=incoming_votes,
+            awaited=awaited_votes,
             objections=tuple(objections),
-            unheard=tuple(unheard),
+            unheard=tuple(unanswered_arbiters),
             grace=in_grace,
         )
 
     @property
     def needed_token(self) -> int:
         """The fencing token of the grant that this partition's quorum depends on, or 0 if it needs none."""
-        tokens = (state.heard.token for state in self._states.values() if state.is_voter and state.heard is not None)
+        tokens = (
+            state.effective_verdict.token
+            for state in self._states.values()
+            if state.is_voter and state.effective_verdict is not None
+        )
         return max(tokens, default=0) if self.facts.votes < self.electorate.needed else 0
 
     @property
@@ -268,21 +288,25 @@ class Arbitration:
         """The highest epoch that this node has adopted from an arbiter, because another partition had used it in a
         request.
         """
-        return max((state.floor for state in self._states.values()), default=0)
+        return max((state.min_epoch for state in self._states.values()), default=0)
 
     def grant_times(self) -> tuple[list[tuple[int, int, str]], list[tuple[int, int, str]]]:
         """Return (request time, votes, holder) for each grant of this view: one list under the old settings and one
         under the new.
         """
-        before, after = [], []
+        old_grants, new_grants = [], []
         for state in self._states.values():
-            if state.is_voter and state.heard is not None and state.heard.verdict is Verdict.GRANTED:
-                asked_at = state.heard.until - self._grant_validity_ns(state.arbiter)
-                before.append((asked_at, self._votes_before(state), state.heard.holder))
-                after.append((asked_at, self._votes_after(state), state.heard.holder))
-        return before, after
+            if (
+                state.is_voter
+                and state.effective_verdict is not None
+                and state.effective_verdict.verdict is Verdict.GRANTED
+            ):
+                asked_at = state.effective_verdict.until - self._grant_validity_ns(state.arbiter)
+                old_grants.append((asked_at, self._votes_before(state), state.effective_verdict.holder))
+                new_grants.append((asked_at, self._votes_after(state), state.effective_verdict.holder))
+        return old_grants, new_grants
 
-    def may_be_overtaken(self, now: int) -> bool:
+    def may_have_had_rival_quorum(self, now: int) -> bool:
         """Return whether another partition may have had quorum through an arbiter's grant since this one last had
         quorum.
         """
@@ -305,7 +329,7 @@ class Arbitration:
         )
 
     def _grant_validity_ns(self, arbiter: Arbiter) -> int:
-        return msgspec.structs.replace(arbiter, lease_ms=self.lease_ms(arbiter)).counted_ms * MILLISECOND
+        return msgspec.structs.replace(arbiter, lease_ms=self.lease_ms(arbiter)).valid_ms * MILLISECOND
 
     def postponed_nodes(self, now: int) -> tuple[str, ...]:
         """Return the lost nodes against which no action may be taken yet, sorted."""
@@ -317,7 +341,7 @@ class Arbitration:
         """
         for objection in status.objections:
             state = self._states[objection.partition(":")[0]]
-            if state.arbiter.switch("reboot"):
+            if state.arbiter.bool_option("reboot"):
                 return objection
         return ""
 
@@ -334,12 +358,12 @@ class Arbitration:
             self._is_grace_available = False
             self._grace_until = now + self.grace_ms * MILLISECOND
         for state in self._states.values():
-            state.words.clear()
-            state.heard = None
-            state.open = None
+            state.verdicts_by_holder.clear()
+            state.effective_verdict = None
+            state.pending_question = None
             state.next_at = now
             state.until.clear()
-            state.taken_back_at = 0
+            state.withdrawal_index = 0
         self.granted_at, self.continuity.view_began = 0, now
         self.facts = NO_FACTS
         self._is_new_view = True
@@ -348,22 +372,22 @@ class Arbitration:
 
     def update_facts(self, facts: ArbitrationFacts, now: int) -> list[fx.Effect]:
         """Take in the current facts, and send the requests that they call for."""
-        before, self.facts = self.facts, facts
+        previous_facts, self.facts = self.facts, facts
         if facts.synced and self._is_new_view:
             self._is_new_view = False
             # The members that are present have forgotten the grants of the previous view.
             for state in self._states.values():
-                if set(state.told) - {*facts.members, *facts.joining}:
-                    state.lost_until = min(state.told_until, now + 2 * self._token_ns)
-                state.told = ()
+                if set(state.counting_members) - {*facts.members, *facts.joining}:
+                    state.lost_until = min(state.counted_until, now + 2 * self._token_ns)
+                state.counting_members = ()
         if facts.synced:
             lost_boots = {lost.boot for lost in facts.lost}
             self.lost_at = {boot: at for boot, at in self.lost_at.items() if boot in lost_boots}
         for lost in facts.lost:
             self.lost_at.setdefault(lost.boot, now)
-        if not self._needs_arbiters(before) and self._needs_arbiters(facts):
+        if not self._needs_arbiters(previous_facts) and self._needs_arbiters(facts):
             for state in self._states.values():
-                must_wait = state.is_voter and not state.arbiter.hold and not facts.leads
+                must_wait = state.is_voter and not state.arbiter.hold and not facts.has_most_services
                 state.next_at = now + (PASSIVE_DELAY_NS if must_wait else 0)
         self._recount(now)
         self._advance(now)
@@ -380,9 +404,9 @@ class Arbitration:
 
     def _note_continuity(self, now: int) -> None:
         expiries = [
-            state.heard.until
+            state.effective_verdict.until
             for state in self._states.values()
-            if state.is_voter and state.heard is not None and state.heard.is_in_force(now)
+            if state.is_voter and state.effective_verdict is not None and state.effective_verdict.is_in_force(now)
         ]
         if self._is_quorate and self.facts.synced and expiries and self.facts.votes < self.electorate.needed:
             self.continuity.note_quorum(now, leases_until=min(expiries))
@@ -404,16 +428,18 @@ class Arbitration:
 
     def _renew_for_new_lineage(self, now: int) -> None:
         for state in self._states.values():
-            is_own = state.is_holder and state.heard is not None and state.heard.is_in_force(now)
+            is_own = (
+                state.is_holder and state.effective_verdict is not None and state.effective_verdict.is_in_force(now)
+            )
             if is_own and state.accepted_lineage < self._lineage_for(state, Operation.RENEW, now):
                 state.next_at = min(state.next_at, now)
 
     def on_answer(self, answer: ArbiterAnswer, now: int) -> list[fx.Effect]:
         state = self._states.get(answer.arbiter)
-        if state is None or state.open is None or state.open.question.key != answer.key:
+        if state is None or state.pending_question is None or state.pending_question.question.key != answer.key:
             return []
-        pending, state.open = state.open, None
-        self._process_answer(state, pending, answer, now)
+        pending_question, state.pending_question = state.pending_question, None
+        self._process_answer(state, pending_question, answer, now)
         self._advance(now)
         return self._drain()
 
@@ -432,15 +458,17 @@ class Arbitration:
         own_expiry = state.until.pop(entry.key, None) if mine else None
         until = own_expiry if own_expiry is not None else now + entry.counts_ms * MILLISECOND - self._token_ns
         if mine:
-            state.taken_back_at = index if entry.is_withdrawal else 0
-        before = state.words.get(entry.holder) if verdict is Verdict.OBJECTS else state.heard
-        if verdict is Verdict.GRANTED and not (before is not None and before.is_in_force(now)):
+            state.withdrawal_index = index if entry.is_withdrawal else 0
+        previous_verdict = (
+            state.verdicts_by_holder.get(entry.holder) if verdict is Verdict.OBJECTS else state.effective_verdict
+        )
+        if verdict is Verdict.GRANTED and not (previous_verdict is not None and previous_verdict.is_in_force(now)):
             self.granted_at = now
         if verdict is Verdict.GRANTED and mine:
             state.counted_token = entry.token
         if state.is_voter:
-            state.words.clear()
-        state.words[entry.holder] = LoggedVerdict(
+            state.verdicts_by_holder.clear()
+        state.verdicts_by_holder[entry.holder] = LoggedVerdict(
             verdict=verdict,
             until=until,
             token=entry.token,
@@ -448,13 +476,13 @@ class Arbitration:
             detail=entry.detail,
             lineage=entry.lineage,
         )
-        state.heard = max(state.words.values(), key=lambda logged: logged.until)
+        state.effective_verdict = max(state.verdicts_by_holder.values(), key=lambda logged: logged.until)
         if verdict is Verdict.GRANTED:
             self._note_continuity(now)
             self._renew_for_new_lineage(now)
         if entry.unsettles:
             self._report("warning", "settled-no-more", arbiter=entry.arbiter, nodes=" ".join(entry.unsettles))
-        if before is None or before.verdict is not verdict:
+        if previous_verdict is None or previous_verdict.verdict is not verdict:
             severity = "warning" if verdict in (Verdict.OBJECTS, Verdict.STALE) else "notice"
             code = "arbiter-objects" if verdict is Verdict.OBJECTS else "arbiter-says"
             self._report(
@@ -487,7 +515,7 @@ class Arbitration:
         for state in self._states.values():
             if state.is_voter and state.is_holder:
                 if releases and now >= state.lost_until:  # Otherwise the lease is left to expire.
-                    self._ask(state, Operation.RELEASE, now)
+                    self._send_request(state, Operation.RELEASE, now)
                 state.is_holder = False
         return self._drain()
 
@@ -504,12 +532,12 @@ class Arbitration:
     def _votes_before(self, state: ArbiterState) -> int:
         """Return an arbiter's votes under the old settings."""
         name = state.arbiter.name
-        return 0 if name in self.coming and name not in self.leaving else state.arbiter.weight
+        return 0 if name in self.incoming_votes and name not in self.leaving else state.arbiter.weight
 
     def _votes_after(self, state: ArbiterState) -> int:
         """Return an arbiter's votes under the new settings."""
         name = state.arbiter.name
-        return self.coming.get(name, 0 if name in self.leaving else state.arbiter.weight)
+        return self.incoming_votes.get(name, 0 if name in self.leaving else state.arbiter.weight)
 
     def _wants_votes(self, state: ArbiterState, needed: int, votes_of: Callable[[ArbiterState], int], now: int) -> bool:
         """Return whether this partition wants an arbiter's votes under one set of settings. `votes_of` returns an
@@ -519,7 +547,9 @@ class Arbitration:
         if not votes_of(state) or self._reachable_votes(state, votes_of, now) < needed:
             return False  # The votes would not be enough, so leave them to another partition.
         return (
-            state.arbiter.hold or facts.votes < needed or (not facts.complete and facts.votes - facts.largest < needed)
+            state.arbiter.hold
+            or facts.votes < needed
+            or (not facts.complete and facts.votes - facts.max_member_votes < needed)
         )
 
     def _reachable_votes(self, state: ArbiterState, votes_of: Callable[[ArbiterState], int], now: int) -> int:
@@ -530,12 +560,12 @@ class Arbitration:
         """
         votes, is_before = self.facts.votes, True
         for other in self._states.values():
-            effective, last = other.heard, other.last
-            is_held = is_before and effective is not None and effective.verdict is Verdict.HELD
-            is_unavailable = is_held or (last is not None and last.verdict is Verdict.SILENT)
+            effective_verdict, last_answer = other.effective_verdict, other.last
+            is_held = is_before and effective_verdict is not None and effective_verdict.verdict is Verdict.HELD
+            is_unavailable = is_held or (last_answer is not None and last_answer.verdict is Verdict.SILENT)
             if other is state:
                 is_before = False
-            elif is_unavailable and not (effective is not None and effective.is_in_force(now)):
+            elif is_unavailable and not (effective_verdict is not None and effective_verdict.is_in_force(now)):
                 continue
             votes += votes_of(other)
         return votes
@@ -551,8 +581,12 @@ class Arbitration:
 
     def _is_held_by_peer(self, state: ArbiterState, now: int) -> bool:
         """Return whether another member of this partition holds the grant, and all members count it."""
-        effective = state.heard
-        return effective is not None and effective.is_in_force(now) and effective.holder in self._peers
+        effective_verdict = state.effective_verdict
+        return (
+            effective_verdict is not None
+            and effective_verdict.is_in_force(now)
+            and effective_verdict.holder in self._peers
+        )
 
     @property
     def _peers(self) -> tuple[str, ...]:
@@ -562,39 +596,43 @@ class Arbitration:
         """Time out overdue requests, send those that are due, and set the timer."""
         facts = self.facts
         for state in self._states.values():
-            if state.open is not None and now >= state.open.deadline:
-                pending, state.open = state.open, None
+            if state.pending_question is not None and now >= state.pending_question.deadline:
+                pending_question, state.pending_question = state.pending_question, None
                 silent_answer = ArbiterAnswer(
                     arbiter=state.arbiter.name,
-                    key=pending.question.key,
+                    key=pending_question.question.key,
                     verdict=Verdict.SILENT,
                     detail="no answer in time",
                 )
-                self._process_answer(state, pending, silent_answer, now)
-            if state.open is None and now >= state.next_at and facts.synced and not self._has_left:
-                self._ask_next(state, now)
+                self._process_answer(state, pending_question, silent_answer, now)
+            if state.pending_question is None and now >= state.next_at and facts.synced and not self._has_left:
+                self._send_next_request(state, now)
         self._alert_operators(now)
         self._set_timer(now)
 
-    def _ask_next(self, state: ArbiterState, now: int) -> None:
+    def _send_next_request(self, state: ArbiterState, now: int) -> None:
         """Send the next request to this arbiter, if one is needed. `state.next_at` is due."""
         interval = state.arbiter.interval_ms * MILLISECOND
         if not state.is_voter:
-            self._ask(state, Operation.LOOK, now)
+            self._send_request(state, Operation.LOOK, now)
             state.next_at = now + interval * (1 if self._needs_arbiters(self.facts) else IDLE_POLL_INTERVALS)
             return
         epoch, _ = self._epoch_and_lineage()
-        is_counted = state.heard is not None and state.heard.is_in_force(now) and not self._is_held_by_peer(state, now)
+        is_counted = (
+            state.effective_verdict is not None
+            and state.effective_verdict.is_in_force(now)
+            and not self._is_held_by_peer(state, now)
+        )
         if self._should_hold(state, now) and self._wants_grant(state, now):
-            if state.unreleased >= max(epoch, state.floor):
-                self._ask(state, Operation.RELEASE, now)
+            if state.unreleased_epoch >= max(epoch, state.min_epoch):
+                self._send_request(state, Operation.RELEASE, now)
             elif is_counted:
-                self._ask(state, Operation.RENEW, now)
+                self._send_request(state, Operation.RENEW, now)
             elif self._awaits_old_arbiters(state, now):
                 state.next_at = now + RETRY_NS
                 return
             else:
-                self._ask(state, Operation.ACQUIRE, now)
+                self._send_request(state, Operation.ACQUIRE, now)
             is_renewal = self.renewal_interval_ns > 0 and self.facts.votes < self.electorate.needed
             state.next_at = now + (min(interval, self.renewal_interval_ns) if is_renewal else interval)
         elif state.is_holder and is_counted:
@@ -603,7 +641,7 @@ class Arbitration:
                 self._withdraw(state)  # The members must stop counting it before it is released.
             state.next_at = now + RETRY_NS
         elif state.is_holder and not self._is_counted_elsewhere(state, now):
-            self._ask(state, Operation.RELEASE, now)
+            self._send_request(state, Operation.RELEASE, now)
             state.next_at = now + interval
         elif state.is_holder:
             state.next_at = now + RETRY_NS
@@ -612,7 +650,7 @@ class Arbitration:
             if self.facts.is_dc and (
                 not state.arbiter.hold or state.last is None or now >= state.last_at + idle_interval
             ):
-                self._ask(state, Operation.LOOK, now)
+                self._send_request(state, Operation.LOOK, now)
             # The services may move to this node in the meantime.
             state.next_at = now + (interval if state.arbiter.hold else idle_interval)
 
@@ -623,27 +661,29 @@ class Arbitration:
         former = self.electorate.former
         if former is None or self._votes_before(state) or self.facts.votes >= former.needed:
             return False
-        leaving = [other for other in self._states.values() if self._votes_before(other)]
+        old_states = [other for other in self._states.values() if self._votes_before(other)]
         lineage = self._lineage_for(state, Operation.ACQUIRE, now)
-        accepted = (
+        accepting_states = (
             other
-            for other in leaving
-            if other.heard is not None and other.heard.is_in_force(now) and other.heard.lineage >= lineage
+            for other in old_states
+            if other.effective_verdict is not None
+            and other.effective_verdict.is_in_force(now)
+            and other.effective_verdict.lineage >= lineage
         )
-        return self.facts.votes + sum(map(self._votes_before, accepted)) < former.needed
+        return self.facts.votes + sum(map(self._votes_before, accepting_states)) < former.needed
 
-    def _ask(self, state: ArbiterState, operation: Operation, now: int) -> None:
+    def _send_request(self, state: ArbiterState, operation: Operation, now: int) -> None:
         self._key += 1
         epoch, lineage = self._epoch_and_lineage()[0], self._lineage_for(state, operation, now)
         arbiter = state.arbiter
-        has_lease = state.is_holder and now < state.told_until
+        has_lease = state.is_holder and now < state.counted_until
         question = Question(
             arbiter=arbiter.name,
             key=self._key,
             operation=operation,
             cluster=self.cluster,
             holder=self.node,
-            epoch=max(epoch, state.floor),
+            epoch=max(epoch, state.min_epoch),
             lineage=lineage,
             lease_ms=self.lease_ms(arbiter),
             token=state.token if has_lease or operation is not Operation.ACQUIRE else 0,
@@ -653,10 +693,10 @@ class Arbitration:
         if operation is Operation.ACQUIRE:
             state.is_holder = True  # Assume so from now on, because the answer may be lost.
         elif operation is Operation.RELEASE:
-            state.unreleased = question.epoch
+            state.unreleased_epoch = question.epoch
             self.continuity.on_release(now)
-        state.open = PendingQuestion(question, now, now + arbiter.timeout_ms * MILLISECOND + MARGIN_NS)
-        self._out.append(fx.AskArbiter(question=question))
+        state.pending_question = PendingQuestion(question, now, now + arbiter.timeout_ms * MILLISECOND + MARGIN_NS)
+        self._effects.append(fx.AskArbiter(question=question))
 
     def _lineage_for(self, state: ArbiterState, operation: Operation, now: int) -> int:
         """Return the lineage to send in a request. Arbiters record a new lineage in configuration order, so two
@@ -665,17 +705,17 @@ class Arbitration:
         lineage = self._epoch_and_lineage()[1]
         if self._trusted_lineage is None or operation not in (Operation.ACQUIRE, Operation.RENEW):
             return lineage
-        confirmed = max(self._trusted_lineage, state.accepted_lineage)
-        earlier = takewhile(lambda other: other is not state, self._states.values())
+        confirmed_lineage = max(self._trusted_lineage, state.accepted_lineage)
+        earlier_states = takewhile(lambda other: other is not state, self._states.values())
         verdicts = [
-            other.heard
-            for other in earlier
-            if other.is_voter and other.heard is not None and other.heard.is_in_force(now)
+            other.effective_verdict
+            for other in earlier_states
+            if other.is_voter and other.effective_verdict is not None and other.effective_verdict.is_in_force(now)
         ]
         may_raise = operation is Operation.RENEW and all(
             verdict.lineage >= self._durable_lineage for verdict in verdicts
         )
-        return min(lineage, max(confirmed, self._durable_lineage) if may_raise else confirmed)
+        return min(lineage, max(confirmed_lineage, self._durable_lineage) if may_raise else confirmed_lineage)
 
     def lease_ms(self, arbiter: Arbiter) -> int:
         """Return the lease duration to request from this arbiter."""
@@ -688,13 +728,13 @@ class Arbitration:
         noticed the loss.
         """
         # All members have the withdrawal, and no other grant is on its way through the log.
-        is_withdrawn = bool(state.taken_back_at) and not state.until and self._all_have(state.taken_back_at)
-        return now < state.lost_until or bool(state.told) and not is_withdrawn and now < state.told_until
+        is_withdrawn = bool(state.withdrawal_index) and not state.until and self._all_have(state.withdrawal_index)
+        return now < state.lost_until or bool(state.counting_members) and not is_withdrawn and now < state.counted_until
 
     def _withdraw(self, state: ArbiterState) -> None:
         """Log that the members must no longer count this node's grant."""
         entry = entries.ArbiterGrant(arbiter=state.arbiter.name, key=0, verdict=Verdict.FREE.value, detail="not needed")
-        self._out.append(fx.Log(entry=entry))
+        self._effects.append(fx.Log(entry=entry))
 
     def _process_answer(self, state: ArbiterState, pending: PendingQuestion, answer: ArbiterAnswer, now: int) -> None:
         """Update the arbiter's state from an answer, and log what the other members need to know."""
@@ -723,7 +763,7 @@ class Arbitration:
             return
         may_log = self._may_log(state, answer, now)
         if operation is Operation.RELEASE:
-            state.unreleased = -1
+            state.unreleased_epoch = -1
             state.is_holder = False
             state.next_at = now if self._should_hold(state, now) and self._wants_grant(state, now) else state.next_at
             return
@@ -772,7 +812,7 @@ class Arbitration:
         only a node with that configuration may proceed.
         """
         if answer.lineage == question.lineage and answer.epoch > question.epoch:
-            state.floor = answer.epoch
+            state.min_epoch = answer.epoch
             state.next_at = now
         state.is_holder = False
 
@@ -788,18 +828,18 @@ class Arbitration:
             return self._should_hold(state, now)
         if self._is_held_by_peer(state, now):
             return False
-        is_counted = state.heard is not None and state.heard.is_in_force(now)
+        is_counted = state.effective_verdict is not None and state.effective_verdict.is_in_force(now)
         return is_counted or self._should_hold(state, now)
 
     def _log_answer(self, state: ArbiterState, pending: PendingQuestion, answer: ArbiterAnswer, now: int) -> None:
         """Put an answer into the log if it is new, or if it renews a verdict that the members rely on."""
-        effective = state.heard if state.is_voter else state.words.get(self.node)
-        if effective is not None and effective.verdict is answer.verdict:
-            if answer.verdict not in POSITIVE or (not state.is_voter and not self._needs_arbiters(self.facts)):
+        effective_verdict = state.effective_verdict if state.is_voter else state.verdicts_by_holder.get(self.node)
+        if effective_verdict is not None and effective_verdict.verdict is answer.verdict:
+            if answer.verdict not in POSITIVE_VERDICTS or (not state.is_voter and not self._needs_arbiters(self.facts)):
                 return
         lease_ms = pending.question.lease_ms
-        until = pending.asked_at + msgspec.structs.replace(state.arbiter, lease_ms=lease_ms).counted_ms * MILLISECOND
-        if answer.verdict in POSITIVE:
+        until = pending.asked_at + msgspec.structs.replace(state.arbiter, lease_ms=lease_ms).valid_ms * MILLISECOND
+        if answer.verdict in POSITIVE_VERDICTS:
             if lease_ms < self.lease_ms(state.arbiter):
                 # The token timeout has grown since the request, so the members' previous grant outlasts this one.
                 state.next_at = now
@@ -808,12 +848,12 @@ class Arbitration:
                 return  # The answer took so long that it has already expired.
             state.until[pending.question.key] = until
             if state.is_voter:
-                state.told, state.told_until = self._peers, until
+                state.counting_members, state.counted_until = self._peers, until
         entry = entries.ArbiterGrant(
             arbiter=state.arbiter.name,
             key=pending.question.key,
             verdict=answer.verdict.value,
-            counts_ms=max(0, until - now) // MILLISECOND if answer.verdict in POSITIVE else 0,
+            counts_ms=max(0, until - now) // MILLISECOND if answer.verdict in POSITIVE_VERDICTS else 0,
             token=answer.token,
             holder=answer.holder or (self.node if answer.verdict is Verdict.GRANTED or not state.is_voter else ""),
             detail=answer.detail[:200],
@@ -824,8 +864,8 @@ class Arbitration:
         )
         # Members with version 7 or older of the log rules count an arbiter whose votes change under two names.
         if alias := self._aliases.get(entry.arbiter):
-            self._out.append(fx.Log(entry=msgspec.structs.replace(entry, arbiter=alias)))
-        self._out.append(fx.Log(entry=entry))
+            self._effects.append(fx.Log(entry=msgspec.structs.replace(entry, arbiter=alias)))
+        self._effects.append(fx.Log(entry=entry))
 
     def _possible_interim_holders(self, state: ArbiterState, token: int, now: int) -> tuple[str, ...]:
         """Return the absent nodes that may have held this grant since they were known to be stopped.
@@ -835,15 +875,15 @@ class Arbitration:
         known, and the node would otherwise be fenced for that.
         """
         is_only_voter = sum(other.is_voter for other in self._states.values()) == 1
-        if not self.may_be_overtaken(now) or (
+        if not self.may_have_had_rival_quorum(now) or (
             is_only_voter and state.counted_token and 0 <= token - state.counted_token <= 1
         ):
             return ()
-        return (*self.facts.settled, *(self.facts.holding if state.counted_token else ()))
+        return (*self.facts.known_stopped, *(self.facts.left_with_services if state.counted_token else ()))
 
     def postponed_until(self, lost: LostNode) -> int:
         """Return when the failover delay for a lost node ends, in BOOTTIME ns."""
-        return waits.failover_delay_until(self.lost_at.get(lost.boot, 0), lost.word, self._postponing)
+        return waits.failover_delay_until(self.lost_at.get(lost.boot, 0), lost.decision, self._postponing)
 
     def _alert_operators(self, now: int) -> None:
         """On the DC, alert operators once when a delayed failover reaches its alarm time, and again when it is decided."""
@@ -851,16 +891,16 @@ class Arbitration:
             # Another DC alerts now. If this node becomes DC again, its old alerts no longer apply.
             self._alerted.clear()
             return
-        waiting = {lost.boot: self.postponed_until(lost) > now for lost in self.facts.lost}
+        is_delayed_by_boot = {lost.boot: self.postponed_until(lost) > now for lost in self.facts.lost}
         for lost in self.facts.lost:
-            if lost.boot in self._alerted and not waiting[lost.boot]:
-                by = "a person's word" if lost.word else "time"
+            if lost.boot in self._alerted and not is_delayed_by_boot[lost.boot]:
+                by = "a person's word" if lost.decision else "time"
                 self._report("warning", "takeover-decided", target=lost.name, boot_id=lost.boot_id, by=by)
-        self._alerted = {boot for boot in sorted(self._alerted) if waiting.get(boot, not self.facts.synced)}
+        self._alerted = {boot for boot in sorted(self._alerted) if is_delayed_by_boot.get(boot, not self.facts.synced)}
         for lost in self.facts.lost:
             for arbiter in self._postponing:
-                due = self.lost_at[lost.boot] + arbiter.number("alarm_ms") * MILLISECOND
-                if lost.boot in self._alerted or lost.word or now < due or self.postponed_until(lost) <= now:
+                alarm_at = self.lost_at[lost.boot] + arbiter.int_option("alarm_ms") * MILLISECOND
+                if lost.boot in self._alerted or lost.decision or now < alarm_at or self.postponed_until(lost) <= now:
                     continue
                 self._alerted.add(lost.boot)
                 until = self.postponed_until(lost)
@@ -877,9 +917,9 @@ class Arbitration:
     def _upcoming_changes(self, now: int) -> list[int]:
         """Return the future times at which the partition's permissions may change."""
         times = [
-            state.heard.until
+            state.effective_verdict.until
             for state in self._states.values()
-            if state.heard is not None and state.heard.is_in_force(now)
+            if state.effective_verdict is not None and state.effective_verdict.is_in_force(now)
         ]
         if self._grace_until > now:
             times.append(self._grace_until)
@@ -900,21 +940,23 @@ class Arbitration:
         if self.facts.synced:
             for state in self._states.values():
                 deadlines.append(
-                    state.open.deadline if state.open is not None else max(state.next_at, now + MILLISECOND)
+                    state.pending_question.deadline
+                    if state.pending_question is not None
+                    else max(state.next_at, now + MILLISECOND)
                 )
             if self.facts.is_dc:
                 for lost in self.facts.lost:
                     for arbiter in self._postponing:
-                        due = self.lost_at[lost.boot] + arbiter.number("alarm_ms") * MILLISECOND
-                        deadlines += [due] if due > now else []
+                        alarm_at = self.lost_at[lost.boot] + arbiter.int_option("alarm_ms") * MILLISECOND
+                        deadlines += [alarm_at] if alarm_at > now else []
         earliest = min(deadlines, default=0)
         if earliest and earliest != self._timer_at:
             self._timer_at = earliest
-            self._out.append(fx.SetTimer(name=TIMER, at=earliest))
+            self._effects.append(fx.SetTimer(name=TIMER, at=earliest))
 
     def _report(self, severity: str, code: str, **fields: str) -> None:
-        self._out.append(fx.Report(severity=severity, code=code, fields=fields))
+        self._effects.append(fx.Report(severity=severity, code=code, fields=fields))
 
     def _drain(self) -> list[fx.Effect]:
-        out, self._out = self._out, []
-        return out
+        effects, self._effects = self._effects, []
+        return effects

@@ -28,36 +28,40 @@ class Decision(msgspec.Struct, frozen=True, kw_only=True):
     """One row of the table."""
 
     members: tuple[str, ...]  # The members of this partition. All other nodes are lost.
-    words: tuple[tuple[str, str], ...]  # (arbiter name, verdict) for each arbiter that votes or may veto.
-    thinking: bool  # Within the grace period after the loss, in which silence is not a verdict yet.
-    lost: Rights  # The partition's permissions while the other nodes are lost.
-    settled: Rights  # Its permissions once they are fenced.
+    verdicts: tuple[tuple[str, str], ...]  # (arbiter name, verdict) for each arbiter that votes or may veto.
+    in_grace: bool  # Within the grace period after the loss, in which silence is not a verdict yet.
+    rights_while_lost: Rights  # The partition's permissions while the other nodes are lost.
+    rights_after_fencing: Rights  # Its permissions once they are fenced.
 
     @property
     def outcome(self) -> Sentence:
         """A message that says what this partition does."""
-        if self.lost.deliberating:
+        if self.rights_while_lost.deliberating:
             return say("decisions.deliberates")
-        if self.lost.fence:
-            return say("decisions.takes-over" if self.settled.take_over else "decisions.fences")
-        return say("decisions.keeps" if self.lost.keep else "decisions.stops")
+        if self.rights_while_lost.fence:
+            return say("decisions.takes-over" if self.rights_after_fencing.take_over else "decisions.fences")
+        return say("decisions.keeps" if self.rights_while_lost.keep else "decisions.stops")
 
 
 def arbiter_status(arbiters: Sequence[Arbiter], verdicts: Sequence[str], in_grace: bool) -> ArbiterAnswers:
     """Return the combined status that follows from one verdict per voting or vetoing arbiter, in their order."""
-    granted = awaited = 0
+    granted_votes = awaited_votes = 0
     objections: list[str] = []
-    unheard: list[str] = []
+    unanswered_arbiters: list[str] = []
     for arbiter, verdict in zip(answering_arbiters(arbiters), verdicts, strict=True):
         if arbiter.nature is Nature.VOTE:
-            granted += arbiter.weight if verdict == "granted" else 0
-            awaited += arbiter.weight if verdict == "silent" else 0
+            granted_votes += arbiter.weight if verdict == "granted" else 0
+            awaited_votes += arbiter.weight if verdict == "silent" else 0
         elif verdict == "silent" and in_grace:
-            unheard.append(arbiter.name)
+            unanswered_arbiters.append(arbiter.name)
         elif verdict != "clear":
             objections.append(f"{arbiter.name}:{verdict}")
     return ArbiterAnswers(
-        granted=granted, awaited=awaited, objections=tuple(objections), unheard=tuple(unheard), grace=in_grace
+        granted=granted_votes,
+        awaited=awaited_votes,
+        objections=tuple(objections),
+        unheard=tuple(unanswered_arbiters),
+        grace=in_grace,
     )
 
 
@@ -88,7 +92,7 @@ def decide(
             synced=True,
             writable=others is Presence.DOWN or electorate.count(tuple(members)) >= electorate.majority,
             policy=policy,
-            standing=status,
+            arbiter_answers=status,
         )
         return rights(electorate, facts)
 
@@ -97,10 +101,10 @@ def decide(
     )
     return Decision(
         members=tuple(members),
-        words=named_verdicts,
-        thinking=in_grace,
-        lost=permissions_with(Presence.LOST),
-        settled=permissions_with(Presence.DOWN),
+        verdicts=named_verdicts,
+        in_grace=in_grace,
+        rights_while_lost=permissions_with(Presence.LOST),
+        rights_after_fencing=permissions_with(Presence.DOWN),
     )
 
 
@@ -112,13 +116,13 @@ def decisions(electorate: Electorate, arbiters: Sequence[Arbiter], policy: str =
     """
     names = list(electorate.votes)
     choices = [VERDICTS[arbiter.nature] for arbiter in answering_arbiters(arbiters)]
-    seen: set[tuple[int, bool]] = set()
+    seen_kinds: set[tuple[int, bool]] = set()
     for size in range(1, len(names)):
         for members in itertools.combinations(names, size):
             kind = (electorate.count(members), electorate.tie_breaker in members)
-            if kind in seen:
+            if kind in seen_kinds:
                 continue
-            seen.add(kind)
+            seen_kinds.add(kind)
             for verdicts in itertools.product(*choices):
                 for in_grace in (True, False) if "silent" in verdicts else (False,):
                     yield decide(electorate, arbiters, members, verdicts, policy=policy, in_grace=in_grace)

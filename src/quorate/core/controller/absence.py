@@ -21,7 +21,7 @@ from quorate.core.quorum.conditions import Presence
 from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
 from quorate.model.cib import Cib
-from quorate.model.cib.holdings import mark_awaited
+from quorate.model.cib.holdings import mark_return_awaited
 from quorate.model.graph import Graph
 from quorate.model.options import ClusterOptions
 
@@ -35,16 +35,16 @@ RETURN_TIMER = "controller-return"
 class Absence:
     """The DC's waits for absent nodes, and its decision on when they count as stopped without fencing."""
 
-    def __init__(self, token_ms: int, out: fx.Effects) -> None:
+    def __init__(self, token_ms: int, effects: fx.Effects) -> None:
         self.token_ms = token_ms
-        self._out = out
+        self._effects = effects
         self.started_at: int | None = None  # when this manager started, in ns
         self.awaits_lapse = False  # whether an absent node is still waited for before it counts as stopped
         self._lapsing: set[tuple[str, str]] = set()  # (node, boot id) whose PeerLapsed entry is in flight
         # The lost nodes that were last shown to the scheduler as possibly coming back.
         self._spared: frozenset[str] = frozenset()
         self._could_fence = True  # as of the last agreed membership
-        self._gained_at: int | None = None  # when this partition got permission to fence, in ns
+        self._fence_permitted_at: int | None = None  # when this partition got permission to fence, in ns
         self._deadtime_timer_at = 0
 
     def on_situation(self, situation: ev.Situation, now: int) -> None:
@@ -52,8 +52,8 @@ class Absence:
             self.started_at = now
         if situation.synced and not situation.rights.deliberating:
             if situation.rights.fence and not self._could_fence:
-                self._gained_at = now
-                self._out.set_timer(RETURN_TIMER, waits.quorum_regained_until(now, self.token_ms))
+                self._fence_permitted_at = now
+                self._effects.set_timer(RETURN_TIMER, waits.quorum_regained_until(now, self.token_ms))
             self._could_fence = situation.rights.fence
 
     def on_became_dc(self) -> None:
@@ -72,14 +72,14 @@ class Absence:
         """
         if self.started_at is None:
             return False
-        unseen = any(state.presence(name) is Presence.UNSEEN for name in situation.absent)
-        return unseen and now < self._deadtime_end(options)
+        has_unseen_node = any(state.presence(name) is Presence.UNSEEN for name in situation.absent)
+        return has_unseen_node and now < self._deadtime_end(options)
 
     def set_deadtime_timer(self, options: ClusterOptions) -> None:
         """Set a timer for the end of `dc-deadtime`."""
         if self._deadtime_timer_at != self._deadtime_end(options):
             self._deadtime_timer_at = self._deadtime_end(options)
-            self._out.set_timer(DEADTIME_TIMER, self._deadtime_timer_at)
+            self._effects.set_timer(DEADTIME_TIMER, self._deadtime_timer_at)
 
     def _deadtime_end(self, options: ClusterOptions) -> int:
         return waits.never_seen_until(self.started_at or 0, options.dc_deadtime_ms)
@@ -90,7 +90,9 @@ class Absence:
         """Return whether it is too early to act against this absent node. `within_deadtime` is the result of
         `is_within_deadtime`.
         """
-        has_regained = self._gained_at is not None and now < waits.quorum_regained_until(self._gained_at, self.token_ms)
+        has_regained = self._fence_permitted_at is not None and now < waits.quorum_regained_until(
+            self._fence_permitted_at, self.token_ms
+        )
         return not situation.rights.fence or waits.is_held_back(
             state.presence(node),
             is_postponed=node in situation.postponed,
@@ -105,18 +107,20 @@ class Absence:
 
     def pop_no_longer_spared(self, situation: ev.Situation, now: int, state: ReplicatedState) -> frozenset[str]:
         """Remove and return the nodes that the scheduler saw as spared and that are no longer spared."""
-        released = self._spared and self._spared - self._spared_nodes(situation, now, state)
-        self._spared -= released
-        return released
+        no_longer_spared = self._spared and self._spared - self._spared_nodes(situation, now, state)
+        self._spared -= no_longer_spared
+        return no_longer_spared
 
     def _spared_nodes(self, situation: ev.Situation, now: int, state: ReplicatedState) -> frozenset[str]:
         """Return the lost nodes whose fencing is held back and has not been requested otherwise.
 
         Actions that would only follow from that fencing are not started either.
         """
-        lost = {name for name in situation.absent if state.presence(name) is Presence.LOST}
-        held_back = {name for name in lost if self.is_held_back(name, situation, now, state, within_deadtime=False)}
-        held_back |= lost & {*situation.unproven} if situation.rights.fence else set()
+        lost_nodes = {name for name in situation.absent if state.presence(name) is Presence.LOST}
+        held_back = {
+            name for name in lost_nodes if self.is_held_back(name, situation, now, state, within_deadtime=False)
+        }
+        held_back |= lost_nodes & {*situation.unproven} if situation.rights.fence else set()
         return frozenset(held_back - state.being_fenced)
 
     @property
@@ -146,7 +150,7 @@ class Absence:
             lapsed_at = dict(situation.lapsed_at).get(name)
             if lapsed_at is not None and now < lapsed_at:
                 self.awaits_lapse = True
-                self._out.set_timer(LAPSE_TIMER, lapsed_at)
+                self._effects.set_timer(LAPSE_TIMER, lapsed_at)
                 continue
             if lapsed_at is None and situation.presumed_off is not None and name not in situation.presumed_off:
                 self.awaits_lapse = True  # the next Situation event will say what this node has promised
@@ -154,11 +158,11 @@ class Absence:
             self._lapsing.add(node_boot)
             # the node self-fences in time, so this is proof and not a mere assumption
             if lapsed_at is not None:
-                self._out.report("warning", "right-lapsed", node=name)
+                self._effects.report("warning", "right-lapsed", node=name)
             else:
-                self._out.report("warning", "fencing-disabled", node=name, option="stonith-enabled=false")
+                self._effects.report("warning", "fencing-disabled", node=name, option="stonith-enabled=false")
             cause = "lapse" if lapsed_at is not None else "stonith-disabled"
-            self._out.log(entries.PeerLapsed(node=name, boot_id=record.boot_id, cause=cause))
+            self._effects.log(entries.PeerLapsed(node=name, boot_id=record.boot_id, cause=cause))
 
     def on_lapse_entry_done(self, entry: entries.PeerLapsed) -> None:
         """Stop tracking a `PeerLapsed` entry, because it was applied or lost."""
@@ -175,35 +179,35 @@ GRACE_TIMER = "controller-grace:"
 class ManagerGrace:
     """The grace periods of the nodes that are up without a manager."""
 
-    def __init__(self, grace_ms: int, out: fx.Effects) -> None:
+    def __init__(self, grace_ms: int, effects: fx.Effects) -> None:
         self._grace_ms = grace_ms
-        self._out = out
-        self._since: dict[str, int] = {}
+        self._effects = effects
+        self._grace_started_at: dict[str, int] = {}
         self._lapsed: set[tuple[str, int]] = set()  # (node, incarnation) whose ManagerLapsed entry is in flight
 
     def on_situation(self, situation: ev.Situation, now: int) -> None:
         if not situation.synced:
             return
-        for name in sorted(set(self._since) - set(situation.graced)):
-            del self._since[name]
-            self._out.cancel_timer(GRACE_TIMER + name)
+        for name in sorted(set(self._grace_started_at) - set(situation.graced)):
+            del self._grace_started_at[name]
+            self._effects.cancel_timer(GRACE_TIMER + name)
         for name in situation.graced:
-            if name not in self._since:
-                self._since[name] = now
-                self._out.set_timer(GRACE_TIMER + name, waits.manager_grace_until(now, self._grace_ms))
-                self._out.report("warning", "manager-gone", node=name, grace_ms=str(self._grace_ms))
+            if name not in self._grace_started_at:
+                self._grace_started_at[name] = now
+                self._effects.set_timer(GRACE_TIMER + name, waits.manager_grace_until(now, self._grace_ms))
+                self._effects.report("warning", "manager-gone", node=name, grace_ms=str(self._grace_ms))
 
     def log_lapsed_managers(self, now: int, state: ReplicatedState) -> None:
         """Log a `ManagerLapsed` entry for each manager whose grace period has expired. Only the DC calls this."""
-        for name, since in sorted(self._since.items()):
-            if now < waits.manager_grace_until(since, self._grace_ms):
+        for name, started_at in sorted(self._grace_started_at.items()):
+            if now < waits.manager_grace_until(started_at, self._grace_ms):
                 continue
             record = state.nodes.get(name)
             if record is None or record.presence is not Presence.GRACED or (name, record.incarnation) in self._lapsed:
                 continue
             self._lapsed.add((name, record.incarnation))
-            self._out.report("error", "manager-lapsed", node=name, grace_ms=str(self._grace_ms))
-            self._out.log(entries.ManagerLapsed(node=name, incarnation=record.incarnation))
+            self._effects.report("error", "manager-lapsed", node=name, grace_ms=str(self._grace_ms))
+            self._effects.log(entries.ManagerLapsed(node=name, incarnation=record.incarnation))
 
     def on_entry_lost(self, entry: entries.ManagerLapsed) -> None:
         self._lapsed.discard((entry.node, entry.incarnation))
@@ -227,46 +231,50 @@ class RejoinWait:
 
     def __init__(self) -> None:
         # Node -> deadline in ns. An expired deadline is kept for as long as the node should be fenced.
-        self._until: dict[str, int] = {}
+        self._deadlines: dict[str, int] = {}
 
     def start_waits(self, graph: Graph, now: int, state: ReplicatedState, dc_deadtime_ms: int) -> tuple[str, ...]:
         """Start the wait for each such node that the graph would fence, and return the nodes whose wait starts now.
 
         If there are any, the graph must be computed again without fencing them.
         """
-        holding = {name for name, presence in state.presences.items() if presence is Presence.HOLDING}
-        if not holding:
-            self._until.clear()
+        nodes_with_services = {name for name, presence in state.presences.items() if presence is Presence.HOLDING}
+        if not nodes_with_services:
+            self._deadlines.clear()
             return ()
-        fenced = {action.node or "" for synapse in graph.synapses for action in synapse.actions if is_fencing(action)}
-        targets = fenced & holding
-        new = tuple(sorted(targets - self._until.keys()))
-        self._until = {
-            node: at for node, at in self._until.items() if node in holding and (now < at or node in targets)
+        fence_targets = {
+            action.node or "" for synapse in graph.synapses for action in synapse.actions if is_fencing(action)
         }
-        self._until |= {node: waits.rejoin_until(now, dc_deadtime_ms) for node in new}
-        return new
+        targets = fence_targets & nodes_with_services
+        new_targets = tuple(sorted(targets - self._deadlines.keys()))
+        self._deadlines = {
+            node: at
+            for node, at in self._deadlines.items()
+            if node in nodes_with_services and (now < at or node in targets)
+        }
+        self._deadlines |= {node: waits.rejoin_until(now, dc_deadtime_ms) for node in new_targets}
+        return new_targets
 
     def is_waiting(self, now: int) -> bool:
-        return any(now < at for at in self._until.values())
+        return any(now < at for at in self._deadlines.values())
 
     def is_due(self, now: int) -> bool:
-        return any(now >= at for at in self._until.values())
+        return any(now >= at for at in self._deadlines.values())
 
     def next_deadline(self, now: int) -> int:
-        return min(at for at in self._until.values() if now < at)
+        return min(at for at in self._deadlines.values() if now < at)
 
     def scheduler_input(self, cib: Cib, now: int, lost: Collection[str] = ()) -> Cib:
         """Return the CIB for the scheduler, with the awaited nodes marked. `lost` has the lost nodes whose fencing is
         held back.
         """
-        awaited = {node for node, at in self._until.items() if now < at} | {*lost}
-        if not awaited:
+        awaited_nodes = {node for node, at in self._deadlines.items() if now < at} | {*lost}
+        if not awaited_nodes:
             return cib
-        marked = cib.copy()
-        for node in sorted(awaited):
-            mark_awaited(marked, node)
-        return marked
+        marked_cib = cib.copy()
+        for node in sorted(awaited_nodes):
+            mark_return_awaited(marked_cib, node)
+        return marked_cib
 
     def forget(self) -> None:
-        self._until.clear()
+        self._deadlines.clear()

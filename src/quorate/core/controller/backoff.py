@@ -23,13 +23,13 @@ from collections.abc import Callable, Collection, Iterator, Mapping
 
 import msgspec
 
-from quorate.core.executor.activity import DEACTIVATING
+from quorate.core.executor.activity import DEACTIVATING_OPERATIONS
 from quorate.model.entries import ActionRequest, ActionResult, HistoryCleared
 from quorate.model.graph import Action, ActionKind
 from quorate.model.ids import SECOND
 from quorate.model.sentences import Sentence, say
 
-from .transition import integer
+from .transition import parse_int
 
 FREE_ATTEMPTS = 4  # attempts at full speed on one node; for a numbered instance, on all nodes together
 FREE_ATTEMPTS_ANYWHERE = 16  # for any other resource that runs on only one node, on all nodes together
@@ -40,7 +40,7 @@ RECORDS_MAX = 10_000
 
 BackoffKey = tuple[str, str, str, int]  # node, resource, operation, interval in ms
 ANYWHERE = ""  # the node in a key that counts across all nodes
-_NEVER_HELD = DEACTIVATING | {"notify", "cancel"}
+_NEVER_DELAYED_OPERATIONS = DEACTIVATING_OPERATIONS | {"notify", "cancel"}
 # these bring a resource to a node; probes, in contrast, run on all nodes at once
 _PLACING_OPERATIONS = ("start", "migrate_to")
 
@@ -48,19 +48,19 @@ _PLACING_OPERATIONS = ("start", "migrate_to")
 class Attempts(msgspec.Struct):
     """The record of an action that repeats, and of the pause before its next attempt."""
 
-    times: int = 0  # consecutive attempts
-    first: int = 0  # time of the first attempt, in ns
-    last: int = 0  # time of the last attempt, in ns
+    count: int = msgspec.field(default=0, name="times")  # consecutive attempts
+    first_at: int = msgspec.field(default=0, name="first")  # time of the first attempt, in ns
+    last_at: int = msgspec.field(default=0, name="last")  # time of the last attempt, in ns
     until: int = 0  # end of the pause, in ns
-    told: bool = False  # whether the repetition has been reported
-    spared: bool = False  # whether the next attempt skips the pause
+    is_reported: bool = msgspec.field(default=False, name="told")  # whether the repetition has been reported
+    skips_pause: bool = msgspec.field(default=False, name="spared")  # whether the next attempt skips the pause
 
     def is_paused(self, now: int) -> bool:
-        return self.until > now and not self.spared
+        return self.until > now and not self.skips_pause
 
 
 def backoff_key(action: Action) -> BackoffKey:
-    interval = integer(action.attributes.get("CRM_meta_interval"), 0) if action.kind is ActionKind.RESOURCE else 0
+    interval = parse_int(action.attributes.get("CRM_meta_interval"), 0) if action.kind is ActionKind.RESOURCE else 0
     return action.node or "", action.resource or "", action.operation, interval
 
 
@@ -74,20 +74,20 @@ class Backoff:
         self._attempts: dict[BackoffKey, Attempts] = {}
         self._refused: dict[BackoffKey, Attempts] = {}
 
-    def skip_next_pauses(self, own: Collection[str] = ()) -> None:
+    def skip_next_pauses(self, excepted: Collection[str] = ()) -> None:
         """Let each action be tried once immediately, because the configuration has changed.
 
         This does not apply to the resources in `excepted`, because their agents may have made the change themselves.
         """
         for records in (self._attempts, self._refused):
             for key, attempts in records.items():
-                attempts.spared = attempts.spared or key[1] not in own
+                attempts.skips_pause = attempts.skips_pause or key[1] not in excepted
 
-    def forget(self, cleared: HistoryCleared) -> None:
+    def reset_counts(self, cleanup: HistoryCleared) -> None:
         """Reset the counts that a cleanup names, because the operator wants those actions tried again."""
         for records in (self._attempts, self._refused):
             for key in list(records):
-                if cleared.concerns(key[1]) and key[0] in (ANYWHERE, cleared.node or key[0]):
+                if cleanup.concerns(key[1]) and key[0] in (ANYWHERE, cleanup.node or key[0]):
                     del records[key]
 
     def forget_refusals(self) -> None:
@@ -97,31 +97,31 @@ class Backoff:
     def paused_until(self, action: Action, now: int) -> int:
         """Return the time at which the action may start, or 0 if it may start now."""
         if (
-            action.operation in _NEVER_HELD
+            action.operation in _NEVER_DELAYED_OPERATIONS
             or action.kind is not ActionKind.RESOURCE
             and action.operation != "clear_failcount"
         ):
             return 0
         key = backoff_key(action)
-        refused = self._refused.get(key)
-        if refused is not None and refused.is_paused(now):
-            return refused.until
-        held = [attempts for attempts in self._records_for(key) if attempts.is_paused(now)]
-        if not held:
+        refusal_record = self._refused.get(key)
+        if refusal_record is not None and refusal_record.is_paused(now):
+            return refusal_record.until
+        paused_records = [attempts for attempts in self._records_for(key) if attempts.is_paused(now)]
+        if not paused_records:
             return 0
-        longest = max(held, key=lambda attempts: attempts.until)
-        if not longest.told:
-            longest.told = True
-            self._report(action, longest.times)
+        longest = max(paused_records, key=lambda attempts: attempts.until)
+        if not longest.is_reported:
+            longest.is_reported = True
+            self._report(action, longest.count)
         return longest.until
 
     def _records_for(self, key: BackoffKey) -> Iterator[Attempts]:
         """Yield the records that can delay the action with this key."""
-        here, anywhere = self._attempts.get(key), self._attempts.get((ANYWHERE, *key[1:]))
-        if here is not None:
-            yield here
-            if anywhere is not None and here.last >= anywhere.first:
-                yield anywhere
+        node_record, cluster_record = self._attempts.get(key), self._attempts.get((ANYWHERE, *key[1:]))
+        if node_record is not None:
+            yield node_record
+            if cluster_record is not None and node_record.last_at >= cluster_record.first_at:
+                yield cluster_record
 
     def on_action_request(self, request: ActionRequest, now: int) -> None:
         key = (request.node, request.resource, request.operation, request.interval_ms)
@@ -132,26 +132,26 @@ class Backoff:
     def count_attempt(self, key: BackoffKey, now: int) -> None:
         """Count an attempt, and set the pause before the next one."""
         attempts = self._attempts.get(key)
-        if attempts is None or now > max(attempts.last, attempts.until) + QUIET_NS:
+        if attempts is None or now > max(attempts.last_at, attempts.until) + QUIET_NS:
             if len(self._attempts) >= RECORDS_MAX:
                 self._attempts.clear()
-            attempts = self._attempts[key] = Attempts(first=now)
-        attempts.times += 1
-        attempts.last = now
-        attempts.spared = False
-        if attempts.times >= _free_attempts(key):
-            attempts.until = now + _pause_ns(attempts.times - _free_attempts(key))
+            attempts = self._attempts[key] = Attempts(first_at=now)
+        attempts.count += 1
+        attempts.last_at = now
+        attempts.skips_pause = False
+        if attempts.count >= _free_attempts(key):
+            attempts.until = now + _pause_ns(attempts.count - _free_attempts(key))
 
     def delay_messages(self, now: int) -> list[Sentence]:
         """Return a localized message for each delayed action, for the cluster status."""
-        slow = {
-            key: attempts.times
+        delayed_counts = {
+            key: attempts.count
             for key, attempts in sorted(self._attempts.items())
-            if attempts.times > _free_attempts(key)
-            and not attempts.spared
-            and now <= max(attempts.last, attempts.until) + QUIET_NS
+            if attempts.count > _free_attempts(key)
+            and not attempts.skips_pause
+            and now <= max(attempts.last_at, attempts.until) + QUIET_NS
         }
-        slow_on_a_node = {key[1:] for key in slow if key[0] != ANYWHERE}
+        delayed_on_a_node = {key[1:] for key in delayed_counts if key[0] != ANYWHERE}
         return [
             say(
                 "manager.slowed-down",
@@ -160,20 +160,20 @@ class Backoff:
                 place=key[0] or say("manager.node-after-node"),
                 times=times,
             )
-            for key, times in slow.items()
-            if key[2] not in _NEVER_HELD and (key[0] != ANYWHERE or key[1:] not in slow_on_a_node)
+            for key, times in delayed_counts.items()
+            if key[2] not in _NEVER_DELAYED_OPERATIONS and (key[0] != ANYWHERE or key[1:] not in delayed_on_a_node)
         ]
 
     def on_refused(self, result: ActionResult, now: int) -> None:
         """Record that an action was refused, for a reason that may last. Even its second attempt is delayed."""
         key = (result.node, result.resource, result.operation, result.interval_ms)
         self._attempts.pop(key, None)
-        if (anywhere := self._attempts.get((ANYWHERE, *key[1:]))) is not None:
-            anywhere.times, anywhere.until = anywhere.times - 1, 0
+        if (cluster_record := self._attempts.get((ANYWHERE, *key[1:]))) is not None:
+            cluster_record.count, cluster_record.until = cluster_record.count - 1, 0
         attempts = self._refused.setdefault(key, Attempts())
-        attempts.times += 1
-        attempts.until = now + _pause_ns(attempts.times - 1)
-        attempts.spared = False
+        attempts.count += 1
+        attempts.until = now + _pause_ns(attempts.count - 1)
+        attempts.skips_pause = False
 
 
 def _runs_once(meta: Mapping[str, str]) -> bool:

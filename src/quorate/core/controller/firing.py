@@ -19,10 +19,10 @@ from quorate.core import events as ev
 from quorate.core.fencing import Fencer
 from quorate.core.fencing.plan import may_self_fence
 from quorate.core.quorum.conditions import Method, settled_by
-from quorate.core.replication.notices import Instance, Notice, is_about
+from quorate.core.replication.notices import Instance, Notice, is_post_notification_for
 from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
-from quorate.model.cib.holdings import host_of
+from quorate.model.cib.holdings import connection_host
 from quorate.model.cib.remotes import remote_names
 from quorate.model.entries import ActionRequest
 from quorate.model.graph import Action, ActionKind
@@ -31,7 +31,7 @@ from . import requests
 from .absence import Absence
 from .backoff import Backoff, backoff_key
 from .requests import action_request, operation_identity
-from .transition import Flight, Transition, executor_of, fence_action, is_fencing
+from .transition import InFlightAction, Transition, executor_of, fence_action, is_fencing
 
 # Some post-notifications are no longer in any graph, because their operation finished under an earlier DC or in an
 # aborted transition. They are requested before anything else in the new transition, so that each instance learns about
@@ -42,7 +42,7 @@ FIRST_ACTION = 1_000_000  # action number in the transition key; the numbers in 
 
 
 def overdue_notifications(
-    owed: Mapping[Instance, Notice],
+    due_notices: Mapping[Instance, Notice],
     pending: Mapping[str, ActionRequest],
     notified_by_graph: Collection[str],
     executor_for: Callable[[str], str],
@@ -55,22 +55,26 @@ def overdue_notifications(
     `key_suffix` is the end of a transition key.
     """
     number = FIRST_ACTION
-    for _, notice in sorted(owed.items()):
-        about = notice.request
-        if about.key in notified_by_graph:
+    for _, notice in sorted(due_notices.items()):
+        original_request = notice.request
+        if original_request.key in notified_by_graph:
             continue
-        for node, resource in notice.to:
+        for node, resource in notice.recipients:
             is_in_flight = any(
                 (request.operation, request.node, request.resource) == ("notify", node, resource)
-                and is_about(request, about)
+                and is_post_notification_for(request, original_request)
                 for request in pending.values()
             )
             if is_in_flight or not (executor := executor_for(node)):
                 continue
             number += 1
-            meta = about.meta | {"notify_type": "post", "notify_operation": about.operation, "on_node": node}
+            meta = original_request.meta | {
+                "notify_type": "post",
+                "notify_operation": original_request.operation,
+                "on_node": node,
+            }
             yield msgspec.structs.replace(
-                about,
+                original_request,
                 key=f"{number}:{key_suffix}",
                 node=node,
                 executor=executor,
@@ -117,14 +121,14 @@ def adopt_in_flight(
     """
     graph_keys: set[str] = set()
     for action in transition.in_flight():
-        key = action.under_way
+        key = action.in_flight_key
         graph_keys.add(key)
         request = pending.get(key)
         if request is not None:
             outdated = request.parameters != action_request(action, key).parameters
-            transition.adopt(Flight(action=action, key=key, adopted=True, outdated=outdated))
+            transition.adopt(InFlightAction(action=action, key=key, adopted=True, outdated=outdated))
             continue
-        transition.adopt(Flight(action=action, key=key, adopted=True))
+        transition.adopt(InFlightAction(action=action, key=key, adopted=True))
         if key in completed_keys:
             transition.confirm(action)
         else:
@@ -141,20 +145,20 @@ PAUSE_TIMER = "controller-pause"
 class Firing:
     """The part of the controller that starts the actions of a transition as soon as they may start."""
 
-    def __init__(self, fencer: Fencer, absence: Absence, backoff: Backoff, out: fx.Effects) -> None:
+    def __init__(self, fencer: Fencer, absence: Absence, backoff: Backoff, effects: fx.Effects) -> None:
         self._fencer = fencer
         self._absence = absence
         self._backoff = backoff
-        self._out = out
+        self._effects = effects
         # keys of the actions that were submitted to the log and are not applied yet
         self.in_transit: set[str] = set()
-        self.pause_at = 0  # when the pause timer fires, in ns; 0 if it is not set
+        self.pause_timer_at = 0  # when the pause timer fires, in ns; 0 if it is not set
         self.cleared_at = -1  # configuration epoch at the last cleanup; -1 if unknown
         self._adoptable: dict[Identity, entries.ActionRequest] = {}
 
     def forget(self) -> None:
         self.in_transit.clear()
-        self.pause_at = 0
+        self.pause_timer_at = 0
 
     def begin_transition(
         self, transition: Transition, situation: ev.Situation, state: ReplicatedState, completed_keys: frozenset[str]
@@ -165,16 +169,16 @@ class Firing:
         whether the graph knows about all of them.
         """
         self._adoptable = requests_by_identity(state.pending)
-        knows_all = adopt_in_flight(transition, state.pending, completed_keys)
-        in_flight_keys = {action.under_way for action in transition.in_flight()}
+        is_graph_current = adopt_in_flight(transition, state.pending, completed_keys)
+        in_flight_keys = {action.in_flight_key for action in transition.in_flight()}
         key_suffix = f"{transition.number}:0:{transition.uuid}"
         for request in overdue_notifications(
-            state.owed, state.pending, in_flight_keys, executor_lookup(situation, state), key_suffix
+            state.owed_notices, state.pending, in_flight_keys, executor_lookup(situation, state), key_suffix
         ):
             self.in_transit.add(request.key)
-            self._out.log(request)
-        self._out += self._fencer.retain_only(transition.fencing_targets())
-        return knows_all
+            self._effects.log(request)
+        self._effects += self._fencer.retain_only(transition.fencing_targets())
+        return is_graph_current
 
     def fire(
         self, transition: Transition, situation: ev.Situation, now: int, state: ReplicatedState, within_deadtime: bool
@@ -217,9 +221,9 @@ class Firing:
     def _check_backoff(self, action: Action, now: int) -> bool:
         """Return whether the backoff delays the action, and if so set the timer for the end of the pause."""
         until = self._backoff.paused_until(action, now)
-        if until and (not self.pause_at or until < self.pause_at):
-            self.pause_at = until
-            self._out.set_timer(PAUSE_TIMER, until)
+        if until and (not self.pause_timer_at or until < self.pause_timer_at):
+            self.pause_timer_at = until
+            self._effects.set_timer(PAUSE_TIMER, until)
         return until > 0
 
     def _is_free(self, transition: Transition, action: Action) -> bool:
@@ -239,18 +243,18 @@ class Firing:
         elif is_fencing(action):
             self._fence(transition, action, now, state)
         elif requests.is_delete(action) or action.operation == "clear_failcount":
-            transition.begin(Flight(action=action, key=key))
+            transition.begin(InFlightAction(action=action, key=key))
             self._backoff.count_attempt(backoff_key(action), now)
-            self._out.log(requests.history_request(action, key))
+            self._effects.log(requests.history_request(action, key))
         elif action.operation == "do_shutdown":
-            transition.begin(Flight(action=action, key=f"left:{action.node}"))
-            self._out.log(entries.ShutdownDone(node=action.node or ""))
+            transition.begin(InFlightAction(action=action, key=f"left:{action.node}"))
+            self._effects.log(entries.ShutdownDone(node=action.node or ""))
         elif action.kind is ActionKind.CLUSTER:
-            self._out.report("debug", "cluster-event", operation=action.operation, node=action.node or "")
+            self._effects.report("debug", "cluster-event", operation=action.operation, node=action.node or "")
             transition.confirm(action)
         elif requests.is_cancel(action):
-            transition.begin(Flight(action=action, key=key))
-            self._out.log(requests.cancel_request(action, key))
+            transition.begin(InFlightAction(action=action, key=key))
+            self._effects.log(requests.cancel_request(action, key))
         else:
             self._request_operation(transition, action, key, state)
 
@@ -263,8 +267,8 @@ class Firing:
         node, record = action.node or "", state.nodes.get(action.node or "")
         if action.operation != "stonith" or record is None or settled_by(record.presence) is not None:
             return False
-        transition.begin(Flight(action=action, key=lapse_key(node), blocking=False))
-        self._out.log(entries.PeerLapsed(node=node, boot_id=record.boot_id, cause="its host was stopped"))
+        transition.begin(InFlightAction(action=action, key=lapse_key(node), blocking=False))
+        self._effects.log(entries.PeerLapsed(node=node, boot_id=record.boot_id, cause="its host was stopped"))
         return True
 
     def _request_operation(self, transition: Transition, action: Action, key: str, state: ReplicatedState) -> None:
@@ -277,15 +281,15 @@ class Firing:
             request = msgspec.structs.replace(request, meta={**request.meta, entries.AS_STARTED: "true"})
         # The first run of a recurring operation can be deferred by interval-origin, perhaps by a day.
         is_deferred = request.interval_ms > 0 and request.start_delay_ms > 0
-        pending = self._adoptable.pop(identity(request), None)
-        outdated = pending is not None and pending.parameters != request.parameters
-        if pending is not None and pending.key in state.pending and not (is_deferred and outdated):
-            transition.remove_external(pending.key)
-            transition.begin(Flight(action=action, key=pending.key, adopted=True, outdated=outdated))
+        pending_request = self._adoptable.pop(identity(request), None)
+        outdated = pending_request is not None and pending_request.parameters != request.parameters
+        if pending_request is not None and pending_request.key in state.pending and not (is_deferred and outdated):
+            transition.remove_external(pending_request.key)
+            transition.begin(InFlightAction(action=action, key=pending_request.key, adopted=True, outdated=outdated))
         else:
-            transition.begin(Flight(action=action, key=key))
+            transition.begin(InFlightAction(action=action, key=key))
             self.in_transit.add(key)
-            self._out.log(request)
+            self._effects.log(request)
         if is_deferred:
             transition.confirm(action)  # nothing waits for it; its result is handled as a new event
 
@@ -294,9 +298,9 @@ class Firing:
         if operation != "on" and settled_by(state.presence(target)) is Method.POWER:
             transition.confirm(action)  # it was fenced since this was scheduled, so do not fence it twice
             return
-        transition.begin(Flight(action=action, key=fence_key(target, operation), blocking=False))
+        transition.begin(InFlightAction(action=action, key=fence_key(target, operation), blocking=False))
         delay = action.attributes.get("CRM_meta_priority_fencing_delay")
-        self._out += self._fencer.request_fencing(
+        self._effects += self._fencer.request_fencing(
             target,
             operation,
             cause=requests.fence_cause(action, state),
@@ -314,7 +318,7 @@ def executor_lookup(situation: ev.Situation, state: ReplicatedState) -> Callable
     """
 
     def executor_for(node: str) -> str:
-        executor = host_of(state.cib, node) if node in remote_names(state.cib) else node
+        executor = connection_host(state.cib, node) if node in remote_names(state.cib) else node
         return executor if executor in situation.online else ""
 
     return executor_for
@@ -326,7 +330,7 @@ def _may_precede_lapse(action: Action) -> bool:
     """
     if action.kind is ActionKind.PSEUDO:
         return action.operation != "stonith"  # that one would declare a guest of the lost node stopped
-    return action.operation == "monitor" or requests.requires_less(action)
+    return action.operation == "monitor" or requests.has_relaxed_requires(action)
 
 
 def _is_busy(node: str, state: ReplicatedState) -> bool:

@@ -36,10 +36,15 @@ from quorate.core.replication.remotes import is_connect_result, is_disconnect_re
 from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
 from quorate.model.cib import options_at, status
-from quorate.model.cib.copies import cleanup_updates, copies, detect_copies, recording_updates
+from quorate.model.cib.copies import (
+    cleanup_updates,
+    detect_multiple_active,
+    multiple_active_findings,
+    recording_updates,
+)
 from quorate.model.cib.private import is_private_on
 from quorate.model.cib.start_requirements import has_lower_requirement
-from quorate.model.cib.status_marks import ENDS_DOUBT
+from quorate.model.cib.status_marks import RESOLVES_NEVER_SEEN
 from quorate.model.graph import Action, Graph
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.options import ClusterOptions
@@ -49,9 +54,9 @@ from . import firing, requests, tickets
 from .absence import DEADTIME_TIMER, Absence, ManagerGrace, RejoinWait
 from .backoff import Backoff
 from .firing import PAUSE_TIMER, Firing, executor_lookup, fence_key, lapse_key
-from .requests import GUARD_TIMER, ActionTimeouts
+from .requests import ACTION_TIMEOUT_TIMER, ActionTimeouts
 from .scheduler_runs import Failing, Recheck
-from .transition import INFINITY, Transition, actions_at_once
+from .transition import INFINITY, Transition, node_action_limit
 
 DISCARDS_MAX = 5  # consecutive scheduler results discarded as stale; the next one is used anyway
 ABORT_WAIT_NS = 250 * MILLISECOND  # an abort waits this long for operations in flight; most finish by then
@@ -60,8 +65,8 @@ RETRY_NS = 200 * MILLISECOND  # delay before resubmitting what the log refused
 ERROR_RETRY_NS = 10 * SECOND  # delay before running the scheduler again after it failed
 
 # While clients write continuously, the scheduler runs at most `WRITE_BURST_RUNS` times in this period.
-STREAM_NS = 500 * MILLISECOND
-STREAM_RUNS = 3
+WRITE_BURST_NS = 500 * MILLISECOND
+WRITE_BURST_RUNS = 3
 
 RECHECK_TIMER = "controller-recheck"
 RETRY_TIMER = "controller-retry"
@@ -69,7 +74,7 @@ ABORT_WAIT_TIMER = "controller-moment"
 REJOIN_TIMER = "controller-away"
 
 # Values for the `urgency` parameter of `_request_schedule`.
-AWAIT = "await"  # abort, and wait briefly for operations in flight
+AFTER_WAIT = "await"  # abort, and wait briefly for operations in flight
 AT_ONCE = "at-once"  # abort without waiting
 
 
@@ -95,24 +100,24 @@ class Controller(ManagerPart):
         self._backoff = Backoff(self._report_repeating_action)
         self._firing = Firing(fencer, self._absence, self._backoff, self._effects)
         self._incarnation = 0
-        self._active = False
-        self._dirty = ""  # why a scheduler run is needed; "" if none is
+        self._is_dc = False
+        self._schedule_reason = ""  # why a scheduler run is needed; "" if none is
         self._not_before = 0  # earliest time of the next run, in ns
         # times of the last runs that client writes caused, in ns
-        self._stream: deque[int] = deque(maxlen=STREAM_RUNS)
+        self._write_run_times: deque[int] = deque(maxlen=WRITE_BURST_RUNS)
         self._is_batchable = False  # only client writes have requested the next run
         self._run_key = 0
-        self._running = False  # whether the scheduler is running
-        self._outdated = False  # the membership changed since the scheduler started, so its result is useless
+        self._is_scheduler_running = False  # whether the scheduler is running
+        self._is_run_outdated = False  # the membership changed since the scheduler started, so its result is useless
         self._discards = 0
         self._last_warnings: tuple[str, ...] = ()  # the warnings of the last scheduler run
-        self._transitions = 0
+        self._transition_count = 0
         self._now = 0
         # since when an aborted transition has waited for operations in flight, in ns; 0 if not aborted
         self._aborted_at = 0
         self._abort_deadline = 0  # the end of that wait, in ns
         self._completed_keys: set[str] = set()  # operations that finished as expected during the scheduler run
-        self._gathering_since = 0  # time of the first event since the last run, in ns; 0 if none waits
+        self._transition_delay_start = 0  # time of the first event since the last run, in ns; 0 if none waits
 
     @property
     def token_ms(self) -> int:
@@ -131,11 +136,11 @@ class Controller(ManagerPart):
             return "S_PENDING"
         if situation.dc != self.node:
             return "S_NOT_DC"
-        if self._running:
+        if self._is_scheduler_running:
             return "S_POLICY_ENGINE"
         if self.transition is not None:
             return "S_TRANSITION_ENGINE"
-        if self._dirty or self._absence.is_lapsing or self._rejoin_wait.is_waiting(self._now):
+        if self._schedule_reason or self._absence.is_lapsing or self._rejoin_wait.is_waiting(self._now):
             return "S_INTEGRATION"
         return "S_IDLE"
 
@@ -169,27 +174,27 @@ class Controller(ManagerPart):
                 self._on_timer(event.name, now, state)
             case _:
                 return []
-        if self._active:
+        if self._is_dc:
             self._advance(now, state)
         return self._effects.take()
 
     def _on_situation(self, situation: ev.Situation, now: int, state: ReplicatedState) -> None:
-        before, self.situation = self.situation, situation
+        previous, self.situation = self.situation, situation
         self._absence.on_situation(situation, now)
         self._incarnation = situation.incarnation
         self._grace.on_situation(situation, now)
-        active = situation.synced and situation.dc == self.node
-        if not active:
-            if self._active:
+        is_dc = situation.synced and situation.dc == self.node
+        if not is_dc:
+            if self._is_dc:
                 self._step_down()
             return
-        if not self._active:
+        if not self._is_dc:
             self._become_dc(situation, now, state)
             return
-        if before is None or before.rights != situation.rights:
+        if previous is None or previous.rights != situation.rights:
             self._not_before = 0
             self._backoff.forget_refusals()  # what was refused may be allowed now
-        if before is None or self._affects_scheduling(before, situation):
+        if previous is None or self._affects_scheduling(previous, situation):
             self._not_before = 0
             self._backoff.forget_refusals()
             self._request_schedule("the members or their rights have changed", AT_ONCE)
@@ -221,7 +226,7 @@ class Controller(ManagerPart):
         return facts(before) != facts(after)
 
     def _become_dc(self, situation: ev.Situation, now: int, state: ReplicatedState) -> None:
-        self._active = True
+        self._is_dc = True
         self._absence.on_became_dc()
         self._timeouts.forget()
         self._firing.forget()
@@ -237,10 +242,10 @@ class Controller(ManagerPart):
 
     def _step_down(self) -> None:
         """Forget the work in progress, because this node is no longer DC. The new DC finds it in the replicated state."""
-        self._active = False
+        self._is_dc = False
         self.transition = None
-        self._running = False
-        self._dirty = ""
+        self._is_scheduler_running = False
+        self._schedule_reason = ""
         self._absence.on_dc_role_lost()
         self._timeouts.forget()
         self._rejoin_wait.forget()
@@ -249,7 +254,7 @@ class Controller(ManagerPart):
             RECHECK_TIMER,
             RETRY_TIMER,
             DEADTIME_TIMER,
-            GUARD_TIMER,
+            ACTION_TIMEOUT_TIMER,
             ABORT_WAIT_TIMER,
             PAUSE_TIMER,
             REJOIN_TIMER,
@@ -259,13 +264,13 @@ class Controller(ManagerPart):
     def _on_applied(self, event: ev.Applied, now: int, state: ReplicatedState) -> None:
         entry = event.entry
         self._update_backoff(event, now, state)
-        if not self._active:
+        if not self._is_dc:
             return
         match entry:
             case entries.Change():
                 if event.rc == 0 and event.changed:  # agents write the same attribute at each monitor
                     self._request_schedule(
-                        f"{entry.kind} by {entry.client or entry.user or entry.origin}", AWAIT, batchable=True
+                        f"{entry.kind} by {entry.client or entry.user or entry.origin}", AFTER_WAIT, batchable=True
                     )
             case entries.AttributeUpdate():
                 if (
@@ -273,7 +278,7 @@ class Controller(ManagerPart):
                     and event.changed
                     and not is_private_on(state.cib, entry.node, entry.name)
                 ):
-                    self._request_schedule(f"attribute {entry.name} of {entry.node}", AWAIT)
+                    self._request_schedule(f"attribute {entry.name} of {entry.node}", AFTER_WAIT)
             case entries.ActionRequest():
                 self._firing.in_transit.discard(entry.key)
                 self._timeouts.watch(entry, now, self.options(state).cluster_delay_ms)
@@ -297,7 +302,7 @@ class Controller(ManagerPart):
                 if event.rc == 0:
                     self._on_fence_result(entry, state)
             case entries.ManagerLapsed() | entries.ShutdownAsked():
-                self._request_schedule(f"{type(entry).__name__} of {entry.node}", AWAIT)
+                self._request_schedule(f"{type(entry).__name__} of {entry.node}", AFTER_WAIT)
             case entries.PeerLapsed() if self._confirm_key(lapse_key(entry.node)):
                 pass  # a guest node, as the graph expects
             case entries.PeerLapsed():
@@ -325,11 +330,11 @@ class Controller(ManagerPart):
                 writers = {
                     request.resource for request in state.pending.values() if request.executor == event.entry.origin
                 }
-                self._backoff.skip_next_pauses(own=writers)  # the change may have fixed the problem
+                self._backoff.skip_next_pauses(excepted=writers)  # the change may have fixed the problem
             case entries.HistoryCleared(failcounts=True, history=True, fences=False) if (
                 not requests.is_internal_cleanup(event.entry)
             ):
-                self._backoff.forget(event.entry)  # the operator wants it tried again
+                self._backoff.reset_counts(event.entry)  # the operator wants it tried again
                 self._firing.cleared_at = state.cib.version.epoch
             case _:
                 pass
@@ -340,44 +345,44 @@ class Controller(ManagerPart):
 
     def _on_action_result(self, entry: entries.ActionResult, now: int) -> None:
         self._timeouts.unwatch(entry.key)
-        expected = status.transition_target(entry.key) or 0
-        is_expected = entry.status == status.COMPLETE and status.effective_rc(entry.rc) == expected
+        expected_rc = status.transition_target(entry.key) or 0
+        is_expected = entry.status == status.COMPLETE and status.effective_rc(entry.rc) == expected_rc
         flight = self.transition.flight_of(entry.key) if self.transition is not None else None
         if flight is None or self.transition is None:
             if self.transition is not None:
                 self.transition.remove_external(entry.key)
             if entry.operation == "notify":
                 return  # its result says nothing about the resource
-            if self._running and is_expected and not entry.interval_ms:
+            if self._is_scheduler_running and is_expected and not entry.interval_ms:
                 self._completed_keys.add(entry.key)  # the graph being computed has it as in flight
                 self._check_remote_connection(entry)
             elif entry.status != status.CANCELLED:
-                self._request_schedule(f"{entry.resource} {entry.operation} on {entry.node}: {entry.rc}", AWAIT)
+                self._request_schedule(f"{entry.resource} {entry.operation} on {entry.node}: {entry.rc}", AFTER_WAIT)
             return
         if is_expected or entry.status == status.CANCELLED:
             self.transition.confirm(flight.action)
             self._check_remote_connection(entry)
-            if f"{requests.META_PREFIX}{ENDS_DOUBT}" in flight.action.attributes:
-                self._request_schedule(f"{entry.node} is no longer in doubt about {entry.resource}", AWAIT)
+            if f"{requests.META_PREFIX}{RESOLVES_NEVER_SEEN}" in flight.action.attributes:
+                self._request_schedule(f"{entry.node} is no longer in doubt about {entry.resource}", AFTER_WAIT)
             if flight.outdated:
-                self._request_schedule(f"{entry.resource} {entry.operation} ran with former parameters", AWAIT)
+                self._request_schedule(f"{entry.resource} {entry.operation} ran with former parameters", AFTER_WAIT)
             return
-        probe = entry.operation == "monitor" and not entry.interval_ms
+        is_probe = entry.operation == "monitor" and not entry.interval_ms
         self._effects.report(
-            "info" if probe and entry.status == status.COMPLETE else "warning",
+            "info" if is_probe and entry.status == status.COMPLETE else "warning",
             "action-failed",
             resource=entry.resource,
             operation=entry.operation,
             node=entry.node,
             rc=str(entry.rc),
             status=str(entry.status),
-            expected=str(expected),
+            expected=str(expected_rc),
             reason=entry.reason,
             key=entry.key,
         )
-        reason = f"{entry.resource} {entry.operation} on {entry.node}: {entry.rc} instead of {expected}"
+        reason = f"{entry.resource} {entry.operation} on {entry.node}: {entry.rc} instead of {expected_rc}"
         self.transition.fail(flight.action, reason)
-        self._dirty = self._dirty or reason
+        self._schedule_reason = self._schedule_reason or reason
 
     def _report_multiple_active(self, entry: entries.ActionResult, state: ReplicatedState) -> None:
         """Record and report that a resource was found active on more than one node.
@@ -385,10 +390,10 @@ class Controller(ManagerPart):
         The cluster resolves this immediately, so the record is needed for an operator who looks later.
         """
         online = self.situation.online if self.situation is not None else ()
-        duplicate = detect_copies(state.cib, entry, online, self._wall.seconds(self._now))
+        duplicate = detect_multiple_active(state.cib, entry, online, self._wall.seconds(self._now))
         if duplicate is not None:
-            for mark in recording_updates(duplicate, f"copies:{entry.key}"):
-                self._effects.log(mark)
+            for update in recording_updates(duplicate, f"copies:{entry.key}"):
+                self._effects.log(update)
             self._effects.report("error", "found-twice", resource=duplicate.resource, nodes=" ".join(duplicate.nodes))
 
     def _clear_multiple_active(self, entry: entries.HistoryCleared, state: ReplicatedState) -> None:
@@ -398,10 +403,10 @@ class Controller(ManagerPart):
         """
         if entry.fences or not entry.request or requests.is_internal_cleanup(entry):
             return
-        for duplicate in copies(state.cib.root):
+        for duplicate in multiple_active_findings(state.cib.root):
             if entry.resource in (None, duplicate.resource):
-                for mark in cleanup_updates(duplicate, f"copies:{entry.request}"):
-                    self._effects.log(mark)
+                for update in cleanup_updates(duplicate, f"copies:{entry.request}"):
+                    self._effects.log(update)
 
     def _check_remote_connection(self, entry: entries.ActionResult) -> None:
         """Request a new scheduler run if the result opened or closed the connection to a remote node.
@@ -410,16 +415,16 @@ class Controller(ManagerPart):
         may have to be started again.
         """
         if is_connect_result(entry) and entry.operation != "migrate_from":
-            self._request_schedule(f"{entry.resource} is connected, and what runs there is looked for", AWAIT)
+            self._request_schedule(f"{entry.resource} is connected, and what runs there is looked for", AFTER_WAIT)
         elif is_disconnect_result(entry):
             # Do not abort, because the current graph may start it again.
-            self._dirty = self._dirty or f"the connection to {entry.resource} was stopped"
+            self._schedule_reason = self._schedule_reason or f"the connection to {entry.resource} was stopped"
 
     def _on_fence_result(self, entry: entries.FenceResult, state: ReplicatedState) -> None:
         flight = self.transition.flight_of(fence_key(entry.target, entry.action)) if self.transition else None
         if flight is None or self.transition is None:
             if entry.confirmed:
-                self._request_schedule(f"{entry.target} is fenced", AWAIT)
+                self._request_schedule(f"{entry.target} is fenced", AFTER_WAIT)
             return
         if entry.confirmed and (entry.action == "on" or settled_by(state.presence(entry.target)) is not None):
             if entry.action == "on":
@@ -427,7 +432,7 @@ class Controller(ManagerPart):
             # Resources that were left alone on that node (as in maintenance) are free only now, and this graph does not
             # start them.
             else:
-                self._dirty = self._dirty or f"{entry.target} is fenced"
+                self._schedule_reason = self._schedule_reason or f"{entry.target} is fenced"
             self.transition.confirm(flight.action)
             return
         if entry.void or entry.unknown:
@@ -435,7 +440,7 @@ class Controller(ManagerPart):
         else:
             reason = f"fencing of {entry.target} failed: {entry.reason}"
         self.transition.fail(flight.action, reason)
-        self._dirty = self._dirty or reason
+        self._schedule_reason = self._schedule_reason or reason
 
     def _mark_unfenced(self, action: Action) -> None:
         """Set the attributes that Pacemaker records on an unfenced node: the time, and the digests of the device
@@ -446,7 +451,7 @@ class Controller(ManagerPart):
             if (value := action.attributes.get(f"CRM_meta_{meta}")) is not None:
                 values[attribute] = value
         for name, value in values.items():
-            request = f"unfence:{action.node}:{name}:{self._transitions}:{self._uuid()}"
+            request = f"unfence:{action.node}:{name}:{self._transition_count}:{self._uuid()}"
             self._effects.log(entries.AttributeUpdate(request=request, node=action.node or "", name=name, value=value))
 
     def _confirm_key(self, key: str) -> bool:
@@ -470,7 +475,7 @@ class Controller(ManagerPart):
                 self._firing.in_transit.discard(entry.key)
             case _:
                 pass
-        if not self._active:
+        if not self._is_dc:
             return
         controller_entry_types = (
             entries.ActionRequest,
@@ -486,23 +491,23 @@ class Controller(ManagerPart):
             self._effects.set_timer(RETRY_TIMER, self._not_before)
 
     def _on_timer(self, name: str, now: int, state: ReplicatedState) -> None:
-        if not self._active:
+        if not self._is_dc:
             return
         if name == RECHECK_TIMER:
             if self._recheck.is_due(now, self._wall.seconds(now)):
-                self._request_schedule("time has passed", AWAIT)
+                self._request_schedule("time has passed", AFTER_WAIT)
             else:
                 self._set_recheck_timer(now)
         elif name == PAUSE_TIMER:
-            self._firing.pause_at = 0
-        elif name == GUARD_TIMER:
+            self._firing.pause_timer_at = 0
+        elif name == ACTION_TIMEOUT_TIMER:
             online = self.situation.online if self.situation is not None else ()
             self._timeouts.check_deadlines(
                 now, state, online, self.options(state).cluster_delay_ms, self._wall.seconds(now)
             )
         elif name == REJOIN_TIMER:
             if self._rejoin_wait.is_due(now):
-                self._request_schedule("a node that left with services has had its time to come back", AWAIT)
+                self._request_schedule("a node that left with services has had its time to come back", AFTER_WAIT)
             self._set_rejoin_timer(now)
         # The other timers only cause `_advance` to run again.
 
@@ -511,10 +516,10 @@ class Controller(ManagerPart):
 
         If `batchable` is true, the run may be delayed to combine several such changes.
         """
-        self._is_batchable = batchable and (self._is_batchable or not self._dirty)
-        self._dirty = self._dirty or reason
-        if self._running and urgency == AT_ONCE:
-            self._outdated = True
+        self._is_batchable = batchable and (self._is_batchable or not self._schedule_reason)
+        self._schedule_reason = self._schedule_reason or reason
+        if self._is_scheduler_running and urgency == AT_ONCE:
+            self._is_run_outdated = True
         if self.transition is None:
             return
         self.transition.abort(INFINITY, reason)
@@ -537,21 +542,29 @@ class Controller(ManagerPart):
             if may_act:
                 self._firing.fire(self.transition, situation, now, state, within_deadtime)
         # This comes after firing, so that fencing that may start does not wait for a new graph.
-        if released := self._absence.pop_no_longer_spared(situation, now, state):
-            self._request_schedule(f"{' '.join(sorted(released))} is not waited for any longer", AWAIT)
+        if no_longer_spared := self._absence.pop_no_longer_spared(situation, now, state):
+            self._request_schedule(f"{' '.join(sorted(no_longer_spared))} is not waited for any longer", AFTER_WAIT)
         if self.transition is not None:
             if self.transition.is_aborted and not self._wait_for_in_flight(self.transition, now):
                 self._end_transition()
             elif self.transition.is_over:
-                unwatched = self.transition.leaves_unmonitored
+                leaves_unmonitored = self.transition.leaves_unmonitored
                 self._end_transition()
-                if unwatched:  # Pacemaker's graphs rely on the earlier monitors, which a demotion has ended
-                    self._request_schedule("a resource in a new role has no monitor yet", AWAIT)
+                if leaves_unmonitored:  # Pacemaker's graphs rely on the earlier monitors, which a demotion has ended
+                    self._request_schedule("a resource in a new role has no monitor yet", AFTER_WAIT)
                 elif not self._firing.in_transit and any(
-                    firing.overdue_notifications(state.owed, state.pending, (), executor_lookup(situation, state), "")
+                    firing.overdue_notifications(
+                        state.owed_notices, state.pending, (), executor_lookup(situation, state), ""
+                    )
                 ):
-                    self._request_schedule("instances are to be told what has become of others", AWAIT)
-        if not self._dirty or self._running or self.transition is not None or not may_act or now < self._not_before:
+                    self._request_schedule("instances are to be told what has become of others", AFTER_WAIT)
+        if (
+            not self._schedule_reason
+            or self._is_scheduler_running
+            or self.transition is not None
+            or not may_act
+            or now < self._not_before
+        ):
             return
         if self._firing.in_transit:
             return  # requested actions must be in the status section before the next run
@@ -562,15 +575,15 @@ class Controller(ManagerPart):
         if self._restore_tickets(situation, now, state) or self._wait_transition_delay(now, state):
             return
         if self._is_batchable:
-            if len(self._stream) == STREAM_RUNS and now < self._stream[0] + STREAM_NS:
-                self._effects.set_timer(RETRY_TIMER, self._stream[0] + STREAM_NS)
+            if len(self._write_run_times) == WRITE_BURST_RUNS and now < self._write_run_times[0] + WRITE_BURST_NS:
+                self._effects.set_timer(RETRY_TIMER, self._write_run_times[0] + WRITE_BURST_NS)
                 return
-            self._stream.append(now)
+            self._write_run_times.append(now)
         self._run_key += 1
-        self._running, self._outdated = True, False
+        self._is_scheduler_running, self._is_run_outdated = True, False
         self._completed_keys.clear()
-        self._effects.report("debug", "scheduling", reason=self._dirty, run=str(self._run_key))
-        self._dirty = ""
+        self._effects.report("debug", "scheduling", reason=self._schedule_reason, run=str(self._run_key))
+        self._schedule_reason = ""
         spared = self._absence.update_spared(situation, now, state)
         self._effects.append(
             fx.RunScheduler(key=self._run_key, cib=self._rejoin_wait.scheduler_input(state.cib, now, spared))
@@ -581,25 +594,27 @@ class Controller(ManagerPart):
 
         If they are lost, they are submitted again after a moment.
         """
-        restoring = tickets.restoring_entries(state.cib, situation, self._wall.seconds(now), f"{self._uuid()}:{now}")
-        for entry in restoring:
+        restore_entries = tickets.restoring_entries(
+            state.cib, situation, self._wall.seconds(now), f"{self._uuid()}:{now}"
+        )
+        for entry in restore_entries:
             self._effects.log(entry)
-        if restoring:
+        if restore_entries:
             self._not_before = now + RETRY_NS
             self._effects.set_timer(RETRY_TIMER, self._not_before)
-        return bool(restoring)
+        return bool(restore_entries)
 
     def _wait_transition_delay(self, now: int, state: ReplicatedState) -> bool:
         """Return whether transition-delay is still running, and if so set a timer for its end.
 
         The delay counts from the first event that requested a new run.
         """
-        self._gathering_since = self._gathering_since or now
-        until = self._gathering_since + self.options(state).transition_delay_ms * MILLISECOND
+        self._transition_delay_start = self._transition_delay_start or now
+        until = self._transition_delay_start + self.options(state).transition_delay_ms * MILLISECOND
         if now < until:
             self._effects.set_timer(RETRY_TIMER, until)
             return True
-        self._gathering_since = 0
+        self._transition_delay_start = 0
         return False
 
     def _wait_for_in_flight(self, transition: Transition, now: int) -> bool:
@@ -630,9 +645,9 @@ class Controller(ManagerPart):
         return any(state.presence(name) is Presence.LOST for name in situation.absent)
 
     def _on_scheduled(self, event: ev.Scheduled, now: int, state: ReplicatedState) -> None:
-        if not self._active or not self._running or event.key != self._run_key:
+        if not self._is_dc or not self._is_scheduler_running or event.key != self._run_key:
             return
-        self._running = False
+        self._is_scheduler_running = False
         for message in event.messages:
             if message not in self._last_warnings:  # report it once, not after each later change
                 self._effects.report("warning", "scheduler", text=message)
@@ -646,11 +661,11 @@ class Controller(ManagerPart):
             self._effects.log(failure_update)
         if event.graph is None:
             self._effects.report("error", "scheduling-failed", error=event.error, input=event.input_name)
-            self._dirty = self._dirty or "the scheduler failed"
+            self._schedule_reason = self._schedule_reason or "the scheduler failed"
             self._not_before = now + ERROR_RETRY_NS
             self._effects.set_timer(RETRY_TIMER, self._not_before)
             return
-        if self._dirty and (self._outdated or self._discards < DISCARDS_MAX):
+        if self._schedule_reason and (self._is_run_outdated or self._discards < DISCARDS_MAX):
             self._discards += 1
             return
         self._discards = 0
@@ -670,27 +685,31 @@ class Controller(ManagerPart):
     def _begin_transition(self, graph: Graph, input_name: str, now: int, state: ReplicatedState) -> None:
         situation = self.situation
         assert situation is not None
-        self._transitions += 1
-        self.transition = Transition(graph, self._transitions, self._uuid(), actions_at_once(self.options(state)))
-        knows_all = self._firing.begin_transition(self.transition, situation, state, frozenset(self._completed_keys))
-        if not knows_all:
-            self._dirty = self._dirty or "something has ended that the graph does not know of"
+        self._transition_count += 1
+        self.transition = Transition(
+            graph, self._transition_count, self._uuid(), node_action_limit(self.options(state))
+        )
+        is_graph_current = self._firing.begin_transition(
+            self.transition, situation, state, frozenset(self._completed_keys)
+        )
+        if not is_graph_current:
+            self._schedule_reason = self._schedule_reason or "something has ended that the graph does not know of"
         self._set_recheck(graph, now, state)
         if graph.synapses:
             self._effects.report(
                 "info",
                 "transition-begun",
-                number=str(self._transitions),
+                number=str(self._transition_count),
                 input=input_name,
                 actions=str(self.transition.unfired_count),
             )
-        if self._dirty:
+        if self._schedule_reason:
             # After too many changes in a row, the first actions of this graph are better than none, unless one would
             # undo what just finished.
-            if knows_all and self._may_act(situation, state):
+            if is_graph_current and self._may_act(situation, state):
                 within_deadtime = self._absence.is_within_deadtime(situation, self.options(state), now, state)
                 self._firing.fire(self.transition, situation, now, state, within_deadtime)
-            self.transition.abort(INFINITY, self._dirty)
+            self.transition.abort(INFINITY, self._schedule_reason)
 
     def _set_recheck(self, graph: Graph, now: int, state: ReplicatedState) -> None:
         self._recheck.begin(self.options(state).cluster_recheck_interval_ms, graph.recheck_at, now)
@@ -710,8 +729,8 @@ class Controller(ManagerPart):
             "info",
             "transition-ended",
             number=str(transition.number),
-            confirmed=str(transition.confirmed),
-            failed=str(transition.failed),
+            confirmed=str(transition.confirmed_count),
+            failed=str(transition.failed_count),
             left=str(transition.unfired_count),
             reason=transition.abort_reason,
         )

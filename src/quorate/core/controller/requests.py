@@ -14,20 +14,20 @@ from quorate.core.quorum.conditions import Presence
 from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
 from quorate.model.cib import status
-from quorate.model.cib.failures import failed_resource, failure_on
+from quorate.model.cib.failures import describe_failure, failed_resource
 from quorate.model.cib.holdings import possibly_active
-from quorate.model.cib.remotes import CONNECTION, remote_names
+from quorate.model.cib.remotes import CONNECTION_AGENT, remote_names
 from quorate.model.cib.start_requirements import START_REQUIRES
 from quorate.model.graph import Action
 from quorate.model.ids import MILLISECOND
 from quorate.model.sentences import Said, say
 from quorate.model.words import in_words
 
-from .transition import executor_of, integer, target_rc
+from .transition import executor_of, parse_int, target_rc
 
 META_PREFIX = "CRM_meta_"
 TIMEOUT_MS_DEFAULT = 20_000
-_FORGOTTEN = "forgotten:"  # Starts the request id of a cleanup that the cluster itself makes.
+_INTERNAL_CLEANUP_PREFIX = "forgotten:"  # Starts the request id of a cleanup that the cluster itself makes.
 
 
 def operation_identity(request: entries.ActionRequest) -> tuple[str, str, str, str, int]:
@@ -43,11 +43,11 @@ def needs_takeover(action: Action) -> bool:
     return (
         action.operation in ("start", "promote", "migrate_from")
         and action.resource_class != "stonith"
-        and not requires_less(action)
+        and not has_relaxed_requires(action)
     )
 
 
-def requires_less(action: Action) -> bool:
+def has_relaxed_requires(action: Action) -> bool:
     """Return whether the resource's `requires` lets the action start before lost nodes are known to be stopped."""
     return f"{META_PREFIX}{START_REQUIRES}" in action.attributes
 
@@ -55,7 +55,7 @@ def requires_less(action: Action) -> bool:
 def is_remote_connect(action: Action) -> bool:
     """Return whether the action starts the connection to a remote node."""
     agent = (action.resource_class, action.resource_provider, action.resource_type)
-    return needs_takeover(action) and agent == CONNECTION
+    return needs_takeover(action) and agent == CONNECTION_AGENT
 
 
 def is_cancel(action: Action) -> bool:
@@ -82,12 +82,12 @@ def action_request(action: Action, key: str) -> entries.ActionRequest:
         provider=action.resource_provider,
         agent=action.resource_type or "",
         operation=action.operation,
-        interval_ms=integer(meta.get("interval"), 0),
-        timeout_ms=integer(meta.get("timeout"), TIMEOUT_MS_DEFAULT),
+        interval_ms=parse_int(meta.get("interval"), 0),
+        timeout_ms=parse_int(meta.get("timeout"), TIMEOUT_MS_DEFAULT),
         target_rc=target_rc(action),
         parameters=parameters,
         meta=meta,
-        start_delay_ms=integer(meta.get("start_delay"), 0),
+        start_delay_ms=parse_int(meta.get("start_delay"), 0),
     )
 
 
@@ -98,20 +98,25 @@ def cancel_request(action: Action, key: str) -> entries.ActionCancel:
         executor=executor_of(action),
         resource=action.resource or "",
         operation=action.attributes.get("CRM_meta_operation", "monitor"),
-        interval_ms=integer(action.attributes.get("CRM_meta_interval"), 0),
+        interval_ms=parse_int(action.attributes.get("CRM_meta_interval"), 0),
     )
 
 
 def history_request(action: Action, key: str) -> entries.HistoryCleared:
-    """Return the entry for `delete`, which forgets a resource that is no longer configured here, or for
+    """Return the entry for `is_deletion`, which forgets a resource that is no longer configured here, or for
     `clear_failcount`, which forgets only its fail counts.
 
     The name must match exactly. Instances with the same name and a number are different resources; they appear when a
     primitive is cloned while it runs.
     """
-    delete = is_delete(action)
+    is_deletion = is_delete(action)
     return entries.HistoryCleared(
-        request=key, node=action.node, resource=action.resource, failcounts=not delete, history=delete, exact=True
+        request=key,
+        node=action.node,
+        resource=action.resource,
+        failcounts=not is_deletion,
+        history=is_deletion,
+        exact=True,
     )
 
 
@@ -129,13 +134,13 @@ def is_orphaned_probe(result: entries.ActionResult, state: ReplicatedState) -> b
 def internal_cleanup(result: entries.ActionResult) -> entries.HistoryCleared:
     """Return the entry by which the cluster itself removes this result from the history."""
     return entries.HistoryCleared(
-        request=f"{_FORGOTTEN}{result.key}", node=result.node, resource=result.resource, exact=True
+        request=f"{_INTERNAL_CLEANUP_PREFIX}{result.key}", node=result.node, resource=result.resource, exact=True
     )
 
 
-def is_internal_cleanup(cleared: entries.HistoryCleared) -> bool:
+def is_internal_cleanup(cleanup: entries.HistoryCleared) -> bool:
     """Return whether the entry comes from the cluster itself (`internal_cleanup`) and not from a user's request."""
-    return cleared.request.startswith(_FORGOTTEN)
+    return cleanup.request.startswith(_INTERNAL_CLEANUP_PREFIX)
 
 
 def lost_result(request: entries.ActionRequest, wall: int) -> entries.ActionResult:
@@ -179,8 +184,8 @@ def fence_cause(action: Action, state: ReplicatedState) -> Said:
     presence, record = state.presence(node).value, state.nodes.get(node)
     is_remote = record is None or not record.id  # the log does not track its presence
     if action.reason and (presence == "online" or is_remote):
-        failed = failed_resource(action.reason)
-        return failed and failure_on(state.cib, node, failed) or action.reason
+        failed_resource_id = failed_resource(action.reason)
+        return failed_resource_id and describe_failure(state.cib, node, failed_resource_id) or action.reason
     return say(_REASON_BY_PRESENCE.get(presence, "reasons.scheduler"))
 
 
@@ -196,7 +201,7 @@ _REASON_BY_PRESENCE = {
 # An action counts as timed out if its executor does not answer. Actions on absent nodes are left to fencing.
 
 
-GUARD_TIMER = "controller-guard"
+ACTION_TIMEOUT_TIMER = "controller-guard"
 
 
 class ActionTimeouts:
@@ -205,37 +210,39 @@ class ActionTimeouts:
     `delay_ms` in the methods is `cluster-delay`, the time for a round trip to a node.
     """
 
-    def __init__(self, out: fx.Effects) -> None:
-        self._out = out
-        self._watched: dict[str, int] = {}  # key of a pending action -> deadline for its result, in ns
-        self._at = 0  # when the timer fires, in ns; 0 if it is not set
+    def __init__(self, effects: fx.Effects) -> None:
+        self._effects = effects
+        self._deadlines: dict[str, int] = {}  # key of a pending action -> deadline for its result, in ns
+        self._timer_at = 0  # when the timer fires, in ns; 0 if it is not set
 
     def watch(self, request: entries.ActionRequest, now: int, delay_ms: int) -> None:
         """Set the deadline for an action's result. The executor enforces the action's own timeout."""
-        at = self._watched[request.key] = now + (request.timeout_ms + request.start_delay_ms + delay_ms) * MILLISECOND
-        if not self._at or at < self._at:
-            self._at = at
-            self._out.set_timer(GUARD_TIMER, at)
+        deadline = self._deadlines[request.key] = (
+            now + (request.timeout_ms + request.start_delay_ms + delay_ms) * MILLISECOND
+        )
+        if not self._timer_at or deadline < self._timer_at:
+            self._timer_at = deadline
+            self._effects.set_timer(ACTION_TIMEOUT_TIMER, deadline)
 
     def unwatch(self, key: str) -> None:
-        self._watched.pop(key, None)
+        self._deadlines.pop(key, None)
 
     def forget(self) -> None:
-        self._watched.clear()
-        self._at = 0
+        self._deadlines.clear()
+        self._timer_at = 0
 
     def check_deadlines(
         self, now: int, state: ReplicatedState, online: Collection[str], delay_ms: int, wall: int
     ) -> None:
         """Log a timeout for each overdue action whose executor is online, and set the timer for the next deadline."""
-        for key in [key for key, at in self._watched.items() if at <= now]:
+        for key in [key for key, deadline in self._deadlines.items() if deadline <= now]:
             request = state.pending.get(key)
             if request is None:
-                del self._watched[key]
+                del self._deadlines[key]
                 continue
-            self._watched[key] = now + delay_ms * MILLISECOND  # try again if this entry is lost
+            self._deadlines[key] = now + delay_ms * MILLISECOND  # try again if this entry is lost
             if request.executor in online:
-                self._out.report(
+                self._effects.report(
                     "error",
                     "action-lost",
                     key=key,
@@ -244,7 +251,7 @@ class ActionTimeouts:
                     node=request.node,
                     executor=request.executor,
                 )
-                self._out.log(lost_result(request, wall))
-        self._at = min(self._watched.values(), default=0)
-        if self._at:
-            self._out.set_timer(GUARD_TIMER, self._at)
+                self._effects.log(lost_result(request, wall))
+        self._timer_at = min(self._deadlines.values(), default=0)
+        if self._timer_at:
+            self._effects.set_timer(ACTION_TIMEOUT_TIMER, self._timer_at)

@@ -12,7 +12,7 @@ import msgspec
 from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
 from quorate.model.cib import Cib
-from quorate.model.cib.private import known_attribute
+from quorate.model.cib.private import get_any_attribute
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.sentences import Sentence, say
 
@@ -57,14 +57,16 @@ class Failing(msgspec.Struct):
     """The count of scheduler failures, which are published to all nodes when they repeat."""
 
     node: str
-    times: int = 0  # consecutive failures
-    planned: int = -1  # epoch of the last configuration that was scheduled successfully, or -1 if none is known
-    number: int = 0  # counter that makes the request ids unique
+    count: int = msgspec.field(default=0, name="times")  # consecutive failures
+    last_good_epoch: int = msgspec.field(
+        default=-1, name="planned"
+    )  # epoch of the last configuration that was scheduled successfully, or -1 if none is known
+    request_counter: int = msgspec.field(default=0, name="number")  # counter that makes the request ids unique
 
     def on_failure(self, state: ReplicatedState, error: str, input_name: str) -> entries.Entry | None:
         """Count a failure, and return the entry that publishes it to all nodes if one is needed."""
-        self.times += 1
-        if self.times < FAILURES_TO_REPORT:
+        self.count += 1
+        if self.count < FAILURES_TO_REPORT:
             return None
         return self._attribute_update(
             state, f"{error[:ERROR_MAX].rstrip('.')}. {_format_input(input_name)}{self._format_changes(state.cib)}"
@@ -72,18 +74,18 @@ class Failing(msgspec.Struct):
 
     def on_success(self, state: ReplicatedState) -> entries.Entry | None:
         """Reset the count, and return the entry that deletes the attribute if it is set."""
-        self.times, self.planned = 0, state.cib.version.epoch
+        self.count, self.last_good_epoch = 0, state.cib.version.epoch
         return self._attribute_update(state, None)
 
     def _attribute_update(self, state: ReplicatedState, text: str | None) -> entries.Entry | None:
-        if known_attribute(state.cib, self.node, ATTRIBUTE) == text:
+        if get_any_attribute(state.cib, self.node, ATTRIBUTE) == text:
             return None
-        self.number += 1
-        request = f"scheduler:{self.node}:{state.record(self.node).incarnation}:{self.number}"
+        self.request_counter += 1
+        request = f"scheduler:{self.node}:{state.record(self.node).incarnation}:{self.request_counter}"
         return entries.AttributeUpdate(request=request, node=self.node, name=ATTRIBUTE, value=text, private=True)
 
     def _format_changes(self, cib: Cib) -> str:
-        if cib.version.epoch == self.planned:
+        if cib.version.epoch == self.last_good_epoch:
             return "The configuration is the one that could be planned before, so look at the status in it and at `quorate history`"
         author = " ".join(
             f"{preposition} {value}"
@@ -95,14 +97,12 @@ class Failing(msgspec.Struct):
             )
             if (value := cib.root.get(name))
         )
-        last = f"The configuration was last changed {author}. " if author else ""
-        if self.planned < 0:
-            return (
-                f"{last}Look for what is wrong in `quorate history`, and go back with `quorate history restore NUMBER`"
-            )
+        last_change_text = f"The configuration was last changed {author}. " if author else ""
+        if self.last_good_epoch < 0:
+            return f"{last_change_text}Look for what is wrong in `quorate history`, and go back with `quorate history restore NUMBER`"
         return (
-            f"{last}Change {self.planned} could still be planned: `quorate history diff {self.planned}` tells what came since, "
-            f"`quorate history restore {self.planned}` takes it back"
+            f"{last_change_text}Change {self.last_good_epoch} could still be planned: `quorate history diff {self.last_good_epoch}` tells what came since, "
+            f"`quorate history restore {self.last_good_epoch}` takes it back"
         )
 
 
@@ -114,5 +114,5 @@ def failure_message(cib: Cib, dc: str | None) -> Sentence | None:
     """Return the localized message that the DC's scheduler is failing, or None. Any node can show it in the cluster
     status.
     """
-    error = known_attribute(cib, dc, ATTRIBUTE) if dc is not None else None
+    error = get_any_attribute(cib, dc, ATTRIBUTE) if dc is not None else None
     return None if dc is None or error is None else say("manager.scheduler-fails", node=dc, error=error)

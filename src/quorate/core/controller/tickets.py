@@ -9,7 +9,7 @@ from __future__ import annotations
 from quorate.core import events as ev
 from quorate.model import entries
 from quorate.model.cib import Cib, status
-from quorate.model.cib.held_tickets import ATTRIBUTE, unexpired_tickets
+from quorate.model.cib.held_tickets import HELD_TICKETS_ATTRIBUTE, unexpired_tickets
 
 CLIENT = "quorate-controller"
 
@@ -23,7 +23,7 @@ def restoring_entries(cib: Cib, situation: ev.Situation, wall: int, run: str) ->
     """
     log_entries: list[entries.Entry] = []
     for node in situation.online if situation.rights.fence else ():
-        text = status.get_attribute(cib, node, ATTRIBUTE)
+        text = status.get_attribute(cib, node, HELD_TICKETS_ATTRIBUTE)
         if text is None:
             continue
         request, xml = f"held-tickets:{node}:{run}", unexpired_tickets(text, wall)
@@ -39,5 +39,5 @@ def restoring_entries(cib: Cib, situation: ev.Situation, wall: int, run: str) ->
                 at=wall,
             )
             log_entries.append(change)
-        log_entries.append(entries.AttributeUpdate(request=request, node=node, name=ATTRIBUTE, value=None))
+        log_entries.append(entries.AttributeUpdate(request=request, node=node, name=HELD_TICKETS_ATTRIBUTE, value=None))
     return log_entries

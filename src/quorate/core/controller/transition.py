@@ -18,7 +18,7 @@ from collections.abc import Callable, Iterator, Mapping
 
 import msgspec
 
-from quorate.core.executor.activity import DEACTIVATING
+from quorate.core.executor.activity import DEACTIVATING_OPERATIONS
 from quorate.core.executor.machine import PARALLEL_MAX
 from quorate.model.entries import ActionRequest
 from quorate.model.graph import Action, ActionKind, Graph
@@ -28,10 +28,10 @@ INFINITY = 1_000_000
 MIGRATIONS = ("migrate_to", "migrate_from")
 
 
-_Entry = tuple[int, int, int, Action]  # -priority, synapse, action id, action
+_HeapEntry = tuple[int, int, int, Action]  # -priority, synapse, action id, action
 
 
-class Flight(msgspec.Struct, frozen=True, kw_only=True):
+class InFlightAction(msgspec.Struct, frozen=True, kw_only=True):
     """An action that has been requested and is in flight."""
 
     action: Action
@@ -55,12 +55,12 @@ class Transition:
         self.uuid = uuid
         self.abort_priority = 0
         self.abort_reason = ""
-        self.flights: dict[int, Flight] = {}  # by action id
+        self.flights: dict[int, InFlightAction] = {}  # by action id
         self.external: dict[str, ActionRequest] = {}  # operations in flight that are not in the graph, by key
         # the external operations by (node, resource), without notifications
         self._occupied: dict[tuple[str, str], ActionRequest] = {}
-        self.failed = 0
-        self.confirmed = 0
+        self.failed_count = 0
+        self.confirmed_count = 0
         self._adopted: set[int] = set()
         self._changed_role: set[tuple[str | None, str | None]] = set()  # node, resource
         self._by_key: dict[str, int] = {}  # action id, by the key of its result
@@ -76,16 +76,16 @@ class Transition:
         # number in flight, by (executor, whether the operation stops something)
         self._load: dict[tuple[str, bool], int] = {}
         # heaps of actions that wait for a free slot, by the same key
-        self._parked: dict[tuple[str, bool], list[_Entry]] = {}
-        self._missing: list[int] = []  # unconfirmed inputs, by synapse
+        self._parked: dict[tuple[str, bool], list[_HeapEntry]] = {}
+        self._missing_inputs: list[int] = []  # unconfirmed inputs, by synapse
         self._dependents: dict[int, list[int]] = {}
-        self._ready: list[_Entry] = []  # heap: highest priority, then the graph's order
+        self._ready: list[_HeapEntry] = []  # heap: highest priority, then the graph's order
         # a second such heap for pseudo-actions, to which no limit applies
-        self._ready_pseudo: list[_Entry] = []
+        self._ready_pseudo: list[_HeapEntry] = []
         self._unfired = sum(len(synapse.actions) for synapse in graph.synapses)
         for index, synapse in enumerate(graph.synapses):
             inputs = sorted({number for number in synapse.inputs if number in self._synapse_of})
-            self._missing.append(len(inputs))
+            self._missing_inputs.append(len(inputs))
             for number in inputs:
                 self._dependents.setdefault(number, []).append(index)
             if not inputs:
@@ -95,7 +95,7 @@ class Transition:
         """Return Pacemaker's transition key: ACTION:TRANSITION:TARGETRC:UUID."""
         return f"{action.id}:{self.number}:{target_rc(action)}:{self.uuid}"
 
-    def flight_of(self, key: str) -> Flight | None:
+    def flight_of(self, key: str) -> InFlightAction | None:
         number = self._by_key.get(key)
         return None if number is None else self.flights.get(number)
 
@@ -140,7 +140,7 @@ class Transition:
             (action.node, action.resource)
             for synapse in self.graph.synapses
             for action in synapse.actions
-            if action.operation == "monitor" and integer(action.attributes.get("CRM_meta_interval"), 0)
+            if action.operation == "monitor" and parse_int(action.attributes.get("CRM_meta_interval"), 0)
         }
         return not self._changed_role <= monitored
 
@@ -158,7 +158,7 @@ class Transition:
         """Yield the graph's actions that were already in flight when it was computed."""
         for synapse in self.graph.synapses:
             for action in synapse.actions:
-                if action.under_way:
+                if action.in_flight_key:
                     yield action
 
     def is_occupied(self, action: Action) -> bool:
@@ -166,10 +166,12 @@ class Transition:
 
         An operation that is still waiting for its start-delay does not prevent stopping the resource.
         """
-        other = self._occupied.get((action.node or "", action.resource or ""))
-        return other is not None and not (other.start_delay_ms and action.operation in DEACTIVATING)
+        external_request = self._occupied.get((action.node or "", action.resource or ""))
+        return external_request is not None and not (
+            external_request.start_delay_ms and action.operation in DEACTIVATING_OPERATIONS
+        )
 
-    def adopt(self, flight: Flight) -> None:
+    def adopt(self, flight: InFlightAction) -> None:
         """Track an action that is already in flight, without waiting for its inputs. Call this before the first `fire`."""
         self._adopted.add(flight.action.id)
         self._ready = [entry for entry in self._ready if entry[3].id != flight.action.id]
@@ -183,7 +185,7 @@ class Transition:
             self.external[key] = request
             if request.operation != "notify":
                 self._occupied[request.node, request.resource] = request
-            load_key = request.executor, request.operation in DEACTIVATING
+            load_key = request.executor, request.operation in DEACTIVATING_OPERATIONS
             self._load[load_key] = self._load.get(load_key, 0) + 1
 
     def remove_external(self, key: str) -> ActionRequest | None:
@@ -192,7 +194,7 @@ class Transition:
         if request is not None:
             if self._occupied.get((request.node, request.resource)) is request:
                 del self._occupied[request.node, request.resource]
-            self._release_slot((request.executor, request.operation in DEACTIVATING))
+            self._release_slot((request.executor, request.operation in DEACTIVATING_OPERATIONS))
         return request
 
     def abort(self, priority: int, reason: str) -> None:
@@ -207,7 +209,7 @@ class Transition:
         `may_fire` can refuse an action for the moment (because of a limit or an offline node). It is then offered again
         in the next call.
         """
-        refused: list[_Entry] = []
+        refused_entries: list[_HeapEntry] = []
         while self._ready_pseudo or self._ready:
             if self._ready_pseudo and (not self._ready or self._ready_pseudo[0] < self._ready[0]):
                 heap = self._ready_pseudo
@@ -220,17 +222,17 @@ class Transition:
             entry = heapq.heappop(heap)
             priority, action = -entry[0], entry[3]
             if priority < self.abort_priority or not self._may_migrate(action) or not may_fire(action):
-                refused.append(entry)
+                refused_entries.append(entry)
                 continue
             if action.kind is ActionKind.RESOURCE and self._load.get(_load_key(action), 0) >= self._node_limit:
                 heapq.heappush(self._parked.setdefault(_load_key(action), []), entry)
                 continue
             self._unfired -= 1
             yield action
-        for entry in refused:
+        for entry in refused_entries:
             self._push(entry)
 
-    def begin(self, flight: Flight) -> None:
+    def begin(self, flight: InFlightAction) -> None:
         self.flights[flight.action.id] = flight
         self._by_key[flight.key] = flight.action.id
         self._load[_load_key(flight.action)] = self._load.get(_load_key(flight.action), 0) + 1
@@ -238,14 +240,14 @@ class Transition:
     def confirm(self, action: Action) -> None:
         """Record that the action had its expected result, so that the actions that depend on it may start."""
         self._close(action)
-        self.confirmed += 1
+        self.confirmed_count += 1
         if action.kind is ActionKind.RESOURCE:
             self._open_on[executor_of(action)] -= 1
             if action.operation in ("promote", "demote"):
                 self._changed_role.add((action.node, action.resource))
         for index in self._dependents.get(action.id, ()):
-            self._missing[index] -= 1
-            if self._missing[index] == 0:
+            self._missing_inputs[index] -= 1
+            if self._missing_inputs[index] == 0:
                 self._make_ready(index)
 
     def fail(self, action: Action, reason: str) -> None:
@@ -253,7 +255,7 @@ class Transition:
         priority still do.
         """
         self._close(action)
-        self.failed += 1
+        self.failed_count += 1
         self.abort(self.graph.synapses[self._synapse_of[action.id]].priority + 1, reason)
 
     def _close(self, action: Action) -> None:
@@ -275,7 +277,7 @@ class Transition:
     def _has_fireable(self) -> bool:
         return any(-heap[0][0] >= self.abort_priority for heap in (self._ready_pseudo, self._ready) if heap)
 
-    def _push(self, entry: _Entry) -> None:
+    def _push(self, entry: _HeapEntry) -> None:
         heapq.heappush(self._ready_pseudo if entry[3].kind is ActionKind.PSEUDO else self._ready, entry)
 
     def _is_full(self) -> bool:
@@ -285,23 +287,23 @@ class Transition:
     def _may_migrate(self, action: Action) -> bool:
         if self.graph.migration_limit < 0 or action.operation not in MIGRATIONS or action.kind is ActionKind.PSEUDO:
             return True
-        moving = sum(
+        migration_count = sum(
             flight.action.operation in MIGRATIONS and flight.action.node == action.node
             for flight in self.flights.values()
         )
-        moving += sum(
+        migration_count += sum(
             request.operation in MIGRATIONS and request.node == action.node for request in self.external.values()
         )
-        return moving < self.graph.migration_limit
+        return migration_count < self.graph.migration_limit
 
 
 def _is_probe(action: Action) -> bool:
-    is_once = action.operation == "monitor" and not integer(action.attributes.get("CRM_meta_interval"), 0)
+    is_once = action.operation == "monitor" and not parse_int(action.attributes.get("CRM_meta_interval"), 0)
     return is_once and "CRM_meta_asked_again" not in action.attributes
 
 
 def _load_key(action: Action) -> tuple[str, bool]:
-    return executor_of(action), action.operation in DEACTIVATING
+    return executor_of(action), action.operation in DEACTIVATING_OPERATIONS
 
 
 def executor_of(action: Action) -> str:
@@ -310,7 +312,7 @@ def executor_of(action: Action) -> str:
 
 
 def target_rc(action: Action) -> int:
-    return integer(action.attributes.get("CRM_meta_op_target_rc"), 0)
+    return parse_int(action.attributes.get("CRM_meta_op_target_rc"), 0)
 
 
 def is_fencing(action: Action) -> bool:
@@ -321,7 +323,7 @@ def fence_action(action: Action) -> str:
     return action.attributes.get("CRM_meta_stonith_action") or "reboot"
 
 
-def integer(text: str | None, default: int) -> int:
+def parse_int(text: str | None, default: int) -> int:
     """Parse an integer attribute of the graph. Return `default` if it is missing or not an integer."""
     try:
         return int(text) if text else default
@@ -329,6 +331,6 @@ def integer(text: str | None, default: int) -> int:
         return default
 
 
-def actions_at_once(options: ClusterOptions) -> int:
+def node_action_limit(options: ClusterOptions) -> int:
     """Return how many actions may run at once on one node: node-action-limit, capped at the executor's own limit."""
     return min(max(0, options.node_action_limit), PARALLEL_MAX) or PARALLEL_MAX

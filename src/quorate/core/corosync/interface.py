@@ -38,7 +38,7 @@ class CorosyncFound(msgspec.Struct, frozen=True):
     """The event that Corosync is reachable."""
 
 
-class Lost(msgspec.Struct, frozen=True, kw_only=True):
+class CorosyncLost(msgspec.Struct, frozen=True, kw_only=True):
     """The event that Corosync has exited or has disconnected this client."""
 
     cause: str
@@ -103,7 +103,7 @@ class Paused(msgspec.Struct, frozen=True, kw_only=True):
 
 Event = Union[
     CorosyncFound,
-    Lost,
+    CorosyncLost,
     TotemChanged,
     MembersChanged,
     Received,
@@ -120,16 +120,19 @@ Event = Union[
 
 class JoinGroup(msgspec.Struct, frozen=True):
     """The effect that opens a new CPG handle and joins the process group."""
+
     pass
 
 
 class LeaveGroup(msgspec.Struct, frozen=True):
     """The effect that closes the CPG handle and so leaves the process group."""
+
     pass
 
 
 class Multicast(msgspec.Struct, frozen=True, kw_only=True):
     """The effect that sends a message to the process group. `Sent` answers it."""
+
     data: bytes
 
 

@@ -38,13 +38,13 @@ from quorate.core.corosync import messages
 from quorate.core.corosync.interface import (
     CancelTimer,
     CorosyncFound,
+    CorosyncLost,
     Drained,
     Effect,
     EngineReport,
     Event,
     JoinGroup,
     LeaveGroup,
-    Lost,
     ManagerBack,
     ManagerGone,
     ManagerRequest,
@@ -60,7 +60,7 @@ from quorate.core.corosync.interface import (
     ToManager,
     TotemChanged,
 )
-from quorate.core.corosync.send_queue import Outgoing
+from quorate.core.corosync.send_queue import SendQueue
 from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND, NO_VIEW, NodeId, ViewId
 
@@ -94,12 +94,12 @@ class CorosyncGroup:
         self._effects: list[Effect] = []
         self._hold_until = 0  # after a pause, this node announces no shrunken ring before this time
         self._startup_until = 0  # until then, the peers of a newly found Corosync may still join
-        self._is_found = False
+        self._is_corosync_reachable = False
         self._quorum_ring: Ring | None = None
         self._quorate = False
         self._incarnation = 0  # the incarnation of the manager that asked to join; 0 if there is none
         self._stalled = False
-        self._nudges = 0
+        self._agreement_requests = 0
         self._refusals = 0  # consecutive multicasts that Corosync did not accept
         self.counters = dict.fromkeys(
             ("views", "delivered", "sent", "try_again", "dropped_other_view", "agreements_again", "refused"), 0
@@ -109,7 +109,7 @@ class CorosyncGroup:
 
     def _set_timeouts(self, token_ms: int) -> None:
         self._hold_ns = 3 * token_ms * MILLISECOND
-        self._silent_ns = max(2 * token_ms, 1000) * MILLISECOND
+        self._silence_limit_ns = max(2 * token_ms, 1000) * MILLISECOND
 
     def _forget_group(self) -> None:
         """Reset the group state for a new handle. Nothing from the previous stream is valid."""
@@ -117,28 +117,28 @@ class CorosyncGroup:
         self._ring_nodes: tuple[int, ...] = ()
         self._members: tuple[int, ...] = ()  # engines in the group
         self._excluded: tuple[int, ...] = ()  # the members that do not answer
-        self._mark = 0  # identifies the last change; the same on all nodes that saw it
-        self._member_states: dict[int, messages.EngineStanding] = {}
-        self._latest = NO_VIEW
+        self._change_id = 0  # identifies the last change; the same on all nodes that saw it
+        self._member_states: dict[int, messages.EngineState] = {}
+        self._latest_view_id = NO_VIEW
         self._frozen = True
         self._frozen_since = 0
-        self._dirty = False  # whether this node still has to announce its state
+        self._must_announce = False  # whether this node still has to announce its state
         self._assemblies: dict[int, _Assembly] = {}
         self._serials: dict[int, int] = {}  # serial of each sender's last message in this view
         self._sent_serial = 0
-        self._control: list[bytes] = []
+        self._control_queue: list[bytes] = []
         self._pending_multicast: bytes | None = None  # a multicast that Corosync has not accepted yet
         self._pending_is_control = False
         self._waiting_to_send = False
         # the last view that the engines agreed on, whether or not the manager is in it
-        self._current: group.View | None = None
+        self._engine_view: group.View | None = None
 
     def _forget_manager(self) -> None:
         self.view: group.View | None = None  # the view that the manager is in
-        self._previous = NO_VIEW
-        self._delivered = 0
+        self._previous_view_id = NO_VIEW
+        self._delivered_count = 0
         self._digest = 0
-        self._outgoing = Outgoing()
+        self._outgoing = SendQueue()
         self._reported_free_bytes: int | None = None
         if self._pending_multicast is not None and not self._pending_is_control:
             self._pending_multicast = None
@@ -189,11 +189,11 @@ class CorosyncGroup:
                 )
                 self._hold_until = now + self._hold_ns
             case CorosyncFound():
-                self._is_found = True
-                self._startup_until = now + self._silent_ns
+                self._is_corosync_reachable = True
+                self._startup_until = now + self._silence_limit_ns
                 self._forget_group()
                 self._effects.append(JoinGroup())
-            case Lost(cause=cause):
+            case CorosyncLost(cause=cause):
                 self._on_lost(cause)
             case ManagerGone(cause=cause):
                 self._report("manager-gone", cause=cause)
@@ -213,7 +213,7 @@ class CorosyncGroup:
                 self._stalled = False
                 self._incarnation = incarnation or 1
                 self._send_flow_control()
-                self._nudge()
+                self._request_agreement()
             case group.Leave():
                 self._leave(report_lost=True)
             case group.Submit(token=token, payload=payload):
@@ -255,11 +255,11 @@ class CorosyncGroup:
                 self._notify_manager(group.SubmissionLost(token=token, cause=cause))
         self._incarnation = 0
         self._forget_manager()
-        self._nudge()
+        self._request_agreement()
 
     def _on_lost(self, cause: str) -> None:
         """Discard all state that came from Corosync. The manager joins again when it is notified."""
-        self._is_found = False
+        self._is_corosync_reachable = False
         self._quorum_ring = None
         self._report("corosync-lost", cause=cause)
         self._end_session(cause)
@@ -270,7 +270,7 @@ class CorosyncGroup:
         if self._incarnation:
             self._leave(report_lost=True, cause="view-change")
             self._notify_manager(group.EngineGone(cause=cause))
-        if self._is_found:
+        if self._is_corosync_reachable:
             self._effects.append(JoinGroup())
 
     def _on_members(self, event: MembersChanged) -> None:
@@ -278,8 +278,8 @@ class CorosyncGroup:
             self._end_session("Corosync took this node's engine out of the group")
             return
         self._members = tuple(sorted(event.members))
-        changed = {*event.left, *event.joined}
-        self._excluded = tuple(node for node in self._excluded if node not in changed)
+        changed_nodes = {*event.left, *event.joined}
+        self._excluded = tuple(node for node in self._excluded if node not in changed_nodes)
         for node in event.left:
             self._member_states.pop(node, None)
         self._freeze(f"members {self._members} {sorted(event.left)} {sorted(event.joined)}")
@@ -288,7 +288,7 @@ class CorosyncGroup:
         if ring == self._ring:
             return
         # the first ring arrives after our join, and the others saw only the join
-        is_first = self._ring is None and self._mark != 0
+        is_first = self._ring is None and self._change_id != 0
         self._ring = ring
         self._ring_nodes = tuple(sorted(nodes))
         self._member_states = {}
@@ -298,8 +298,8 @@ class CorosyncGroup:
     def _on_quorum(self, event: QuorumChanged, now: int) -> None:
         is_same_ring = event.ring == self._quorum_ring
         if event.quorate != self._quorate:
-            if is_same_ring and not self._dirty:
-                self._nudge()
+            if is_same_ring and not self._must_announce:
+                self._request_agreement()
             self._report("votequorum", quorate=str(event.quorate).lower())
         self._quorum_ring = event.ring
         self._quorate = event.quorate
@@ -310,36 +310,36 @@ class CorosyncGroup:
         the change.
         """
         if change:
-            self._mark = zlib.crc32(change.encode()) | 1 << 32
+            self._change_id = zlib.crc32(change.encode()) | 1 << 32
         if not self._frozen or not self._frozen_since:
             self._frozen_since = self._now
         self._frozen = True
-        self._dirty = True
+        self._must_announce = True
 
     def _announce(self, now: int) -> None:
         """Multicast this node's state, once the quorum service has reported the same ring."""
         ring = self._ring
-        if not self._dirty or ring is None or self._quorum_ring != ring or self._node not in self._members:
+        if not self._must_announce or ring is None or self._quorum_ring != ring or self._node not in self._members:
             return
-        former = self._current.nodes if self._current is not None else ()
-        if now < self._hold_until and not set(former) <= set(self._ring_nodes):
+        former_nodes = self._engine_view.nodes if self._engine_view is not None else ()
+        if now < self._hold_until and not set(former_nodes) <= set(self._ring_nodes):
             self._effects.append(SetTimer(name="hold", at=self._hold_until))
             return  # this node was paused, so the others are probably still there
-        if self._current is None and now < self._startup_until and not self._quorate and not self._is_awaited:
+        if self._engine_view is None and now < self._startup_until and not self._quorate and not self._is_awaited:
             self._effects.append(SetTimer(name="hold", at=self._startup_until))
             return
-        self._dirty = False
+        self._must_announce = False
         self._send_control(
-            messages.EngineStanding(
+            messages.EngineState(
                 format=messages.FORMAT,
                 ring_sequence=ring.sequence,
                 ring_node=ring.node,
-                mark=self._mark,
-                members=self._agreeing,
-                previous=self._previous,
-                delivered=self._delivered,
+                change_id=self._change_id,
+                members=self._participants,
+                previous=self._previous_view_id,
+                delivered=self._delivered_count,
                 digest=self._digest,
-                latest=self._latest,
+                latest=self._latest_view_id,
                 first_number=self._first_number,
                 quorate=self._quorate,
                 incarnation=self._incarnation,
@@ -354,11 +354,13 @@ class CorosyncGroup:
             member_state.previous != NO_VIEW for node, member_state in self._member_states.items() if node != self._node
         )
 
-    def _nudge(self, without: tuple[int, ...] = ()) -> None:
+    def _request_agreement(self, excluded: tuple[int, ...] = ()) -> None:
         """Ask all engines to agree on a view again, leaving out the nodes in `excluded`."""
         if self._ring is not None:
-            self._nudges += 1
-            self._send_control(messages.Nudge(self._ring.sequence, self._ring.node, self._nudges, without))
+            self._agreement_requests += 1
+            self._send_control(
+                messages.AgreementRequest(self._ring.sequence, self._ring.node, self._agreement_requests, excluded)
+            )
 
     def _on_timer(self, name: str, now: int) -> None:
         if name == "send":
@@ -368,29 +370,29 @@ class CorosyncGroup:
         elif name == "again" and self._frozen:
             # A message was missed, or a member does not answer. Try again.
             self.counters["agreements_again"] += 1
-            silent: tuple[int, ...] = ()
-            if now - self._frozen_since > self._silent_ns:
-                silent = tuple(member for member in self._members if member not in self._member_states)
-            self._nudge(silent)
+            silent_members: tuple[int, ...] = ()
+            if now - self._frozen_since > self._silence_limit_ns:
+                silent_members = tuple(member for member in self._members if member not in self._member_states)
+            self._request_agreement(silent_members)
             self._effects.append(SetTimer(name="again", at=now + _AGREEMENT_RETRY_NS))
 
-    def _on_nudge(self, node: int, nudge: messages.Nudge) -> None:
-        if self._ring != Ring(nudge.ring_sequence, nudge.ring_node) or not self._members:
+    def _on_agreement_request(self, node: int, request: messages.AgreementRequest) -> None:
+        if self._ring != Ring(request.ring_sequence, request.ring_node) or not self._members:
             return
-        self._excluded = tuple(sorted({*nudge.without} & {*self._members} - {node}))
-        if not nudge.without:
+        self._excluded = tuple(sorted({*request.without} & {*self._members} - {node}))
+        if not request.without:
             # a member that has not answered by the next agreement request counts as silent
             self._member_states = {}
-        self._freeze(f"nudge {node} {nudge.serial}")
+        self._freeze(f"nudge {node} {request.serial}")
         if self._node in self._excluded:
-            self._nudge()  # this node is late but alive
+            self._request_agreement()  # this node is late but alive
 
     @property
-    def _agreeing(self) -> tuple[int, ...]:
+    def _participants(self) -> tuple[int, ...]:
         """The engines in the group that take part in the agreement: all but the excluded ones."""
         return tuple(member for member in self._members if member not in self._excluded)
 
-    def _on_member_state(self, node: int, member_state: messages.EngineStanding) -> None:
+    def _on_member_state(self, node: int, member_state: messages.EngineState) -> None:
         if self._ring is None or Ring(member_state.ring_sequence, member_state.ring_node) != self._ring:
             return
         if member_state.format != messages.FORMAT:
@@ -402,63 +404,72 @@ class CorosyncGroup:
 
     def _install_view(self) -> None:
         """Install the new view if all members have sent matching states."""
-        agreeing = self._agreeing
-        received = [self._member_states[member] for member in agreeing if member in self._member_states]
-        agreed = [
+        participants = self._participants
+        received_states = [self._member_states[member] for member in participants if member in self._member_states]
+        matching_states = [
             member_state
-            for member_state in received
-            if member_state.mark == self._mark and member_state.members == agreeing
+            for member_state in received_states
+            if member_state.change_id == self._change_id and member_state.members == participants
         ]
-        if len(agreed) < len(agreeing) or self._ring is None or self._node not in agreeing:
+        if len(matching_states) < len(participants) or self._ring is None or self._node not in participants:
             return
         own_state = self._member_states[self._node]
-        id = self._next_id(self._ring, agreed)
-        if id <= self._latest or id <= self._previous:
-            self._end_session(f"Corosync's ring went back from {max(self._latest, self._previous)} to {id}")
+        view_id = self._next_id(self._ring, matching_states)
+        if view_id <= self._latest_view_id or view_id <= self._previous_view_id:
+            self._end_session(
+                f"Corosync's ring went back from {max(self._latest_view_id, self._previous_view_id)} to {view_id}"
+            )
             return
-        state_of = dict(zip(agreeing, agreed, strict=True))
-        members = tuple(member for member in agreeing if state_of[member].incarnation)
-        self._latest = id
+        state_of = dict(zip(participants, matching_states, strict=True))
+        members = tuple(member for member in participants if state_of[member].incarnation)
+        self._latest_view_id = view_id
         self._frozen = False
         self._frozen_since = 0
         self._assemblies = {}
         self._serials = {}
         self._sent_serial = 0
-        self._current = group.View(
-            id=id,
+        self._engine_view = group.View(
+            id=view_id,
             nodes=tuple(NodeId(node) for node in self._ring_nodes),
             members=tuple(NodeId(node) for node in members),
             transitional=tuple(
                 NodeId(node) for node in members if node == self._node or _is_transitional(state_of[node], own_state)
             ),
-            vetoed=not all(member_state.quorate for member_state in agreed),
+            vetoed=not all(member_state.quorate for member_state in matching_states),
         )
         self.counters["views"] += 1
         self._effects.append(CancelTimer(name="again"))
         if own_state.incarnation and own_state.incarnation == self._incarnation:
-            self._begin_view(self._current)
+            self._begin_view(self._engine_view)
 
-    def _next_id(self, ring: Ring, agreed: list[messages.EngineStanding]) -> ViewId:
+    def _next_id(self, ring: Ring, member_states: list[messages.EngineState]) -> ViewId:
         """Return the next view id. Numbering within a ring continues from the highest that any member knows."""
-        known = [
+        known_numbers = [
             member_state.latest.minor
-            for member_state in agreed
+            for member_state in member_states
             if (member_state.latest.counter, member_state.latest.coordinator) == (ring.sequence, ring.node)
         ]
-        number = max(known) + 1 if known else max(member_state.first_number for member_state in agreed)
+        number = (
+            max(known_numbers) + 1
+            if known_numbers
+            else max(member_state.first_number for member_state in member_states)
+        )
         return ViewId(ring.sequence, ring.node, number)
 
     def _begin_view(self, view: group.View) -> None:
         """Start a view for the manager, and notify it."""
-        if (self._previous.counter, self._previous.coordinator) == (view.id.counter, view.id.coordinator):
+        if (self._previous_view_id.counter, self._previous_view_id.coordinator) == (
+            view.id.counter,
+            view.id.coordinator,
+        ):
             self._outgoing.requeue_in_flight()
         else:
             for token in self._outgoing.abandon_in_flight():
                 self._notify_manager(group.SubmissionLost(token=token, cause="view-change"))
         if not self._pending_is_control:
             self._pending_multicast = None  # it belongs to the previous view
-        self._previous = view.id
-        self._delivered = self._digest = 0
+        self._previous_view_id = view.id
+        self._delivered_count = self._digest = 0
         self.view = view
         self._report("view", id=str(view.id), members=" ".join(str(member) for member in view.members))
         self._notify_manager(group.ViewChanged(view=view))
@@ -476,10 +487,10 @@ class CorosyncGroup:
         match packet:
             case messages.Data(view=view, serial=serial, pieces=pieces):
                 self._on_data(node, view, serial, pieces)
-            case messages.EngineStanding():
+            case messages.EngineState():
                 self._on_member_state(node, packet)
-            case messages.Nudge():
-                self._on_nudge(node, packet)
+            case messages.AgreementRequest():
+                self._on_agreement_request(node, packet)
             case _:
                 assert_never(packet)
 
@@ -492,7 +503,7 @@ class CorosyncGroup:
         if serial != self._serials.get(node, 0) + 1:
             self._report("gap", peer=str(node), serial=str(serial))
             self._freeze("")
-            self._nudge()
+            self._request_agreement()
             return
         self._serials[node] = serial
         if node == self._node:
@@ -502,7 +513,7 @@ class CorosyncGroup:
             if payload is None:
                 continue
             token = self._outgoing.complete_submission(piece.number) if node == self._node else None
-            self._delivered += 1
+            self._delivered_count += 1
             self._digest = zlib.crc32(b"%d %d %d" % (node, piece.number, len(payload)), self._digest)
             self.counters["delivered"] += 1
             self._notify_manager(group.Delivered(view=view, sender=NodeId(node), payload=payload, token=token))
@@ -529,8 +540,8 @@ class CorosyncGroup:
         return b"".join(assembly.parts)
 
     def _send_control(self, packet: messages.Packet) -> None:
-        if len(self._control) < _CONTROL_MAX:
-            self._control.append(messages.encode(packet))
+        if len(self._control_queue) < _CONTROL_MAX:
+            self._control_queue.append(messages.encode(packet))
 
     def _send_next(self, now: int) -> None:
         """Start the next multicast. Only one is pending at a time, and its `Sent` event triggers the next."""
@@ -538,8 +549,8 @@ class CorosyncGroup:
             return
         if self._pending_multicast is not None:
             pass  # Corosync did not accept it last time
-        elif self._control:
-            self._pending_multicast = self._control.pop(0)
+        elif self._control_queue:
+            self._pending_multicast = self._control_queue.pop(0)
             self._pending_is_control = True
         elif not self._frozen and self.view is not None and self._outgoing.may_send:
             self._sent_serial += 1
@@ -568,11 +579,11 @@ class CorosyncGroup:
         if not self._incarnation:
             return
         free_bytes = max(0, SEND_BUFFER_BYTES - self._outgoing.queued_bytes)
-        reported = self._reported_free_bytes
+        reported_bytes = self._reported_free_bytes
         if (
-            reported is None
-            or (free_bytes == 0) != (reported == 0)
-            or abs(free_bytes - reported) * 4 >= SEND_BUFFER_BYTES
+            reported_bytes is None
+            or (free_bytes == 0) != (reported_bytes == 0)
+            or abs(free_bytes - reported_bytes) * 4 >= SEND_BUFFER_BYTES
         ):
             self._reported_free_bytes = free_bytes
             self._notify_manager(group.FlowControl(room_bytes=free_bytes))
@@ -584,7 +595,7 @@ class CorosyncGroup:
         self._effects.append(EngineReport(code=code, fields=tuple(sorted(fields.items()))))
 
 
-def _is_transitional(other: messages.EngineStanding, own_state: messages.EngineStanding) -> bool:
+def _is_transitional(other: messages.EngineState, own_state: messages.EngineState) -> bool:
     """Return whether the other node was in the same previous view and delivered the same messages."""
     return (
         own_state.previous != NO_VIEW

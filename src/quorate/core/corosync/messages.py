@@ -19,13 +19,13 @@ from quorate.model.ids import ViewId
 FORMAT = 1
 
 
-class EngineStanding(msgspec.Struct, frozen=True, array_like=True, tag="s"):
+class EngineState(msgspec.Struct, frozen=True, array_like=True, tag="s"):
     """An engine's state at the end of its last view. Each engine multicasts it when the group has changed."""
 
     format: int
     ring_sequence: int
     ring_node: int
-    mark: int  # identifies the membership change that this message answers
+    change_id: int = msgspec.field(name="mark")  # identifies the membership change that this message answers
     members: tuple[int, ...]
     previous: ViewId  # the last view that the sender's manager was in; NO_VIEW if it has just joined
     delivered: int  # number of messages delivered in `previous`
@@ -36,7 +36,7 @@ class EngineStanding(msgspec.Struct, frozen=True, array_like=True, tag="s"):
     incarnation: int  # the incarnation of the sender's manager; 0 if it has none
 
 
-class Nudge(msgspec.Struct, frozen=True, array_like=True, tag="n"):
+class AgreementRequest(msgspec.Struct, frozen=True, array_like=True, tag="n"):
     """A request to agree on a view again, because something changed at the sender that the group's stream does not
     show.
     """
@@ -63,7 +63,7 @@ class Data(msgspec.Struct, frozen=True, array_like=True, tag="d"):
     pieces: tuple[SubmissionPiece, ...]
 
 
-Packet = Union[EngineStanding, Nudge, Data]
+Packet = Union[EngineState, AgreementRequest, Data]
 
 _encoder = msgspec.msgpack.Encoder()
 _decoder: msgspec.msgpack.Decoder[Packet] = msgspec.msgpack.Decoder(Packet)

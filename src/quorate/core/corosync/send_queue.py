@@ -27,7 +27,7 @@ class _Submission(msgspec.Struct):
     payload: bytes
 
 
-class Outgoing:
+class SendQueue:
     """The FIFO send queue of one manager session."""
 
     def __init__(self) -> None:
@@ -35,8 +35,8 @@ class Outgoing:
         self._waiting: deque[_Submission] = deque()  # the first may be partly sent
         self._offset = 0  # how many bytes of the first waiting submission have been sent
         self._sent: deque[_Submission] = deque()
-        self._flight: deque[int] = deque()  # sizes of the messages that have not been delivered back yet
-        self._flight_bytes = 0
+        self._in_flight_sizes: deque[int] = deque()  # sizes of the messages that have not been delivered back yet
+        self._in_flight_bytes = 0
         self.queued_bytes = 0
 
     def put(self, token: int, payload: bytes) -> None:
@@ -48,8 +48,8 @@ class Outgoing:
     def may_send(self) -> bool:
         return (
             bool(self._waiting)
-            and len(self._flight) < FLIGHT_MESSAGES_MAX
-            and (not self._flight or self._flight_bytes + MESSAGE_BYTES <= FLIGHT_BYTES_MAX)
+            and len(self._in_flight_sizes) < FLIGHT_MESSAGES_MAX
+            and (not self._in_flight_sizes or self._in_flight_bytes + MESSAGE_BYTES <= FLIGHT_BYTES_MAX)
         )
 
     def next_pieces(self) -> tuple[SubmissionPiece, ...]:
@@ -57,27 +57,27 @@ class Outgoing:
         pieces: list[SubmissionPiece] = []
         free_bytes = MESSAGE_BYTES
         while self._waiting and (free_bytes > _PIECE_OVERHEAD or not pieces):
-            first = self._waiting[0]
-            remaining = len(first.payload) - self._offset
-            if pieces and remaining + _PIECE_OVERHEAD > free_bytes:
+            submission = self._waiting[0]
+            remaining_bytes = len(submission.payload) - self._offset
+            if pieces and remaining_bytes + _PIECE_OVERHEAD > free_bytes:
                 break  # do not split a small submission just to fill a message
-            end = self._offset + min(remaining, free_bytes - _PIECE_OVERHEAD)
-            is_last = end == len(first.payload)
-            pieces.append(SubmissionPiece(first.number, is_last, first.payload[self._offset : end]))
+            end = self._offset + min(remaining_bytes, free_bytes - _PIECE_OVERHEAD)
+            is_last = end == len(submission.payload)
+            pieces.append(SubmissionPiece(submission.number, is_last, submission.payload[self._offset : end]))
             free_bytes -= end - self._offset + _PIECE_OVERHEAD
             self._offset = end
             if is_last:
                 self._sent.append(self._waiting.popleft())
                 self._offset = 0
         size = MESSAGE_BYTES - free_bytes
-        self._flight.append(size)
-        self._flight_bytes += size
+        self._in_flight_sizes.append(size)
+        self._in_flight_bytes += size
         return tuple(pieces)
 
     def on_own_message_delivered(self) -> None:
         """Free the window slot of the oldest message in flight, which was delivered in the view in which it was sent."""
-        if self._flight:
-            self._flight_bytes -= self._flight.popleft()
+        if self._in_flight_sizes:
+            self._in_flight_bytes -= self._in_flight_sizes.popleft()
 
     def complete_submission(self, number: int) -> int | None:
         """Remove a submission that has been delivered in full and return its token, or None if it is not the oldest one
@@ -96,20 +96,20 @@ class Outgoing:
         self._waiting.extendleft(reversed(self._sent))
         self._sent.clear()
         self._offset = 0
-        self._flight.clear()
-        self._flight_bytes = 0
+        self._in_flight_sizes.clear()
+        self._in_flight_bytes = 0
 
     def abandon_in_flight(self) -> list[int]:
         """Drop the submissions that were sent, even in part, and return their tokens. Some node may have received them.
         The others stay queued.
         """
-        lost = list(self._sent)
+        lost_submissions = list(self._sent)
         if self._offset:
-            lost.append(self._waiting.popleft())
-        self.queued_bytes -= sum(len(submission.payload) for submission in lost)
+            lost_submissions.append(self._waiting.popleft())
+        self.queued_bytes -= sum(len(submission.payload) for submission in lost_submissions)
         self._sent.clear()
         self.requeue_in_flight()
-        return [submission.token for submission in lost]
+        return [submission.token for submission in lost_submissions]
 
     def abandon_all(self) -> list[int]:
         tokens = self.abandon_in_flight() + [submission.token for submission in self._waiting]

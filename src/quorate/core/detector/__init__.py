@@ -53,7 +53,9 @@ class NodeObservation(msgspec.Struct, frozen=True, kw_only=True):
     alive: Truth = Truth.UNKNOWN
     macs: frozenset[str] = frozenset()
     services: Mapping[str, Truth] = msgspec.field(default_factory=dict)  # whether each service answers, by name
-    has_shared: bool = False  # a service was probed at a virtual IP, where another node may have answered
+    has_virtual_ip_service: bool = msgspec.field(
+        default=False, name="has_shared"
+    )  # a service was probed at a virtual IP, where another node may have answered
     # whether the node holds each address, by address, as reported by a command on the node
     holds: Mapping[str, Truth] = msgspec.field(default_factory=dict)
     # the node that it names as DC; "" for none, None if it was not asked or did not answer
@@ -67,7 +69,9 @@ class AddressObservation(msgspec.Struct, frozen=True, kw_only=True):
 
     address: str
     macs: frozenset[str] = frozenset()  # all MAC addresses that answered for it
-    could_ask: bool = True  # False if it could not be probed on its own network
+    was_probed: bool = msgspec.field(
+        default=True, name="could_ask"
+    )  # False if it could not be probed on its own network
     primary: str = ""  # the node that should hold it, if the roles do not determine that
 
 
@@ -75,7 +79,7 @@ class ProbeFailure(msgspec.Struct, frozen=True, kw_only=True):
     """A probe that could not be run."""
 
     subject: str
-    what: str
+    problem: str
 
 
 class Observation(msgspec.Struct, frozen=True, kw_only=True):
@@ -95,16 +99,16 @@ class PluginState(enum.IntEnum):
 
 # RFC 5798: prefixes of the virtual MAC address that the current VRRP master uses; the router id follows
 _VIRTUAL_MACS = ("00:00:5e:00:01:", "00:00:5e:00:02:")
-_WEIGHT = {PluginState.OK: 0, PluginState.UNKNOWN: 1, PluginState.WARNING: 2, PluginState.SPLIT_BRAIN: 3}
+_SEVERITY_RANK = {PluginState.OK: 0, PluginState.UNKNOWN: 1, PluginState.WARNING: 2, PluginState.SPLIT_BRAIN: 3}
 
 
-class Judgement(msgspec.Struct, frozen=True, kw_only=True):
+class DetectorFinding(msgspec.Struct, frozen=True, kw_only=True):
     """One finding of the detector. The texts of `problem` and `remedy` are in `quorate.model.words`."""
 
     state: PluginState
     code: str
     subject: str  # an address, a lock or a node
-    what: Said  # the description of the problem
+    problem: Said  # the description of the problem
     remedy: Said = ""
     nodes: tuple[str, ...] = ()
 
@@ -113,24 +117,24 @@ class Judgement(msgspec.Struct, frozen=True, kw_only=True):
         return (self.code, self.subject, self.nodes)
 
 
-def worst(findings: Sequence[Judgement]) -> PluginState:
-    return max((finding.state for finding in findings), key=_WEIGHT.__getitem__, default=PluginState.OK)
+def worst_state(findings: Sequence[DetectorFinding]) -> PluginState:
+    return max((finding.state for finding in findings), key=_SEVERITY_RANK.__getitem__, default=PluginState.OK)
 
 
-def check_observation(observation: Observation) -> tuple[Judgement, ...]:
+def check_observation(observation: Observation) -> tuple[DetectorFinding, ...]:
     """Return the findings for an observation: the worst first, then in the order of nodes and addresses."""
-    findings: list[Judgement] = []
+    findings: list[DetectorFinding] = []
     for address in observation.addresses:
         findings += _check_address(address, observation.nodes)
     findings += _check_dcs(observation.nodes)
     findings += _check_locks(observation.nodes)
     findings += _check_liveness(observation.nodes)
     findings += [
-        Judgement(
+        DetectorFinding(
             state=PluginState.UNKNOWN,
             code="look-failed",
             subject=failure.subject,
-            what=failure.what,
+            problem=failure.problem,
             remedy=say("detector.make-it-possible"),
         )
         for failure in observation.failures
@@ -138,8 +142,8 @@ def check_observation(observation: Observation) -> tuple[Judgement, ...]:
     return _worst_first(findings)
 
 
-def _worst_first(findings: Iterable[Judgement]) -> tuple[Judgement, ...]:
-    return tuple(sorted(findings, key=lambda finding: -_WEIGHT[finding.state]))
+def _worst_first(findings: Iterable[DetectorFinding]) -> tuple[DetectorFinding, ...]:
+    return tuple(sorted(findings, key=lambda finding: -_SEVERITY_RANK[finding.state]))
 
 
 def holders(address: AddressObservation, nodes: Sequence[NodeObservation]) -> tuple[str, ...]:
@@ -149,20 +153,20 @@ def holders(address: AddressObservation, nodes: Sequence[NodeObservation]) -> tu
     )
 
 
-def _check_address(address: AddressObservation, nodes: Sequence[NodeObservation]) -> Iterator[Judgement]:
-    holding = holders(address, nodes)
-    holder_nodes = [node for node in nodes if node.name in holding]
+def _check_address(address: AddressObservation, nodes: Sequence[NodeObservation]) -> Iterator[DetectorFinding]:
+    holder_names = holders(address, nodes)
+    holder_nodes = [node for node in nodes if node.name in holder_names]
     unknown_macs = address.macs - {mac for node in nodes for mac in node.macs}
-    virtual = {mac for mac in unknown_macs if mac.startswith(_VIRTUAL_MACS)}
+    virtual_macs = {mac for mac in unknown_macs if mac.startswith(_VIRTUAL_MACS)}
     answers = {node.holds.get(address.address, Truth.UNKNOWN) for node in nodes}
-    if virtual and answers != {Truth.NO}:
-        unknown_macs -= virtual
+    if virtual_macs and answers != {Truth.NO}:
+        unknown_macs -= virtual_macs
         if Truth.UNKNOWN in answers:
-            yield Judgement(
+            yield DetectorFinding(
                 state=PluginState.UNKNOWN,
                 code="look-failed",
                 subject=address.address,
-                what=say("detector.virtual-mac", address=address.address),
+                problem=say("detector.virtual-mac", address=address.address),
                 remedy=say("detector.ask-nodes"),
             )
     yield from _check_duplicates(address, holder_nodes, unknown_macs)
@@ -172,21 +176,21 @@ def _check_address(address: AddressObservation, nodes: Sequence[NodeObservation]
             yield _standby_finding(address, node, primaries)
     all_macs_known = all(node.macs for node in nodes)
     if unknown_macs and all_macs_known:
-        yield Judgement(
+        yield DetectorFinding(
             state=PluginState.WARNING,
             code="stranger-holds",
             subject=address.address,
-            what=say("detector.stranger-holds", address=address.address, macs=tuple(sorted(unknown_macs))),
+            problem=say("detector.stranger-holds", address=address.address, macs=tuple(sorted(unknown_macs))),
             remedy=say("detector.find-stranger"),
         )
     non_holders = [node for node in nodes if node.holds.get(address.address) is Truth.NO]
-    nobody_answers = address.could_ask and not address.macs
-    if not holding and not address.macs and (nobody_answers or (nodes and len(non_holders) == len(nodes))):
-        yield Judgement(
+    nobody_answers = address.was_probed and not address.macs
+    if not holder_names and not address.macs and (nobody_answers or (nodes and len(non_holders) == len(nodes))):
+        yield DetectorFinding(
             state=PluginState.WARNING,
             code="nobody-holds",
             subject=address.address,
-            what=say("detector.nobody-holds", address=address.address),
+            problem=say("detector.nobody-holds", address=address.address),
             remedy=say("detector.see-why-nowhere"),
         )
 
@@ -197,26 +201,26 @@ def _is_primary(node: NodeObservation, address: AddressObservation) -> bool:
 
 def _check_duplicates(
     address: AddressObservation, holder_nodes: Sequence[NodeObservation], unknown_macs: frozenset[str]
-) -> Iterator[Judgement]:
+) -> Iterator[DetectorFinding]:
     # By the kernel's default, two NICs of one node on the same network both answer for its address. That is not a
     # duplicate.
     owners = {node.name for node in holder_nodes if node.macs & address.macs}
     if len(address.macs) > 1 and (len(owners) + len(unknown_macs) > 1):
-        yield Judgement(
+        yield DetectorFinding(
             state=PluginState.SPLIT_BRAIN,
             code="duplicate-address",
             subject=address.address,
-            what=say("detector.duplicate-address", address=address.address, macs=tuple(sorted(address.macs))),
+            problem=say("detector.duplicate-address", address=address.address, macs=tuple(sorted(address.macs))),
             remedy=say("detector.cut-one-off"),
             nodes=tuple(sorted(owners)),
         )
     if len(holder_nodes) > 1:
         names = tuple(node.name for node in holder_nodes)
-        yield Judgement(
+        yield DetectorFinding(
             state=PluginState.SPLIT_BRAIN,
             code="two-holders",
             subject=address.address,
-            what=say("detector.two-holders", nodes=names, address=address.address),
+            problem=say("detector.two-holders", nodes=names, address=address.address),
             remedy=say("detector.cut-one-off"),
             nodes=names,
         )
@@ -224,24 +228,24 @@ def _check_duplicates(
 
 def _standby_finding(
     address: AddressObservation, node: NodeObservation, primaries: Sequence[NodeObservation]
-) -> Judgement:
-    living = [primary for primary in primaries if _is_serving(primary)]
-    if living:
-        first = living[0]
-        return Judgement(
+) -> DetectorFinding:
+    serving_primaries = [primary for primary in primaries if _is_serving(primary)]
+    if serving_primaries:
+        serving_primary = serving_primaries[0]
+        return DetectorFinding(
             state=PluginState.SPLIT_BRAIN,
             code="split-brain",
             subject=address.address,
-            what=say("detector.split-brain", node=node.name, address=address.address, primary=first.name),
+            problem=say("detector.split-brain", node=node.name, address=address.address, primary=serving_primary.name),
             remedy=say("detector.stop-one-side", node=node.name),
-            nodes=(node.name, first.name),
+            nodes=(node.name, serving_primary.name),
         )
     names = tuple(primary.name for primary in primaries)
-    return Judgement(
+    return DetectorFinding(
         state=PluginState.WARNING,
         code="standby-holds",
         subject=address.address,
-        what=say("detector.standby-holds", node=node.name, address=address.address, primaries=names),
+        problem=say("detector.standby-holds", node=node.name, address=address.address, primaries=names),
         remedy=say("detector.see-primaries", primaries=names),
         nodes=(node.name,),
     )
@@ -249,78 +253,78 @@ def _standby_finding(
 
 def _is_serving(node: NodeObservation) -> bool:
     """Return whether the node and each of its services are certainly alive."""
-    has_own_answers = not node.has_shared
+    has_own_answers = not node.has_virtual_ip_service
     return node.alive is Truth.YES and has_own_answers and all(truth is Truth.YES for truth in node.services.values())
 
 
-def _check_dcs(nodes: Sequence[NodeObservation]) -> Iterator[Judgement]:
+def _check_dcs(nodes: Sequence[NodeObservation]) -> Iterator[DetectorFinding]:
     claimants = tuple(node.name for node in nodes if node.dc == node.name)
     named_dcs = {node.dc for node in nodes if node.dc}
     if len(claimants) > 1:
-        yield Judgement(
+        yield DetectorFinding(
             state=PluginState.SPLIT_BRAIN,
             code="two-dcs",
             subject="DC",
-            what=say("detector.two-dcs", nodes=claimants),
+            problem=say("detector.two-dcs", nodes=claimants),
             remedy=say("detector.stop-part-without-quorum"),
             nodes=claimants,
         )
     elif len(named_dcs) > 1:
         statements = tuple(say("detector.names-dc", node=node.name, dc=node.dc) for node in nodes if node.dc)
-        yield Judgement(
+        yield DetectorFinding(
             state=PluginState.WARNING,
             code="dc-unclear",
             subject="DC",
-            what=say("detector.dc-unclear", said=statements),
+            problem=say("detector.dc-unclear", said=statements),
             remedy=say("detector.wait-for-dc"),
         )
 
 
-def _check_locks(nodes: Sequence[NodeObservation]) -> Iterator[Judgement]:
+def _check_locks(nodes: Sequence[NodeObservation]) -> Iterator[DetectorFinding]:
     for lock in dict.fromkeys(name for node in nodes for name in node.locks):
-        holding = tuple(node.name for node in nodes if node.locks.get(lock) is Truth.YES)
-        if len(holding) > 1:
-            yield Judgement(
+        holder_names = tuple(node.name for node in nodes if node.locks.get(lock) is Truth.YES)
+        if len(holder_names) > 1:
+            yield DetectorFinding(
                 state=PluginState.SPLIT_BRAIN,
                 code="two-lock-holders",
                 subject=lock,
-                what=say("detector.two-lock-holders", nodes=holding, lock=lock),
+                problem=say("detector.two-lock-holders", nodes=holder_names, lock=lock),
                 remedy=say("detector.ask-lock"),
-                nodes=holding,
+                nodes=holder_names,
             )
 
 
-def _check_liveness(nodes: Sequence[NodeObservation]) -> Iterator[Judgement]:
+def _check_liveness(nodes: Sequence[NodeObservation]) -> Iterator[DetectorFinding]:
     for node in nodes:
         if node.alive is Truth.NO:
-            yield Judgement(
+            yield DetectorFinding(
                 state=PluginState.WARNING,
                 code="node-silent",
                 subject=node.name,
-                what=say("detector.node-silent", node=node.name),
+                problem=say("detector.node-silent", node=node.name),
                 remedy=say("detector.see-node"),
                 nodes=(node.name,),
             )
             continue
         for service, truth in node.services.items():
             if truth is Truth.NO and node.role is not Role.STANDBY:
-                yield Judgement(
+                yield DetectorFinding(
                     state=PluginState.WARNING,
                     code="service-silent",
                     subject=f"{node.name}/{service}",
-                    what=say("detector.service-silent", node=node.name, service=service),
+                    problem=say("detector.service-silent", node=node.name, service=service),
                     remedy=say("detector.see-service"),
                     nodes=(node.name,),
                 )
 
 
 class _TrackedFinding(msgspec.Struct):
-    finding: Judgement
+    finding: DetectorFinding
     seen: int = 0  # number of rounds that saw it
     missed: int = 0  # number of consecutive rounds that did not
 
 
-class Confirmation:
+class FindingDebouncer:
     """A filter that debounces findings over several rounds of probes.
 
     A finding is confirmed once `rounds` rounds have seen it, and is forgotten once as many consecutive rounds have not.
@@ -331,7 +335,7 @@ class Confirmation:
         self._rounds = max(1, rounds)
         self._tracked: dict[tuple[str, str, tuple[str, ...]], _TrackedFinding] = {}
 
-    def add_round(self, findings: Sequence[Judgement]) -> None:
+    def add_round(self, findings: Sequence[DetectorFinding]) -> None:
         """Add the findings of one more round of probes."""
         for tracked in self._tracked.values():
             tracked.missed += 1
@@ -341,11 +345,11 @@ class Confirmation:
         self._tracked = {key: tracked for key, tracked in self._tracked.items() if tracked.missed < self._rounds}
 
     @property
-    def confirmed_findings(self) -> tuple[Judgement, ...]:
+    def confirmed_findings(self) -> tuple[DetectorFinding, ...]:
         return _worst_first(tracked.finding for tracked in self._tracked.values() if tracked.seen >= self._rounds)
 
     @property
-    def unconfirmed_findings(self) -> tuple[Judgement, ...]:
+    def unconfirmed_findings(self) -> tuple[DetectorFinding, ...]:
         return _worst_first(tracked.finding for tracked in self._tracked.values() if tracked.seen < self._rounds)
 
     @property

@@ -10,14 +10,14 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 
-from quorate.core.detector import Judgement, PluginState
+from quorate.core.detector import DetectorFinding, PluginState
 from quorate.model.files.keepalived import Instance, KeepalivedConf
 from quorate.model.sentences import Said, Sentence, say
 
 
-def compare(configurations: Mapping[str, KeepalivedConf]) -> tuple[Judgement, ...]:
+def check_configurations(configurations: Mapping[str, KeepalivedConf]) -> tuple[DetectorFinding, ...]:
     """Return the findings within each configuration and between each pair. `configurations` is keyed by node name."""
-    findings: list[Judgement] = []
+    findings: list[DetectorFinding] = []
     names = list(configurations)
     for node in names:
         findings += _check_node(node, configurations[node])
@@ -34,20 +34,20 @@ def primaries(configurations: Mapping[str, KeepalivedConf]) -> dict[str, str]:
 
     The value is "" if several nodes have that priority, or if that node does not preempt the current holder.
     """
-    best: dict[str, list[tuple[int, str, bool]]] = {}
+    claims_by_address: dict[str, list[tuple[int, str, bool]]] = {}
     for node, configuration in configurations.items():
         for instance in configuration.instances:
             for address in instance.addresses:
-                best.setdefault(address, []).append((instance.priority, node, instance.preempts))
+                claims_by_address.setdefault(address, []).append((instance.priority, node, instance.preempts))
     primary_by_address = {}
-    for address, claims in best.items():
-        highest = max(claims)[0]
-        leading = [(node, preempts) for priority, node, preempts in claims if priority == highest]
-        primary_by_address[address] = leading[0][0] if len(leading) == 1 and leading[0][1] else ""
+    for address, claims in claims_by_address.items():
+        highest_priority = max(claims)[0]
+        top_claims = [(node, preempts) for priority, node, preempts in claims if priority == highest_priority]
+        primary_by_address[address] = top_claims[0][0] if len(top_claims) == 1 and top_claims[0][1] else ""
     return primary_by_address
 
 
-def _check_node(node: str, configuration: KeepalivedConf) -> Iterator[Judgement]:
+def _check_node(node: str, configuration: KeepalivedConf) -> Iterator[DetectorFinding]:
     for problem in configuration.problems:
         location = say("vrrp.file-of", file=problem.file or "keepalived.conf", node=node)
         if problem.line:
@@ -57,20 +57,20 @@ def _check_node(node: str, configuration: KeepalivedConf) -> Iterator[Judgement]
     if not configuration.instances:
         description = say("vrrp.no-instance", node=node)
         yield _finding("no-instance", node, description, say("vrrp.add-instance"), (node,))
-    seen: dict[tuple[str, int, bool], str] = {}
+    instance_by_router_id: dict[tuple[str, int, bool], str] = {}
     for instance in configuration.instances:
         if instance.router_id is None:
             continue
-        family = any(":" in address for address in instance.addresses)
-        key = (instance.interface, instance.router_id, family)
-        if key in seen:
+        is_ipv6 = any(":" in address for address in instance.addresses)
+        key = (instance.interface, instance.router_id, is_ipv6)
+        if key in instance_by_router_id:
             yield _finding(
                 "router-id-twice",
                 f"{node}/{instance.name}",
                 say(
                     "vrrp.router-id-twice",
                     node=node,
-                    one=seen[key],
+                    one=instance_by_router_id[key],
                     other=instance.name,
                     id=instance.router_id,
                     interface=instance.interface,
@@ -78,25 +78,25 @@ def _check_node(node: str, configuration: KeepalivedConf) -> Iterator[Judgement]
                 say("vrrp.own-router-id"),
                 (node,),
             )
-        seen.setdefault(key, instance.name)
+        instance_by_router_id.setdefault(key, instance.name)
 
 
 def _check_node_pair(
     first_node: str, first_instances: Sequence[Instance], second_node: str, second_instances: Sequence[Instance]
-) -> Iterator[Judgement]:
-    paired: set[str] = set()
+) -> Iterator[DetectorFinding]:
+    paired_names: set[str] = set()
     for instance in first_instances:
         partner = next((candidate for candidate in second_instances if candidate.name == instance.name), None) or next(
             (candidate for candidate in second_instances if set(candidate.addresses) & set(instance.addresses)), None
         )
         if partner is not None:
-            paired.add(partner.name)
+            paired_names.add(partner.name)
             yield from _check_instance_pair(first_node, instance, second_node, partner)
     for instance in first_instances:
         for other_instance in second_instances:
-            related = other_instance.name == instance.name or set(other_instance.addresses) & set(instance.addresses)
+            is_related = other_instance.name == instance.name or set(other_instance.addresses) & set(instance.addresses)
             if (
-                not related
+                not is_related
                 and instance.router_id is not None
                 and instance.router_id == other_instance.router_id
                 and instance.interface == other_instance.interface
@@ -120,7 +120,7 @@ def _check_node_pair(
 
 def _check_instance_pair(
     first_node: str, instance: Instance, second_node: str, partner: Instance
-) -> Iterator[Judgement]:
+) -> Iterator[DetectorFinding]:
     """Yield the findings for two instances that belong together."""
     for code, description, remedy in (
         *_differences(first_node, instance, second_node, partner),
@@ -163,9 +163,9 @@ def _differences(
             other=second_node,
         )
         yield "interval-mismatch", description, say("vrrp.same-interval")
-    if unshared := tuple(sorted(set(instance.addresses) ^ set(partner.addresses))):
+    if unshared_addresses := tuple(sorted(set(instance.addresses) ^ set(partner.addresses))):
         description = say(
-            "vrrp.addresses-mismatch", instance=name, addresses=unshared, one=first_node, other=second_node
+            "vrrp.addresses-mismatch", instance=name, addresses=unshared_addresses, one=first_node, other=second_node
         )
         yield "addresses-mismatch", description, say("vrrp.same-addresses")
 
@@ -187,9 +187,11 @@ def _conflicts(
         )
 
 
-def _finding(code: str, subject: str, description: Sentence, remedy: Sentence, nodes: tuple[str, ...]) -> Judgement:
-    return Judgement(
-        state=PluginState.WARNING, code=code, subject=subject, what=description, remedy=remedy, nodes=nodes
+def _finding(
+    code: str, subject: str, description: Sentence, remedy: Sentence, nodes: tuple[str, ...]
+) -> DetectorFinding:
+    return DetectorFinding(
+        state=PluginState.WARNING, code=code, subject=subject, problem=description, remedy=remedy, nodes=nodes
     )
 
 

@@ -16,10 +16,10 @@ from quorate.model.sentences import Sentence, say
 
 from . import dependencies as bonds
 from . import fencing, live, operation_timeouts, outages, promises, quorum, services, storage, timing
-from .cluster_states import NodeState, being_fenced, state_of_node, state_of_remote_node
-from .departure import cost_of_leaving, objection_to_reload, services_lost_by_standby
+from .cluster_states import NodeState, pending_fencings, state_of_node, state_of_remote_node
+from .departure import impact_of_leaving, objection_to_reload, services_lost_by_standby
 from .dependencies import databases_with_local_data
-from .facts import Facts, MachineFacts, MachineProblem, NetworkInterface, Peer, Running, stance_of
+from .facts import Facts, MachineFacts, MachineProblem, NetworkInterface, Peer, Running, protection_of
 from .findings import Finding, Point, Rank, Severity, format_point, format_point_with_command
 from .live import disk_space_problem, run_directory_problem
 from .next_loss import MemoryShortage, memory_shortages, peak_memory_by_service
@@ -30,40 +30,40 @@ from .summary import verdict
 __all__ = [
     "CODES",
     "TRANSITIONAL_STATES",
-    "NetworkInterface",
-    "MemoryShortage",
     "Diagnosis",
     "Facts",
     "Finding",
     "MachineFacts",
+    "MachineProblem",
+    "MemoryShortage",
+    "NetworkInterface",
     "NodeState",
     "Peer",
     "Point",
-    "MachineProblem",
     "Rank",
     "Running",
     "Severity",
     "State",
-    "format_point_with_command",
-    "being_fenced",
-    "cost_of_leaving",
-    "memory_shortages",
-    "examine",
-    "format_point",
     "databases_with_local_data",
-    "meaning",
-    "objection_to_reload",
     "disk_space_problem",
-    "run_directory_problem",
+    "examine",
+    "explanation_of",
+    "failed_resource_ids",
+    "format_point",
+    "format_point_with_command",
+    "impact_of_leaving",
     "is_serving",
-    "services_lost_by_standby",
+    "memory_shortages",
+    "objection_to_reload",
     "peak_memory_by_service",
-    "state_of_remote_node",
+    "pending_fencings",
+    "run_directory_problem",
+    "services_lost_by_standby",
     "state_of",
     "state_of_node",
+    "state_of_remote_node",
     "unmonitored_ids",
     "verdict",
-    "failed_resource_ids",
 ]
 
 CODES = (
@@ -140,7 +140,7 @@ CODES = (
 NETWORK_CODE_PREFIXES = ("wire-", "cause-")  # network problems keep the codes that they have in the log
 
 
-def meaning(code: str) -> Sentence:
+def explanation_of(code: str) -> Sentence:
     """Return the localized explanation of a finding code."""
     return say(f"findings.{code}", days=fencing.TEST_DAYS_MAX)
 
@@ -153,14 +153,14 @@ class Diagnosis(msgspec.Struct, frozen=True, kw_only=True):
     accepted: tuple[tuple[Finding, str], ...] = ()
 
     @property
-    def worst(self) -> Severity | None:
+    def worst_severity(self) -> Severity | None:
         return max((finding.severity for finding in self.findings), default=None)
 
 
 def examine(facts: Facts) -> Diagnosis:
     """Run all rules, and return their findings: outages first, then by severity."""
-    facts = storage.relevant(facts)
-    stance, points = stance_of(facts), outages.points(facts)
+    facts = storage.without_irrelevant_problems(facts)
+    protection, points = protection_of(facts), outages.points(facts)
     all_findings = [
         *live.waiting_findings(facts, points),
         *outages.findings(facts, points),
@@ -168,13 +168,13 @@ def examine(facts: Facts) -> Diagnosis:
         *live.node_findings(facts, points),
         *live.unhealthy_nodes(facts),
         *live.machine_findings(facts, points),
-        *fencing.findings(facts, stance),
-        *quorum.findings(facts, stance),
+        *fencing.findings(facts, protection),
+        *quorum.findings(facts, protection),
         *quorum.shared_paths(facts),
-        *quorum.store_findings(facts, stance),
-        *timing.findings(facts, stance),
+        *quorum.store_findings(facts, protection),
+        *timing.findings(facts, protection),
         *services.findings(facts),
-        *operation_timeouts.timeouts(facts),
+        *operation_timeouts.timeout_findings(facts),
         *bonds.findings(facts),
         *bonds.data_left_behind(facts),
         *services.placement_findings(facts),
@@ -183,24 +183,26 @@ def examine(facts: Facts) -> Diagnosis:
         *storage.nfs_exports(facts),
         *live.findings(facts),
         *live.time_zones(facts),
-        *promises.findings(facts, stance),
+        *promises.findings(facts, protection),
     ]
     reasons = facts.settings.accepted
-    accepted = [finding for finding in all_findings if finding.code in reasons and finding.severity < Severity.BROKEN]
-    remaining = [finding for finding in all_findings if finding not in accepted]
-    unknown = [code for code in reasons if code not in CODES and not code.startswith(NETWORK_CODE_PREFIXES)]
-    remaining += [
+    accepted_findings = [
+        finding for finding in all_findings if finding.code in reasons and finding.severity < Severity.BROKEN
+    ]
+    open_findings = [finding for finding in all_findings if finding not in accepted_findings]
+    unknown_codes = [code for code in reasons if code not in CODES and not code.startswith(NETWORK_CODE_PREFIXES)]
+    open_findings += [
         Finding(
             code="accepted-unknown",
             severity=Severity.ADVICE,
-            what=say("doctor.accepted-unknown", name=code),
+            problem=say("doctor.accepted-unknown", name=code),
             where=facts.settings.source,
             remedy=say("doctor.correct-accepted"),
         )
-        for code in unknown
+        for code in unknown_codes
     ]
     return Diagnosis(
         # The sort is stable, so equal findings keep the order of the rules.
-        findings=tuple(sorted(remaining, key=lambda finding: (not finding.is_down, -finding.severity))),
-        accepted=tuple((finding, reasons[finding.code]) for finding in accepted),
+        findings=tuple(sorted(open_findings, key=lambda finding: (not finding.is_down, -finding.severity))),
+        accepted=tuple((finding, reasons[finding.code]) for finding in accepted_findings),
     )

@@ -13,7 +13,7 @@ from typing import Literal
 from msgspec.structs import replace
 
 from quorate.core.scheduler import WorkingSet, schedule
-from quorate.core.scheduler.facts.unseen import Unseen, all_unseen
+from quorate.core.scheduler.facts.unseen import UnseenResource, all_unseen
 from quorate.core.scheduler.outcome import will_run
 from quorate.core.scheduler.placement.colocations import node_available
 from quorate.core.scheduler.placement.promotable import promotion_score_on
@@ -22,16 +22,16 @@ from quorate.core.scheduler.working_set.reasons import Cause
 from quorate.core.scheduler.working_set.terms import MultipleActive
 from quorate.model.cib import Cib
 from quorate.model.cib.status_marks import exit_reason
-from quorate.model.messages.protocol import FenceRecord, NodeFacts, StatusReply
+from quorate.model.messages.protocol import FenceRecord, NodeInfo, StatusReply
 from quorate.model.sentences import Said, Sentence, say
 from quorate.model.values import INFINITY
 
 from .findings import Point, make_point
-from .next_loss import Unfenceable, constrained_working_set, unfenceable
+from .next_loss import Unfenceable, constrained_working_set, find_unfenceable
 from .resource_state import State, failed_resource_ids, is_disabled, lacks_promoted, parts_of, state_of
 
 NodeState = Literal["online", "joining", "absent", "fencing", "off"]
-_STATES: dict[str, NodeState] = {
+_STATE_BY_PRESENCE: dict[str, NodeState] = {
     "online": "online",
     "graced": "online",
     "joining": "joining",
@@ -41,22 +41,22 @@ _STATES: dict[str, NodeState] = {
 }
 
 
-def being_fenced(reply: StatusReply) -> dict[str, FenceRecord]:
+def pending_fencings(reply: StatusReply) -> dict[str, FenceRecord]:
     """Return the pending fencing operations, by target. Unfencing is left out."""
     return {fence.target: fence for fence in reply.fences if fence.state == "pending" and fence.action != "on"}
 
 
-def state_of_node(node: NodeFacts, fenced: dict[str, FenceRecord]) -> NodeState:
-    if node.name in fenced:
+def state_of_node(node: NodeInfo, fence_targets: dict[str, FenceRecord]) -> NodeState:
+    if node.name in fence_targets:
         return "fencing"
     if not node.presence and node.in_view:  # from a manager that does not report presence yet
         return "online" if node.manager and node.synced else "joining"
-    return _STATES.get(node.presence, "absent")
+    return _STATE_BY_PRESENCE.get(node.presence, "absent")
 
 
-def state_of_remote_node(node: Node, fenced: Collection[str]) -> NodeState:
+def state_of_remote_node(node: Node, fence_targets: Collection[str]) -> NodeState:
     """Return the state of a remote or guest node, which is not a cluster member."""
-    return "fencing" if node.name in fenced else "online" if node.online else "absent" if node.unclean else "off"
+    return "fencing" if node.name in fence_targets else "online" if node.online else "absent" if node.unclean else "off"
 
 
 class ClusterStates:
@@ -69,18 +69,18 @@ class ClusterStates:
     def __init__(self, cib: Cib, now: int, reply: StatusReply) -> None:
         self.cib, self.reply = cib, reply
         self.ws: WorkingSet = constrained_working_set(cib, now)
-        fenced = being_fenced(reply)
-        self.nodes = {node.name: state_of_node(node, fenced) for node in reply.nodes}
+        fence_targets = pending_fencings(reply)
+        self.nodes = {node.name: state_of_node(node, fence_targets) for node in reply.nodes}
         remote_nodes = [node for node in self.ws.ordered_nodes if node.is_remote_or_guest and not node.is_bundle_node]
-        self.nodes |= {node.name: state_of_remote_node(node, fenced) for node in remote_nodes}
+        self.nodes |= {node.name: state_of_remote_node(node, fence_targets) for node in remote_nodes}
         failures = failed_resource_ids(self.ws)
-        configured = [rsc for rsc in self.ws.resources if _is_service(rsc) and not rsc.removed]
-        self.without_ticket = tuple(rsc for rsc in configured if not is_disabled(rsc) and not _has_ticket(rsc))
-        self.disabled = tuple(rsc.id for rsc in configured if is_disabled(rsc))
-        states = {rsc.id: state_of(rsc, failures) for rsc in configured}
+        configured_services = [rsc for rsc in self.ws.resources if _is_service(rsc) and not rsc.removed]
+        self.without_ticket = tuple(rsc for rsc in configured_services if not is_disabled(rsc) and not _has_ticket(rsc))
+        self.disabled = tuple(rsc.id for rsc in configured_services if is_disabled(rsc))
+        states = {rsc.id: state_of(rsc, failures) for rsc in configured_services}
         self.services: list[tuple[Resource, State]] = [
             (rsc, states[rsc.id])
-            for rsc in configured
+            for rsc in configured_services
             if states[rsc.id] != "disabled" and not is_disabled(rsc) and _has_ticket(rsc)
         ]
 
@@ -95,12 +95,14 @@ class ClusterStates:
 
     @cached_property
     def unfenceable(self) -> tuple[Unfenceable, ...]:
-        return tuple(unfenceable(self.cib, self.ws, self.reply))
+        return tuple(find_unfenceable(self.cib, self.ws, self.reply))
 
     @property
     def lost_since(self) -> int | None:
-        lost = self.nodes_in("absent", "fencing")
-        return min((node.lost_at for node in self.reply.nodes if node.lost_at and node.name in lost), default=None)
+        lost_nodes = self.nodes_in("absent", "fencing")
+        return min(
+            (node.lost_at for node in self.reply.nodes if node.lost_at and node.name in lost_nodes), default=None
+        )
 
     @property
     def standby_or_maintenance(self) -> tuple[str, ...]:
@@ -110,10 +112,10 @@ class ClusterStates:
     def resume_commands(self) -> tuple[str, ...]:
         """Return the commands that let the nodes in standby or maintenance accept services again."""
         nodes = [self.ws.node_by_name[name] for name in self.standby_or_maintenance]
-        standby = " ".join(node.name for node in nodes if node.standby and not node.is_updated)
-        online = [f"crm node online {standby}"] if standby else []
-        online += ["quorate update abandon"] if any(node.is_updated for node in nodes) else []
-        return (*online, *(f"crm node ready {node.name}" for node in nodes if node.maintenance))
+        standby = " ".join(node.name for node in nodes if node.standby and not node.is_drained_for_update)
+        commands = [f"crm node online {standby}"] if standby else []
+        commands += ["quorate update abandon"] if any(node.is_drained_for_update for node in nodes) else []
+        return (*commands, *(f"crm node ready {node.name}" for node in nodes if node.maintenance))
 
     def nodes_in(self, *states: NodeState) -> tuple[str, ...]:
         return tuple(name for name, state in self.nodes.items() if state in states)
@@ -144,7 +146,7 @@ def primitives_of(rsc: Resource) -> Iterator[Resource]:
 
 # The following functions find out from the status why a service is down, and since when.
 
-EPISODE_S = 120  # failures and stops this close together count as one incident
+INCIDENT_GAP_S = 120  # failures and stops this close together count as one incident
 NO_NODE_REASONS = ("cluster.no-node", "cluster.all-standby")  # a service is down because no node accepts services
 _TIMED_OUT = "2"  # op-status
 _EXIT_CODE_MESSAGES = {
@@ -156,26 +158,28 @@ _EXIT_CODE_MESSAGES = {
 }
 
 
-def why_down(cluster: ClusterStates, rsc: Resource) -> Said:
+def down_reason(cluster: ClusterStates, rsc: Resource) -> Said:
     """Return why a service is down, or "" if only the scheduler's reasons can explain it."""
-    failed = [operation for part in primitives_of(rsc) for operation in part.failures if operation.node.online]
-    if failed:
-        return _failure_message(failed)
+    failures = [
+        operation for primitive in primitives_of(rsc) for operation in primitive.failures if operation.node.online
+    ]
+    if failures:
+        return _failure_message(failures)
     if not any(node_available(node) for node in cluster.ws.nodes):
         all_standby = all(node.online and node.standby for node in cluster.ws.nodes)
         return say("cluster.all-standby") if all_standby else say("cluster.no-node")
-    if lacks_promoted(rsc) and any(part.running_on for part in primitives_of(rsc)):
-        return _why_unpromoted(cluster, rsc)
+    if lacks_promoted(rsc) and any(primitive.running_on for primitive in primitives_of(rsc)):
+        return _unpromoted_reason(cluster, rsc)
     can_run = [
-        any(node_available(node, part.allowed.get(node.index, -1)) for node in cluster.ws.nodes)
-        for part in primitives_of(rsc)
+        any(node_available(node, primitive.allowed.get(node.index, -1)) for node in cluster.ws.nodes)
+        for primitive in primitives_of(rsc)
     ]
     if any(can_run):
         return _pending_start_message(cluster, rsc)
-    reasons = [reason for part in primitives_of(rsc) for reason in part.reasons]
-    banned = [reason for reason in reasons if reason.cause is Cause.LOCATION and reason.score <= -INFINITY]
-    if {node.index for node in cluster.ws.nodes if node_available(node)} <= {reason.node for reason in banned}:
-        return say("cluster.kept-away", constraints=tuple(dict.fromkeys(str(reason.subject) for reason in banned)))
+    reasons = [reason for primitive in primitives_of(rsc) for reason in primitive.reasons]
+    bans = [reason for reason in reasons if reason.cause is Cause.LOCATION and reason.score <= -INFINITY]
+    if {node.index for node in cluster.ws.nodes if node_available(node)} <= {reason.node for reason in bans}:
+        return say("cluster.kept-away", constraints=tuple(dict.fromkeys(str(reason.subject) for reason in bans)))
     return say("cluster.forbidden")
 
 
@@ -183,35 +187,36 @@ def _failure_message(failures: Collection[Operation]) -> Sentence:
     """Describe the last failure, with all nodes on which the same operation failed. Naming only one would suggest that
     another node can run it.
     """
-    last = max(failures, key=lambda operation: (operation.task == "stop", operation.last_change or 0))
-    alike = sorted(
-        (operation for operation in failures if operation.task == last.task), key=lambda operation: operation.node.index
+    last_failure = max(failures, key=lambda operation: (operation.task == "stop", operation.last_change or 0))
+    same_task_failures = sorted(
+        (operation for operation in failures if operation.task == last_failure.task),
+        key=lambda operation: operation.node.index,
     )
-    nodes = tuple(dict.fromkeys(operation.node.name for operation in alike))
-    reason = reason_of(last)
-    is_everywhere = all(reason_of(operation) == reason for operation in alike)
+    nodes = tuple(dict.fromkeys(operation.node.name for operation in same_task_failures))
+    reason = reason_of(last_failure)
+    is_everywhere = all(reason_of(operation) == reason for operation in same_task_failures)
     return say(
         "cluster.failed-there",
-        operation=last.task,
-        node=last.node.name,
+        operation=last_failure.task,
+        node=last_failure.node.name,
         nodes=nodes,
         reason=reason,
-        last="" if is_everywhere else say("cluster.last-there", node=last.node.name),
+        last="" if is_everywhere else say("cluster.last-there", node=last_failure.node.name),
     )
 
 
-def reason_of(failed: Operation) -> Said:
+def reason_of(failed_operation: Operation) -> Said:
     """Return the agent's exit reason, or else the meaning of its exit code."""
-    reason = exit_reason(failed.xml)
+    reason = exit_reason(failed_operation.xml)
     reason = reason.rstrip(" .") if isinstance(reason, str) else reason  # more text follows it
     if reason:
         return reason
-    rc = failed.xml.get("rc-code") or "?"
-    timed_out = failed.xml.get("op-status") == _TIMED_OUT
+    rc = failed_operation.xml.get("rc-code") or "?"
+    timed_out = failed_operation.xml.get("op-status") == _TIMED_OUT
     return say("cluster.timed-out") if timed_out else _EXIT_CODE_MESSAGES.get(rc) or say("cluster.exit-code", rc=rc)
 
 
-def _why_unpromoted(cluster: ClusterStates, rsc: Resource) -> Said:
+def _unpromoted_reason(cluster: ClusterStates, rsc: Resource) -> Said:
     """Return why no instance is promoted, according to the agent's promotion scores, or "" if they allow a promotion."""
     scores = [
         promotion_score_on(cluster.ws, child, node)
@@ -241,9 +246,9 @@ def _pending_start_message(cluster: ClusterStates, rsc: Resource) -> Said:
 
 def timeout_advice(rsc: Resource) -> Said:
     """Return the advice for a service whose starts have all timed out, or else ""."""
-    failed = [operation for part in primitives_of(rsc) for operation in part.failures if operation.node.online]
-    is_slow = bool(failed) and all(
-        operation.task == "start" and operation.xml.get("op-status") == _TIMED_OUT for operation in failed
+    failures = [operation for part in primitives_of(rsc) for operation in part.failures if operation.node.online]
+    is_slow = bool(failures) and all(
+        operation.task == "start" and operation.xml.get("op-status") == _TIMED_OUT for operation in failures
     )
     return say("cluster.more-time") if is_slow else ""
 
@@ -252,16 +257,16 @@ def untried_nodes(cluster: ClusterStates, rsc: Resource) -> tuple[str, ...]:
     """Return the nodes that are off, could run the service, and have no recorded failure of it. The result is empty if
     it has not failed at all.
     """
-    failed = {operation.node.name for part in primitives_of(rsc) for operation in part.failures}
+    failed_nodes = {operation.node.name for part in primitives_of(rsc) for operation in part.failures}
     off_nodes = [
         cluster.ws.node_by_name[name]
         for name in cluster.nodes_in("off")
-        if name in cluster.ws.node_by_name and name not in failed
+        if name in cluster.ws.node_by_name and name not in failed_nodes
     ]
-    allowed = [
+    allowed_nodes = [
         node.name for node in off_nodes if all(part.allowed.get(node.index, -1) >= 0 for part in primitives_of(rsc))
     ]
-    return tuple(allowed) if failed else ()
+    return tuple(allowed_nodes) if failed_nodes else ()
 
 
 def incident_start(rsc: Resource) -> int | None:
@@ -273,16 +278,16 @@ def incident_start(rsc: Resource) -> int | None:
     parts = list(primitives_of(rsc))
     if any(_is_retried(part) for part in parts):
         return None
-    ends = [
+    stops_and_failures = [
         operation
         for part in parts
         for operation in part.operations
         if operation.failed or (operation.task == "stop" and operation.rc == 0)
     ]
-    times = sorted((operation.last_change for operation in ends if operation.last_change), reverse=True)
+    times = sorted((operation.last_change for operation in stops_and_failures if operation.last_change), reverse=True)
     start = times[0] if times else None
     for earlier in times[1:]:
-        if start is None or start - earlier > EPISODE_S:
+        if start is None or start - earlier > INCIDENT_GAP_S:
             break
         start = earlier
     return start
@@ -303,30 +308,30 @@ def multiple_active_points(cluster: ClusterStates) -> Iterator[Point]:
     migration.
     """
     for rsc, _ in cluster.services:
-        for part in primitives_of(rsc):
-            nodes = tuple(node.name for node in part.running_on if node.online)
-            if len(nodes) > 1 and part.partial_source is None and part.pending_task != "Migrating":
-                point = make_point("error", "found-twice", name=part.id, nodes=nodes)
+        for primitive in primitives_of(rsc):
+            nodes = tuple(node.name for node in primitive.running_on if node.online)
+            if len(nodes) > 1 and primitive.partial_source is None and primitive.pending_task != "Migrating":
+                point = make_point("error", "found-twice", name=primitive.id, nodes=nodes)
                 yield replace(
                     point,
                     services=(rsc.id,),
-                    step=_multiple_active_step(rsc, part),
-                    commands=(f"quorate explain {part.id}",),
+                    step=_multiple_active_step(rsc, primitive),
+                    commands=(f"quorate explain {primitive.id}",),
                 )
 
 
-def _multiple_active_step(rsc: Resource, part: Resource) -> Sentence:
+def _multiple_active_step(rsc: Resource, primitive: Resource) -> Sentence:
     """Return the message that says whether the cluster or the operator ends the duplicate.
 
     A service that the cluster restarts may continue with damaged data, so the advice is to stop it until the data has
     been checked.
     """
-    if part.blocked:
+    if primitive.blocked:
         return say("cluster.left-twice")
-    if not part.managed:
-        return say("cluster.unmanaged-twice", name=part.id)
-    is_spared = part.multiple_active is MultipleActive.STOP_UNEXPECTED
-    return say("cluster.ended-twice", name=rsc.id, ends=say("cluster.ends-others" if is_spared else "cluster.ends-all"))
+    if not primitive.managed:
+        return say("cluster.unmanaged-twice", name=primitive.id)
+    keeps_one = primitive.multiple_active is MultipleActive.STOP_UNEXPECTED
+    return say("cluster.ended-twice", name=rsc.id, ends=say("cluster.ends-others" if keeps_one else "cluster.ends-all"))
 
 
 def possibly_active_points(cluster: ClusterStates) -> Iterator[Point]:
@@ -337,7 +342,7 @@ def possibly_active_points(cluster: ClusterStates) -> Iterator[Point]:
     suspects = [
         suspect
         for suspect in all_unseen(cluster.ws)
-        if suspect.is_served and suspect.has_failed_reprobe and suspect.node.online
+        if suspect.is_active_elsewhere and suspect.has_failed_reprobe and suspect.node.online
     ]
     if not suspects:
         return
@@ -348,12 +353,12 @@ def possibly_active_points(cluster: ClusterStates) -> Iterator[Point]:
     active_nodes = tuple(
         dict.fromkeys(node.name for suspect in suspects for node in suspect.rsc.running_on if node.name not in nodes)
     )
-    aside: Said = say("cluster.but-not-on", nodes=active_nodes) if active_nodes else ""
-    step = say("cluster.look-for-second", names=names, nodes=nodes, here=aside, name=names[0])
+    active_nodes_note: Said = say("cluster.but-not-on", nodes=active_nodes) if active_nodes else ""
+    step = say("cluster.look-for-second", names=names, nodes=nodes, here=active_nodes_note, name=names[0])
     point = make_point("warning", "perhaps-twice", names=names, nodes=nodes, why=_last_agent_reason(suspects[0]))
     yield replace(point, services=names, step=step, commands=(f"quorate explain {names[0]}",))
 
 
-def _last_agent_reason(unseen: Unseen) -> Said:
+def _last_agent_reason(suspect: UnseenResource) -> Said:
     """Return the agent's last exit reason, or "" while an operation is in flight."""
-    return "" if unseen.has_pending_operation else say("cluster.as-answered", reason=reason_of(unseen.operations[-1]))
+    return "" if suspect.has_pending_operation else say("cluster.as-answered", reason=reason_of(suspect.operations[-1]))

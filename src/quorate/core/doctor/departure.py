@@ -31,15 +31,15 @@ from quorate.model.sentences import Said, Sentence, say
 from quorate.model.settings import Settings
 from quorate.model.settings.agreed import agreed_settings
 
-NAMED_MAX = 8  # services named in one message
+NAMED_SERVICES_MAX = 8  # services named in one message
 
 
-class Cost(msgspec.Struct, frozen=True, kw_only=True):
+class DepartureImpact(msgspec.Struct, frozen=True, kw_only=True):
     """The impact of some nodes leaving the cluster."""
 
     members: int  # number of members that remain
     nodes: int  # total number of nodes
-    quorum: bool = False  # whether quorum is lost
+    loses_quorum: bool = False  # whether quorum is lost
     # quorum is kept only with these arbiters' votes, which the remaining nodes will request
     arbiters: tuple[str, ...] = ()
     services: tuple[str, ...] = ()  # services that run now and would run nowhere
@@ -48,28 +48,32 @@ class Cost(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def is_harmless(self) -> bool:
-        return not self.quorum and not self.services and not self.primaries
+        return not self.loses_quorum and not self.services and not self.primaries
 
     @property
     def message(self) -> Sentence:
         """The impact as a localized message, such as "after this 2 of 4 nodes are left: no quorum; web and db stop"."""
-        remaining = (
+        members_message = (
             say("doctor.members-left", members=self.members, nodes=self.nodes)
             if self.members
             else say("doctor.nobody-left")
         )
         if self.arbiters:
-            remaining = say("effects.kept-by-arbiters", left=remaining, arbiters=self.arbiters)
-        return remaining if self.is_harmless else say("doctor.cost", left=remaining, losses=self.losses)
+            members_message = say("effects.kept-by-arbiters", left=members_message, arbiters=self.arbiters)
+        return members_message if self.is_harmless else say("doctor.cost", left=members_message, losses=self.losses)
 
     @property
     def losses(self) -> Said:
         """A localized message that lists what is lost; "" if nothing is."""
-        quorum = say("doctor.quorum-lost") if self.quorum else ""
-        stopped = say("doctor.services-stop", services=_abbreviate_names(self.services)) if self.services else ""
+        quorum_message = say("doctor.quorum-lost") if self.loses_quorum else ""
+        stop_message = say("doctor.services-stop", services=_abbreviate_names(self.services)) if self.services else ""
         losses = [
             loss
-            for loss in (quorum, stopped, *(say("store.primary-is-demoted", node=name) for name in self.primaries))
+            for loss in (
+                quorum_message,
+                stop_message,
+                *(say("store.primary-is-demoted", node=name) for name in self.primaries),
+            )
             if loss
         ]
         return (
@@ -79,44 +83,44 @@ class Cost(msgspec.Struct, frozen=True, kw_only=True):
         )
 
 
-def cost_of_leaving(
+def impact_of_leaving(
     cib: Cib,
     status: protocol.StatusReply,
     settings: Settings | None,
     leaving: Collection[str],
     now: int,
-    silent: Collection[str] = (),
-) -> Cost:
+    silent_arbiters: Collection[str] = (),
+) -> DepartureImpact:
     """Return the impact of the nodes in `leaving` shutting down.
 
     If `settings` is None, they could not be read and a simple majority is assumed. `silent_arbiters` has the arbiters
     that the caller has found to be unavailable. In maintenance mode nothing depends on quorum.
     """
     remaining = [node.name for node in status.nodes if node.manager and node.name not in leaving]
-    quorate, arbiters = quorum_without(cib, status, settings, leaving, now, silent)
-    after = deepcopy(cib.root)
-    after.set("have-quorum", "1" if quorate else "0")
+    quorate, arbiters = quorum_without(cib, status, settings, leaving, now, silent_arbiters)
+    future_cib = deepcopy(cib.root)
+    future_cib.set("have-quorum", "1" if quorate else "0")
     for name in leaving:
-        set_transient_attribute(after, name, "shutdown", str(int(now)))
-    return Cost(
+        set_transient_attribute(future_cib, name, "shutdown", str(int(now)))
+    return DepartureImpact(
         members=len(remaining),
         nodes=len(status.nodes),
-        quorum=status.quorate and not quorate and bool(remaining) and not options_at(cib, now).maintenance_mode,
+        loses_quorum=status.quorate and not quorate and bool(remaining) and not options_at(cib, now).maintenance_mode,
         arbiters=arbiters,
-        services=_lost_services(cib.root, after, now, everything=not remaining),
+        services=_lost_services(cib.root, future_cib, now, all_stop=not remaining),
         primaries=tuple(name for name, won in status.won if name in leaving and won.keys),
     )
 
 
 def services_lost_by_standby(cib: Cib, standby_nodes: Collection[str], now: int) -> tuple[str, ...]:
     """Return the services that would run nowhere if these nodes were in standby."""
-    after = deepcopy(cib.root)
+    future_cib = deepcopy(cib.root)
     for name in standby_nodes:
-        set_transient_attribute(after, name, "standby", "on")
-    return _lost_services(cib.root, after, now)
+        set_transient_attribute(future_cib, name, "standby", "on")
+    return _lost_services(cib.root, future_cib, now)
 
 
-_REFUSES = (Verdict.SILENT.value, Verdict.STALE.value, Verdict.HELD.value)
+_REFUSAL_VERDICTS = (Verdict.SILENT.value, Verdict.STALE.value, Verdict.HELD.value)
 
 
 def quorum_without(
@@ -125,7 +129,7 @@ def quorum_without(
     settings: Settings | None,
     leaving: Collection[str],
     now: int,
-    silent: Collection[str] = (),
+    silent_arbiters: Collection[str] = (),
 ) -> tuple[bool, tuple[str, ...]]:
     """Return whether the remaining nodes have quorum, and the arbiters whose votes they need for it."""
     remaining = [node.name for node in status.nodes if node.manager and node.name not in leaving]
@@ -133,7 +137,7 @@ def quorum_without(
         return False, ()
     if _keeps_quorum(cib, status, settings, remaining, now):
         return True, ()
-    arbiter_votes = _available_arbiter_votes(status, settings, silent)
+    arbiter_votes = _available_arbiter_votes(status, settings, silent_arbiters)
     with_arbiters = msgspec.structs.replace(status, votes=status.votes + sum(arbiter_votes.values()))
     return (
         (True, tuple(arbiter_votes))
@@ -143,7 +147,7 @@ def quorum_without(
 
 
 def _available_arbiter_votes(
-    status: protocol.StatusReply, settings: Settings | None, silent: Collection[str]
+    status: protocol.StatusReply, settings: Settings | None, silent_arbiters: Collection[str]
 ) -> dict[str, int]:
     """Return the votes, by name, of the voting arbiters that have granted nothing yet and did not refuse the last
     request.
@@ -154,8 +158,8 @@ def _available_arbiter_votes(
         for arbiter in status.arbiters
         if NATURES.get(arbiter.kind) is Nature.VOTE
         and not arbiter.granted
-        and arbiter.last not in _REFUSES
-        and arbiter.name not in silent
+        and arbiter.last not in _REFUSAL_VERDICTS
+        and arbiter.name not in silent_arbiters
     }
 
 
@@ -164,16 +168,16 @@ def _keeps_quorum(
 ) -> bool:
     """Return whether the `remaining` nodes have quorum after the others have left."""
     votes = {node.name: node.votes for node in status.nodes}
-    granted = max(0, status.votes - sum(votes[node.name] for node in status.nodes if node.manager))
-    agreed = agreed_settings(cib)
+    arbiter_votes = max(0, status.votes - sum(votes[node.name] for node in status.nodes if node.manager))
+    cluster_settings = agreed_settings(cib)
     if settings is None:
-        is_pair = agreed is not None and agreed.quorum.two_node
-        return is_pair or 2 * (sum(votes[name] for name in remaining) + granted) > status.expected_votes
+        is_pair = cluster_settings is not None and cluster_settings.quorum.two_node
+        return is_pair or 2 * (sum(votes[name] for name in remaining) + arbiter_votes) > status.expected_votes
     # imports the whole manager, which is needed only here
     from quorate.core.manager.configuration import ManagerConfiguration
 
-    counted = settings if agreed is None else agreed.apply_to(settings)
-    electorate = last_man.current(ManagerConfiguration.from_settings(counted, "").electorate, cib)
+    effective_settings = settings if cluster_settings is None else cluster_settings.apply_to(settings)
+    electorate = last_man.current_electorate(ManagerConfiguration.from_settings(effective_settings, "").electorate, cib)
     presences = {name: Presence.ONLINE if name in remaining else Presence.LEFT for name in votes}
     quorum_facts = QuorumFacts(
         presences=presences,
@@ -181,35 +185,33 @@ def _keeps_quorum(
         synced=True,
         writable=True,
         policy=options_at(cib, now).policy,
-        standing=ArbiterAnswers(granted=granted),
+        arbiter_answers=ArbiterAnswers(granted=arbiter_votes),
     )
     return rights(electorate, quorum_facts).quorate
 
 
-def _lost_services(
-    before: etree._Element, after: etree._Element, now: int, everything: bool = False
-) -> tuple[str, ...]:
+def _lost_services(before: etree._Element, after: etree._Element, now: int, all_stop: bool = False) -> tuple[str, ...]:
     """Return the services that stop between `before` and `after`, by their configured names. A group that stops
     entirely is named once.
     """
-    present = unpack(before, now)
+    current_ws = unpack(before, now)
     running = {
         plain_name(part)
-        for part in _all_primitives(present)
+        for part in _all_primitives(current_ws)
         if part.running_on and part.managed and not part.is_fencing_device
     }
     # Leave out the services that the operator has just stopped.
-    running -= {plain_name(part) for part in _all_primitives(present) if target_role(part) is Role.STOPPED}
+    running -= {plain_name(part) for part in _all_primitives(current_ws) if target_role(part) is Role.STOPPED}
     continuing: set[str] = set()
-    if not everything:
-        future = schedule(after, now).working_set
-        assert future is not None
-        continuing = {plain_name(part) for part in _all_primitives(future) if will_run(part)}
+    if not all_stop:
+        future_ws = schedule(after, now).working_set
+        assert future_ws is not None
+        continuing = {plain_name(part) for part in _all_primitives(future_ws) if will_run(part)}
     stopped = running - continuing
     names: list[str] = []
-    for top in present.resources:
-        own = {plain_name(part) for part in primitives(top)} & running
-        names += [top.id] if own and own <= stopped else sorted(own & stopped)
+    for resource in current_ws.resources:
+        running_members = {plain_name(part) for part in primitives(resource)} & running
+        names += [resource.id] if running_members and running_members <= stopped else sorted(running_members & stopped)
     return tuple(names)
 
 
@@ -218,9 +220,9 @@ def _all_primitives(ws: WorkingSet) -> Iterator[Resource]:
         yield from primitives(top)
 
 
-def plain_name(part: Resource) -> str:
+def plain_name(primitive: Resource) -> str:
     """Return the resource's id without an instance number, because all instances of a clone are one service."""
-    return part.id.partition(":")[0]
+    return primitive.id.partition(":")[0]
 
 
 def set_transient_attribute(root: etree._Element, node: str, name: str, value: str) -> None:
@@ -230,9 +232,9 @@ def set_transient_attribute(root: etree._Element, node: str, name: str, value: s
             if element.get("uname") != node:
                 continue
             for pair in [nvpair for nvpair in element.iter("nvpair") if nvpair.get("name") == name]:
-                holder = pair.getparent()
-                assert holder is not None
-                holder.remove(pair)
+                parent = pair.getparent()
+                assert parent is not None
+                parent.remove(pair)
             if path.startswith("status"):
                 transient = element.find("transient_attributes")
                 if transient is None:
@@ -242,7 +244,11 @@ def set_transient_attribute(root: etree._Element, node: str, name: str, value: s
 
 
 def _abbreviate_names(names: tuple[str, ...]) -> tuple[Said, ...]:
-    return names if len(names) <= NAMED_MAX else (*names[:NAMED_MAX], say("doctor.more", count=len(names) - NAMED_MAX))
+    return (
+        names
+        if len(names) <= NAMED_SERVICES_MAX
+        else (*names[:NAMED_SERVICES_MAX], say("doctor.more", count=len(names) - NAMED_SERVICES_MAX))
+    )
 
 
 # During a reload, a node is without its engine (its membership process) for a moment. That is allowed if nothing else
@@ -253,7 +259,9 @@ def _abbreviate_names(names: tuple[str, ...]) -> tuple[Said, ...]:
 def objection_to_reload(cib: Cib, status: protocol.StatusReply, settings: Settings | None, now: int) -> Said:
     """Return a localized message that says why this node may not be reloaded now, or "" if it may."""
     excluded = (
-        {node.name for node in status.nodes if not node.knows_remotes and not node.synced} if remote_names(cib) else ()
+        {node.name for node in status.nodes if not node.supports_remotes and not node.synced}
+        if remote_names(cib)
+        else ()
     )
     nodes = [node for node in status.nodes if node.name not in excluded]
     joining = [node.name for node in nodes if node.in_view and not (node.manager and node.synced)]
@@ -263,9 +271,9 @@ def objection_to_reload(cib: Cib, status: protocol.StatusReply, settings: Settin
         return status.waiting[0].said or status.waiting[0].text
     members = [node for node in nodes if node.manager]
     remaining = [node.name for node in members if node.name != status.node]
-    arbiters = 0 if settings is None else sum(arbiter.weight for arbiter in settings.arbiters)
+    arbiter_votes = 0 if settings is None else sum(arbiter.weight for arbiter in settings.arbiters)
     # The remaining nodes request the arbiters' votes immediately.
-    with_arbiters = msgspec.structs.replace(status, votes=sum(node.votes for node in members) + arbiters)
+    with_arbiters = msgspec.structs.replace(status, votes=sum(node.votes for node in members) + arbiter_votes)
     if status.quorate and remaining and not _keeps_quorum(cib, with_arbiters, settings, remaining, now):
         return say("doctor.reload-costs-quorum", node=status.node)
     return ""
@@ -281,31 +289,45 @@ def objection_to_leaving(
     node: str,
     now: int,
     may_stop: Collection[str],
-    silent: Collection[str] = (),
+    silent_arbiters: Collection[str] = (),
 ) -> Said:
     """Return a localized message that says why the cluster cannot do without the node, or "" if it can.
 
     `may_stop` has the primitives that need not run elsewhere. `silent_arbiters` has the arbiters that do not answer.
     """
     ws = unpack(cib.root, now)
-    parts = {top.id: [part for part in primitives(top) if not part.is_fencing_device] for top in ws.resources}
+    primitives_by_resource = {
+        top.id: [part for part in primitives(top) if not part.is_fencing_device] for top in ws.resources
+    }
     local_primitives = [
-        part for members in parts.values() for part in members if any(host.name == node for host in part.running_on)
+        part
+        for members in primitives_by_resource.values()
+        for part in members
+        if any(host.name == node for host in part.running_on)
     ]
     if unmanaged := tuple(dict.fromkeys(part.history_id for part in local_primitives if not part.managed)):
         return say("update.unmanaged", services=unmanaged, node=node)
     has_quorum = True
     if any(member.name == node for member in status.nodes):
-        cost = cost_of_leaving(cib, status, settings, (node,), now, silent)
-        lost, has_quorum = cost.services, not cost.quorum
+        impact = impact_of_leaving(cib, status, settings, (node,), now, silent_arbiters)
+        lost_services, has_quorum = impact.services, not impact.loses_quorum
     else:
-        lost = services_lost_by_standby(cib, (node,), now)
+        lost_services = services_lost_by_standby(cib, (node,), now)
     exempt = {
         *may_stop,
-        *(top for top, members in parts.items() if all(part.history_id in may_stop for part in members)),
+        *(
+            top
+            for top, members in primitives_by_resource.items()
+            if all(part.history_id in may_stop for part in members)
+        ),
     }
-    if lost := tuple(name for name in lost if name not in exempt):
-        return say("update.only-place" if has_quorum else "update.no-quorum", services=lost, node=node, first=lost[0])
+    if lost_services := tuple(name for name in lost_services if name not in exempt):
+        return say(
+            "update.only-place" if has_quorum else "update.no-quorum",
+            services=lost_services,
+            node=node,
+            first=lost_services[0],
+        )
     promoted = {part.top_with_bundle.id for part in local_primitives if part.role is Role.PROMOTED} - exempt
     if unpromoted := _unpromotable_clones(cib, node, now, promoted):
         return say("update.no-successor", services=unpromoted, node=node, first=unpromoted[0])
@@ -316,8 +338,10 @@ def _unpromotable_clones(cib: Cib, node: str, now: int, clones: Collection[str])
     """Return those of `clones` that no other node could promote, for example while a replica is catching up."""
     if not clones:
         return ()
-    after = deepcopy(cib.root)
-    set_transient_attribute(after, node, "standby", "on")
-    ws = schedule(after, now).working_set
-    tops = [top for top in ws.resources if top.id in clones] if ws is not None else []
-    return tuple(top.id for top in tops if not any(part.next_role is Role.PROMOTED for part in primitives(top)))
+    future_cib = deepcopy(cib.root)
+    set_transient_attribute(future_cib, node, "standby", "on")
+    ws = schedule(future_cib, now).working_set
+    clone_resources = [top for top in ws.resources if top.id in clones] if ws is not None else []
+    return tuple(
+        top.id for top in clone_resources if not any(part.next_role is Role.PROMOTED for part in primitives(top))
+    )

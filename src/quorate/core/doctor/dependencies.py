@@ -18,7 +18,7 @@ from quorate.model.sentences import say
 
 from .facts import Facts
 from .findings import Finding, Severity, in_configuration
-from .primitives import all_primitives, kind_of, parameters_of, primitives_in, started_after, top_of
+from .primitives import all_primitives, kind_of, parameters_of, primitives_in, start_successors, top_of
 
 CODES = ("bound-to-device", "starts-before-disk")
 _MOUNT_AGENT = "Filesystem"
@@ -27,7 +27,7 @@ _MOUNT_AGENT = "Filesystem"
 class DeviceDependency(msgspec.Struct, frozen=True, kw_only=True):
     """A constraint or group that lets a service run only where, or only after, a fence device runs."""
 
-    by: str  # id of the constraint or group
+    source_id: str  # id of the constraint or group
     service: str
     device: str
 
@@ -49,21 +49,23 @@ def findings(facts: Facts) -> Iterator[Finding]:
         yield Finding(
             code="bound-to-device",
             severity=Severity.WARNING,
-            what=say("advice.bound-to-device", service=dependency.service, device=dependency.device),
-            where=in_configuration(dependency.by),
+            problem=say("advice.bound-to-device", service=dependency.service, device=dependency.device),
+            where=in_configuration(dependency.source_id),
             remedy=say("advice.unbind"),
-            lines=(f"crm configure delete {dependency.by}",)
-            if _is_constraint(facts.cib, dependency.by)
+            lines=(f"crm configure delete {dependency.source_id}",)
+            if _is_constraint(facts.cib, dependency.source_id)
             else ("crm configure edit",),
         )
-    for early in started_early(facts.cib):
-        first, then = top_of(facts.cib, early.disk), top_of(facts.cib, early.service)
+    for early_start in find_early_starts(facts.cib):
+        first, then = top_of(facts.cib, early_start.disk), top_of(facts.cib, early_start.service)
         order = f"crm configure order {first}-then-{then} Mandatory: {first} {then}"
         yield Finding(
             code="starts-before-disk",
             severity=Severity.WARNING,
-            what=say("advice.starts-before-disk", service=early.service, path=early.path, disk=early.disk),
-            where=in_configuration(early.service),
+            problem=say(
+                "advice.starts-before-disk", service=early_start.service, path=early_start.path, disk=early_start.disk
+            ),
+            where=in_configuration(early_start.service),
             remedy=say("advice.start-disk-first"),
             lines=(order,) if first != then else (f"crm configure edit {first}",),
         )
@@ -77,12 +79,12 @@ def device_dependencies(cib: Cib) -> tuple[DeviceDependency, ...]:
     if not devices:
         return ()
     dependencies = []
-    for by, depends, needed in _dependencies(cib):
-        service = next((name for top in depends for name in primitives_in(cib, top) if name not in devices), None)
-        device = next((name for top in needed for name in primitives_in(cib, top) if name in devices), None)
+    for source_id, dependents, prerequisites in _dependencies(cib):
+        service = next((name for top in dependents for name in primitives_in(cib, top) if name not in devices), None)
+        device = next((name for top in prerequisites for name in primitives_in(cib, top) if name in devices), None)
         if service is not None and device is not None:
-            dependencies.append(DeviceDependency(by=by, service=service, device=device))
-    return tuple({dependency.by: dependency for dependency in reversed(dependencies)}.values())[::-1]
+            dependencies.append(DeviceDependency(source_id=source_id, service=service, device=device))
+    return tuple({dependency.source_id: dependency for dependency in reversed(dependencies)}.values())[::-1]
 
 
 def _dependencies(cib: Cib) -> Iterator[tuple[str, Iterable[str], Iterable[str]]]:
@@ -113,7 +115,7 @@ def _is_constraint(cib: Cib, name: str) -> bool:
     return element is not None and element.tag != "group"
 
 
-def started_early(cib: Cib) -> tuple[EarlyStart, ...]:
+def find_early_starts(cib: Cib) -> tuple[EarlyStart, ...]:
     """Return the services that may start before the file system with their data.
 
     For each service, the first such path is reported. A path belongs to the nearest cluster-managed mount point above
@@ -128,12 +130,12 @@ def started_early(cib: Cib) -> tuple[EarlyStart, ...]:
             mounts.setdefault(normpath(directory), []).append(primitive.get("id", ""))
     if not mounts:
         return ()
-    after, early_starts = started_after(cib), []
+    successors_by_resource, early_starts = start_successors(cib), []
     for primitive in services:
         name = primitive.get("id", "")
         for path in _paths(cib, primitive):
             disks = _mounting_resources(mounts, path, name)
-            if disks and not any(name in _successors(after, disk) for disk in disks):
+            if disks and not any(name in _successors(successors_by_resource, disk) for disk in disks):
                 early_starts.append(EarlyStart(service=name, disk=disks[0], path=path))
                 break
     return tuple(early_starts)
@@ -148,25 +150,25 @@ def _paths(cib: Cib, primitive: Element) -> Iterator[str]:
 
 def _mounting_resources(mounts: Mapping[str, list[str]], path: str, name: str) -> list[str]:
     """Return the resources that mount the file system of `path`, or nothing if that is the resource `name` itself."""
-    above = path
-    while above != "/":
-        if above in mounts:
-            if name not in mounts[above]:
-                return mounts[above]
-            if above != path:
+    directory = path
+    while directory != "/":
+        if directory in mounts:
+            if name not in mounts[directory]:
+                return mounts[directory]
+            if directory != path:
                 return []
-        above = above.rpartition("/")[0] or "/"
+        directory = directory.rpartition("/")[0] or "/"
     return []
 
 
-def _successors(after: Mapping[str, set[str]], first: str) -> set[str]:
+def _successors(successors_by_resource: Mapping[str, set[str]], first: str) -> set[str]:
     """Return all resources that are started after `first`, directly or indirectly."""
     successors: set[str] = set()
-    waiting = [first]
-    while waiting:
-        more = after.get(waiting.pop(), set()) - successors
-        successors |= more
-        waiting += more
+    pending = [first]
+    while pending:
+        new_successors = successors_by_resource.get(pending.pop(), set()) - successors
+        successors |= new_successors
+        pending += new_successors
     return successors
 
 
@@ -174,9 +176,9 @@ def _successors(after: Mapping[str, set[str]], first: str) -> set[str]:
 # failover.
 
 DATA_STAYS = "data-stays"
-_AGENTS = frozenset({"pgsql", "mysql", "mariadb", "redis", "oracle", "db2", "sybaseASE"})
+_DATABASE_AGENTS = frozenset({"pgsql", "mysql", "mariadb", "redis", "oracle", "db2", "sybaseASE"})
 _REPLICATING_AGENTS = frozenset({"galera", "pgsqlms", "SAPHana", "SAPHanaController", "SAPDatabase"})
-_UNITS = (
+_DATABASE_UNITS = (
     "postgresql",
     "mysql",
     "mysqld",
@@ -189,7 +191,7 @@ _UNITS = (
     "influxdb",
 )
 # Agents that move the data with the service: a mount, or a disk below it.
-_DISKS = frozenset(
+_STORAGE_AGENTS = frozenset(
     {"Filesystem", "drbd", "LVM", "LVM-activate", "ZFS", "Raid1", "mdraid", "ManageRAID", "makeRAID", "iscsi"}
 )
 
@@ -197,7 +199,10 @@ _DISKS = frozenset(
 def is_database(cib: Cib, primitive: Element) -> bool:
     """Return whether the resource is a database, by the name of its agent or unit."""
     agent = kind_of(cib, primitive)[2]
-    return agent in _AGENTS | _REPLICATING_AGENTS or agent.removesuffix(".service").partition("@")[0] in _UNITS
+    return (
+        agent in _DATABASE_AGENTS | _REPLICATING_AGENTS
+        or agent.removesuffix(".service").partition("@")[0] in _DATABASE_UNITS
+    )
 
 
 def data_left_behind(facts: Facts) -> Iterator[Finding]:
@@ -207,7 +212,7 @@ def data_left_behind(facts: Facts) -> Iterator[Finding]:
         yield Finding(
             code=DATA_STAYS,
             severity=Severity.WARNING,
-            what=say("advice.data-stays", service=name),
+            problem=say("advice.data-stays", service=name),
             where=in_configuration(name),
             remedy=say("advice.take-data-along"),
         )
@@ -218,41 +223,47 @@ def databases_with_local_data(cib: Cib, primitives: Iterable[Element]) -> tuple[
 
     Clones and bundles have several instances, which replicate their data themselves.
     """
-    single = [
+    uncloned_primitives = [
         primitive
         for primitive in primitives
         if next(primitive.iterancestors("clone", "master", "bundle"), None) is None
     ]
-    databases = [primitive.get("id", "") for primitive in single if _is_non_replicating_database(cib, primitive)]
+    databases = [
+        primitive.get("id", "") for primitive in uncloned_primitives if _is_non_replicating_database(cib, primitive)
+    ]
     if not databases:
         return ()
-    disks = {primitive.get("id", "") for primitive in all_primitives(cib) if kind_of(cib, primitive)[2] in _DISKS}
+    disks = {
+        primitive.get("id", "") for primitive in all_primitives(cib) if kind_of(cib, primitive)[2] in _STORAGE_AGENTS
+    }
     return tuple(name for name in databases if disks.isdisjoint(_prerequisites(cib, name)))
 
 
 def _is_non_replicating_database(cib: Cib, primitive: Element) -> bool:
     standard, _, kind = kind_of(cib, primitive)
     if standard == "ocf":
-        return kind in _AGENTS
-    return standard in ("systemd", "service", "lsb") and kind.removesuffix(".service").partition("@")[0] in _UNITS
+        return kind in _DATABASE_AGENTS
+    return (
+        standard in ("systemd", "service", "lsb") and kind.removesuffix(".service").partition("@")[0] in _DATABASE_UNITS
+    )
 
 
 def _prerequisites(cib: Cib, name: str) -> set[str]:
     """Return all resources that this one must run with or after, directly or indirectly, and the members of its group."""
     prerequisites = {name, *primitives_in(cib, top_of(cib, name))}
-    waiting = list(prerequisites)
+    pending = list(prerequisites)
     dependencies = [
         (
-            {primitive for top in depends for primitive in primitives_in(cib, top)},
+            {primitive for top in dependents for primitive in primitives_in(cib, top)},
             {primitive for top in needed for primitive in primitives_in(cib, top)},
         )
-        for _, depends, needed in _dependencies(cib)
+        for _, dependents, needed in _dependencies(cib)
     ]
-    while waiting:
-        current = waiting.pop()
-        more = {
-            primitive for depends, needed in dependencies if current in depends for primitive in needed
+    while pending:
+        current = pending.pop()
+        new_prerequisites = {
+            primitive for dependents, needed in dependencies if current in dependents for primitive in needed
         } - prerequisites
-        prerequisites |= more
-        waiting += more
+        prerequisites |= new_prerequisites
+        pending += new_prerequisites
     return prerequisites

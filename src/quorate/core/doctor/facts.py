@@ -38,7 +38,7 @@ class MachineFacts(msgspec.Struct, frozen=True, kw_only=True):
 
     problems: tuple[MachineProblem, ...] = ()
     # network interfaces, by the node's own addresses
-    cards: Mapping[str, NetworkInterface] = msgspec.field(default_factory=dict)
+    interfaces: Mapping[str, NetworkInterface] = msgspec.field(name="cards", default_factory=dict)
     zone: str = ""
     offsets: tuple[int, ...] = ()  # the time zone's offsets from UTC over the coming year
     is_virtual: bool = False
@@ -66,7 +66,7 @@ class Running(msgspec.Struct, frozen=True, kw_only=True):
 
     status: protocol.StatusReply
     # recent network problems that the manager saw and that are not known to be over
-    troubles: tuple[protocol.Trouble, ...] = ()
+    network_problems: tuple[protocol.NetworkProblem, ...] = ()
     peers: Mapping[str, Peer] = msgspec.field(default_factory=dict)
 
 
@@ -80,10 +80,10 @@ class Facts(msgspec.Struct, frozen=True, kw_only=True):
     machine: MachineFacts = msgspec.field(default_factory=MachineFacts)
     running: Running | None = None  # None if no manager answers on this node
     is_planned: bool = False  # the configuration is a proposed one, not the running one
-    tried: Mapping[str, FencingAttempts] | None = None  # the last fencing attempts, by node; None if unknown
+    fencing_attempts: Mapping[str, FencingAttempts] | None = None  # the last fencing attempts, by node; None if unknown
     # results of failover checks and drills (trial failovers); None if unknown
     drills: DrillRecord | None = None
-    took: Durations = {}  # how long agent operations have taken
+    durations: Durations = {}  # how long agent operations have taken
 
     @property
     def options(self) -> ClusterOptions:
@@ -125,7 +125,7 @@ def planned_promises(settings: Settings, cib: Cib, options: ClusterOptions) -> t
 # The fencing and quorum rules use the following summary of what keeps two partitions from both running services.
 
 
-class Stance(msgspec.Struct, frozen=True, kw_only=True):
+class SplitBrainProtection(msgspec.Struct, frozen=True, kw_only=True):
     """The configured protection against split brain."""
 
     fencing: bool  # stonith-enabled is true
@@ -133,27 +133,27 @@ class Stance(msgspec.Struct, frozen=True, kw_only=True):
     # after this time, a lost node's watchdog is assumed to have fired; 0 if it is not relied on
     watchdog_wait_ms: int
     policy: str  # no-quorum-policy
-    votes: bool  # a voting arbiter decides between the partitions
-    lapses: bool  # the nodes promise to self-fence, so a failover needs no fence device
-    both_may_go_on: bool  # each partition may have quorum, or continues without it
+    has_voting_arbiter: bool  # a voting arbiter decides between the partitions
+    has_promises: bool  # the nodes promise to self-fence, so a failover needs no fence device
+    both_may_continue: bool  # each partition may have quorum, or continues without it
 
     @property
     def can_fence(self) -> bool:
         return self.fencing and bool(self.devices or self.watchdog_wait_ms)
 
 
-def stance_of(facts: Facts) -> Stance:
+def protection_of(facts: Facts) -> SplitBrainProtection:
     settings, cib, options = facts.settings, facts.cib, facts.options
     timing = timing_of(settings)
-    votes = any(arbiter.nature is Nature.VOTE for arbiter in settings.arbiters)
-    both_may_continue = timing.shares_quorum or (options.policy == "ignore" and not votes)
+    has_voting_arbiter = any(arbiter.nature is Nature.VOTE for arbiter in settings.arbiters)
+    both_may_continue = timing.shares_quorum or (options.policy == "ignore" and not has_voting_arbiter)
     obstacle = no_promise_reason(cib if cib is not None else Cib.empty(), options, timing, settings.node)
-    return Stance(
+    return SplitBrainProtection(
         fencing=options.stonith_enabled,
         devices=read_devices(cib) if cib is not None else (),
         watchdog_wait_ms=0 if both_may_continue or not timing.watchdog_ms else options.watchdog_wait_ms,
         policy=options.policy,
-        votes=votes,
-        lapses=obstacle in ("", "maintenance"),  # maintenance is temporary
-        both_may_go_on=both_may_continue,
+        has_voting_arbiter=has_voting_arbiter,
+        has_promises=obstacle in ("", "maintenance"),  # maintenance is temporary
+        both_may_continue=both_may_continue,
     )

@@ -14,31 +14,42 @@ from itertools import combinations
 from quorate.core.fencing.last_owners import resource_priority
 from quorate.core.fencing.race import fencing_delay_ms
 from quorate.core.fencing.watchdog_fencing import WATCHDOG
-from quorate.core.replication.apply import LAPSE
+from quorate.core.replication.apply import SELF_FENCING_DEVICE
 from quorate.core.replication.state import ReplicatedState
 from quorate.core.scheduler.constraints.defence import ACCEPTED, OPTION, REFUSED
 from quorate.model.cib import Cib, option_name
-from quorate.model.fencing.advice import Unfenceable, option_findings, unfenceable_nodes, ways_to_fence
+from quorate.model.fencing.advice import UnfenceableNode, option_findings, unfenceable_nodes, ways_to_fence
 from quorate.model.fencing.agents import can_stop_node
-from quorate.model.fencing.devices import DELAYS, Device, is_starting, node_attributes, read_devices, running_on
+from quorate.model.fencing.devices import (
+    DELAY_OPTIONS,
+    Device,
+    is_starting,
+    node_attributes,
+    nodes_running_device,
+    read_devices,
+)
 from quorate.model.sentences import Said, say
 from quorate.model.settings import Settings
-from quorate.model.state.fencings import MANUAL, FencingAttempts, merge_attempts
+from quorate.model.state.fencings import MANUAL_DEVICE, FencingAttempts, merge_attempts
 from quorate.model.values import is_true
 
-from .facts import Facts, Stance
+from .facts import Facts, SplitBrainProtection
 from .findings import CONFIGURATION, Finding, Severity, as_sentence, in_configuration
 from .quorum import LOCK_SERVICE_LINES, POLICY_STOP
 
 TEST_DAYS_MAX = 180
-_NO_DEVICES = (MANUAL, WATCHDOG, LAPSE)  # Names in the fencing history that stand for no real fence device.
+_PSEUDO_DEVICES = (
+    MANUAL_DEVICE,
+    WATCHDOG,
+    SELF_FENCING_DEVICE,
+)  # Names in the fencing history that stand for no real fence device.
 # tolerance between the times in the file of fencing attempts and in the cluster's history, which come from different
 # clocks
 _SAME_EVENT_S = 60
 WATCHDOG_LINES = ("[watchdog]", 'device = "/dev/watchdog"')
-UNTRIED_S = 5  # the time that a BMC is assumed to need to power off, if it was never measured
-_DAY = 86_400
-_SHOW_FAILURES = "crm_mon -1"
+ASSUMED_POWER_OFF_S = 5  # the time that a BMC is assumed to need to power off, if it was never measured
+_DAY_S = 86_400
+_SHOW_FAILURES_COMMAND = "crm_mon -1"
 _SHOWN_MAX = 4  # commands are shown for this many nodes; those for the others are similar
 
 # Agents for BMCs. Each BMC belongs to one machine and depends on that machine's power supply.
@@ -65,7 +76,7 @@ SINGLE_HOST_BMC_AGENTS = frozenset(
         "rsb",
     )
 )
-_BMCS = SINGLE_HOST_BMC_AGENTS | {
+_BMC_AGENTS = SINGLE_HOST_BMC_AGENTS | {
     "fence_alom",
     "fence_drac",
     "fence_drac5",
@@ -75,44 +86,47 @@ _BMCS = SINGLE_HOST_BMC_AGENTS | {
 }  # some of the added agents take a plug parameter
 
 
-def findings(facts: Facts, stance: Stance) -> Iterator[Finding]:
+def findings(facts: Facts, protection: SplitBrainProtection) -> Iterator[Finding]:
     if len(facts.settings.nodes) < 2 or not facts.is_cib_seen:
         return
-    if not stance.fencing:
-        yield from _check_disabled(facts, stance)
+    if not protection.fencing:
+        yield from _check_disabled(facts, protection)
         return
-    if not stance.devices:
-        yield from _check_no_device(facts, stance)
+    if not protection.devices:
+        yield from _check_no_device(facts, protection)
         return
     assert facts.cib is not None
-    unfenceable = unfenceable_nodes(facts.cib, facts.now, has_watchdogs=stance.watchdog_wait_ms > 0)
-    yield from _nodes_without_device(unfenceable, stance)
-    yield from _check_bmcs(facts, stance)
+    unfenceable = unfenceable_nodes(facts.cib, facts.now, has_watchdogs=protection.watchdog_wait_ms > 0)
+    yield from _nodes_without_device(unfenceable, protection)
+    yield from _check_bmcs(facts, protection)
     for text in option_findings(facts.cib, facts.now):
         yield Finding(
             code="fencing-options",
             severity=Severity.WARNING,
-            what=as_sentence(text),
+            problem=as_sentence(text),
             where=CONFIGURATION,
             remedy=say("doctor.correct"),
             lines=("crm configure edit",),
         )
-    yield from _stopped_devices(facts, stance)
+    yield from _stopped_devices(facts, protection)
     yield from _check_fence_history(
-        facts, {unfenceable_node.node for unfenceable_node in unfenceable}, both_may_continue=stance.both_may_go_on
+        facts,
+        {unfenceable_node.node for unfenceable_node in unfenceable},
+        both_may_continue=protection.both_may_continue,
     )
-    yield from _check_fencing_delay(facts, stance)
+    yield from _check_fencing_delay(facts, protection)
 
 
-def _check_no_device(facts: Facts, stance: Stance) -> Iterator[Finding]:
-    if facts.options.watchdog_wait_ms and not stance.both_may_go_on:
+def _check_no_device(facts: Facts, protection: SplitBrainProtection) -> Iterator[Finding]:
+    if facts.options.watchdog_wait_ms and not protection.both_may_continue:
         return  # the watchdogs are the fence device; `promises` reports nodes that have none
-    instead: Said = say("doctor.or-without-device") if stance.lapses else ""
+    alternative: Said = say("doctor.or-without-device") if protection.has_promises else ""
     remedy = say(
-        "doctor.configure-devices" if facts.running is not None else "doctor.configure-devices-later", instead=instead
+        "doctor.configure-devices" if facts.running is not None else "doctor.configure-devices-later",
+        instead=alternative,
     )
     lines = device_commands(facts.settings)
-    if facts.cib is not None and facts.options.stonith_watchdog_timeout_ms > 0 and not stance.both_may_go_on:
+    if facts.cib is not None and facts.options.stonith_watchdog_timeout_ms > 0 and not protection.both_may_continue:
         remedy = say("doctor.say-have-watchdog")
         lines = ("crm configure property have-watchdog=true",)
         if not facts.settings.watchdog.device:
@@ -121,45 +135,51 @@ def _check_no_device(facts: Facts, stance: Stance) -> Iterator[Finding]:
     yield Finding(
         code="no-fencing",
         severity=Severity.UNSAFE,
-        what=say("doctor.no-fencing"),
+        problem=say("doctor.no-fencing"),
         where=CONFIGURATION,
         remedy=remedy,
         lines=lines,
     )
 
 
-def _check_disabled(facts: Facts, stance: Stance) -> Iterator[Finding]:
+def _check_disabled(facts: Facts, protection: SplitBrainProtection) -> Iterator[Finding]:
     watchdog = facts.settings.watchdog.device
-    if stance.lapses and watchdog:
+    if protection.has_promises and watchdog:
         return
-    if stance.lapses:
+    if protection.has_promises:
         yield Finding(
             code="no-watchdog",
             severity=Severity.WARNING,
-            what=say("doctor.no-watchdog"),
+            problem=say("doctor.no-watchdog"),
             where="quorate.toml",
             remedy=say("doctor.give-watchdogs"),
             lines=WATCHDOG_LINES,
         )
         return
-    enable = f"crm configure property {option_name(facts.cib, 'stonith-enabled')}=true"
+    enable_command = f"crm configure property {option_name(facts.cib, 'stonith-enabled')}=true"
     lines: tuple[str, ...]
     description = say("doctor.fencing-disabled")
-    accept: Said = ""
+    accept_hint: Said = ""
     if facts.options.two_nodes_without_defence == REFUSED:
         description = say("doctor.fencing-disabled-refused")
-        accept = say("doctor.or-accept", option=OPTION, value=ACCEPTED)
+        accept_hint = say("doctor.or-accept", option=OPTION, value=ACCEPTED)
     cib = facts.cib
-    if cib is not None and any(can_stop_node(stance.devices, cib, node.name) for node in facts.settings.nodes):
-        remedy, lines = say("doctor.switch-on", accept=accept), (enable,)
+    if cib is not None and any(can_stop_node(protection.devices, cib, node.name) for node in facts.settings.nodes):
+        remedy, lines = say("doctor.switch-on", accept=accept_hint), (enable_command,)
         if _has_failed_stop(cib):
-            remedy, lines = say("doctor.switch-on-later", command=_SHOW_FAILURES), (_SHOW_FAILURES, enable)
+            remedy, lines = (
+                say("doctor.switch-on-later", command=_SHOW_FAILURES_COMMAND),
+                (_SHOW_FAILURES_COMMAND, enable_command),
+            )
     else:
-        remedy, lines = say("doctor.configure-and-switch-on", accept=accept), (*device_commands(facts.settings), enable)
+        remedy, lines = (
+            say("doctor.configure-and-switch-on", accept=accept_hint),
+            (*device_commands(facts.settings), enable_command),
+        )
     yield Finding(
         code="fencing-disabled",
         severity=Severity.UNSAFE,
-        what=description,
+        problem=description,
         where=CONFIGURATION,
         remedy=remedy,
         lines=lines,
@@ -178,49 +198,51 @@ def device_commands(settings: Settings) -> tuple[str, ...]:
     They have placeholders for the user to fill in, unless an arbiter (a shared disk or a witness server) can fence;
     then they are complete.
     """
-    kinds = {arbiter.kind: arbiter for arbiter in settings.arbiters}
-    if "disk" in kinds and settings.watchdog.device:
+    arbiter_by_kind = {arbiter.kind: arbiter for arbiter in settings.arbiters}
+    if "disk" in arbiter_by_kind and settings.watchdog.device:
         return ("crm configure primitive fence-disk stonith:fence_quorate_disk op monitor interval=60s",)
-    if "witness" in kinds:
-        witness = kinds["witness"]
+    if "witness" in arbiter_by_kind:
+        witness = arbiter_by_kind["witness"]
         ca = witness.option("server_ca")
         parameters = f"url={witness.option('url')} cluster={settings.cluster} token_file={witness.option('token_file')}"
         parameters += f" server_ca={ca}" if ca else ""
         return (
             f"crm configure primitive fence-witness stonith:fence_quorate_witness params {parameters} op monitor interval=60s",
         )
-    shown = settings.nodes[:_SHOWN_MAX]
+    shown_nodes = settings.nodes[:_SHOWN_MAX]
     lines = [
         f"crm configure primitive fence-{node.name} stonith:fence_ipmilan params ip=ITS-BMC username=USER password=SECRET "
         f"lanplus=1 pcmk_host_list={node.name} op monitor interval=60s"
-        for node in shown
+        for node in shown_nodes
     ]
-    return (*lines, *(("# ... and so on for the other nodes",) if len(settings.nodes) > len(shown) else ()))
+    return (*lines, *(("# ... and so on for the other nodes",) if len(settings.nodes) > len(shown_nodes) else ()))
 
 
-def _nodes_without_device(unfenceable: Sequence[Unfenceable], stance: Stance) -> Iterator[Finding]:
+def _nodes_without_device(
+    unfenceable: Sequence[UnfenceableNode], protection: SplitBrainProtection
+) -> Iterator[Finding]:
     for unfenceable_node in unfenceable:
         yield Finding(
             code="node-without-device",
-            severity=Severity.WARNING if stance.lapses else Severity.UNSAFE,
-            what=say(
-                "doctor.node-only-self-fences" if stance.lapses else "doctor.node-without-device",
+            severity=Severity.WARNING if protection.has_promises else Severity.UNSAFE,
+            problem=say(
+                "doctor.node-only-self-fences" if protection.has_promises else "doctor.node-without-device",
                 node=unfenceable_node.node,
-                why=unfenceable_node.why,
+                why=unfenceable_node.reason,
             ),
             where=CONFIGURATION,
             remedy=as_sentence(unfenceable_node.remedy),
-            lines=unfenceable_node.lines,
+            lines=unfenceable_node.commands,
         )
 
 
-def _check_bmcs(facts: Facts, stance: Stance) -> Iterator[Finding]:
+def _check_bmcs(facts: Facts, protection: SplitBrainProtection) -> Iterator[Finding]:
     """Yield the findings about devices that control only one machine, and about nodes that have only such devices.
 
     Such a device would be used for every node that it is configured for, and that node would then wrongly count as off.
     """
     names = [node.name for node in facts.settings.nodes]
-    for device in stance.devices:
+    for device in protection.devices:
         targets = [name for name in names if name in device.hosts]
         if len(targets) > 1 and is_single_target(device):
             description, remedy = "doctor.device-for-several", "doctor.name-its-node-and-others"
@@ -229,21 +251,21 @@ def _check_bmcs(facts: Facts, stance: Stance) -> Iterator[Finding]:
         else:
             continue
         name = f"crm_resource --resource {device.id}"
-        mapped = (f"{name} --delete-parameter pcmk_host_map",) if "pcmk_host_map" in device.options else ()
+        unmap_commands = (f"{name} --delete-parameter pcmk_host_map",) if "pcmk_host_map" in device.options else ()
         yield Finding(
             code="device-for-anybody",
             severity=Severity.UNSAFE,
-            what=say(description, device=device.id, agent=device.agent, nodes=tuple(targets)),
+            problem=say(description, device=device.id, agent=device.agent, nodes=tuple(targets)),
             where=in_configuration(device.id),
             remedy=say(remedy),
-            lines=(*mapped, f"{name} --set-parameter pcmk_host_list --parameter-value NODE"),
+            lines=(*unmap_commands, f"{name} --set-parameter pcmk_host_list --parameter-value NODE"),
         )
-    if (bmc_only_nodes := nodes_with_only_bmcs(facts, stance)) and not stance.lapses:
-        needs_arbiter = len(names) == 2 and not stance.votes
+    if (bmc_only_nodes := nodes_with_only_bmcs(facts, protection)) and not protection.has_promises:
+        needs_arbiter = len(names) == 2 and not protection.has_voting_arbiter
         yield Finding(
             code="shared-power",
             severity=Severity.ADVICE,
-            what=say("doctor.shared-power", nodes=bmc_only_nodes),
+            problem=say("doctor.shared-power", nodes=bmc_only_nodes),
             where=CONFIGURATION,
             remedy=say(
                 "doctor.add-watchdog-and-arbiter" if needs_arbiter else "doctor.add-watchdog",
@@ -252,14 +274,14 @@ def _check_bmcs(facts: Facts, stance: Stance) -> Iterator[Finding]:
             lines=(
                 *(() if facts.settings.watchdog.device else WATCHDOG_LINES),
                 *(LOCK_SERVICE_LINES if needs_arbiter else ()),
-                *(() if stance.policy in ("stop", "suicide") else (POLICY_STOP,)),
+                *(() if protection.policy in ("stop", "suicide") else (POLICY_STOP,)),
             ),
         )
 
 
-def nodes_with_only_bmcs(facts: Facts, stance: Stance) -> tuple[str, ...]:
+def nodes_with_only_bmcs(facts: Facts, protection: SplitBrainProtection) -> tuple[str, ...]:
     """Return the nodes that cannot be fenced once they have lost their power."""
-    return tuple(node.name for node in facts.settings.nodes if _has_only_bmcs(facts, node.name, stance.devices))
+    return tuple(node.name for node in facts.settings.nodes if _has_only_bmcs(facts, node.name, protection.devices))
 
 
 def is_single_target(device: Device) -> bool:
@@ -276,37 +298,41 @@ def is_single_target(device: Device) -> bool:
 def _has_only_bmcs(facts: Facts, node: str, devices: Sequence[Device]) -> bool:
     assert facts.cib is not None
     levels = ways_to_fence(facts.cib, node, devices)
-    return bool(levels) and all(any(device.agent in _BMCS for device in level) for level in levels)
+    return bool(levels) and all(any(device.agent in _BMC_AGENTS for device in level) for level in levels)
 
 
-def _stopped_devices(facts: Facts, stance: Stance) -> Iterator[Finding]:
+def _stopped_devices(facts: Facts, protection: SplitBrainProtection) -> Iterator[Finding]:
     """Yield the findings for fence devices that are not started anywhere in a running cluster. Such a device fails its
     monitor.
     """
     if facts.running is None or not facts.running.status.quorate or facts.cib is None or facts.is_planned:
         return
-    cib, devices, has_watchdogs = facts.cib, stance.devices, stance.watchdog_wait_ms > 0
+    cib, devices, has_watchdogs = facts.cib, protection.devices, protection.watchdog_wait_ms > 0
     if all(
         is_true(node_attributes(cib, node.name).get("standby")) for node in facts.running.status.nodes if node.in_view
     ):
         return  # all nodes are in standby, so nothing is started; that is reported separately
-    stopped = {device.id for device in devices if not running_on(cib, device.id) and not is_starting(cib, device.id)}
+    stopped_ids = {
+        device.id for device in devices if not nodes_running_device(cib, device.id) and not is_starting(cib, device.id)
+    }
     levels_by_node = [
         ways_to_fence(cib, node.name, devices, has_watchdogs=has_watchdogs) for node in facts.settings.nodes
     ]
-    critical = {
+    critical_ids = {
         device.id
         for levels in levels_by_node
-        if not any(stopped.isdisjoint(d.id for d in level) for level in levels)
+        if not any(stopped_ids.isdisjoint(level_device.id for level_device in level) for level in levels)
         for level in levels
         for device in level
     }
     for device in devices:
-        if device.id in stopped:
+        if device.id in stopped_ids:
             yield Finding(
                 code="device-stopped",
-                severity=Severity.UNSAFE if device.id in critical and not stance.lapses else Severity.WARNING,
-                what=say("doctor.device-stopped", device=device.id),
+                severity=Severity.UNSAFE
+                if device.id in critical_ids and not protection.has_promises
+                else Severity.WARNING,
+                problem=say("doctor.device-stopped", device=device.id),
                 where=in_configuration(device.id),
                 remedy=say("doctor.see-why-stopped"),
                 lines=(f"quorate explain {device.id}", f"crm resource cleanup {device.id}"),
@@ -317,71 +343,74 @@ def _check_fence_history(facts: Facts, unfenceable: Collection[str], *, both_may
     """Yield the findings for nodes whose fencing failed, last worked long ago, or was never tested although a device
     could fence them.
     """
-    if facts.tried is None:
+    if facts.fencing_attempts is None:
         return
-    never, old, broken = [], [], []
-    history = _merge_cluster_history(facts, facts.tried)
+    untested_nodes, stale_tests, failed_fencings = [], [], []
+    history = _merge_cluster_history(facts, facts.fencing_attempts)
     nodes = facts.running.status.nodes if facts.running is not None else ()
     # In a degraded cluster no test is suggested, because too few nodes are left to take over.
     is_degraded = not all(node.in_view for node in nodes)
     for node in (node.name for node in facts.settings.nodes):
-        tried = history.get(node, FencingAttempts())
-        if tried.failed_at > tried.worked_at:
-            broken.append((node, tried.reason))
-        elif not tried.worked_at:
-            never += [node] if node not in unfenceable else []
-        elif facts.now - tried.worked_at > TEST_DAYS_MAX * _DAY:
-            old.append((node, (facts.now - tried.worked_at) // _DAY))
-    for node, reason in broken:
+        attempts = history.get(node, FencingAttempts())
+        if attempts.failed_at > attempts.succeeded_at:
+            failed_fencings.append((node, attempts.reason))
+        elif not attempts.succeeded_at:
+            untested_nodes += [node] if node not in unfenceable else []
+        elif facts.now - attempts.succeeded_at > TEST_DAYS_MAX * _DAY_S:
+            stale_tests.append((node, (facts.now - attempts.succeeded_at) // _DAY_S))
+    for node, reason in failed_fencings:
         yield Finding(
             code="fencing-failed",
             severity=Severity.WARNING if _has_booted_since(facts, node) else Severity.UNSAFE,
-            what=say("doctor.fencing-failed-why" if reason else "doctor.fencing-failed", node=node, why=reason),
+            problem=say("doctor.fencing-failed-why" if reason else "doctor.fencing-failed", node=node, why=reason),
             where=node,
             remedy=say("doctor.mend-device-later" if is_degraded else "doctor.mend-device", node=node),
             lines=_query_commands(facts, node),
         )
-    if never:
+    if untested_nodes:
         yield Finding(
             code="fencing-untested",
             severity=Severity.WARNING,
-            what=say(
-                "doctor.fencing-untested-race" if both_may_continue else "doctor.fencing-untested", nodes=tuple(never)
+            problem=say(
+                "doctor.fencing-untested-race" if both_may_continue else "doctor.fencing-untested",
+                nodes=tuple(untested_nodes),
             ),
-            where=say("doctor.nodes", nodes=tuple(never)),
+            where=say("doctor.nodes", nodes=tuple(untested_nodes)),
             remedy=say("doctor.try-fencing-later" if is_degraded else "doctor.try-fencing"),
-            lines=() if is_degraded else _test_commands(never),
+            lines=() if is_degraded else _test_commands(untested_nodes),
         )
-    if old:
-        days = max(days for _, days in old)
-        names = [node for node, _ in old]
+    if stale_tests:
+        days = max(days for _, days in stale_tests)
+        names = [node for node, _ in stale_tests]
         yield Finding(
             code="fencing-test-old",
             severity=Severity.ADVICE,
-            what=say("doctor.fencing-test-old", nodes=tuple(names), days=days),
+            problem=say("doctor.fencing-test-old", nodes=tuple(names), days=days),
             where=say("doctor.nodes", nodes=tuple(names)),
             remedy=say("doctor.try-fencing-later" if is_degraded else "doctor.try-fencing-again"),
             lines=() if is_degraded else _test_commands(names),
         )
 
 
-def _merge_cluster_history(facts: Facts, record: Mapping[str, FencingAttempts]) -> Mapping[str, FencingAttempts]:
+def _merge_cluster_history(
+    facts: Facts, attempts_by_node: Mapping[str, FencingAttempts]
+) -> Mapping[str, FencingAttempts]:
     """Add the cluster's fencing history to `attempts_by_node`. The node that fenced another may be offline, and with it
     the file that recorded this.
     """
     for fence in facts.running.status.fences if facts.running is not None else ():
-        before = record.get(fence.target, FencingAttempts())
-        if not fence.device or fence.device in _NO_DEVICES or fence.action not in ("off", "reboot"):
+        recorded_attempts = attempts_by_node.get(fence.target, FencingAttempts())
+        if not fence.device or fence.device in _PSEUDO_DEVICES or fence.action not in ("off", "reboot"):
             continue
-        if fence.state == "success" and fence.ended_at > before.worked_at + _SAME_EVENT_S:
-            record = merge_attempts(
-                record, fence.target, FencingAttempts(worked_at=fence.ended_at, device=fence.device)
+        if fence.state == "success" and fence.ended_at > recorded_attempts.succeeded_at + _SAME_EVENT_S:
+            attempts_by_node = merge_attempts(
+                attempts_by_node, fence.target, FencingAttempts(succeeded_at=fence.ended_at, device=fence.device)
             )
-        elif fence.state == "failed" and fence.ended_at > before.failed_at + _SAME_EVENT_S:
-            record = merge_attempts(
-                record, fence.target, FencingAttempts(failed_at=fence.ended_at, reason=fence.reason)
+        elif fence.state == "failed" and fence.ended_at > recorded_attempts.failed_at + _SAME_EVENT_S:
+            attempts_by_node = merge_attempts(
+                attempts_by_node, fence.target, FencingAttempts(failed_at=fence.ended_at, reason=fence.reason)
             )
-    return record
+    return attempts_by_node
 
 
 def _has_booted_since(facts: Facts, node: str) -> bool:
@@ -389,13 +418,13 @@ def _has_booted_since(facts: Facts, node: str) -> bool:
     may have worked after all.
     """
     reply = facts.running.status if facts.running is not None else None
-    failed = (
+    failed_fencings = (
         [fence for fence in reply.fences if fence.target == node and fence.state == "failed"]
         if reply is not None
         else []
     )
-    boots = {member.name: member.boot_id for member in reply.nodes} if reply is not None else {}
-    return bool(failed) and failed[-1].boot_id != boots.get(node)
+    boot_ids = {member.name: member.boot_id for member in reply.nodes} if reply is not None else {}
+    return bool(failed_fencings) and failed_fencings[-1].boot_id != boot_ids.get(node)
 
 
 def _query_commands(facts: Facts, node: str) -> tuple[str, ...]:
@@ -408,36 +437,40 @@ def _test_commands(nodes: Sequence[str]) -> tuple[str, ...]:
     return tuple(f"stonith_admin --reboot {node}" for node in nodes)
 
 
-def _check_fencing_delay(facts: Facts, stance: Stance) -> Iterator[Finding]:
+def _check_fencing_delay(facts: Facts, protection: SplitBrainProtection) -> Iterator[Finding]:
     """Yield a finding if the fencing delay is too short to decide a fence race.
 
     If both nodes may fence each other, the one that should survive needs a lead that is longer than the device takes to
     power off.
     """
-    if not stance.both_may_go_on or facts.cib is None:
+    if not protection.both_may_continue or facts.cib is None:
         return
     names = [node.name for node in facts.settings.nodes]
-    if _is_measured(facts, stance.devices):
+    if _is_measured(facts, protection.devices):
         return
-    lead_ms = _lead_ms(facts, stance.devices, names)
-    tried = [facts.tried[name] for name in names if name in facts.tried] if facts.tried else []
+    lead_ms = _lead_ms(facts, protection.devices, names)
+    attempts = (
+        [facts.fencing_attempts[name] for name in names if name in facts.fencing_attempts]
+        if facts.fencing_attempts
+        else []
+    )
     needed_s = max(
-        (attempt.took_s + 1 for attempt in tried if attempt.worked_at), default=0
+        (attempt.took_s + 1 for attempt in attempts if attempt.succeeded_at), default=0
     )  # measured in whole seconds
     if lead_ms > needed_s * 1000:
         return
-    delays = [(device.id, name) for device in stance.devices for name in DELAYS if name in device.options]
+    delays = [(device.id, name) for device in protection.devices for name in DELAY_OPTIONS if name in device.options]
     yield Finding(
         code="head-start-short",
         severity=Severity.WARNING,
-        what=say(
+        problem=say(
             "doctor.head-start-short" if needed_s else "doctor.head-start-unknown", lead_ms=lead_ms, needed_s=needed_s
         ),
         where=CONFIGURATION,
         remedy=say("doctor.lengthen-lead-not-delays" if delays else "doctor.lengthen-lead"),
         lines=(
             *(f"crm_resource --resource {device} --delete-parameter {name}" for device, name in delays),
-            f"crm configure property priority-fencing-delay={(needed_s or UNTRIED_S) + 1}s",
+            f"crm configure property priority-fencing-delay={(needed_s or ASSUMED_POWER_OFF_S) + 1}s",
         ),
     )
 
@@ -448,12 +481,14 @@ def _is_measured(facts: Facts, devices: Sequence[Device]) -> bool:
     """
     if facts.options.priority_fencing_delay_ms is not None or any(device.has_delay for device in devices):
         return False
-    seen = (
+    successful_devices = (
         {fence.device for fence in facts.running.status.fences if fence.state == "success"}
         if facts.running is not None
         else set()
     )
-    return {device.agent for device in devices} <= {device.agent for device in devices if device.id in seen}
+    return {device.agent for device in devices} <= {
+        device.agent for device in devices if device.id in successful_devices
+    }
 
 
 def _lead_ms(facts: Facts, devices: Sequence[Device], names: Sequence[str]) -> int:
@@ -469,11 +504,11 @@ def _lead_ms(facts: Facts, devices: Sequence[Device], names: Sequence[str]) -> i
     bounds = []
     for name in names:
         device_bounds = [device.delay_bounds_ms(name) for device in next(iter(ways_to_fence(cib, name, devices)), ())]
-        bounds.append((sum(least for least, _ in device_bounds), sum(most for _, most in device_bounds)))
+        bounds.append((sum(min_ms for min_ms, _ in device_bounds), sum(max_ms for _, max_ms in device_bounds)))
     gap_ms = min(max(first[0] - second[1], second[0] - first[1]) for first, second in combinations(bounds, 2))
     resources = cib.section("resources")
     services = resources.iterfind(".//primitive") if resources is not None else ()
     if any(service.get("class") != "stonith" and resource_priority(cib, service.get("id", "")) for service in services):
-        spread = max(most for _, most in bounds) - min(least for least, _ in bounds)
+        spread = max(max_ms for _, max_ms in bounds) - min(min_ms for min_ms, _ in bounds)
         gap_ms = max(gap_ms, (options.priority_fencing_delay_ms or 0) - spread)
     return max(0, gap_ms)

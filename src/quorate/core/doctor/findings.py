@@ -26,18 +26,17 @@ class Severity(enum.IntEnum):
 
 
 class Finding(msgspec.Struct, frozen=True, kw_only=True):
-    """A problem that a rule of the doctor has found. The texts of `problem` and `remedy` are in `quorate.model.words`.
-    """
+    """A problem that a rule of the doctor has found. The texts of `problem` and `remedy` are in `quorate.model.words`."""
 
     code: str  # names the rule, as used by `accepted` in quorate.toml
     severity: Severity
-    what: Said  # the description of the problem
+    problem: Said  # the description of the problem
     where: Said  # a file, a node, or an object in the configuration
     remedy: Said
     lines: tuple[str, ...] = ()  # the literal commands to run or lines to write
     is_down: bool = False  # a service is down now
-    passes: bool = False  # it will clear soon without intervention
-    is_meant: bool = False  # it is intended, and reported only to avoid confusion
+    is_transient: bool = False  # it will clear soon without intervention
+    is_intended: bool = False  # it is intended, and reported only to avoid confusion
 
 
 CONFIGURATION = say("doctor.configuration")  # a value for `Finding.where`
@@ -59,19 +58,19 @@ def capitalize_sentence(text: str, names: Collection[str] = ()) -> str:
     return text[:1].upper() + text[1:] if word.isalpha() and word not in names else text
 
 
-def split_remedy(text: str, names: Collection[str] = (), marks: str = ";:") -> tuple[str, str]:
+def split_remedy(text: str, names: Collection[str] = (), separators: str = ";:") -> tuple[str, str]:
     """Split a text into the problem and the remedy, which follows the last of the `separators`. The remedy is "" if
     there is none.
     """
-    at = max(text.rfind(f"{mark} ") for mark in marks)
+    split_index = max(text.rfind(f"{separator} ") for separator in separators)
     return (
-        (capitalize_sentence(text[:at], names), capitalize_sentence(text[at + 2 :], names))
-        if at > 0
+        (capitalize_sentence(text[:split_index], names), capitalize_sentence(text[split_index + 2 :], names))
+        if split_index > 0
         else (capitalize_sentence(text, names), "")
     )
 
 
-_CONDITIONS = ("cluster.if-over", "cluster.if-unwanted", "cluster.on-other-site")
+_CONDITIONAL_STEP_CODES = ("cluster.if-over", "cluster.if-unwanted", "cluster.on-other-site")
 Level = Literal["ok", "notice", "warning", "error"]
 
 
@@ -87,39 +86,39 @@ class Point(msgspec.Struct, frozen=True, kw_only=True):
     """One statement of the verdict."""
 
     level: Level
-    said: Sentence  # the statement itself
+    message: Sentence = msgspec.field(name="said")  # the statement itself
     rank: Rank = Rank.DOWN
     services: tuple[str, ...] = ()
-    why: Said = ""  # the reason, for the first of `services`
+    reason: Said = msgspec.field(default="", name="why")  # the reason, for the first of `services`
     since: int | None = None  # wall-clock seconds, or None if unknown
     commands: tuple[str, ...] = ()  # commands that fix the problem or show more
     step: Said = ""  # the action to take, in cases where a command alone could do harm
 
     @property
-    def line(self) -> str:
+    def command_line(self) -> str:
         """The first command, or all of them if together they undo an operator's setting."""
         return "; ".join(self.commands) if self.has_condition else next(iter(self.commands), "")
 
     @property
     def has_condition(self) -> bool:
         """Whether `step` says when or where to run `commands`. It then ends with a colon."""
-        return isinstance(self.step, Sentence) and self.step.code in _CONDITIONS
+        return isinstance(self.step, Sentence) and self.step.code in _CONDITIONAL_STEP_CODES
 
     @property
     def code(self) -> str:
         """The message code without its prefix, such as "down" or "next-failed"."""
-        return self.said.code.partition(".")[2]
+        return self.message.code.partition(".")[2]
 
 
 def make_point(level: Level, name: str, /, **fields: Field) -> Point:
     """Return a point with the message `name` of `quorate.model.words.english.cluster`."""
-    return Point(level=level, said=say(f"cluster.{name}", **fields))
+    return Point(level=level, message=say(f"cluster.{name}", **fields))
 
 
 def format_point(point: Point, now: int) -> Sentence:
     """Return a point as a message with its reason, its age and the step to take."""
     message = _with_age(
-        say("cluster.because", problem=point.said, why=point.why) if point.why else point.said, point, now
+        say("cluster.because", problem=point.message, why=point.reason) if point.reason else point.message, point, now
     )
     return say("cluster.because", problem=message, why=point.step) if point.step else message
 
@@ -138,4 +137,4 @@ def format_point_with_command(point: Point, now: int) -> Sentence:
     message = format_point(point, now)
     if not point.commands:
         return message
-    return say("cluster.then-do" if point.has_condition else "cluster.see", said=message, command=point.line)
+    return say("cluster.then-do" if point.has_condition else "cluster.see", said=message, command=point.command_line)

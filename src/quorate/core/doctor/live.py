@@ -19,20 +19,20 @@ from quorate.model.cib.status import get_attribute
 from quorate.model.messages import protocol
 from quorate.model.sentences import Said, say, unpack_remedy, with_remedy
 from quorate.model.state import left_running
-from quorate.model.state.history import LOST
+from quorate.model.state.history import LOST_FORKS_ATTRIBUTE
 from quorate.model.state.run_directory import is_nearly_full
 from quorate.model.words import LANGUAGES, can_localize, in_words, problem_and_remedy
 
-from .cluster_states import being_fenced
+from .cluster_states import pending_fencings
 from .facts import Facts, MachineProblem, Running
 from .findings import Finding, Point, Severity, as_sentence, split_remedy
 
 # the tolerated clock difference between nodes, in addition to the error of the measurement
 CLOCK_MS_MAX = 2_000
 FATAL = "cannot-run"
-_UNSAFE = frozenset({"watchdog-missing", "watchdog-unfit"})  # the other nodes rely on the watchdog
-_ADVICE = frozenset({"no-service-groups", "unconfined"})
-_ADDRESSES = ("cause-own-address-twice", "cause-peer-address-twice")
+_UNSAFE_CODES = frozenset({"watchdog-missing", "watchdog-unfit"})  # the other nodes rely on the watchdog
+_ADVICE_CODES = frozenset({"no-service-groups", "unconfined"})
+_DUPLICATE_ADDRESS_CODES = ("cause-own-address-twice", "cause-peer-address-twice")
 _REMEDIES = {  # by finding code, or by the problem's reason
     "arbiter-faulty": "doctor.see-arbiter",
     "machine.names-commands": "doctor.leave-to-root",
@@ -46,14 +46,14 @@ _ONE_WAY = "wire-one-way"  # reported repeatedly while it lasts; the link is up 
 _ONE_WAY_CAUSES = ("cause-one-way-blocked", "cause-one-way-loss")
 _NOT_OPEN = "wire-not-open"
 _LARGE_LOST = "wire-large-lost"
-_LINK_BANNERS = {
+_LINK_FAULT_CODES = {
     "manager.small-mtu": _LARGE_LOST,
     "manager.large-lost": _LARGE_LOST,
     "manager.link-not-open": _NOT_OPEN,
 }  # message code -> finding code
 _NEEDS_OPERATOR = ("fencing", "takeover")  # these waits last until an operator steps in
-_LEFT = ("left", "holding")  # `Presence` values of a node whose machine is presumably still on
-_SILENT = ("cause-peer-missing", "cause-no-answer")  # no answer, which is expected from a node that is off
+_LEFT_PRESENCES = ("left", "holding")  # `Presence` values of a node whose machine is presumably still on
+_NO_ANSWER_CODES = ("cause-peer-missing", "cause-no-answer")  # no answer, which is expected from a node that is off
 
 
 def machine_findings(facts: Facts, points: Sequence[Point] = ()) -> Iterator[Finding]:
@@ -61,15 +61,15 @@ def machine_findings(facts: Facts, points: Sequence[Point] = ()) -> Iterator[Fin
     silent arbiter (tie-breaker).
     """
     risks = {
-        f"arbiter {name}": point.said.fields["risk"]
+        f"arbiter {name}": point.message.fields["risk"]
         for point in points
         if point.code == "arbiter"
-        for name in point.said.fields["names"]  # type: ignore[union-attr]
+        for name in point.message.fields["names"]  # type: ignore[union-attr]
     }
     for problem in facts.machine.problems:
         finding = _problem_finding(problem, "")
         risk = next((risk for location, risk in risks.items() if in_words(problem.place).endswith(location)), "")
-        yield replace(finding, what=say("doctor.with-risk", what=finding.what, risk=risk)) if risk else finding
+        yield replace(finding, problem=say("doctor.with-risk", what=finding.problem, risk=risk)) if risk else finding
     for name, peer in sorted(facts.running.peers.items()) if facts.running is not None else ():
         for problem in peer.problems:
             yield _problem_finding(problem, name)
@@ -79,22 +79,26 @@ def _problem_finding(problem: MachineProblem, node: str) -> Finding:
     description: Said
     remedy: Said
     if isinstance(problem.said, str) and problem.said:  # a driver's own message ends with the remedy
-        description, remedy = split_remedy(problem.said, marks=";")
+        description, remedy = split_remedy(problem.said, separators=";")
     elif problem.said:
         description, remedy = unpack_remedy(problem.said)
         description, remedy = as_sentence(description), as_sentence(remedy) if remedy else ""
     else:  # from a node with an earlier release
-        description, remedy = split_remedy(problem.text, marks=";")
+        description, remedy = split_remedy(problem.text, separators=";")
     if problem.code == "arbiter-faulty" and any(error in in_words(description) for error in _FILE_ERRORS):
         remedy = remedy or say("doctor.see-arbiter-file")
     severity = (
-        Severity.ADVICE if problem.code in _ADVICE else Severity.UNSAFE if problem.code in _UNSAFE else Severity.WARNING
+        Severity.ADVICE
+        if problem.code in _ADVICE_CODES
+        else Severity.UNSAFE
+        if problem.code in _UNSAFE_CODES
+        else Severity.WARNING
     )
     severity = Severity.BROKEN if problem.fatal else severity
     return Finding(
         code=FATAL if problem.fatal else problem.code,
         severity=min(severity, Severity.UNSAFE) if node else severity,
-        what=description,
+        problem=description,
         where=say("doctor.place-on-node", node=node, place=problem.place) if node else problem.place,
         remedy=remedy or say(_REMEDIES.get(problem.reason) or _REMEDIES.get(problem.code) or "doctor.correct"),
         lines=problem.lines,
@@ -123,13 +127,13 @@ def waiting_findings(facts: Facts, points: Sequence[Point] = ()) -> Iterator[Fin
     """
     if facts.running is None:
         return
-    status, cut = facts.running.status, _cut_links(facts.running)
-    if cut:
+    status, cut_links = facts.running.status, _cut_links(facts.running)
+    if cut_links:
         yield Finding(
             code=_SEND_ERROR,
             severity=Severity.UNSAFE,
             is_down=True,
-            what=say("doctor.own-cables", node=status.node, links=cut),
+            problem=say("doctor.own-cables", node=status.node, links=cut_links),
             where=status.node,
             remedy=say("doctor.mend-own-cables"),
             lines=("quorate links",),
@@ -142,18 +146,18 @@ def waiting_findings(facts: Facts, points: Sequence[Point] = ()) -> Iterator[Fin
             code="waiting",
             severity=Severity.UNSAFE if is_down or wait.stops_all or wait.code in _NEEDS_OPERATOR else Severity.WARNING,
             is_down=is_down,
-            what=description,
+            problem=description,
             where=status.node if wait.stops_all else _awaited_node(wait) or status.node,
             remedy=say("doctor.cables-first")
-            if cut
+            if cut_links
             else remedy or say("doctor.decide" if wait.command else "doctor.wait"),
-            lines=(wait.command,) if wait.command and not cut else (),
+            lines=(wait.command,) if wait.command and not cut_links else (),
         )
 
 
-def _awaited_node(waiting: protocol.Waiting) -> str:
+def _awaited_node(wait: protocol.WaitReason) -> str:
     """Return the lost node that a wait concerns, which is where the operator has to look, or ""."""
-    node = waiting.said.fields.get("node") if waiting.said is not None else ""
+    node = wait.said.fields.get("node") if wait.said is not None else ""
     return node if isinstance(node, str) else ""
 
 
@@ -165,30 +169,32 @@ def _cut_links(running: Running) -> tuple[str, ...]:
     if any(link.up for link in running.status.links):
         return ()
     return tuple(
-        dict.fromkeys(problem.link for problem in running.troubles if problem.code == _SEND_ERROR and problem.link)
+        dict.fromkeys(
+            problem.link for problem in running.network_problems if problem.code == _SEND_ERROR and problem.link
+        )
     )
 
 
-def _blocks_services(waiting: protocol.Waiting, points: Sequence[Point]) -> bool:
+def _blocks_services(wait: protocol.WaitReason, points: Sequence[Point]) -> bool:
     """Return whether a service stays down until this wait is over."""
-    if waiting.said is None:  # from a manager that sends no message codes
-        return waiting.code in _NEEDS_OPERATOR
-    node = waiting.said.fields.get("node")
-    lost = [
-        point.said.fields["nodes"]
+    if wait.said is None:  # from a manager that sends no message codes
+        return wait.code in _NEEDS_OPERATOR
+    node = wait.said.fields.get("node")
+    lost_node_groups = [
+        point.message.fields["nodes"]
         for point in points
         if point.code in ("down-unseen", "down-fencing", "down-asked", "down-lost")
     ]
-    return waiting.said.code == "manager.unfenced-member" or any(node in nodes for nodes in lost)  # type: ignore[operator]  # names
+    return wait.said.code == "manager.unfenced-member" or any(node in nodes for nodes in lost_node_groups)  # type: ignore[operator]  # names
 
 
-def _split_message(waiting: protocol.Waiting) -> tuple[Said, Said]:
+def _split_message(wait: protocol.WaitReason) -> tuple[Said, Said]:
     """Split the message of a wait into problem and remedy. A manager of another release may send no code, or one that
     has no text here.
     """
-    if waiting.said is not None and can_localize(waiting.said, LANGUAGES[0]):
-        return problem_and_remedy(waiting.said)
-    description, _, remedy = waiting.text.partition(". ")
+    if wait.said is not None and can_localize(wait.said, LANGUAGES[0]):
+        return problem_and_remedy(wait.said)
+    description, _, remedy = wait.text.partition(". ")
     return description, remedy
 
 
@@ -196,14 +202,14 @@ def _lost_changes(facts: Facts) -> Iterator[Finding]:
     forks_by_node = (
         {}
         if facts.cib is None
-        else {node.name: get_attribute(facts.cib, node.name, LOST) for node in facts.settings.nodes}
+        else {node.name: get_attribute(facts.cib, node.name, LOST_FORKS_ATTRIBUTE) for node in facts.settings.nodes}
     )
     for node, forks in forks_by_node.items():
         for fork in (forks or "").split():
             yield Finding(
                 code="changes-lost",
                 severity=Severity.WARNING,
-                what=say("doctor.changes-lost", node=node),
+                problem=say("doctor.changes-lost", node=node),
                 where=node,
                 remedy=say("doctor.look-at-changes", fork=fork),
                 lines=(f"quorate history show {fork}", f"quorate history restore {fork}"),
@@ -211,41 +217,41 @@ def _lost_changes(facts: Facts) -> Iterator[Finding]:
 
 
 def _left_running(status: protocol.StatusReply) -> Iterator[Finding]:
-    for sentence in left_running.select_messages(status.sentences):
-        node = str(sentence.fields["node"])
+    for message in left_running.select_messages(status.banner_messages):
+        node = str(message.fields["node"])
         remedy = say("services.check-left-running", node=node)
-        yield Finding(code="left-running", severity=Severity.WARNING, what=sentence, where=node, remedy=remedy)
+        yield Finding(code="left-running", severity=Severity.WARNING, problem=message, where=node, remedy=remedy)
 
 
 def _absent_nodes(status: protocol.StatusReply, points: Sequence[Point], *, is_cut: bool) -> Iterator[Finding]:
     """Yield the finding about absent nodes. A node without quorum may itself be the one that is cut off, while the
     others run the services.
     """
-    absent = tuple(node.name for node in status.nodes if not (node.in_view and node.manager))
-    if not absent:
+    absent_nodes = tuple(node.name for node in status.nodes if not (node.in_view and node.manager))
+    if not absent_nodes:
         return
     is_outvoted = any(point.code == "no-quorum" for point in points) and any(
         node.presence == "lost" for node in status.nodes
     )
-    description, remedy = say("doctor.node-absent", nodes=absent), say("doctor.power-node", nodes=absent)
+    description, remedy = say("doctor.node-absent", nodes=absent_nodes), say("doctor.power-node", nodes=absent_nodes)
     if is_outvoted:
         names = tuple(str(name) for point in points if point.code == "down-unseen" for name in point.services)
-        held: Said = say("doctor.perhaps-held", names=names) if names else ""
+        services_note: Said = say("doctor.perhaps-held", names=names) if names else ""
         description, remedy = (
-            say("doctor.nodes-unseen", node=status.node, nodes=absent, held=held),
+            say("doctor.nodes-unseen", node=status.node, nodes=absent_nodes, held=services_note),
             say("doctor.look-there", node=status.node),
         )
     elif any(point.code == "quorum-ignored" for point in points):
-        remedy = say("doctor.network-first", node=status.node, nodes=absent)
-    elif all(node.presence in _LEFT for node in status.nodes if node.name in absent):
-        remedy = say("doctor.start-node", nodes=absent)
-    elif {*absent} <= being_fenced(status).keys():
+        remedy = say("doctor.network-first", node=status.node, nodes=absent_nodes)
+    elif all(node.presence in _LEFT_PRESENCES for node in status.nodes if node.name in absent_nodes):
+        remedy = say("doctor.start-node", nodes=absent_nodes)
+    elif {*absent_nodes} <= pending_fencings(status).keys():
         remedy = say("doctor.after-fencing")
     yield Finding(
         code="node-absent",
         severity=Severity.WARNING,
-        what=description,
-        where=say("doctor.nodes", nodes=absent),
+        problem=description,
+        where=say("doctor.nodes", nodes=absent_nodes),
         remedy=say("doctor.cables-first") if is_cut else remedy,
         lines=() if is_cut else ("quorate links",) if is_outvoted else ("systemctl enable --now quorate",),
     )
@@ -253,27 +259,27 @@ def _absent_nodes(status: protocol.StatusReply, points: Sequence[Point], *, is_c
 
 def _link_faults(status: protocol.StatusReply) -> Iterator[Finding]:
     """Return the faults of links that any node has published."""
-    for banner in status.sentences:
-        if banner.code in _LINK_BANNERS:
-            description, remedy = problem_and_remedy(banner)
-            location = say("doctor.link", link=banner.fields["link"])
+    for message in status.banner_messages:
+        if message.code in _LINK_FAULT_CODES:
+            description, remedy = problem_and_remedy(message)
+            location = say("doctor.link", link=message.fields["link"])
             yield Finding(
-                code=_LINK_BANNERS[banner.code],
+                code=_LINK_FAULT_CODES[message.code],
                 severity=Severity.WARNING,
-                what=description,
+                problem=description,
                 where=location,
                 remedy=remedy,
             )
 
 
-def _is_published(problem: protocol.Trouble, status: protocol.StatusReply) -> bool:
+def _is_published(problem: protocol.NetworkProblem, status: protocol.StatusReply) -> bool:
     """Return whether `_link_faults` reports this problem of the local node, or its cause."""
-    for banner in status.sentences:
-        if banner.code not in _LINK_BANNERS or banner.fields["link"] != problem.link:
+    for message in status.banner_messages:
+        if message.code not in _LINK_FAULT_CODES or message.fields["link"] != problem.link:
             continue
-        if _LINK_BANNERS[banner.code] == _LARGE_LOST and problem.code in (_LARGE_LOST, "wire-small-mtu"):
+        if _LINK_FAULT_CODES[message.code] == _LARGE_LOST and problem.code in (_LARGE_LOST, "wire-small-mtu"):
             return True
-        if _LINK_BANNERS[banner.code] == _NOT_OPEN and banner.fields["node"] in (status.node, problem.peer):
+        if _LINK_FAULT_CODES[message.code] == _NOT_OPEN and message.fields["node"] in (status.node, problem.peer):
             return True
     return False
 
@@ -283,46 +289,50 @@ def _network_problems(running: Running, names: list[str]) -> Iterator[Finding]:
     cause.
     """
     status = running.status
-    up = {(link.peer, link.link) for link in status.links if link.up}
+    up_paths = {(link.peer, link.link) for link in status.links if link.up}
     members = {node.name for node in status.nodes if node.in_view}
-    explained: set[tuple[str, str]] = set()
-    reported: set[tuple[str, str]] = set()
-    down = {link.link for link in status.links if not link.up}
-    one_way = {(problem.peer, problem.link) for problem in running.troubles if problem.code == _ONE_WAY}
+    explained_paths: set[tuple[str, str]] = set()
+    reported_problems: set[tuple[str, str]] = set()
+    down_links = {link.link for link in status.links if not link.up}
+    one_way_paths = {(problem.peer, problem.link) for problem in running.network_problems if problem.code == _ONE_WAY}
     one_way_with_cause = {
-        (problem.peer, problem.link) for problem in running.troubles if problem.code in _ONE_WAY_CAUSES
+        (problem.peer, problem.link) for problem in running.network_problems if problem.code in _ONE_WAY_CAUSES
     }
-    for problem in running.troubles:
+    for problem in running.network_problems:
         path = (problem.peer, problem.link)
-        has_ended = path in up and not (problem.code in _ONE_WAY_CAUSES and path in one_way)
-        if problem.code.startswith("cause-") and problem.code not in _ADDRESSES and has_ended:
+        has_ended = path in up_paths and not (problem.code in _ONE_WAY_CAUSES and path in one_way_paths)
+        if problem.code.startswith("cause-") and problem.code not in _DUPLICATE_ADDRESS_CODES and has_ended:
             continue
-        if problem.code == _SEND_ERROR and problem.link not in down and any(link == problem.link for _, link in up):
+        if (
+            problem.code == _SEND_ERROR
+            and problem.link not in down_links
+            and any(link == problem.link for _, link in up_paths)
+        ):
             continue  # an unplugged cable is back in
         if problem.code == _ONE_WAY and path in one_way_with_cause:
             continue  # the finding for its cause says more
-        if problem.code in _SILENT and problem.peer not in members:
+        if problem.code in _NO_ANSWER_CODES and problem.peer not in members:
             continue
-        explained.add(path)
+        explained_paths.add(path)
         if _is_published(problem, status):
             continue
-        if (problem.code, problem.text) in reported:
+        if (problem.code, problem.text) in reported_problems:
             continue  # the same problem with another peer
-        reported.add((problem.code, problem.text))
+        reported_problems.add((problem.code, problem.text))
         description, remedy = split_remedy(problem.text, names, ";")
         yield Finding(
             code=problem.code,
             severity=Severity.WARNING,
-            what=description,
+            problem=description,
             where=say("doctor.link", link=problem.link) if problem.link else say("doctor.network"),
             remedy=remedy or say("doctor.look-at-path"),
         )
     for link in status.links:
-        if not link.up and (link.peer, link.link) not in explained and link.peer in members:
+        if not link.up and (link.peer, link.link) not in explained_paths and link.peer in members:
             yield Finding(
                 code="path-down",
                 severity=Severity.WARNING,
-                what=say("doctor.path-down", peer=link.peer, link=link.link),
+                problem=say("doctor.path-down", peer=link.peer, link=link.link),
                 where=say("doctor.link", link=link.link),
                 remedy=say("doctor.look-at-cable"),
                 lines=("quorate links",),
@@ -332,7 +342,7 @@ def _network_problems(running: Running, names: list[str]) -> Iterator[Finding]:
 def _node_differences(facts: Facts, running: Running) -> Iterator[Finding]:
     remotes = remote_names(facts.cib) if facts.cib is not None else ()
     for node in running.status.nodes if remotes else ():
-        if node.knows_remotes or facts.cib is None:
+        if node.supports_remotes or facts.cib is None:
             continue
         code = "doctor.remotes-wait" if node.synced else "doctor.kept-out"
         yield Finding(
@@ -340,7 +350,7 @@ def _node_differences(facts: Facts, running: Running) -> Iterator[Finding]:
             severity=Severity.UNSAFE,
             where=say("doctor.all-nodes"),
             remedy=say("doctor.finish-upgrade"),
-            what=say(code, node=node.name, remote=min(nodes_in(facts.cib.configuration) or remotes)),
+            problem=say(code, node=node.name, remote=min(nodes_in(facts.cib.configuration) or remotes)),
         )
     versions = {running.status.node: running.status.version}
     versions |= {name: peer.version for name, peer in running.peers.items() if peer.version}
@@ -349,7 +359,7 @@ def _node_differences(facts: Facts, running: Running) -> Iterator[Finding]:
         yield Finding(
             code="versions-differ",
             severity=Severity.ADVICE,
-            what=say("doctor.versions-differ", versions=version_list),
+            problem=say("doctor.versions-differ", versions=version_list),
             where=say("doctor.all-nodes"),
             remedy=say("doctor.finish-upgrade"),
         )
@@ -358,7 +368,7 @@ def _node_differences(facts: Facts, running: Running) -> Iterator[Finding]:
             yield Finding(
                 code="clocks-differ",
                 severity=Severity.WARNING,
-                what=say(
+                problem=say(
                     "doctor.clock-ahead" if peer.ahead_ms > 0 else "doctor.clock-behind",
                     peer=name,
                     node=running.status.node,
@@ -372,7 +382,7 @@ def _node_differences(facts: Facts, running: Running) -> Iterator[Finding]:
             yield Finding(
                 code="settings-differ",
                 severity=Severity.WARNING,
-                what=say("doctor.settings-differ", peer=name, node=running.status.node),
+                problem=say("doctor.settings-differ", peer=name, node=running.status.node),
                 where=say("doctor.place-on-node", node=name, place="quorate.toml"),
                 remedy=say("doctor.compare-settings"),
             )
@@ -382,8 +392,8 @@ def _node_differences(facts: Facts, running: Running) -> Iterator[Finding]:
 # it.
 
 UNHEALTHY = "node-unhealthy"
-HEALTH = "#health"
-STRATEGY = "crm configure property node-health-strategy=migrate-on-red"
+HEALTH_PREFIX = "#health"
+HEALTH_STRATEGY_COMMAND = "crm configure property node-health-strategy=migrate-on-red"
 
 
 def unhealthy_nodes(facts: Facts) -> Iterator[Finding]:
@@ -395,23 +405,23 @@ def unhealthy_nodes(facts: Facts) -> Iterator[Finding]:
             yield Finding(
                 code=UNHEALTHY,
                 severity=Severity.WARNING,
-                what=say(
+                problem=say(
                     "doctor.node-unhealthy" if strategy == "none" else "doctor.node-unhealthy-left",
                     node=node.name,
                     names=names,
                 ),
                 where=node.name,
                 remedy=say("doctor.mend-or-leave" if strategy == "none" else "doctor.mend-node"),
-                lines=(STRATEGY,) if strategy == "none" else (),
+                lines=(HEALTH_STRATEGY_COMMAND,) if strategy == "none" else (),
             )
 
 
 def red_health_attributes(cib: Cib, node: str) -> tuple[str, ...]:
     """Return the names of the node's health attributes that are red."""
-    holders = (*cib.root.iterfind("configuration/nodes/node"), *cib.status.iterchildren("node_state"))
-    pairs = (pair for holder in holders if holder.get("uname") == node for pair in holder.iter("nvpair"))
+    node_elements = (*cib.root.iterfind("configuration/nodes/node"), *cib.status.iterchildren("node_state"))
+    pairs = (pair for element in node_elements if element.get("uname") == node for pair in element.iter("nvpair"))
     names = (pair.get("name", "") for pair in pairs if (pair.get("value") or "").lower() == "red")
-    return tuple(dict.fromkeys(name for name in names if name.startswith(HEALTH)))
+    return tuple(dict.fromkeys(name for name in names if name.startswith(HEALTH_PREFIX)))
 
 
 # Time zones matter because date rules use the local time of the node that runs the scheduler.
@@ -423,15 +433,15 @@ def time_zones(facts: Facts) -> Iterator[Finding]:
         return
     zone_by_node = {running.status.node: (facts.machine.zone, facts.machine.offsets)}
     zone_by_node |= {name: (peer.zone, peer.offsets) for name, peer in running.peers.items()}
-    known = {name: zone_info for name, zone_info in zone_by_node.items() if zone_info[1]}
-    if len({offsets for _, offsets in known.values()}) < 2:
+    known_zones = {name: zone_info for name, zone_info in zone_by_node.items() if zone_info[1]}
+    if len({offsets for _, offsets in known_zones.values()}) < 2:
         return
-    zones = ", ".join(f"{name} {zone}" for name, (zone, _) in sorted(known.items()))
+    zones = ", ".join(f"{name} {zone}" for name, (zone, _) in sorted(known_zones.items()))
     has_date_rules = facts.cib is not None and next(facts.cib.root.iter("date_expression"), None) is not None
     yield Finding(
         code="zones-differ",
         severity=Severity.WARNING if has_date_rules else Severity.ADVICE,
-        what=say("doctor.zones-differ", zones=zones),
+        problem=say("doctor.zones-differ", zones=zones),
         where=say("doctor.all-nodes"),
         remedy=say("doctor.one-zone"),
         lines=("timedatectl set-timezone ZONE",),

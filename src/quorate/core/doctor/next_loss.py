@@ -24,7 +24,7 @@ from quorate.core.scheduler.working_set.parts import current_role, is_colocated
 from quorate.core.scheduler.working_set.reasons import Cause
 from quorate.model.cib import Cib, options_at
 from quorate.model.fencing.advice import ways_to_fence
-from quorate.model.fencing.devices import is_starting, read_devices, running_on
+from quorate.model.fencing.devices import is_starting, nodes_running_device, read_devices
 from quorate.model.messages.protocol import StatusReply
 from quorate.model.sentences import Sentence, say
 from quorate.model.state.usage import NodeUsage
@@ -34,9 +34,9 @@ from .departure import plain_name, set_transient_attribute
 from .resource_state import enabled_members, parts_of
 
 PinReason = Literal["failed", "banned", "unhealthy", "unready", "alone", "apart", "configured"]
-_FAILURES = (Cause.FAIL_COUNT, Cause.FAILURE, Cause.START_FAILURE)
+_FAILURE_CAUSES = (Cause.FAIL_COUNT, Cause.FAILURE, Cause.START_FAILURE)
 _CLI_PREFIX = "cli-"  # id prefix of the constraints that `crm resource move` and `ban` create
-_STARTED = (Role.UNKNOWN, Role.STARTED)
+_STARTED_ROLES = (Role.UNKNOWN, Role.STARTED)
 
 
 class PinnedService(msgspec.Struct, frozen=True, kw_only=True):
@@ -54,7 +54,7 @@ class PinnedService(msgspec.Struct, frozen=True, kw_only=True):
 
     service: str
     node: str
-    why: PinReason
+    reason: PinReason
     others: tuple[str, ...] = ()
     needed_by: tuple[str, ...] = ()  # services that must run with it
 
@@ -74,7 +74,7 @@ def constrained_working_set(cib: Cib, now: int) -> WorkingSet:
     from quorate.core.scheduler.pipeline import apply_node_criteria, unpack_constraints
 
     ws = unpack(cib.root, now)
-    ws.acting = True
+    ws.can_create_actions = True
     apply_health(ws)
     unpack_constraints(ws)
     apply_node_criteria(ws)
@@ -93,42 +93,49 @@ def find_pinned(ws: WorkingSet, rsc: Resource) -> PinnedService | None:
         return _pinned_by_promotion(ws, rsc, node)
     if _allowed_nodes(ws, rsc, None) - {node.index}:
         return None  # this is reported for the resource that it must run with
-    others = [
+    other_nodes = [
         other
         for other in ws.ordered_nodes
         if other is not node and node_available(other) and not other.is_remote_or_guest
     ]
-    if not others:
-        return PinnedService(service=rsc.id, node=node.name, why="alone")
+    if not other_nodes:
+        return PinnedService(service=rsc.id, node=node.name, reason="alone")
     reasons = [reason for part in _with_descendants(rsc) for reason in part.reasons if reason.score <= -INFINITY]
-    failed = {ws.node_by_name[name].index for name in barred_by_failures(ws, rsc)}
-    banned = {
+    failed_indexes = {ws.node_by_name[name].index for name in barred_by_failures(ws, rsc)}
+    banned_indexes = {
         reason.node
         for reason in reasons
         if reason.cause is Cause.LOCATION and str(reason.subject).startswith(_CLI_PREFIX)
     }
-    unhealthy = {other.index for other in others if other.health <= -INFINITY}
-    for why, nodes in (("failed", failed), ("banned", banned), ("unhealthy", unhealthy)):
-        if names := tuple(other.name for other in others if other.index in nodes):
+    unhealthy_indexes = {other.index for other in other_nodes if other.health <= -INFINITY}
+    for pin_reason, nodes in (("failed", failed_indexes), ("banned", banned_indexes), ("unhealthy", unhealthy_indexes)):
+        if names := tuple(other.name for other in other_nodes if other.index in nodes):
             needed_by = _running_dependents(rsc)
-            return PinnedService(service=rsc.id, node=node.name, why=why, others=names, needed_by=needed_by)  # type: ignore[arg-type]  # its words
-    rivals = [
+            return PinnedService(service=rsc.id, node=node.name, reason=pin_reason, others=names, needed_by=needed_by)  # type: ignore[arg-type]  # its words
+    anti_colocated = [
         colocation.primary
         for colocation in rsc.this_with
-        if colocation.score <= -INFINITY and _nodes(colocation.primary) & {*others}
+        if colocation.score <= -INFINITY and _running_nodes(colocation.primary) & {*other_nodes}
     ]
-    if rivals and {*others} <= {at for rival in rivals for at in _nodes(rival)}:
+    if anti_colocated and {*other_nodes} <= {host for rival in anti_colocated for host in _running_nodes(rival)}:
         return PinnedService(
-            service=rsc.id, node=node.name, why="apart", others=tuple(dict.fromkeys(rival.id for rival in rivals))
+            service=rsc.id,
+            node=node.name,
+            reason="apart",
+            others=tuple(dict.fromkeys(rival.id for rival in anti_colocated)),
         )
-    return PinnedService(service=rsc.id, node=node.name, why="configured", others=tuple(other.name for other in others))
+    return PinnedService(
+        service=rsc.id, node=node.name, reason="configured", others=tuple(other.name for other in other_nodes)
+    )
 
 
 def barred_by_failures(ws: WorkingSet, rsc: Resource) -> tuple[str, ...]:
     """Return the nodes on which the resource may not run until its failures are cleaned up."""
     reasons = (reason for part in _with_descendants(rsc) for reason in part.reasons)
-    barred = {reason.node for reason in reasons if reason.score <= -INFINITY and reason.cause in _FAILURES}
-    return tuple(node.name for node in ws.ordered_nodes if node.index in barred)
+    barred_indexes = {
+        reason.node for reason in reasons if reason.score <= -INFINITY and reason.cause in _FAILURE_CAUSES
+    }
+    return tuple(node.name for node in ws.ordered_nodes if node.index in barred_indexes)
 
 
 def _running_dependents(rsc: Resource) -> tuple[str, ...]:
@@ -138,20 +145,24 @@ def _running_dependents(rsc: Resource) -> tuple[str, ...]:
         for colocation in rsc.with_this
         if colocation.score >= INFINITY and colocation.node_attribute == "#uname"
     )
-    return tuple(dict.fromkeys(other.top.id for other in dependents if other.top is not rsc.top and _nodes(other)))
+    return tuple(
+        dict.fromkeys(other.top.id for other in dependents if other.top is not rsc.top and _running_nodes(other))
+    )
 
 
 def _serving_nodes(rsc: Resource) -> set[Node]:
     """Return the nodes on which the resource runs or, for a promotable clone, is promoted."""
     if rsc.kind is ResourceVariant.CLONE and rsc.promotable:
-        return {node for child in rsc.children if current_role(child) is Role.PROMOTED for node in _nodes(child)}
-    return _nodes(rsc)
+        return {
+            node for child in rsc.children if current_role(child) is Role.PROMOTED for node in _running_nodes(child)
+        }
+    return _running_nodes(rsc)
 
 
-def _nodes(rsc: Resource) -> set[Node]:
+def _running_nodes(rsc: Resource) -> set[Node]:
     if rsc.kind is ResourceVariant.PRIMITIVE:
         return {node for node in rsc.running_on if node.online}
-    return {node for part in parts_of(rsc) for node in _nodes(part)}
+    return {node for part in parts_of(rsc) for node in _running_nodes(part)}
 
 
 def _all_node_indexes(ws: WorkingSet) -> set[int]:
@@ -171,15 +182,15 @@ def _allowed_nodes(ws: WorkingSet, rsc: Resource, cache: dict[int, set[int]] | N
             _allowed_nodes(ws, part, cache)
             for part in (enabled_members(rsc) if rsc.kind is ResourceVariant.GROUP else parts_of(rsc))
         ]
-        together = rsc.kind is ResourceVariant.GROUP and is_colocated(rsc)
-        allowed = (set.intersection(*parts) if together else set.union(*parts)) if parts else set()
-    for other in rsc.this_with:
-        if other.node_attribute != "#uname" or other.dependent_role not in _STARTED:
+        is_colocated_group = rsc.kind is ResourceVariant.GROUP and is_colocated(rsc)
+        allowed = (set.intersection(*parts) if is_colocated_group else set.union(*parts)) if parts else set()
+    for colocation in rsc.this_with:
+        if colocation.node_attribute != "#uname" or colocation.dependent_role not in _STARTED_ROLES:
             continue
-        if other.score <= -INFINITY:
-            allowed -= {node.index for node in _nodes(other.primary)}
-        elif other.score >= INFINITY and cache is not None:
-            primary = other.primary
+        if colocation.score <= -INFINITY:
+            allowed -= {node.index for node in _running_nodes(colocation.primary)}
+        elif colocation.score >= INFINITY and cache is not None:
+            primary = colocation.primary
             if primary.index not in cache:
                 cache[primary.index] = _all_node_indexes(ws)
                 cache[primary.index] = _allowed_nodes(ws, primary, cache)
@@ -193,12 +204,14 @@ def _pinned_by_promotion(ws: WorkingSet, rsc: Resource, node: Node) -> PinnedSer
     """
     if rsc.kind is not ResourceVariant.CLONE or not rsc.promotable:
         return None
-    scores = {at.name: promotion_score_on(ws, child, at) for child in rsc.children for at in _nodes(child)}
+    scores = {
+        host.name: promotion_score_on(ws, child, host) for child in rsc.children for host in _running_nodes(child)
+    }
     others = tuple(name for name in scores if name != node.name)
-    ready = [name for name, score in scores.items() if score is not None and score >= 0]
-    if ready != [node.name] or not others:
+    promotable_nodes = [name for name, score in scores.items() if score is not None and score >= 0]
+    if promotable_nodes != [node.name] or not others:
         return None
-    return PinnedService(service=rsc.id, node=node.name, why="unready", others=others)
+    return PinnedService(service=rsc.id, node=node.name, reason="unready", others=others)
 
 
 def _with_descendants(rsc: Resource) -> Iterator[Resource]:
@@ -207,7 +220,7 @@ def _with_descendants(rsc: Resource) -> Iterator[Resource]:
         yield from _with_descendants(part)
 
 
-def unfenceable(cib: Cib, ws: WorkingSet, reply: StatusReply) -> Iterator[Unfenceable]:
+def find_unfenceable(cib: Cib, ws: WorkingSet, reply: StatusReply) -> Iterator[Unfenceable]:
     """Yield the nodes that would have to be fenced before their services fail over, but cannot be.
 
     A configuration that has no device for a node is reported by the doctor's fencing rules instead.
@@ -216,10 +229,12 @@ def unfenceable(cib: Cib, ws: WorkingSet, reply: StatusReply) -> Iterator[Unfenc
     devices = read_devices(cib)
     if not options.stonith_enabled or not devices:
         return
-    working_devices = {device.id for device in devices if running_on(cib, device.id) or is_starting(cib, device.id)}
+    working_devices = {
+        device.id for device in devices if nodes_running_device(cib, device.id) or is_starting(cib, device.id)
+    }
     self_fencing = {entry.node for entry in reply.promises if entry.promise.off_ms and entry.promise.has_watchdog}
-    boots = {facts.name: facts.boot_id for facts in reply.nodes}
-    last = {fence.target: fence for fence in reply.fences if fence.action != "on"}  # in the order of the log
+    boot_ids = {facts.name: facts.boot_id for facts in reply.nodes}
+    last_fencings = {fence.target: fence for fence in reply.fences if fence.action != "on"}  # in the order of the log
     for node in ws.ordered_nodes:
         if not node.online or node.is_remote_or_guest or all(rsc.is_fencing_device for rsc in node.running):
             continue
@@ -227,13 +242,13 @@ def unfenceable(cib: Cib, ws: WorkingSet, reply: StatusReply) -> Iterator[Unfenc
             continue  # its services fail over once its self-fencing time has passed
         levels = ways_to_fence(cib, node.name, devices)
         if levels and not any(working_devices.issuperset(device.id for device in level) for level in levels):
-            stopped = dict.fromkeys(
+            stopped_ids = dict.fromkeys(
                 device.id for level in levels for device in level if device.id not in working_devices
             )
-            yield Unfenceable(node=node.name, devices=tuple(stopped))
-        elif (fence := last.get(node.name)) is not None and fence.state == "failed":
+            yield Unfenceable(node=node.name, devices=tuple(stopped_ids))
+        elif (fence := last_fencings.get(node.name)) is not None and fence.state == "failed":
             yield Unfenceable(
-                node=node.name, has_booted=fence.boot_id != boots.get(node.name)
+                node=node.name, has_booted=fence.boot_id != boot_ids.get(node.name)
             )  # if it has booted since, the fencing may have worked
 
 
@@ -241,7 +256,7 @@ def unfenceable(cib: Cib, ws: WorkingSet, reply: StatusReply) -> Iterator[Unfenc
 # scheduler would start them. Each service counts with its peak usage of the last day, on any node. A service that was
 # never measured counts as zero, so the result is a lower bound.
 
-LOSSES_MAX = 8  # node failures that are simulated, starting with those that move the most memory
+SIMULATED_LOSSES_MAX = 8  # node failures that are simulated, starting with those that move the most memory
 SMALL_GIB = 10  # smaller sizes are shown with one decimal
 
 Placement = Mapping[str, frozenset[str]]
@@ -260,19 +275,24 @@ class MemoryShortage(msgspec.Struct, frozen=True, kw_only=True):
     services: tuple[str, ...]
 
     @property
-    def needs(self) -> str:
+    def needed_gib(self) -> str:
         """The memory that the node needs, in GiB, rounded up."""
         return _format_gib(self.needs_mib, math.ceil)
 
     @property
-    def has(self) -> str:
+    def available_gib(self) -> str:
         """The memory that the node has, in GiB, rounded down."""
         return _format_gib(self.has_mib, math.floor)
 
     @property
     def message(self) -> Sentence:
         return say(
-            "cluster.next-crowded", lost=self.lost, node=self.node, needs=self.needs, has=self.has, names=self.services
+            "cluster.next-crowded",
+            lost=self.lost,
+            node=self.node,
+            needs=self.needed_gib,
+            has=self.available_gib,
+            names=self.services,
         )
 
     def to_dict(self) -> dict[str, Any]:
@@ -291,15 +311,20 @@ def memory_shortages(cib: Cib, now: int, usage: Sequence[NodeUsage]) -> Iterator
     sizes = peak_memory_by_service(usage)
     if not sizes:
         return
-    present = _current_placement(unpack(cib.root, now))
-    weights = {name: sum(sizes.get(service, 0) for service in services) for name, services in present.items()}
-    for lost in sorted(present, key=lambda name: (-weights[name], name))[:LOSSES_MAX]:
-        others = [node for node in usage if node.node != lost and node.node in present]
-        if not any(_needed_mib(node, present[node.node] | present[lost], sizes) > node.total_mib for node in others):
+    current_placement = _current_placement(unpack(cib.root, now))
+    weights = {name: sum(sizes.get(service, 0) for service in services) for name, services in current_placement.items()}
+    for lost_node in sorted(current_placement, key=lambda name: (-weights[name], name))[:SIMULATED_LOSSES_MAX]:
+        others = [node for node in usage if node.node != lost_node and node.node in current_placement]
+        if not any(
+            _needed_mib(node, current_placement[node.node] | current_placement[lost_node], sizes) > node.total_mib
+            for node in others
+        ):
             continue  # there is enough memory wherever they go
-        future = _placement_without(cib, lost, now)
+        future_placement = _placement_without(cib, lost_node, now)
         shortages = [
-            shortage for node in others if (shortage := _shortage_on(node, lost, present, future, sizes)) is not None
+            shortage
+            for node in others
+            if (shortage := _shortage_on(node, lost_node, current_placement, future_placement, sizes)) is not None
         ]
         if shortages:
             yield max(shortages, key=lambda shortage: shortage.needs_mib / shortage.has_mib)
@@ -320,18 +345,21 @@ def peak_memory_by_service(usage: Sequence[NodeUsage]) -> dict[str, int]:
 
 
 def _shortage_on(
-    node: NodeUsage, lost: str, present: Placement, future: Placement, sizes: Mapping[str, int]
+    node: NodeUsage, lost_node: str, current_placement: Placement, future_placement: Placement, sizes: Mapping[str, int]
 ) -> MemoryShortage | None:
-    services = future.get(node.node, frozenset())
-    moved = tuple(
+    services = future_placement.get(node.node, frozenset())
+    moved_services = tuple(
         sorted(
-            (name for name in services - present[node.node] if sizes.get(name)), key=lambda name: (-sizes[name], name)
+            (name for name in services - current_placement[node.node] if sizes.get(name)),
+            key=lambda name: (-sizes[name], name),
         )
     )
-    needs = _needed_mib(node, services, sizes)
-    if not moved or needs <= node.total_mib:
+    needed_mib = _needed_mib(node, services, sizes)
+    if not moved_services or needed_mib <= node.total_mib:
         return None
-    return MemoryShortage(lost=lost, node=node.node, needs_mib=needs, has_mib=node.total_mib, services=moved)
+    return MemoryShortage(
+        lost=lost_node, node=node.node, needs_mib=needed_mib, has_mib=node.total_mib, services=moved_services
+    )
 
 
 def _needed_mib(node: NodeUsage, services: frozenset[str], sizes: Mapping[str, int]) -> int:
@@ -348,9 +376,9 @@ def _current_placement(ws: WorkingSet) -> dict[str, frozenset[str]]:
 
 def _placement_without(cib: Cib, lost: str, now: int) -> dict[str, frozenset[str]]:
     """Return where all services would run without the node `lost`."""
-    after = deepcopy(cib.root)
-    set_transient_attribute(after, lost, "standby", "on")
-    ws = schedule(after, now).working_set
+    future_cib = deepcopy(cib.root)
+    set_transient_attribute(future_cib, lost, "standby", "on")
+    ws = schedule(future_cib, now).working_set
     assert ws is not None
     placement: dict[str, set[str]] = {}
     for top in ws.resources:

@@ -18,19 +18,19 @@ from quorate.model.cib import Cib
 from quorate.model.cib.document import Element
 from quorate.model.cib.nvpairs import ordered_sets, pair_value
 from quorate.model.sentences import Sentence, say
-from quorate.model.state.durations import ActionStats, Durations, key
+from quorate.model.state.durations import ActionStats, Durations, action_key
 from quorate.model.time import parse_interval_ms
 
 from .facts import Facts
 from .findings import CONFIGURATION, Finding, Severity
 from .primitives import all_primitives, kind_of
 
-SHORT, LONG = "timeout-short", "timeout-long"
-CODES = (SHORT, LONG)
+TOO_SHORT_CODE, TOO_LONG_CODE = "timeout-short", "timeout-long"
+CODES = (TOO_SHORT_CODE, TOO_LONG_CODE)
 NON_RECURRING = ("start", "stop", "promote", "demote", "migrate_to", "migrate_from")
-MARGIN = 2  # a timeout must be at least this multiple of the longest run
-ADVISED = 3  # the advised timeout, as a multiple of the longest run
-ABSURD = 100  # a timeout above this multiple of the longest run can be too long
+MIN_FACTOR = 2  # a timeout must be at least this multiple of the longest run
+ADVISED_FACTOR = 3  # the advised timeout, as a multiple of the longest run
+EXCESSIVE_FACTOR = 100  # a timeout above this multiple of the longest run can be too long
 RUNS_MIN = 5  # runs needed before a timeout is called too long; one run shows little
 # By operation: a timeout up to this value is never called too long.
 _LONG_MS = {"monitor": 10 * 60_000, "stop": 30 * 60_000, "demote": 30 * 60_000}
@@ -45,21 +45,21 @@ class TimeoutMismatch(msgspec.Struct, frozen=True, kw_only=True):
     """A timeout that does not fit what its operation really needs."""
 
     resource: str
-    holder: str  # id of the resource or template that defines the timeout
+    owner_id: str  # id of the resource or template that defines the timeout
     operation: str
     interval: str  # as written; "" for a non-recurring action
-    may_ms: int  # the configured timeout
-    took: ActionStats  # the measured durations
+    timeout_ms: int  # the configured timeout
+    stats: ActionStats  # the measured durations
     is_short: bool
     advised_s: int  # a timeout that would fit
 
     @property
     def operation_path(self) -> str:
         """The operation's name in the form that the shell's `set` command takes."""
-        return ".".join(filter(None, (self.holder, self.operation, self.interval)))
+        return ".".join(filter(None, (self.owner_id, self.operation, self.interval)))
 
     @property
-    def line(self) -> str:
+    def fix_command(self) -> str:
         return f"crm configure set {self.operation_path}.timeout {self.advised_s}s"
 
 
@@ -68,17 +68,19 @@ def timeout_mismatches(cib: Cib, durations: Durations) -> list[TimeoutMismatch]:
 
     Resources of one template share its timeouts, and the one that needs the longest decides.
     """
-    measured = list(_measured_actions(cib, durations))
-    sharing: dict[str, list[TimeoutMismatch]] = {}
-    for mismatch in measured:
-        sharing.setdefault(mismatch.operation_path, []).append(mismatch)
+    measured_actions = list(_measured_actions(cib, durations))
+    actions_by_path: dict[str, list[TimeoutMismatch]] = {}
+    for mismatch in measured_actions:
+        actions_by_path.setdefault(mismatch.operation_path, []).append(mismatch)
     return [
-        msgspec.structs.replace(mismatch, advised_s=max(other.advised_s for other in sharing[mismatch.operation_path]))
-        for mismatch in measured
+        msgspec.structs.replace(
+            mismatch, advised_s=max(other.advised_s for other in actions_by_path[mismatch.operation_path])
+        )
+        for mismatch in measured_actions
         if mismatch.is_short
         or (
             mismatch.advised_s
-            and not any(other.is_short or not other.advised_s for other in sharing[mismatch.operation_path])
+            and not any(other.is_short or not other.advised_s for other in actions_by_path[mismatch.operation_path])
         )
     ]
 
@@ -88,41 +90,43 @@ def _measured_actions(cib: Cib, durations: Durations) -> Iterator[TimeoutMismatc
     for primitive in all_primitives(cib) if durations else ():
         if kind_of(cib, primitive)[0] == "stonith":
             continue  # fence devices have their own options
-        for holder, operation, interval, timeout_ms in _actions(cib, primitive):
+        for owner_id, operation, interval, timeout_ms in _actions(cib, primitive):
             resource = primitive.get("id", "")
-            took = durations.get(key(resource, operation, (parse_interval_ms(interval, 0) or 0) if interval else 0))
-            if took is not None:
-                advised_s = _advised_timeout_s(operation, timeout_ms, took)
+            stats = durations.get(
+                action_key(resource, operation, (parse_interval_ms(interval, 0) or 0) if interval else 0)
+            )
+            if stats is not None:
+                advised_s = _advised_timeout_s(operation, timeout_ms, stats)
                 yield TimeoutMismatch(
                     resource=resource,
-                    holder=holder,
+                    owner_id=owner_id,
                     operation=operation,
                     interval=interval,
-                    may_ms=timeout_ms,
-                    took=took,
+                    timeout_ms=timeout_ms,
+                    stats=stats,
                     is_short=advised_s * 1000 > timeout_ms,
                     advised_s=advised_s,
                 )
 
 
-def timeouts(facts: Facts) -> Iterator[Finding]:
+def timeout_findings(facts: Facts) -> Iterator[Finding]:
     if facts.cib is None:
         return
-    mismatches = list(timeout_mismatches(facts.cib, facts.took))
-    if short := [mismatch for mismatch in mismatches if mismatch.is_short]:
-        yield _finding(short, SHORT, Severity.WARNING)
-    if long := [mismatch for mismatch in mismatches if not mismatch.is_short]:
-        yield _finding(long, LONG, Severity.ADVICE)
+    mismatches = list(timeout_mismatches(facts.cib, facts.durations))
+    if too_short := [mismatch for mismatch in mismatches if mismatch.is_short]:
+        yield _finding(too_short, TOO_SHORT_CODE, Severity.WARNING)
+    if too_long := [mismatch for mismatch in mismatches if not mismatch.is_short]:
+        yield _finding(too_long, TOO_LONG_CODE, Severity.ADVICE)
 
 
 def _finding(mismatches: list[TimeoutMismatch], code: str, severity: Severity) -> Finding:
     return Finding(
         code=code,
         severity=severity,
-        what=_mismatch_message(mismatches),
+        problem=_mismatch_message(mismatches),
         where=CONFIGURATION,
         remedy=say("doctor.fit-timeout"),
-        lines=tuple(dict.fromkeys(mismatch.line for mismatch in mismatches))[:NAMED_MAX],
+        lines=tuple(dict.fromkeys(mismatch.fix_command for mismatch in mismatches))[:NAMED_MAX],
     )
 
 
@@ -131,9 +135,11 @@ def _mismatch_message(mismatches: list[TimeoutMismatch]) -> Sentence:
     names = tuple(f"{mismatch.operation} of {mismatch.resource}" for mismatch in mismatches)
     worst = max(
         mismatches,
-        key=lambda mismatch: mismatch.took.longest_ms / mismatch.may_ms if mismatch.is_short else mismatch.may_ms,
+        key=lambda mismatch: (
+            mismatch.stats.longest_ms / mismatch.timeout_ms if mismatch.is_short else mismatch.timeout_ms
+        ),
     )
-    operation, resource, timeout_ms, took_ms = worst.operation, worst.resource, worst.may_ms, worst.took.longest_ms
+    operation, resource, timeout_ms, took_ms = worst.operation, worst.resource, worst.timeout_ms, worst.stats.longest_ms
     if not worst.is_short:
         return say(
             "doctor.timeout-long",
@@ -150,15 +156,20 @@ def _mismatch_message(mismatches: list[TimeoutMismatch]) -> Sentence:
     )
 
 
-def _advised_timeout_s(operation: str, timeout_ms: int, took: ActionStats) -> int:
+def _advised_timeout_s(operation: str, timeout_ms: int, stats: ActionStats) -> int:
     """Return the advised timeout in seconds, or 0 if the configured one fits."""
-    if took.longest_ms * MARGIN > timeout_ms:
-        return _round_up_s(took.longest_ms * ADVISED)
-    if not took.runs and took.cut_off and took.cut_off_ms >= timeout_ms:
-        return _round_up_s(timeout_ms * ADVISED)
+    if stats.longest_ms * MIN_FACTOR > timeout_ms:
+        return _round_up_s(stats.longest_ms * ADVISED_FACTOR)
+    if not stats.runs and stats.timeouts and stats.longest_timeout_ms >= timeout_ms:
+        return _round_up_s(timeout_ms * ADVISED_FACTOR)
     floor = _LONG_MS.get(operation, _LONG_MS_OTHERS)
-    if took.runs >= RUNS_MIN and not took.cut_off and timeout_ms > floor and timeout_ms > took.longest_ms * ABSURD:
-        return max(SHORTENED_S_MIN, _round_up_s(min(floor, took.longest_ms * ABSURD)))
+    if (
+        stats.runs >= RUNS_MIN
+        and not stats.timeouts
+        and timeout_ms > floor
+        and timeout_ms > stats.longest_ms * EXCESSIVE_FACTOR
+    ):
+        return max(SHORTENED_S_MIN, _round_up_s(min(floor, stats.longest_ms * EXCESSIVE_FACTOR)))
     return 0
 
 
@@ -174,18 +185,18 @@ def _actions(cib: Cib, primitive: Element) -> Iterator[tuple[str, str, str, int]
     default_ms = default_timeout_ms(cib)
     operations = [operation for operation in operations_of(cib, primitive) if operation.get("name")]
     for name in NON_RECURRING:
-        own = next((operation for operation in operations if operation.get("name") == name), None)
-        yield _holder(own, primitive), name, "", timeout_of(own, default_ms)
-    seen: set[int] = set()  # the primitive's own operation comes first and overrides its template's
+        definition = next((operation for operation in operations if operation.get("name") == name), None)
+        yield _owner_id(definition, primitive), name, "", timeout_of(definition, default_ms)
+    seen_intervals: set[int] = set()  # the primitive's own operation comes first and overrides its template's
     for operation in operations:
         interval = operation.get("interval") or ""
-        every_ms = (parse_interval_ms(interval, 0) or 0) if operation.get("name") == "monitor" else 0
-        if every_ms > 0 and every_ms not in seen:
-            seen.add(every_ms)
-            yield _holder(operation, primitive), "monitor", interval, timeout_of(operation, default_ms)
+        interval_ms = (parse_interval_ms(interval, 0) or 0) if operation.get("name") == "monitor" else 0
+        if interval_ms > 0 and interval_ms not in seen_intervals:
+            seen_intervals.add(interval_ms)
+            yield _owner_id(operation, primitive), "monitor", interval, timeout_of(operation, default_ms)
 
 
-def _holder(operation: Element | None, primitive: Element) -> str:
+def _owner_id(operation: Element | None, primitive: Element) -> str:
     """Return the id of the primitive or template that defines the operation. An undefined operation would be added to
     the primitive.
     """
@@ -203,5 +214,5 @@ def default_timeout_ms(cib: Cib) -> int:
 def timeout_of(operation: Element | None, default_ms: int) -> int:
     if operation is None:
         return default_ms
-    own = operation.get("timeout") or pair_value(ordered_sets(operation, "meta_attributes"), "timeout")
-    return parse_interval_ms(own, default_ms) or default_ms
+    timeout_text = operation.get("timeout") or pair_value(ordered_sets(operation, "meta_attributes"), "timeout")
+    return parse_interval_ms(timeout_text, default_ms) or default_ms

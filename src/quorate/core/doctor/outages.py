@@ -12,10 +12,10 @@ from datetime import UTC, datetime
 
 from msgspec.structs import replace
 
-from quorate.model.cib.copies import copies as copies_of
+from quorate.model.cib.copies import multiple_active_findings as copies_of
 from quorate.model.sentences import Said, Sentence, say
 
-from .cluster_states import NO_NODE_REASONS, being_fenced
+from .cluster_states import NO_NODE_REASONS, pending_fencings
 from .facts import Facts
 from .findings import Finding, Point, Rank, Severity, format_point
 from .summary import verdict
@@ -71,7 +71,7 @@ _REMEDIES_BY_POINT: Mapping[str, str] = {
     "next-configured": "doctor.allow-another",
     "next-resting": "doctor.bring-nodes-back",
 }
-_INCIDENT = "quorate explain --incident"
+_INCIDENT_COMMAND = "quorate explain --incident"
 CODES = tuple(dict.fromkeys(_FINDING_CODES.values()))
 _SEVERITIES: Mapping[str, Severity] = {"notice": Severity.ADVICE, "warning": Severity.WARNING, "error": Severity.UNSAFE}
 
@@ -84,18 +84,18 @@ def points(facts: Facts) -> tuple[Point, ...]:
 
 
 def findings(facts: Facts, points: Sequence[Point]) -> Iterator[Finding]:
-    fenced = being_fenced(facts.running.status) if facts.running is not None else {}
+    fence_targets = pending_fencings(facts.running.status) if facts.running is not None else {}
     for point in points:
         if (code := _FINDING_CODES.get(point.code)) is not None:
             yield Finding(
                 code=code,
                 severity=_SEVERITIES[point.level],
                 is_down=point.rank is Rank.DOWN and point.level != "notice" and code != "not-joined",
-                passes=code == "not-settled",
-                is_meant=code == "ticket-elsewhere",
-                what=format_point(point if _is_step_informational(point) else replace(point, step=""), facts.now),
+                is_transient=code == "not-settled",
+                is_intended=code == "ticket-elsewhere",
+                problem=format_point(point if _is_step_informational(point) else replace(point, step=""), facts.now),
                 where=say("doctor.services", names=point.services) if point.services else say("doctor.all-nodes"),
-                remedy=say("doctor.after-fencing") if _awaits_fencing(point, fenced) else _remedy(code, point),
+                remedy=say("doctor.after-fencing") if _awaits_fencing(point, fence_targets) else _remedy(code, point),
                 lines=_commands(code, point),
             )
 
@@ -105,7 +105,7 @@ def multiple_active_findings(facts: Facts, points: Sequence[Point]) -> Iterator[
 
     The cluster has resolved that, but no operator has checked the data yet.
     """
-    still_duplicated = {point.said.fields["name"] for point in points if point.code == "found-twice"}
+    still_duplicated = {point.message.fields["name"] for point in points if point.code == "found-twice"}
     if facts.running is None or facts.cib is None:
         return
     for duplicate in copies_of(facts.cib.root):
@@ -115,10 +115,10 @@ def multiple_active_findings(facts: Facts, points: Sequence[Point]) -> Iterator[
             yield Finding(
                 code="service-twice",
                 severity=Severity.WARNING,
-                what=say("cluster.was-twice", name=duplicate.resource, nodes=duplicate.nodes),
+                problem=say("cluster.was-twice", name=duplicate.resource, nodes=duplicate.nodes),
                 where=say("doctor.services", names=(duplicate.resource,)),
-                remedy=say("doctor.look-at-data", command=_INCIDENT),
-                lines=(_INCIDENT, f"crm resource cleanup {duplicate.resource}"),
+                remedy=say("doctor.look-at-data", command=_INCIDENT_COMMAND),
+                lines=(_INCIDENT_COMMAND, f"crm resource cleanup {duplicate.resource}"),
             )
 
 
@@ -127,18 +127,18 @@ def _is_step_informational(point: Point) -> bool:
     return isinstance(point.step, Sentence) and point.step.code == "cluster.not-tried"
 
 
-def _awaits_fencing(point: Point, fenced: Collection[str]) -> bool:
+def _awaits_fencing(point: Point, fence_targets: Collection[str]) -> bool:
     """Return whether the point is about a quorum risk from a node that is being fenced right now."""
-    return point.code == "next-quorum" and any(name in fenced for name in point.said.fields["nodes"])  # type: ignore[union-attr]  # names
+    return point.code == "next-quorum" and any(name in fence_targets for name in point.message.fields["nodes"])  # type: ignore[union-attr]  # names
 
 
 def _remedy(code: str, point: Point) -> Said:
     if code == "service-twice":
         return point.step
     if point.code == "next-failed":
-        return say("doctor.mend-there", command=point.line)
+        return say("doctor.mend-there", command=point.command_line)
     return (
-        say(_remedy_code(code, point), nodes=point.said.fields["nodes"])
+        say(_remedy_code(code, point), nodes=point.message.fields["nodes"])
         if code == "quorum-thin"
         else say(_remedy_code(code, point))
     )
@@ -160,10 +160,10 @@ def _has_failed(point: Point) -> bool:
 
 def _reason(point: Point) -> str:
     """Return the code of a point's reason; with several services, that of the first."""
-    why = point.why
-    if isinstance(why, Sentence) and why.code == "cluster.of-one":
-        why = why.fields["why"]  # type: ignore[assignment]  # a sentence, too
-    return why.code if isinstance(why, Sentence) else ""
+    reason = point.reason
+    if isinstance(reason, Sentence) and reason.code == "cluster.of-one":
+        reason = reason.fields["why"]  # type: ignore[assignment]  # a sentence, too
+    return reason.code if isinstance(reason, Sentence) else ""
 
 
 def _commands(code: str, point: Point) -> tuple[str, ...]:
@@ -175,13 +175,13 @@ def _commands(code: str, point: Point) -> tuple[str, ...]:
     if point.code == "perhaps-twice":
         return (f"crm resource cleanup {point.services[0]}",)
     if point.code == "found-twice":
-        is_ended = isinstance(point.step, Sentence) and point.step.code == "cluster.ended-twice"
-        return (f"crm resource stop {point.services[0]}",) if is_ended else point.commands
+        is_resolved = isinstance(point.step, Sentence) and point.step.code == "cluster.ended-twice"
+        return (f"crm resource stop {point.services[0]}",) if is_resolved else point.commands
     if code == "service-blocked":
         return (f"crm resource cleanup {point.services[0]}",)
     if code == "instance-failed" or point.code == "next-failed" or (code == "service-down" and _has_failed(point)):
-        explain = point.commands or (f"quorate explain {point.services[0]}",)
-        return (*explain, f"crm resource cleanup {point.services[0]}")
+        explain_commands = point.commands or (f"quorate explain {point.services[0]}",)
+        return (*explain_commands, f"crm resource cleanup {point.services[0]}")
     return point.commands
 
 
@@ -190,7 +190,7 @@ def _commands(code: str, point: Point) -> tuple[str, ...]:
 DRILL_CODES = ("cannot-take-over", "drill-old")
 DRILL_DAYS_MAX = 400  # once a year, plus some weeks to schedule it
 CHECK_DAYS_MAX = 30  # an older check may no longer be true
-_DAY = 86_400
+_DAY_S = 86_400
 
 
 def drill_findings(facts: Facts) -> Iterator[Finding]:
@@ -201,34 +201,40 @@ def drill_findings(facts: Facts) -> Iterator[Finding]:
         return
     for check in facts.drills.checks:
         is_known = facts.cib.find_id(check.service) is not None
-        if not is_known or facts.now - check.at > CHECK_DAYS_MAX * _DAY:
+        if not is_known or facts.now - check.at > CHECK_DAYS_MAX * _DAY_S:
             continue
-        for node in dict.fromkeys(lack.node for lack in check.lacks if lack.severity == "error"):
-            lacks = [lack.said for lack in check.lacks if lack.node == node and lack.severity == "error"]
+        for node in dict.fromkeys(
+            shortcoming.node for shortcoming in check.problems if shortcoming.severity == "error"
+        ):
+            shortcomings = [
+                shortcoming.said
+                for shortcoming in check.problems
+                if shortcoming.node == node and shortcoming.severity == "error"
+            ]
             yield Finding(
                 code="cannot-take-over",
                 severity=Severity.WARNING,
-                what=say(
+                problem=say(
                     "doctor.cannot-take-over",
                     service=check.service,
                     node=node,
-                    lack=lacks[0],
+                    lack=shortcomings[0],
                     day=_format_day(check.at),
                 ),
                 where=say("doctor.services", names=(check.service,)),
                 remedy=say("doctor.check-again"),
                 lines=(f"quorate drill --check {check.service}",),
             )
-    last: dict[str, int] = {}
+    last_drill_at: dict[str, int] = {}
     for drill in facts.drills.drills:
         if drill.is_done and facts.cib.find_id(drill.service) is not None:
-            last[drill.service] = max(drill.at, last.get(drill.service, 0))
-    for service, at in sorted(last.items()):
-        if facts.now - at > DRILL_DAYS_MAX * _DAY:
+            last_drill_at[drill.service] = max(drill.at, last_drill_at.get(drill.service, 0))
+    for service, at in sorted(last_drill_at.items()):
+        if facts.now - at > DRILL_DAYS_MAX * _DAY_S:
             yield Finding(
                 code="drill-old",
                 severity=Severity.ADVICE,
-                what=say("doctor.drill-old", service=service, day=_format_day(at)),
+                problem=say("doctor.drill-old", service=service, day=_format_day(at)),
                 where=say("doctor.services", names=(service,)),
                 remedy=say("doctor.drill-again"),
                 lines=(f"quorate drill {service}",),

@@ -23,8 +23,8 @@ def kind_of(cib: Cib, primitive: Element) -> tuple[str, str, str]:
 def parameters_of(cib: Cib, primitive: Element) -> dict[str, str]:
     """Return the primitive's parameters, including those of its template."""
     parameters: dict[str, str] = {}
-    for holder in (primitive, _template(cib, primitive)):
-        for attribute_set in ordered_sets(holder, "instance_attributes") if holder is not None else ():
+    for element in (primitive, _template(cib, primitive)):
+        for attribute_set in ordered_sets(element, "instance_attributes") if element is not None else ():
             for pair in attribute_set.iterchildren("nvpair"):
                 parameters.setdefault(pair.get("name", ""), pair.get("value", ""))
     return parameters
@@ -47,11 +47,11 @@ def all_primitives(cib: Cib) -> list[Element]:
     return list(resources.iter("primitive")) if resources is not None else []
 
 
-def started_after(cib: Cib) -> dict[str, set[str]]:
+def start_successors(cib: Cib) -> dict[str, set[str]]:
     """Map each primitive to the primitives that are started directly after it, and therefore stopped before it."""
     successors: dict[str, set[str]] = {}
 
-    def add(first: list[str], then: list[str]) -> None:
+    def add_order(first: list[str], then: list[str]) -> None:
         for name in first:
             successors.setdefault(name, set()).update(successor for successor in then if successor != name)
 
@@ -59,20 +59,20 @@ def started_after(cib: Cib) -> dict[str, set[str]]:
     for group in resources.iter("group") if resources is not None else ():
         members = [member.get("id", "") for member in group.iterchildren("primitive")]
         for earlier, later in zip(members, members[1:], strict=False):
-            add([earlier], [later])
+            add_order([earlier], [later])
     constraints = cib.section("constraints")
     for order in constraints.iterchildren("rsc_order") if constraints is not None else ():
         if order.get("first") and order.get("then"):
-            add(primitives_in(cib, order.get("first", "")), primitives_in(cib, order.get("then", "")))
-        former: list[str] = []
+            add_order(primitives_in(cib, order.get("first", "")), primitives_in(cib, order.get("then", "")))
+        previous_set: list[str] = []
         for resource_set in order.iterchildren("resource_set"):
             members = [reference.get("id", "") for reference in resource_set.iterchildren("resource_ref")]
             if is_true(resource_set.get("sequential"), True):
                 for earlier, later in zip(members, members[1:], strict=False):
-                    add(primitives_in(cib, earlier), primitives_in(cib, later))
+                    add_order(primitives_in(cib, earlier), primitives_in(cib, later))
             set_primitives = [name for member in members for name in primitives_in(cib, member)]
-            add(former, set_primitives)
-            former = set_primitives
+            add_order(previous_set, set_primitives)
+            previous_set = set_primitives
     return successors
 
 

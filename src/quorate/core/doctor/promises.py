@@ -20,10 +20,10 @@ from quorate.model.messages.protocol import NodePromise
 from quorate.model.promise_summary import summarize_promises
 from quorate.model.promises import CLEAN_STOP, FAILOVER_TIME, GRANT_MS, failover_ms, off_ms_within, wait_ms
 from quorate.model.sentences import say
-from quorate.model.watchdog_driver import SOFTDOG, seconds
+from quorate.model.watchdog_driver import SOFTDOG, whole_seconds
 
 from .dependencies import is_database
-from .facts import Facts, Stance, planned_promises, timing_of
+from .facts import Facts, SplitBrainProtection, planned_promises, timing_of
 from .fencing import WATCHDOG_LINES, nodes_with_only_bmcs
 from .findings import CONFIGURATION, Finding, Severity
 from .primitives import all_primitives
@@ -49,27 +49,27 @@ _HYPERVISOR_AGENTS = (
 )  # fmt: skip
 
 
-def findings(facts: Facts, stance: Stance) -> Iterator[Finding]:
+def findings(facts: Facts, protection: SplitBrainProtection) -> Iterator[Finding]:
     if len(facts.settings.nodes) < 2 or facts.cib is None:
         return
-    stated = facts.running.status.promises if facts.running is not None and not facts.is_planned else ()
-    promises = stated or planned_promises(facts.settings, facts.cib, facts.options)
-    if stance.fencing:
-        yield from _unused_watchdog_wait(facts, stance)
+    stated_promises = facts.running.status.promises if facts.running is not None and not facts.is_planned else ()
+    promises = stated_promises or planned_promises(facts.settings, facts.cib, facts.options)
+    if protection.fencing:
+        yield from _unused_watchdog_wait(facts, protection)
     yield from _check_too_short(facts, facts.cib, promises)
     yield from _check_watchdogs(facts, promises)
     if not any(entry.promise.off_ms for entry in promises):
         return
-    yield from _earlier_releases(facts)
-    yield from _late_renewals(facts, promises)
-    yield from _databases(facts.cib, promises)
-    yield from _slow_failover(facts, facts.cib, stance, promises)
-    yield from _check_vm_pauses(facts, stance)
+    yield from _check_older_releases(facts)
+    yield from _check_late_renewals(facts, promises)
+    yield from _check_databases(facts.cib, promises)
+    yield from _slow_failover(facts, facts.cib, protection, promises)
+    yield from _check_vm_pauses(facts, protection)
     yield Finding(
         code="self-fencing",
         severity=Severity.ADVICE,
-        is_meant=True,
-        what=say(
+        is_intended=True,
+        problem=say(
             "doctor.self-fencing",
             promises=summarize_promises(promises),
             seconds=_failover_s(facts, _longest_ms(promises)),
@@ -93,24 +93,24 @@ def _failover_s(facts: Facts, off_ms: int) -> int:
         for arbiter in settings.arbiters
         if arbiter.hold
     ]
-    return seconds(failover_ms(off_ms, timing.token_ms, timing.drift_ppm) + max(leases, default=0))
+    return whole_seconds(failover_ms(off_ms, timing.token_ms, timing.drift_ppm) + max(leases, default=0))
 
 
-def _unused_watchdog_wait(facts: Facts, stance: Stance) -> Iterator[Finding]:
+def _unused_watchdog_wait(facts: Facts, protection: SplitBrainProtection) -> Iterator[Finding]:
     options, location = facts.options, "configuration (CIB): stonith-watchdog-timeout"
-    if options.watchdog_wait_ms and stance.both_may_go_on:
+    if options.watchdog_wait_ms and protection.both_may_continue:
         yield Finding(
             code="watchdog-wait-unused",
             severity=Severity.WARNING,
-            what=say("doctor.watchdog-wait-unused"),
+            problem=say("doctor.watchdog-wait-unused"),
             where=location,
             remedy=say("doctor.add-device-or-arbiter"),
         )
     elif options.have_watchdog and not facts.settings.watchdog.device:
         yield Finding(
             code="watchdog-wait-unused",
-            severity=Severity.WARNING if stance.devices else Severity.UNSAFE,
-            what=say("doctor.watchdog-wait-unnamed"),
+            severity=Severity.WARNING if protection.devices else Severity.UNSAFE,
+            problem=say("doctor.watchdog-wait-unnamed"),
             where=location,
             remedy=say("doctor.write-watchdog"),
             lines=WATCHDOG_LINES,
@@ -129,7 +129,7 @@ def _check_too_short(facts: Facts, cib: Cib, promises: Sequence[NodePromise]) ->
     yield Finding(
         code=code,
         severity=Severity.WARNING,
-        what=say(
+        problem=say(
             "doctor.time-too-short",
             name=name,
             given_ms=configured_ms,
@@ -138,7 +138,7 @@ def _check_too_short(facts: Facts, cib: Cib, promises: Sequence[NodePromise]) ->
         ),
         where=CONFIGURATION,
         remedy=say("doctor.lengthen-wait"),
-        lines=(f"crm configure property {name}={seconds(minimum_ms)}s",),
+        lines=(f"crm configure property {name}={whole_seconds(minimum_ms)}s",),
     )
 
 
@@ -149,7 +149,7 @@ def _check_watchdogs(facts: Facts, promises: Sequence[NodePromise]) -> Iterator[
             yield Finding(
                 code="watchdog-unarmed",
                 severity=Severity.WARNING if promise.off_ms else Severity.UNSAFE,
-                what=say("doctor.unarmed-software" if promise.off_ms else "doctor.unarmed-nothing", node=entry.node),
+                problem=say("doctor.unarmed-software" if promise.off_ms else "doctor.unarmed-nothing", node=entry.node),
                 where=entry.node,
                 remedy=say("doctor.see-why-unarmed", node=entry.node),
             )
@@ -157,27 +157,27 @@ def _check_watchdogs(facts: Facts, promises: Sequence[NodePromise]) -> Iterator[
             yield Finding(
                 code="watchdog-slow",
                 severity=Severity.ADVICE,
-                what=say("doctor.watchdog-slow", node=entry.node, seconds=_failover_s(facts, promise.off_ms)),
+                problem=say("doctor.watchdog-slow", node=entry.node, seconds=_failover_s(facts, promise.off_ms)),
                 where=entry.node,
                 remedy=say("doctor.accept-slow-watchdog"),
-                lines=(f"crm configure property failover-time={seconds(entry.failover_ms)}s",),
+                lines=(f"crm configure property failover-time={whole_seconds(entry.failover_ms)}s",),
             )
 
 
-def _earlier_releases(facts: Facts) -> Iterator[Finding]:
-    for message in facts.running.status.sentences if facts.running is not None else ():
+def _check_older_releases(facts: Facts) -> Iterator[Finding]:
+    for message in facts.running.status.banner_messages if facts.running is not None else ():
         if message.code in ("promise.older-release", "promise.not-met"):
             nodes = message.fields["nodes"]
             yield Finding(
                 code="failover-time-unused",
                 severity=Severity.ADVICE,
-                what=say("doctor.failover-time-unused", nodes=nodes),
+                problem=say("doctor.failover-time-unused", nodes=nodes),
                 where=say("doctor.nodes", nodes=nodes),
                 remedy=say("doctor.upgrade-nodes", nodes=nodes),
             )
 
 
-def _late_renewals(facts: Facts, promises: Sequence[NodePromise]) -> Iterator[Finding]:
+def _check_late_renewals(facts: Facts, promises: Sequence[NodePromise]) -> Iterator[Finding]:
     if facts.running is None:
         return
     gaps_ms = {name: peer.renewal_gap_ms for name, peer in facts.running.peers.items()}
@@ -189,83 +189,85 @@ def _late_renewals(facts: Facts, promises: Sequence[NodePromise]) -> Iterator[Fi
             yield Finding(
                 code="renewal-late",
                 severity=Severity.WARNING,
-                what=say("doctor.renewal-late", node=entry.node, gap_ms=gap_ms, off_ms=off_ms),
+                problem=say("doctor.renewal-late", node=entry.node, gap_ms=gap_ms, off_ms=off_ms),
                 where=entry.node,
                 remedy=say("doctor.find-gap"),
                 lines=(
-                    f"crm configure property failover-time={seconds(failover_ms(3 * gap_ms, timing.token_ms, timing.drift_ppm))}s",
+                    f"crm configure property failover-time={whole_seconds(failover_ms(3 * gap_ms, timing.token_ms, timing.drift_ppm))}s",
                 ),
             )
 
 
-def _databases(cib: Cib, promises: Sequence[NodePromise]) -> Iterator[Finding]:
+def _check_databases(cib: Cib, promises: Sequence[NodePromise]) -> Iterator[Finding]:
     """Yield advice if a database gets the short automatic failover time, which the operator did not choose."""
-    automatic = [entry for entry in promises if entry.promise.reason == "auto"]
+    automatic_promises = [entry for entry in promises if entry.promise.reason == "auto"]
     names = (
         tuple(primitive.get("id", "") for primitive in all_primitives(cib) if is_database(cib, primitive))
-        if automatic
+        if automatic_promises
         else ()
     )
     if names:
         yield Finding(
             code="failover-time-database",
             severity=Severity.ADVICE,
-            what=say("doctor.failover-time-database", names=names, off_ms=_longest_ms(automatic)),
+            problem=say("doctor.failover-time-database", names=names, off_ms=_longest_ms(automatic_promises)),
             where=CONFIGURATION,
             remedy=say("doctor.allow-clean-stop"),
             lines=(f"crm configure property failover-time={CLEAN_STOP}",),
         )
 
 
-def _slow_failover(facts: Facts, cib: Cib, stance: Stance, promises: Sequence[NodePromise]) -> Iterator[Finding]:
+def _slow_failover(
+    facts: Facts, cib: Cib, protection: SplitBrainProtection, promises: Sequence[NodePromise]
+) -> Iterator[Finding]:
     """Yield advice on a faster failover, if the cluster depends on the self-fencing wait and the operator has not
     chosen its length.
     """
-    slow = [entry for entry in promises if entry.promise.reason == CLEAN_STOP]
-    has_device = stance.fencing and any(device.agent != WATCHDOG_AGENT for device in stance.devices)
+    slow_promises = [entry for entry in promises if entry.promise.reason == CLEAN_STOP]
+    has_device = protection.fencing and any(device.agent != WATCHDOG_AGENT for device in protection.devices)
     is_explicit = any(text.lower() == CLEAN_STOP for text in option_texts(cib, FAILOVER_TIME))
-    if not slow or is_explicit or (has_device and not nodes_with_only_bmcs(facts, stance)):
+    if not slow_promises or is_explicit or (has_device and not nodes_with_only_bmcs(facts, protection)):
         return
     timing = timing_of(facts.settings)
-    quick_s = seconds(failover_ms(timing.fresh_ms + WATCHDOG_MS, timing.token_ms, timing.drift_ppm))
+    quick_s = whole_seconds(failover_ms(timing.fresh_ms + WATCHDOG_MS, timing.token_ms, timing.drift_ppm))
     off_ms = off_ms_within(quick_s * 1000 - timing.token_ms - GRANT_MS, timing.drift_ppm)
-    if off_ms < _longest_ms(slow):
+    if off_ms < _longest_ms(slow_promises):
         yield Finding(
             code="failover-slow",
             severity=Severity.ADVICE,
-            is_meant=True,
-            what=say("doctor.failover-slow", seconds=_failover_s(facts, _longest_ms(slow))),
+            is_intended=True,
+            problem=say("doctor.failover-slow", seconds=_failover_s(facts, _longest_ms(slow_promises))),
             where=CONFIGURATION,
             remedy=say("doctor.quicken-failover", seconds=_failover_s(facts, off_ms), off_s=off_ms // 1000),
             lines=(f"crm configure property failover-time={quick_s}s",),
         )
 
 
-def _check_vm_pauses(facts: Facts, stance: Stance) -> Iterator[Finding]:
+def _check_vm_pauses(facts: Facts, protection: SplitBrainProtection) -> Iterator[Finding]:
     """Yield advice for nodes whose watchdog pauses together with the node: virtual machines, and nodes with softdog."""
-    if stance.fencing and any(device.agent.startswith(_HYPERVISOR_AGENTS) for device in stance.devices):
+    if protection.fencing and any(device.agent.startswith(_HYPERVISOR_AGENTS) for device in protection.devices):
         return
     machines = {facts.settings.node: (facts.machine.is_virtual, facts.machine.watchdog_identity)}
     for name, peer in facts.running.peers.items() if facts.running is not None else ():
         machines[name] = (peer.is_virtual, peer.watchdog_identity)
-    virtual = tuple(
+    virtual_nodes = tuple(
         name
         for name, (is_virtual, identity) in sorted(machines.items())
         if is_virtual or identity == _EMULATED_WATCHDOG
     )
-    with_softdog = tuple(
-        name for name, (_, identity) in sorted(machines.items()) if identity == SOFTDOG and name not in virtual
+    softdog_nodes = tuple(
+        name for name, (_, identity) in sorted(machines.items()) if identity == SOFTDOG and name not in virtual_nodes
     )
     for nodes, description in (
-        (virtual, say("doctor.is-virtual", nodes=virtual)),
-        (with_softdog, say("doctor.has-softdog", nodes=with_softdog)),
+        (virtual_nodes, say("doctor.is-virtual", nodes=virtual_nodes)),
+        (softdog_nodes, say("doctor.has-softdog", nodes=softdog_nodes)),
     ):
         if nodes:
             yield Finding(
                 code="pause-not-covered",
                 severity=Severity.ADVICE,
-                is_meant=True,
-                what=description,
+                is_intended=True,
+                problem=description,
                 where=say("doctor.nodes", nodes=nodes),
                 remedy=say("doctor.add-hypervisor-device"),
             )

@@ -15,7 +15,7 @@ from quorate.model.arbiters import Arbiter, Nature
 from quorate.model.sentences import say
 from quorate.model.settings import Advice, NetworkLink, SerialLink, Settings
 
-from .facts import Facts, NetworkInterface, Stance
+from .facts import Facts, NetworkInterface, SplitBrainProtection
 from .findings import Finding, Severity, as_sentence
 
 _SEVERITIES = {"even-votes": Severity.ADVICE, "one-node": Severity.ADVICE}
@@ -31,14 +31,14 @@ LOCK_SERVICE_LINES = (
 )
 
 
-def findings(facts: Facts, stance: Stance) -> Iterator[Finding]:
+def findings(facts: Facts, protection: SplitBrainProtection) -> Iterator[Finding]:
     for advice in facts.settings.advice():
-        if not (advice.code == "no-majority-of-two" and stance.policy in ("ignore", "freeze")):
+        if not (advice.code == "no-majority-of-two" and protection.policy in ("ignore", "freeze")):
             yield _settings_finding(advice, facts.settings.source)
     if len(facts.settings.nodes) < 2 or not facts.is_cib_seen:
         return
-    yield from _check_policy(facts, stance)
-    yield from _check_arbiters(facts, stance)
+    yield from _check_policy(facts, protection)
+    yield from _check_arbiters(facts, protection)
 
 
 def _settings_finding(advice: Advice, source: str) -> Finding:
@@ -46,30 +46,30 @@ def _settings_finding(advice: Advice, source: str) -> Finding:
     return Finding(
         code=advice.code,
         severity=_SEVERITIES.get(advice.code, Severity.WARNING),
-        what=as_sentence(advice.what),
+        problem=as_sentence(advice.what),
         where=source,
         remedy=as_sentence(advice.remedy),
         lines=advice.lines,
     )
 
 
-def _check_policy(facts: Facts, stance: Stance) -> Iterator[Finding]:
+def _check_policy(facts: Facts, protection: SplitBrainProtection) -> Iterator[Finding]:
     is_two_node, location = len(facts.settings.nodes) == 2, "configuration (CIB)"
     is_quorate = facts.running is None or facts.running.status.quorate
-    if stance.votes and stance.policy in ("ignore", "freeze") and not stance.can_fence:
+    if protection.has_voting_arbiter and protection.policy in ("ignore", "freeze") and not protection.can_fence:
         yield Finding(
             code="policy-overrides-arbiter",
             severity=Severity.UNSAFE,
-            what=say("doctor.policy-overrides-arbiter", policy=stance.policy),
+            problem=say("doctor.policy-overrides-arbiter", policy=protection.policy),
             where=location,
             remedy=say("doctor.stop-side" if is_quorate else "doctor.stop-part-later"),
             lines=(POLICY_STOP,) if is_quorate else (),
         )
-    if stance.policy != "ignore" or stance.votes:
+    if protection.policy != "ignore" or protection.has_voting_arbiter:
         return
     if is_two_node and facts.settings.quorum.two_node:
         return  # either node may continue alone anyway, so fencing decides and not the policy
-    if not stance.can_fence:
+    if not protection.can_fence:
         severity, description = Severity.UNSAFE, say("doctor.policy-ignore-unfenced")
     elif is_two_node:
         severity, description = Severity.ADVICE, say("doctor.policy-ignore-two")
@@ -82,20 +82,27 @@ def _check_policy(facts: Facts, stance: Stance) -> Iterator[Finding]:
         lines = ("[quorum]", "two_node = true", POLICY_STOP)
     if not is_quorate:
         remedy, lines = say("doctor.stop-part-later"), ()
-    yield Finding(code="policy-ignore", severity=severity, what=description, where=location, remedy=remedy, lines=lines)
+    yield Finding(
+        code="policy-ignore", severity=severity, problem=description, where=location, remedy=remedy, lines=lines
+    )
 
 
-def _check_arbiters(facts: Facts, stance: Stance) -> Iterator[Finding]:
+def _check_arbiters(facts: Facts, protection: SplitBrainProtection) -> Iterator[Finding]:
     """Yield a finding if the only arbiters can veto or postpone. Such arbiters cannot decide between two partitions."""
-    others = [arbiter for arbiter in facts.settings.arbiters if arbiter.nature is not Nature.VOTE]
-    if stance.votes or not others or not stance.both_may_go_on or stance.can_fence:
+    non_voting_arbiters = [arbiter for arbiter in facts.settings.arbiters if arbiter.nature is not Nature.VOTE]
+    if (
+        protection.has_voting_arbiter
+        or not non_voting_arbiters
+        or not protection.both_may_continue
+        or protection.can_fence
+    ):
         return
-    veto_names = [arbiter.name for arbiter in others if arbiter.nature is Nature.VETO]
-    names = tuple(veto_names or [arbiter.name for arbiter in others])
+    veto_names = [arbiter.name for arbiter in non_voting_arbiters if arbiter.nature is Nature.VETO]
+    names = tuple(veto_names or [arbiter.name for arbiter in non_voting_arbiters])
     yield Finding(
         code="no-deciding-arbiter",
         severity=Severity.UNSAFE,
-        what=say("doctor.arbiter-objects-only" if veto_names else "doctor.arbiter-delays-only", names=names),
+        problem=say("doctor.arbiter-objects-only" if veto_names else "doctor.arbiter-delays-only", names=names),
         where="quorate.toml",
         remedy=say("doctor.add-defence"),
         lines=LOCK_SERVICE_LINES,
@@ -104,10 +111,10 @@ def _check_arbiters(facts: Facts, stance: Stance) -> Iterator[Finding]:
 
 # The two-node store continues without a lost node only when that node is certainly powered off.
 
-POWER, NO_WAIT = "store-no-power", "store-no-wait"
+NO_POWER_CODE, NO_WAIT_CODE = "store-no-power", "store-no-wait"
 STORE_CODES = (
-    POWER,
-    NO_WAIT,
+    NO_POWER_CODE,
+    NO_WAIT_CODE,
     "store-impatient",
     "store-trouble",
 )  # the last two come from the nodes' own reports (`tools/doctor/machine`)
@@ -118,18 +125,18 @@ DISK_AGENTS = (
 )  # these cut off a disk or a network port; the node keeps running with its memory intact
 
 
-def store_findings(facts: Facts, stance: Stance) -> Iterator[Finding]:
+def store_findings(facts: Facts, protection: SplitBrainProtection) -> Iterator[Finding]:
     if not facts.settings.store.nodes or facts.cib is None:
         return
     if facts.settings.quorum.two_node and not facts.settings.quorum.wait_for_all:
         description, remedy = say("store.closed-by-a-cut"), say("store.set-wait-for-all")
-        yield Finding(code=NO_WAIT, severity=Severity.WARNING, what=description, where="[store]", remedy=remedy)
-    if stance.fencing and any(device.agent not in DISK_AGENTS for device in stance.devices):
+        yield Finding(code=NO_WAIT_CODE, severity=Severity.WARNING, problem=description, where="[store]", remedy=remedy)
+    if protection.fencing and any(device.agent not in DISK_AGENTS for device in protection.devices):
         return
     yield Finding(
-        code=POWER,
+        code=NO_POWER_CODE,
         severity=Severity.WARNING,
-        what=say("store.stops-with-a-node"),
+        problem=say("store.stops-with-a-node"),
         where="[store]",
         remedy=say("store.add-power-device"),
     )
@@ -139,7 +146,7 @@ def store_findings(facts: Facts, stance: Stance) -> Iterator[Finding]:
 # cannot know which switch a cable goes to. It knows the networks of the addresses and, on this machine, the interfaces
 # and their NICs. If this machine does not have an address, its network is assumed to be a /24 (IPv6: /64).
 
-_PREFIX = {4: 24, 6: 64}
+_ASSUMED_PREFIX_LENGTH = {4: 24, 6: 64}
 
 
 def shared_paths(facts: Facts) -> Iterator[Finding]:
@@ -153,30 +160,30 @@ def shared_paths(facts: Facts) -> Iterator[Finding]:
 def _interface_on(facts: Facts, link: NetworkLink) -> NetworkInterface:
     """Return the network interface of this node's address on a link."""
     address = link.addresses[facts.settings.node]
-    return facts.machine.cards.get(address) or NetworkInterface(
+    return facts.machine.interfaces.get(address) or NetworkInterface(
         interface="", network=_guess_network(address), carrier=""
     )
 
 
 def _guess_network(address: str) -> str:
-    prefix = _PREFIX[ipaddress.ip_address(address).version]
+    prefix = _ASSUMED_PREFIX_LENGTH[ipaddress.ip_address(address).version]
     return str(ipaddress.ip_network(f"{address}/{prefix}", strict=False))
 
 
 def _check_link_pairs(facts: Facts, links: list[NetworkLink]) -> Iterator[Finding]:
     """Yield a finding for each pair of links that a single fault would take down. A serial line is an independent path."""
     for first, second in itertools.combinations(links, 2):
-        a, b = _interface_on(facts, first), _interface_on(facts, second)
-        if a.network == b.network:
-            reason = say("doctor.same-network", network=a.network)
-        elif a.carrier and a.carrier == b.carrier:
-            reason = say("doctor.same-card", card=a.carrier)
+        first_interface, second_interface = _interface_on(facts, first), _interface_on(facts, second)
+        if first_interface.network == second_interface.network:
+            reason = say("doctor.same-network", network=first_interface.network)
+        elif first_interface.carrier and first_interface.carrier == second_interface.carrier:
+            reason = say("doctor.same-card", card=first_interface.carrier)
         else:
             continue
         yield Finding(
             code="shared-path",
             severity=Severity.WARNING,
-            what=say("doctor.shared-path", one=first.name, other=second.name, why=reason),
+            problem=say("doctor.shared-path", one=first.name, other=second.name, why=reason),
             where=facts.settings.source,
             remedy=say("doctor.part-links", other=second.name),
         )
@@ -193,7 +200,7 @@ def _paths_to_arbiters(facts: Facts, links: list[NetworkLink]) -> Iterator[Findi
             yield Finding(
                 code="arbiter-shares-path",
                 severity=Severity.WARNING,
-                what=say("doctor.arbiter-shares-path", arbiter=arbiter.name, hosts=hosts),
+                problem=say("doctor.arbiter-shares-path", arbiter=arbiter.name, hosts=hosts),
                 where=facts.settings.source,
                 remedy=say("doctor.part-arbiter"),
             )
@@ -248,7 +255,7 @@ def _check_arbiter_on_node(settings: Settings, arbiter: Arbiter, hosts: tuple[st
         yield Finding(
             code="arbiter-is-node",
             severity=severity,
-            what=description,
+            problem=description,
             where=settings.source,
             remedy=say("doctor.use-gateway" if arbiter.kind == "reference" else "doctor.use-third-machine"),
         )

@@ -18,8 +18,8 @@ from quorate.core.scheduler.working_set.parts import current_role, is_ordered
 State = Literal["running", "partly", "starting", "stopping", "stopped", "disabled", "failed", "blocked", "unknown"]
 
 TRANSITIONAL_STATES: tuple[State, ...] = ("starting", "stopping")
-_TASKS: Mapping[str, State] = {"Starting": "starting", "Stopping": "stopping", "Migrating": "starting"}
-_WORST: tuple[State, ...] = ("blocked", "unknown", "failed", "stopped")  # the worst first
+_STATE_BY_PENDING_TASK: Mapping[str, State] = {"Starting": "starting", "Stopping": "stopping", "Migrating": "starting"}
+_BAD_STATES: tuple[State, ...] = ("blocked", "unknown", "failed", "stopped")  # the worst first
 
 
 def failed_resource_ids(ws: WorkingSet) -> frozenset[str]:
@@ -76,8 +76,8 @@ def _primitive_state(rsc: Resource, has_failed: bool) -> State:
         return "blocked"
     if rsc.running_on and all(node.unclean and not node.online for node in rsc.running_on):
         return "unknown"
-    if (transitional := _TASKS.get(rsc.pending_task or "")) is not None:
-        return transitional
+    if (transitional_state := _STATE_BY_PENDING_TASK.get(rsc.pending_task or "")) is not None:
+        return transitional_state
     if rsc.running_on:
         return "failed" if rsc.failed and not rsc.failure_ignored else "running"
     if is_disabled(rsc):
@@ -85,16 +85,16 @@ def _primitive_state(rsc: Resource, has_failed: bool) -> State:
     if has_failed:
         return "failed"
     # a new resource is started once the probes show that it runs nowhere
-    return "starting" if rsc.is_looked_for else "stopped"
+    return "starting" if rsc.is_being_probed else "stopped"
 
 
 def _group_state(states: list[State]) -> State:
-    for transitional in TRANSITIONAL_STATES:
-        if transitional in states and {*states} <= {transitional, "running", "stopped"}:
-            return transitional
+    for transitional_state in TRANSITIONAL_STATES:
+        if transitional_state in states and {*states} <= {transitional_state, "running", "stopped"}:
+            return transitional_state
     if not states:
         return "disabled"
-    return next((state for state in _WORST if state in states), states[0])
+    return next((state for state in _BAD_STATES if state in states), states[0])
 
 
 def _clone_state(rsc: Resource, states: set[State]) -> State:
@@ -103,12 +103,12 @@ def _clone_state(rsc: Resource, states: set[State]) -> State:
         states = states - {"stopped", "disabled"}
     if len(states) == 1:
         return next(iter(states))
-    for transitional in TRANSITIONAL_STATES:
-        if transitional in states and states <= {transitional, "running", "stopped", "disabled"}:
-            return transitional
+    for transitional_state in TRANSITIONAL_STATES:
+        if transitional_state in states and states <= {transitional_state, "running", "stopped", "disabled"}:
+            return transitional_state
     if is_running:
         return "partly"
-    return next((state for state in _WORST if state in states), "disabled" if is_disabled(rsc) else "stopped")
+    return next((state for state in _BAD_STATES if state in states), "disabled" if is_disabled(rsc) else "stopped")
 
 
 def is_serving(rsc: Resource) -> bool:
@@ -144,7 +144,7 @@ def lacks_promoted(rsc: Resource) -> bool:
     return _wants_promoted(rsc) and all(current_role(part) is not Role.PROMOTED for part in parts_of(rsc))
 
 
-def culprit(rsc: Resource) -> Resource | None:
+def first_non_serving_member(rsc: Resource) -> Resource | None:
     """Return the first member that keeps a group from serving, or None if it is not a group or all members are serving."""
     return (
         next((part for part in enabled_members(rsc) if not is_serving(part)), None)

@@ -10,9 +10,9 @@ from collections.abc import Iterable, Iterator
 
 import msgspec
 
-from quorate.core.doctor.primitives import all_primitives, kind_of, parameters_of, started_after
+from quorate.core.doctor.primitives import all_primitives, kind_of, parameters_of, start_successors
 from quorate.core.quorum.stop_timeouts import operations_of, stop_ms
-from quorate.model.arbiters.lease import LeasePlan, problems
+from quorate.model.arbiters.lease import LeasePlan, timing_problems
 from quorate.model.cib import Cib, unsupported
 from quorate.model.cib.document import Element
 from quorate.model.cib.nvpairs import ordered_sets, pair_value
@@ -27,14 +27,16 @@ from .findings import CONFIGURATION, NAMED_MAX, Finding, Severity, as_sentence, 
 _ADDRESS_AGENTS = ("IPaddr", "IPaddr2", "IPv6addr")
 _CLONES = ("clone", "master", "bundle")
 # defaults of ocf:quorate:lock
-LOCK = LeasePlan(lease_ms=8_000, interval_ms=1_000, timeout_ms=1_000, stop_ms=2_000, notice_ms=1_500, drift_ppm=10_000)
+DEFAULT_LEASE_PLAN = LeasePlan(
+    lease_ms=8_000, interval_ms=1_000, timeout_ms=1_000, stop_ms=2_000, notice_ms=1_500, drift_ppm=10_000
+)
 
 
 def findings(facts: Facts) -> Iterator[Finding]:
     if facts.cib is None:
         return
     primitives = all_primitives(facts.cib)
-    yield from _odd_values(facts.cib)
+    yield from _check_invalid_values(facts.cib)
     yield from _check_monitors(facts.cib, primitives)
     yield from _check_duplicate_addresses(facts.cib, primitives)
     yield from _check_dlm(facts.cib)
@@ -43,12 +45,12 @@ def findings(facts: Facts) -> Iterator[Finding]:
             yield from _check_lock(facts.cib, primitive)
 
 
-def _odd_values(cib: Cib) -> Iterator[Finding]:
+def _check_invalid_values(cib: Cib) -> Iterator[Finding]:
     for problem in invalid_value_messages(cib.root):
         yield Finding(
             code="odd-value",
             severity=Severity.WARNING,
-            what=as_sentence(problem),
+            problem=as_sentence(problem),
             where=CONFIGURATION,
             remedy=say("doctor.correct"),
             lines=("crm configure edit",),
@@ -61,7 +63,7 @@ def _check_dlm(cib: Cib) -> Iterator[Finding]:
             yield Finding(
                 code="needs-dlm",
                 severity=severity,
-                what=say("flaws.at", place=name, problem=message),
+                problem=say("flaws.at", place=name, problem=message),
                 where=in_configuration(name),
                 remedy=say("doctor.correct"),
                 lines=("crm configure edit",),
@@ -81,7 +83,7 @@ def _check_duplicate_addresses(cib: Cib, primitives: list[Element]) -> Iterator[
             yield Finding(
                 code="address-twice",
                 severity=Severity.UNSAFE,
-                what=say("doctor.address-twice", names=tuple(names), address=address),
+                problem=say("doctor.address-twice", names=tuple(names), address=address),
                 where=in_configuration(names[-1]),
                 remedy=say("doctor.remove-second-address"),
                 lines=(f"quorate explain {names[-1]}",),
@@ -108,7 +110,7 @@ def _check_monitors(cib: Cib, primitives: list[Element]) -> Iterator[Finding]:
         yield Finding(
             code="no-monitor",
             severity=Severity.WARNING,
-            what=say(code, names=tuple(primitive.get("id", "") for primitive in affected)),
+            problem=say(code, names=tuple(primitive.get("id", "") for primitive in affected)),
             where=CONFIGURATION,
             remedy=say("doctor.add-monitor"),
             lines=tuple(line for primitive in affected[:NAMED_MAX] for line in _add_monitor_commands(cib, primitive)),
@@ -118,31 +120,31 @@ def _check_monitors(cib: Cib, primitives: list[Element]) -> Iterator[Finding]:
 def _add_monitor_commands(cib: Cib, primitive: Element) -> Iterator[str]:
     """Yield the commands that add the missing monitors, each with a distinct interval."""
     used_intervals = {parse_interval_ms(monitor.get("interval"), 0) or 0 for monitor in _monitors(cib, primitive)}
-    free = (seconds for seconds in range(20, 60) if seconds * 1000 not in used_intervals)
+    free_intervals = (seconds for seconds in range(20, 60) if seconds * 1000 not in used_intervals)
     if not used_intervals or not _is_promotable(primitive):
-        yield f"crm configure monitor {primitive.get('id')} {next(free)}s:30s"
+        yield f"crm configure monitor {primitive.get('id')} {next(free_intervals)}s:30s"
     if _is_promotable(primitive):
-        yield f"crm configure monitor {primitive.get('id')}:Promoted {next(free)}s:30s"
+        yield f"crm configure monitor {primitive.get('id')}:Promoted {next(free_intervals)}s:30s"
 
 
 def _is_exclusive(primitive: Element) -> bool:
     """Return whether a primitive is not one of many identical instances: it is not cloned, or its clone is globally
     unique or promotable.
     """
-    for holder in primitive.iterancestors(*_CLONES):
-        if holder.tag == "bundle":
+    for clone in primitive.iterancestors(*_CLONES):
+        if clone.tag == "bundle":
             return False
         return _is_promotable(primitive) or is_true(
-            pair_value(ordered_sets(holder, "meta_attributes"), "globally-unique"), False
+            pair_value(ordered_sets(clone, "meta_attributes"), "globally-unique"), False
         )
     return True
 
 
 def _is_promotable(primitive: Element) -> bool:
-    holder = next(primitive.iterancestors("clone", "master"), None)
-    if holder is None:
+    clone = next(primitive.iterancestors("clone", "master"), None)
+    if clone is None:
         return False
-    return holder.tag == "master" or is_true(pair_value(ordered_sets(holder, "meta_attributes"), "promotable"), False)
+    return clone.tag == "master" or is_true(pair_value(ordered_sets(clone, "meta_attributes"), "promotable"), False)
 
 
 def _monitors(cib: Cib, primitive: Element) -> list[Element]:
@@ -169,47 +171,50 @@ def _check_lock(cib: Cib, lock: Element) -> Iterator[Finding]:
     another node can get the lock.
     """
     name = lock.get("id", "")
-    after = started_after(cib)
-    guarded = after.get(name, set())
-    if not guarded:
+    successors = start_successors(cib)
+    guarded_resources = successors.get(name, set())
+    if not guarded_resources:
         yield Finding(
             code="lock-guards-nothing",
             severity=Severity.WARNING,
-            what=say("doctor.lock-guards-nothing", lock=name),
+            problem=say("doctor.lock-guards-nothing", lock=name),
             where=in_configuration(name),
             remedy=say("doctor.put-lock-first"),
             lines=(f"crm configure modgroup GROUP add {name} before FIRST",),
         )
         return
     sets = ordered_sets(lock, "instance_attributes")
-    configured = {field: pair_value(sets, field) or "" for field in LOCK.__struct_fields__}
+    configured_values = {field: pair_value(sets, field) or "" for field in DEFAULT_LEASE_PLAN.__struct_fields__}
     plan = msgspec.structs.replace(
-        LOCK, **{field: parse_digits(text) for field, text in configured.items() if text.isdecimal()}
+        DEFAULT_LEASE_PLAN,
+        **{field: parse_digits(text) for field, text in configured_values.items() if text.isdecimal()},
     )
-    for why, remedy in problems(plan):
+    for reason, remedy in timing_problems(plan):
         yield Finding(
             code="lock-lease-short",
-            severity=Severity.WARNING if plan.tries else Severity.UNSAFE,
-            what=say("doctor.lock-easily-lost" if plan.tries else "doctor.lock-refused", lock=name, why=why),
+            severity=Severity.WARNING if plan.renewal_attempts else Severity.UNSAFE,
+            problem=say(
+                "doctor.lock-easily-lost" if plan.renewal_attempts else "doctor.lock-refused", lock=name, why=reason
+            ),
             where=in_configuration(name),
             remedy=as_sentence(remedy),
             lines=(f"crm_resource --resource {name} --set-parameter lease_ms --parameter-value MILLISECONDS",),
         )
     if (pair_value(sets, "on_loss") or "nothing") != "nothing":
         return  # whatever has not stopped goes down with its node
-    needed_ms = _longest_stop_ms(cib, after, name)
+    needed_ms = _longest_stop_ms(cib, successors, name)
     if needed_ms > plan.stop_ms:
         yield Finding(
             code="lock-lease-short",
             severity=Severity.UNSAFE,
-            what=say("doctor.lock-outrun", lock=name, needed_ms=needed_ms, stop_ms=plan.stop_ms),
+            problem=say("doctor.lock-outrun", lock=name, needed_ms=needed_ms, stop_ms=plan.stop_ms),
             where=in_configuration(name),
             remedy=say("doctor.reboot-on-loss"),
             lines=(f"crm_resource --resource {name} --set-parameter on_loss --parameter-value reboot",),
         )
 
 
-def _longest_stop_ms(cib: Cib, after: dict[str, set[str]], lock: str) -> int:
+def _longest_stop_ms(cib: Cib, successors: dict[str, set[str]], lock: str) -> int:
     """Return the duration of the longest chain of stops. A cycle of ordering constraints is followed only once."""
     total_ms: dict[str, int] = {}  # name -> its own stop plus the stops that must precede it
     visited: set[str] = set()
@@ -218,12 +223,12 @@ def _longest_stop_ms(cib: Cib, after: dict[str, set[str]], lock: str) -> int:
         name = stack[-1]
         if name not in visited:
             visited.add(name)
-            stack += sorted(after.get(name, set()) - visited)
+            stack += sorted(successors.get(name, set()) - visited)
             continue
         stack.pop()
         if name not in total_ms:
-            later = max((total_ms.get(successor, 0) for successor in after.get(name, ())), default=0)
-            total_ms[name] = later + (0 if name == lock else stop_ms(cib, name))
+            successors_ms = max((total_ms.get(successor, 0) for successor in successors.get(name, ())), default=0)
+            total_ms[name] = successors_ms + (0 if name == lock else stop_ms(cib, name))
     return total_ms[lock]
 
 
@@ -255,7 +260,9 @@ def _check_leftover_moves(cib: Cib) -> Iterator[Finding]:
         yield Finding(
             code="move-left",
             severity=Severity.WARNING if is_ban else Severity.ADVICE,
-            what=say("doctor.ban-left" if is_ban else "doctor.move-left", resource=resource, constraint=id, node=node),
+            problem=say(
+                "doctor.ban-left" if is_ban else "doctor.move-left", resource=resource, constraint=id, node=node
+            ),
             where=in_configuration(id),
             remedy=say("doctor.take-out"),
             lines=(f"crm resource clear {resource}" if has_standard_id else f"crm configure delete {id}",),
@@ -275,7 +282,7 @@ def _check_interleave(cib: Cib) -> Iterator[Finding]:
         yield Finding(
             code="not-interleaved",
             severity=Severity.WARNING,
-            what=say("doctor.not-interleaved", names=tuple(names)),
+            problem=say("doctor.not-interleaved", names=tuple(names)),
             where=CONFIGURATION,
             remedy=say("doctor.interleave"),
             lines=tuple(
@@ -316,8 +323,8 @@ def _clone_id(cib: Cib, name: str) -> str:
     "" if there is none.
     """
     element = cib.find_id(name)
-    holders = (element, *element.iterancestors(*_CLONE_TAGS)) if element is not None else ()
-    return next((holder.get("id", "") for holder in holders if holder.tag in _CLONE_TAGS), "")
+    candidates = (element, *element.iterancestors(*_CLONE_TAGS)) if element is not None else ()
+    return next((candidate.get("id", "") for candidate in candidates if candidate.tag in _CLONE_TAGS), "")
 
 
 def _check_stickiness(cib: Cib) -> Iterator[Finding]:
@@ -332,7 +339,7 @@ def _check_stickiness(cib: Cib) -> Iterator[Finding]:
         yield Finding(
             code="no-stickiness",
             severity=Severity.ADVICE,
-            what=say("doctor.no-stickiness", names=tuple(names)),
+            problem=say("doctor.no-stickiness", names=tuple(names)),
             where=CONFIGURATION,
             remedy=say("doctor.let-stay"),
             lines=("crm configure rsc_defaults resource-stickiness=100",),
@@ -345,8 +352,8 @@ def _meta_value(cib: Cib, resource: Element | None, name: str) -> str | None:
         return None
     template = cib.find_id(resource.get("template") or "")
     defaults = cib.section("rsc_defaults")
-    for holder in (resource, template, *resource.iterancestors("group", *_CLONE_TAGS), defaults):
-        value = pair_value(ordered_sets(holder, "meta_attributes"), name) if holder is not None else None
+    for element in (resource, template, *resource.iterancestors("group", *_CLONE_TAGS), defaults):
+        value = pair_value(ordered_sets(element, "meta_attributes"), name) if element is not None else None
         if value is not None:
             return value
     return None

@@ -15,17 +15,17 @@ import msgspec
 
 from quorate.model.cib import Cib
 from quorate.model.cib.document import Element
-from quorate.model.cib.nvpairs import ordered_sets, pair_value, written_parameters
+from quorate.model.cib.nvpairs import literal_parameters, ordered_sets, pair_value
 from quorate.model.sentences import say
 from quorate.model.storage_health import degraded_reason
 from quorate.model.storage_sets import ETHMONITOR, MOUNT, NFS_EXPORT, NFS_KEEPER, Port, Storage, Volume, storage_of
 from quorate.model.time import parse_interval_ms
-from quorate.model.values import is_true, parse_digits, score
+from quorate.model.values import is_true, parse_digits, score_or_zero
 
 from .facts import Facts, MachineProblem
 from .findings import CONFIGURATION, Finding, Severity, in_configuration
 
-CLIENT_MS = 30_000  # a client's SCSI layer gives up on a request after this time, unless configured otherwise
+CLIENT_TIMEOUT_MS = 30_000  # a client's SCSI layer gives up on a request after this time, unless configured otherwise
 PORT_MS_MAX = 5_000  # the longest acceptable time to detect that a network port is down
 FILE_CODES = (
     "storage-lvm-filter",
@@ -48,15 +48,15 @@ CODES = (
 )
 
 
-def relevant(facts: Facts) -> Facts:
+def without_irrelevant_problems(facts: Facts) -> Facts:
     """Return the facts without the file problems that do not matter in this cluster."""
     sets = storage_of(facts.cib.root).sets if facts.cib is not None else ()
-    irrelevant = (
+    irrelevant_codes = (
         set(FILE_CODES) if not sets else set() if any(storage_set.volumes for storage_set in sets) else _EXPORT_CODES
     )
 
     def filter_problems(problems: tuple[MachineProblem, ...]) -> tuple[MachineProblem, ...]:
-        return tuple(problem for problem in problems if problem.code not in irrelevant)
+        return tuple(problem for problem in problems if problem.code not in irrelevant_codes)
 
     running = facts.running
     if running is not None:
@@ -85,11 +85,11 @@ def findings(facts: Facts) -> Iterator[Finding]:
 
 def _check_degraded(cib: Cib, storage: Storage) -> Iterator[Finding]:
     for storage_set in storage.sets:
-        if why := degraded_reason(cib.root, storage_set.resource):
+        if reason := degraded_reason(cib.root, storage_set.resource):
             yield Finding(
                 code="storage-not-whole",
                 severity=Severity.WARNING,
-                what=say("storage.not-whole", why=why),
+                problem=say("storage.not-whole", why=reason),
                 where=storage_set.resource,
                 remedy=say("storage.mend"),
                 lines=("quorate storage status",),
@@ -102,7 +102,7 @@ def _check_homes(storage: Storage) -> Iterator[Finding]:
             yield Finding(
                 code="storage-no-home",
                 severity=Severity.WARNING,
-                what=say("doctor.set-without-home", name=storage_set.name),
+                problem=say("doctor.set-without-home", name=storage_set.name),
                 where=in_configuration(storage_set.resource),
                 remedy=say("doctor.give-home"),
                 lines=(f"crm configure location {storage_set.resource}-home {storage_set.resource} 100: CONTROLLER",),
@@ -116,7 +116,7 @@ def _check_claims(facts: Facts, cib: Cib, storage: Storage) -> Iterator[Finding]
             yield Finding(
                 code="storage-no-claim",
                 severity=Severity.WARNING,
-                what=say("doctor.no-claim", node=node),
+                problem=say("doctor.no-claim", node=node),
                 where=CONFIGURATION,
                 remedy=say("doctor.add-claim"),
                 lines=(
@@ -129,7 +129,7 @@ def _check_claims(facts: Facts, cib: Cib, storage: Storage) -> Iterator[Finding]
             yield Finding(
                 code="storage-claim-stays",
                 severity=Severity.WARNING,
-                what=say("doctor.claim-stays", claim=claim, node=node, stays=stickiness, home=home_score),
+                problem=say("doctor.claim-stays", claim=claim, node=node, stays=stickiness, home=home_score),
                 where=in_configuration(claim),
                 remedy=say("doctor.let-claim-go-home"),
                 lines=(
@@ -139,17 +139,17 @@ def _check_claims(facts: Facts, cib: Cib, storage: Storage) -> Iterator[Finding]
 
 
 def _stickiness(cib: Cib, resource: str) -> int:
-    values = [_meta(holder, "resource-stickiness") for holder in (cib.find_id(resource), cib.section("rsc_defaults"))]
-    return score(next((value for value in values if value is not None), "0"))
+    values = [_meta(element, "resource-stickiness") for element in (cib.find_id(resource), cib.section("rsc_defaults"))]
+    return score_or_zero(next((value for value in values if value is not None), "0"))
 
 
-def _meta(holder: Element | None, name: str) -> str | None:
-    return pair_value(ordered_sets(holder, "meta_attributes"), name) if holder is not None else None
+def _meta(element: Element | None, name: str) -> str | None:
+    return pair_value(ordered_sets(element, "meta_attributes"), name) if element is not None else None
 
 
 def _parameters(cib: Cib, resource: str) -> dict[str, str]:
     element = cib.find_id(resource)
-    return written_parameters(element, cib.find_id(element.get("template") or "")) if element is not None else {}
+    return literal_parameters(element, cib.find_id(element.get("template") or "")) if element is not None else {}
 
 
 def _home_score(cib: Cib, resource: str, node: str) -> int:
@@ -159,7 +159,7 @@ def _home_score(cib: Cib, resource: str, node: str) -> int:
         for location in (constraints if constraints is not None else ())
         if (location.get("rsc"), location.get("node")) == (resource, node)
     ]
-    return max((score(location.get("score") or "0") for location in locations), default=0)
+    return max((score_or_zero(location.get("score") or "0") for location in locations), default=0)
 
 
 def _check_orders(cib: Cib, storage: Storage) -> Iterator[Finding]:
@@ -177,7 +177,7 @@ def _check_orders(cib: Cib, storage: Storage) -> Iterator[Finding]:
             yield Finding(
                 code="storage-order",
                 severity=Severity.WARNING,
-                what=say("doctor.order-restarts-set", name=id, first=first, then=then),
+                problem=say("doctor.order-restarts-set", name=id, first=first, then=then),
                 where=in_configuration(id),
                 remedy=say("doctor.make-optional"),
                 lines=(f"crm configure delete {id}", f"crm configure order {id} Optional: {first} {then}"),
@@ -189,7 +189,7 @@ def _check_export(cib: Cib, volume: Volume) -> Iterator[Finding]:
         yield Finding(
             code="storage-no-notify",
             severity=Severity.UNSAFE,
-            what=say("doctor.front-without-notify", name=volume.clone or volume.front),
+            problem=say("doctor.front-without-notify", name=volume.clone or volume.front),
             where=in_configuration(volume.clone or volume.front),
             remedy=say("doctor.set-notify"),
             lines=(
@@ -197,11 +197,11 @@ def _check_export(cib: Cib, volume: Volume) -> Iterator[Finding]:
             ),
         )
     limit_ms = parse_interval_ms(_parameters(cib, volume.front).get("hold_limit"), 0) or 0
-    if limit_ms >= CLIENT_MS:
+    if limit_ms >= CLIENT_TIMEOUT_MS:
         yield Finding(
             code="storage-hold-long",
             severity=Severity.WARNING,
-            what=say("doctor.hold-long", name=volume.front, limit_ms=limit_ms, client_ms=CLIENT_MS),
+            problem=say("doctor.hold-long", name=volume.front, limit_ms=limit_ms, client_ms=CLIENT_TIMEOUT_MS),
             where=in_configuration(volume.front),
             remedy=say("doctor.shorten-hold"),
             lines=(f"crm_resource --resource {volume.front} --set-parameter hold_limit --parameter-value 20",),
@@ -216,17 +216,17 @@ def _check_port(cib: Cib, port: Port) -> Iterator[Finding]:
     if element is None or element.get("type") != ETHMONITOR:
         return
     parameters = _parameters(cib, port.monitor)
-    times, pause = parameters.get("repeat_count", ""), parameters.get("repeat_interval", "")
+    repeat_count, repeat_interval = parameters.get("repeat_count", ""), parameters.get("repeat_interval", "")
     detection_ms = (
-        ((parse_digits(times) if times.isdecimal() else 5) - 1)
-        * (parse_digits(pause) if pause.isdecimal() else 10)
+        ((parse_digits(repeat_count) if repeat_count.isdecimal() else 5) - 1)
+        * (parse_digits(repeat_interval) if repeat_interval.isdecimal() else 10)
         * 1000
     )  # 5 and 10 are the agent's defaults
     if detection_ms > PORT_MS_MAX:
         yield Finding(
             code="storage-port-slow",
             severity=Severity.WARNING,
-            what=say("doctor.port-slow", monitor=port.monitor, port=port.interface, patience_ms=detection_ms),
+            problem=say("doctor.port-slow", monitor=port.monitor, port=port.interface, patience_ms=detection_ms),
             where=in_configuration(port.monitor),
             remedy=say("doctor.look-twice"),
             lines=tuple(
@@ -248,17 +248,17 @@ def nfs_exports(facts: Facts) -> Iterator[Finding]:
         return
     nodes = "-".join(sorted(node.name for node in facts.settings.nodes))
     for group in facts.cib.root.iterfind("configuration/resources//group"):
-        exports, mounts = _of_type(group, _EXPORT), _of_type(group, _MOUNT)
-        if not exports or not mounts or _of_type(group, _CLIENTS):
+        exports, mounts = _members_of_type(group, _EXPORT), _members_of_type(group, _MOUNT)
+        if not exports or not mounts or _members_of_type(group, _CLIENTS):
             continue
         id, name = group.get("id", ""), f"clients-{group.get('id', '')}"
         directories = " ".join(
-            directory for mount in mounts if (directory := written_parameters(mount).get("directory", ""))
+            directory for mount in mounts if (directory := literal_parameters(mount).get("directory", ""))
         )
         yield Finding(
             code=NFS_CLIENTS,
             severity=Severity.WARNING,
-            what=say("storage.files-stay", group=id),
+            problem=say("storage.files-stay", group=id),
             where=in_configuration(id),
             remedy=say("storage.add-clients"),
             lines=(
@@ -269,5 +269,5 @@ def nfs_exports(facts: Facts) -> Iterator[Finding]:
         )
 
 
-def _of_type(group: Element, kind: str) -> list[Element]:
+def _members_of_type(group: Element, kind: str) -> list[Element]:
     return [primitive for primitive in group.iterchildren("primitive") if primitive.get("type") == kind]

@@ -25,19 +25,19 @@ from quorate.model.words import problem_and_remedy
 from .cluster_states import (
     NO_NODE_REASONS,
     ClusterStates,
+    down_reason,
     incident_start,
     multiple_active_points,
     possibly_active_points,
     primitives_of,
     timeout_advice,
     untried_nodes,
-    why_down,
 )
 from .findings import Level, Point, Rank, make_point
 from .next_loss import PinnedService, barred_by_failures, find_pinned, memory_shortages
-from .resource_state import TRANSITIONAL_STATES, culprit, is_disabled, is_serving, lacks_promoted
+from .resource_state import TRANSITIONAL_STATES, first_non_serving_member, is_disabled, is_serving, lacks_promoted
 
-_IF_OVER = say("cluster.if-over")  # introduces a command that undoes an operator's setting
+_UNDO_STEP = say("cluster.if-over")  # introduces a command that undoes an operator's setting
 _ASSERTING_COMMANDS = (
     "stonith_admin --confirm",
     "quorate takeover",
@@ -66,55 +66,66 @@ def verdict(cib: Cib, now: int, reply: StatusReply) -> tuple[Point, ...]:
 
 def _outage_points(cluster: ClusterStates) -> Iterator[Point]:
     """Yield the points about what is down now."""
-    reply, lost = cluster.reply, cluster.nodes_in("absent", "fencing")
+    reply, lost_nodes = cluster.reply, cluster.nodes_in("absent", "fencing")
     yield from multiple_active_points(cluster)
     if not _is_ignoring_quorum(reply) and (not reply.quorate or any(waiting.stops_all for waiting in reply.waiting)):
         yield _standstill_point(reply)
     if cluster.ws.stop_all:
         yield replace(
             make_point("error", "stopped-all"),
-            step=_IF_OVER,
+            step=_UNDO_STEP,
             commands=("crm configure property stop-all-resources=false",),
         )
         return
-    down = [
+    down_services = [
         rsc
         for rsc, state in cluster.services
         if not is_serving(rsc) and state not in (*TRANSITIONAL_STATES, "blocked", "unknown")
     ]
-    blocked = [rsc for rsc, state in cluster.services if not is_serving(rsc) and state == "blocked"]
-    unpromoted = [rsc for rsc in down if lacks_promoted(rsc) and any(part.running_on for part in primitives_of(rsc))]
-    stopped = [rsc for rsc in down if rsc not in unpromoted]
-    unseen = [rsc for rsc, state in cluster.services if state == "unknown"]
+    blocked_services = [rsc for rsc, state in cluster.services if not is_serving(rsc) and state == "blocked"]
+    unpromoted_services = [
+        rsc for rsc in down_services if lacks_promoted(rsc) and any(part.running_on for part in primitives_of(rsc))
+    ]
+    stopped_services = [rsc for rsc in down_services if rsc not in unpromoted_services]
+    unknown_services = [rsc for rsc, state in cluster.services if state == "unknown"]
     in_transition = tuple(
         rsc.id for rsc, state in cluster.services if state in TRANSITIONAL_STATES and not is_serving(rsc)
     )
-    if stopped:
-        base_point = _stopped_point(cluster, stopped, lost)
+    if stopped_services:
+        base_point = _stopped_point(cluster, stopped_services, lost_nodes)
         yield (
-            _with_details(cluster, stopped, base_point)
+            _with_details(cluster, stopped_services, base_point)
             if reply.quorate
-            else replace(base_point, services=tuple(rsc.id for rsc in stopped))
+            else replace(base_point, services=tuple(rsc.id for rsc in stopped_services))
         )
-    if unpromoted:
+    if unpromoted_services:
         yield _with_details(
-            cluster, unpromoted, make_point("error", "unpromoted", names=tuple(rsc.id for rsc in unpromoted))
+            cluster,
+            unpromoted_services,
+            make_point("error", "unpromoted", names=tuple(rsc.id for rsc in unpromoted_services)),
         )
-    if blocked:
+    if blocked_services:
         base_point = _with_details(
-            cluster, blocked, make_point("error", "stuck", names=tuple(rsc.id for rsc in blocked))
+            cluster, blocked_services, make_point("error", "stuck", names=tuple(rsc.id for rsc in blocked_services))
         )
-        yield replace(base_point, step=say("cluster.end-it", name=blocked[0].id))
+        yield replace(base_point, step=say("cluster.end-it", name=blocked_services[0].id))
     unclean_nodes = tuple(
         dict.fromkeys(
-            node.name for rsc in unseen for part in primitives_of(rsc) for node in part.running_on if node.unclean
+            node.name
+            for rsc in unknown_services
+            for part in primitives_of(rsc)
+            for node in part.running_on
+            if node.unclean
         )
     )
-    if unseen:
-        names = tuple(rsc.id for rsc in unseen)
+    if unknown_services:
+        names = tuple(rsc.id for rsc in unknown_services)
         asked_nodes = {question.node for question in reply.questions}
-        is_fenced, is_asked = {*unclean_nodes} <= {*cluster.nodes_in("fencing")}, bool(asked_nodes & {*unclean_nodes})
-        code = "down-fencing" if is_fenced else "down-asked" if is_asked else "down-unseen"
+        is_fenced, awaits_decision = (
+            {*unclean_nodes} <= {*cluster.nodes_in("fencing")},
+            bool(asked_nodes & {*unclean_nodes}),
+        )
+        code = "down-fencing" if is_fenced else "down-asked" if awaits_decision else "down-unseen"
         point = make_point(
             "error",
             code,
@@ -131,19 +142,23 @@ def _outage_points(cluster: ClusterStates) -> Iterator[Point]:
         )
     if in_transition:
         yield _transition_point(cluster, in_transition)
-    if fenced := tuple(name for name in cluster.nodes_in("fencing") if name not in unclean_nodes):
-        yield replace(make_point("warning", "being-fenced", nodes=fenced), since=cluster.lost_since)
-    elif (others := tuple(name for name in lost if name not in unclean_nodes)) and not (stopped and reply.quorate):
-        commands = _lost_node_commands(reply, others)
-        runs: Said = "" if down or blocked or unseen or in_transition else say("cluster.and-all-run")
+    if fence_targets := tuple(name for name in cluster.nodes_in("fencing") if name not in unclean_nodes):
+        yield replace(make_point("warning", "being-fenced", nodes=fence_targets), since=cluster.lost_since)
+    elif (other_lost_nodes := tuple(name for name in lost_nodes if name not in unclean_nodes)) and not (
+        stopped_services and reply.quorate
+    ):
+        commands = _lost_node_commands(reply, other_lost_nodes)
+        all_run_note: Said = (
+            "" if down_services or blocked_services or unknown_services or in_transition else say("cluster.and-all-run")
+        )
         # Every start has to wait until these nodes are fenced.
-        is_awaited = any(node.name in others for node in reply.nodes) and cluster.ws.fencing_enabled
-        if runs and reply.quorate and cluster.services and is_awaited:
-            runs = say("cluster.and-all-run-once")
+        is_awaited = any(node.name in other_lost_nodes for node in reply.nodes) and cluster.ws.fencing_enabled
+        if all_run_note and reply.quorate and cluster.services and is_awaited:
+            all_run_note = say("cluster.and-all-run-once")
         point = replace(
-            make_point("warning", "lost", nodes=others, runs=runs),
+            make_point("warning", "lost", nodes=other_lost_nodes, runs=all_run_note),
             since=cluster.lost_since,
-            step=_lost_node_step(reply, others),
+            step=_lost_node_step(reply, other_lost_nodes),
         )
         yield replace(point, commands=commands)
 
@@ -151,12 +166,12 @@ def _outage_points(cluster: ClusterStates) -> Iterator[Point]:
 def _transition_point(cluster: ClusterStates, names: tuple[str, ...]) -> Point:
     """Return the point for services that are being started, stopped or probed."""
     states = {state for rsc, state in cluster.services if rsc.id in names}
-    work = say("cluster.work-start") if states == {"starting"} else say("cluster.work-stop")
-    work = say("cluster.work-both") if len(states) > 1 else work
+    activity = say("cluster.work-start") if states == {"starting"} else say("cluster.work-stop")
+    activity = say("cluster.work-both") if len(states) > 1 else activity
     parts = [part for rsc, _ in cluster.services if rsc.id in names for part in primitives_of(rsc)]
-    if states == {"starting"} and all(part.is_looked_for and not part.running_on for part in parts):
-        work = say("cluster.work-look")
-    return replace(make_point("notice", "at-work", names=names, work=work), services=names)
+    if states == {"starting"} and all(part.is_being_probed and not part.running_on for part in parts):
+        activity = say("cluster.work-look")
+    return replace(make_point("notice", "at-work", names=names, work=activity), services=names)
 
 
 def _lost_node_commands(reply: StatusReply, nodes: Collection[str]) -> tuple[str, ...]:
@@ -166,7 +181,7 @@ def _lost_node_commands(reply: StatusReply, nodes: Collection[str]) -> tuple[str
     if device := _failing_device(reply, nodes):
         return (f"stonith_admin --query {device}",)
     asked_node = next(
-        (question.node for question in reply.questions if question.node in nodes and "now" in question.words), None
+        (question.node for question in reply.questions if question.node in nodes and "now" in question.choices), None
     )
     return () if asked_node is None else (f"quorate takeover now {asked_node}", f"quorate takeover no {asked_node}")
 
@@ -187,8 +202,8 @@ def _failover_fields(reply: StatusReply, names: tuple[str, ...], nodes: Collecti
 
     A partition without quorum cannot know what the other nodes do.
     """
-    fails: Said = say("cluster.and-fencing-fails") if _failing_device(reply, nodes) else ""
-    return {"fails": fails, "waits": say("cluster.so-it-waits", names=names) if reply.quorate else ""}
+    failure_note: Said = say("cluster.and-fencing-fails") if _failing_device(reply, nodes) else ""
+    return {"fails": failure_note, "waits": say("cluster.so-it-waits", names=names) if reply.quorate else ""}
 
 
 def _lost_node_step(reply: StatusReply, nodes: Collection[str]) -> Said:
@@ -204,57 +219,63 @@ def _is_ignoring_quorum(reply: StatusReply) -> bool:
 
 def _standstill_point(reply: StatusReply) -> Point:
     """Return the point that the cluster cannot act, with what the manager is waiting for."""
-    waiting = next((wait for wait in reply.waiting if wait.stops_all), None)
+    blocking_wait = next((wait for wait in reply.waiting if wait.stops_all), None)
     point = make_point("error", "stands-still" if reply.quorate else "no-quorum")
-    if waiting is None:
+    if blocking_wait is None:
         return point
-    why, step = (waiting.text, "") if waiting.said is None else problem_and_remedy(waiting.said)
-    if waiting.code == "votes":  # `point` already says this
-        why = ""
-    elif waiting.code == "scheduler":
-        why = say("cluster.scheduler-fails", node=reply.dc or "")
-    commands = (waiting.command,) if waiting.command and not waiting.command.startswith(_ASSERTING_COMMANDS) else ()
-    return replace(point, why=why, step=step, commands=commands)
+    reason, step = (blocking_wait.text, "") if blocking_wait.said is None else problem_and_remedy(blocking_wait.said)
+    if blocking_wait.code == "votes":  # `point` already says this
+        reason = ""
+    elif blocking_wait.code == "scheduler":
+        reason = say("cluster.scheduler-fails", node=reply.dc or "")
+    commands = (
+        (blocking_wait.command,)
+        if blocking_wait.command and not blocking_wait.command.startswith(_ASSERTING_COMMANDS)
+        else ()
+    )
+    return replace(point, reason=reason, step=step, commands=commands)
 
 
-def _stopped_point(cluster: ClusterStates, down: Sequence[Resource], lost: tuple[str, ...]) -> Point:
-    names = tuple(rsc.id for rsc in down)
-    if lost and not cluster.reply.quorate:
+def _stopped_point(cluster: ClusterStates, down_services: Sequence[Resource], lost_nodes: tuple[str, ...]) -> Point:
+    names = tuple(rsc.id for rsc in down_services)
+    if lost_nodes and not cluster.reply.quorate:
         return make_point("error", "down-here", names=names)
-    if lost:
-        return make_point("error", "down-lost", names=names, nodes=lost)
-    part = culprit(down[0]) if len(down) == 1 else None
-    if part is not None:
-        return make_point("error", "down-part", name=down[0].id, part=part.id)
+    if lost_nodes:
+        return make_point("error", "down-lost", names=names, nodes=lost_nodes)
+    failed_member = first_non_serving_member(down_services[0]) if len(down_services) == 1 else None
+    if failed_member is not None:
+        return make_point("error", "down-part", name=down_services[0].id, part=failed_member.id)
     return make_point("error", "down", names=names)
 
 
 def _with_details(cluster: ClusterStates, services: Sequence[Resource], point: Point) -> Point:
     """Return the point with these services, the reason of the first service that has one, and the step to take."""
-    reasons = ((rsc, why) for rsc in services if (why := why_down(cluster, culprit(rsc) or rsc)))
-    first, why = next(reasons, (services[0], ""))
-    blamed = culprit(first) or first
+    reasons = (
+        (rsc, reason) for rsc in services if (reason := down_reason(cluster, first_non_serving_member(rsc) or rsc))
+    )
+    first_service, reason = next(reasons, (services[0], ""))
+    cause_resource = first_non_serving_member(first_service) or first_service
     names = tuple(rsc.id for rsc in services)
-    if isinstance(why, Sentence) and why.code in NO_NODE_REASONS and cluster.standby_or_maintenance:
+    if isinstance(reason, Sentence) and reason.code in NO_NODE_REASONS and cluster.standby_or_maintenance:
         return replace(
             point,
             services=names,
-            why=why,
-            since=incident_start(blamed),
-            step=_IF_OVER,
+            reason=reason,
+            since=incident_start(cause_resource),
+            step=_UNDO_STEP,
             commands=cluster.resume_commands(),
         )
-    untried = untried_nodes(cluster, blamed) if why and not is_serving(first) else ()
-    step = say("cluster.not-tried", nodes=untried) if untried else timeout_advice(blamed)
-    if why and len(services) > 1 and not (isinstance(why, Sentence) and why.code in NO_NODE_REASONS):
-        why = say("cluster.of-one", name=blamed.id, why=why)
+    untried = untried_nodes(cluster, cause_resource) if reason and not is_serving(first_service) else ()
+    step = say("cluster.not-tried", nodes=untried) if untried else timeout_advice(cause_resource)
+    if reason and len(services) > 1 and not (isinstance(reason, Sentence) and reason.code in NO_NODE_REASONS):
+        reason = say("cluster.of-one", name=cause_resource.id, why=reason)
     return replace(
         point,
         services=names,
-        why=why,
-        since=incident_start(blamed),
+        reason=reason,
+        since=incident_start(cause_resource),
         step=step,
-        commands=(f"quorate explain {blamed.history_id}",),
+        commands=(f"quorate explain {cause_resource.history_id}",),
     )
 
 
@@ -263,19 +284,21 @@ def _risk_points(cluster: ClusterStates) -> Iterator[Point]:
     reply = cluster.reply
     yield from _update_points(reply)
     if reply.questions:
-        lost = {
+        lost_nodes = {
             name
             for rsc, state in cluster.services
             if state == "unknown"
             for part in primitives_of(rsc)
             for name in _running_node_names(part)
         }
-        if nodes := tuple(dict.fromkeys(question.node for question in reply.questions if question.node not in lost)):
+        if nodes := tuple(
+            dict.fromkeys(question.node for question in reply.questions if question.node not in lost_nodes)
+        ):
             yield replace(make_point("warning", "question", nodes=nodes), step=_lost_node_step(reply, nodes))
     if cluster.ws.maintenance_mode:
         yield replace(
             make_point("notice", "unwatched"),
-            step=_IF_OVER,
+            step=_UNDO_STEP,
             commands=("crm configure property maintenance-mode=false",),
         )
         return
@@ -285,22 +308,25 @@ def _risk_points(cluster: ClusterStates) -> Iterator[Point]:
     yield from _unfenceable_points(
         cluster
     )  # first, as in the doctor, because it persists after the offline nodes are back
-    if missing_nodes := _nodes_thinning_quorum(reply):  # then any further node failure is an outage, fenced or not
+    if missing_nodes := _absent_nodes_risking_quorum(
+        reply
+    ):  # then any further node failure is an outage, fenced or not
         yield replace(
             make_point("warning", "next-quorum", nodes=missing_nodes), step=_bring_back_step(cluster, missing_nodes)
         )
-    running = [rsc for rsc, state in cluster.services if is_serving(rsc) and state != "unknown"]
+    running_services = [rsc for rsc, state in cluster.services if is_serving(rsc) and state != "unknown"]
     yield from _pinned_points(
-        cluster, [pinned for rsc in running if rsc.managed and (pinned := find_pinned(cluster.ws, rsc)) is not None]
+        cluster,
+        [pinned for rsc in running_services if rsc.managed and (pinned := find_pinned(cluster.ws, rsc)) is not None],
     )
     yield from _memory_points(cluster)
-    if unmanaged := [rsc for rsc in running if not rsc.managed and not rsc.blocked]:
-        names = tuple(rsc.id for rsc in unmanaged)
+    if unmanaged_services := [rsc for rsc in running_services if not rsc.managed and not rsc.blocked]:
+        names = tuple(rsc.id for rsc in unmanaged_services)
         yield replace(
             make_point("notice", "unmanaged", names=names),
             services=names,
-            step=_IF_OVER,
-            commands=(_manage_command(unmanaged[0]),),
+            step=_UNDO_STEP,
+            commands=(_manage_command(unmanaged_services[0]),),
         )
     if _is_ignoring_quorum(reply):
         yield make_point("warning", "quorum-ignored")
@@ -308,13 +334,13 @@ def _risk_points(cluster: ClusterStates) -> Iterator[Point]:
 
 def _update_points(reply: StatusReply) -> Iterator[Point]:
     """Yield the points about a rolling update. They come first, because the update is why a node is offline or empty."""
-    for message in reply.sentences:
+    for message in reply.banner_messages:
         if message.code.startswith("update."):
             description, step = problem_and_remedy(message)
             level: Level = "warning" if message.code in ("update.is-stopped", "update.awaits-release") else "notice"
             yield Point(
                 level=level,
-                said=say("cluster.update", what=description),
+                message=say("cluster.update", what=description),
                 step=step,
                 commands=("quorate update status",),
             )
@@ -327,7 +353,7 @@ def _bring_back_step(cluster: ClusterStates, nodes: Collection[str]) -> Said:
     quorum is ignored, a node that starts and sees no peer may continue alone too, so the advice differs.
     """
     if not {*nodes} <= {*cluster.nodes_in("off")} or any(
-        node.is_updated and node.name in nodes for node in cluster.ws.nodes
+        node.is_drained_for_update and node.name in nodes for node in cluster.ws.nodes
     ):
         return ""
     if all(node.presence == "left" for node in cluster.reply.nodes if node.name in nodes):
@@ -337,13 +363,13 @@ def _bring_back_step(cluster: ClusterStates, nodes: Collection[str]) -> Said:
     return say("cluster.bring-back", nodes=tuple(nodes))
 
 
-def _running_node_names(part: Resource) -> Iterator[str]:
-    return (node.name for node in part.running_on)
+def _running_node_names(primitive: Resource) -> Iterator[str]:
+    return (node.name for node in primitive.running_on)
 
 
-def _nodes_thinning_quorum(reply: StatusReply) -> tuple[str, ...]:
+def _absent_nodes_risking_quorum(reply: StatusReply) -> tuple[str, ...]:
     """Return the absent nodes without which one more failure loses quorum."""
-    warning = next((message for message in reply.sentences if message.code == "manager.thin-quorum"), None)
+    warning = next((message for message in reply.banner_messages if message.code == "manager.thin-quorum"), None)
     return () if warning is None else tuple(map(str, warning.fields["nodes"]))  # type: ignore[arg-type]  # names
 
 
@@ -357,59 +383,68 @@ def _manage_command(rsc: Resource) -> str:
 
 def _unfenceable_points(cluster: ClusterStates) -> Iterator[Point]:
     unfenceable_nodes = [entry for entry in cluster.unfenceable if not entry.has_booted]
-    if stopped := [entry for entry in unfenceable_nodes if entry.devices]:
-        devices = tuple(dict.fromkeys(device for entry in stopped for device in entry.devices))
-        nodes = tuple(entry.node for entry in stopped)
-        is_every = {device.id for device in read_devices(cluster.cib)} <= {*devices}
-        point = make_point("warning", "next-none-fenced" if is_every else "next-unfenced", nodes=nodes, devices=devices)
+    if with_stopped_devices := [entry for entry in unfenceable_nodes if entry.devices]:
+        devices = tuple(dict.fromkeys(device for entry in with_stopped_devices for device in entry.devices))
+        nodes = tuple(entry.node for entry in with_stopped_devices)
+        all_devices_stopped = {device.id for device in read_devices(cluster.cib)} <= {*devices}
+        point = make_point(
+            "warning", "next-none-fenced" if all_devices_stopped else "next-unfenced", nodes=nodes, devices=devices
+        )
         yield replace(point, commands=(f"quorate explain {devices[0]}",))
-    if failed := tuple(entry.node for entry in unfenceable_nodes if not entry.devices):
-        yield replace(make_point("warning", "next-untried", nodes=failed), commands=("quorate doctor",))
+    if failed_nodes := tuple(entry.node for entry in unfenceable_nodes if not entry.devices):
+        yield replace(make_point("warning", "next-untried", nodes=failed_nodes), commands=("quorate doctor",))
 
 
 def _pinned_points(cluster: ClusterStates, pinned_services: Sequence[PinnedService]) -> Iterator[Point]:
     """Yield the points about services that can run on no other node, one for each reason."""
-    alone = [pinned for pinned in pinned_services if pinned.why == "alone"]
-    inactive_nodes, off = cluster.standby_or_maintenance, cluster.nodes_in("off")
-    if alone and inactive_nodes:
+    on_last_node = [pinned for pinned in pinned_services if pinned.reason == "alone"]
+    inactive_nodes, off_nodes = cluster.standby_or_maintenance, cluster.nodes_in("off")
+    if on_last_node and inactive_nodes:
         point = make_point(
             "warning",
             "next-resting",
-            names=_service_names(alone),
-            node=alone[0].node,
+            names=_service_names(on_last_node),
+            node=on_last_node[0].node,
             others=inactive_nodes,
             how=_inactive_mode_message(cluster, inactive_nodes),
         )
-        yield replace(point, services=_service_names(alone), step=_IF_OVER, commands=cluster.resume_commands())
-    elif alone and off and not cluster.nodes_in("absent", "fencing", "joining"):
-        point = make_point("warning", "next-alone", names=_service_names(alone), node=alone[0].node, others=off)
-        yield replace(point, services=_service_names(alone), step=_bring_back_step(cluster, off))
-    for why, level, command in _PIN_REASONS:
-        if matching := [pinned for pinned in pinned_services if pinned.why == why]:
-            current_nodes = tuple(dict.fromkeys(pinned.node for pinned in matching))
-            others = tuple(dict.fromkeys(name for pinned in matching for name in pinned.others))
-            point = make_point(level, f"next-{why}", names=_service_names(matching), nodes=current_nodes, others=others)
-            if why == "failed":
-                dependents = tuple(dict.fromkeys(name for pinned in matching for name in pinned.needed_by))
+        yield replace(point, services=_service_names(on_last_node), step=_UNDO_STEP, commands=cluster.resume_commands())
+    elif on_last_node and off_nodes and not cluster.nodes_in("absent", "fencing", "joining"):
+        point = make_point(
+            "warning", "next-alone", names=_service_names(on_last_node), node=on_last_node[0].node, others=off_nodes
+        )
+        yield replace(point, services=_service_names(on_last_node), step=_bring_back_step(cluster, off_nodes))
+    for reason, level, command in _PIN_REASONS:
+        if matching_services := [pinned for pinned in pinned_services if pinned.reason == reason]:
+            current_nodes = tuple(dict.fromkeys(pinned.node for pinned in matching_services))
+            others = tuple(dict.fromkeys(name for pinned in matching_services for name in pinned.others))
+            point = make_point(
+                level, f"next-{reason}", names=_service_names(matching_services), nodes=current_nodes, others=others
+            )
+            if reason == "failed":
+                dependents = tuple(dict.fromkeys(name for pinned in matching_services for name in pinned.needed_by))
                 point = make_point(
                     level,
                     "next-failed",
-                    names=_service_names(matching),
+                    names=_service_names(matching_services),
                     nodes=current_nodes,
                     others=others,
                     needed=say("cluster.needed-by", names=dependents) if dependents else "",
                 )
-            step: Said = say("cluster.if-unwanted") if why == "banned" else ""
-            step = say("cluster.mend-there", name=matching[0].service) if why == "failed" else step
+            step: Said = say("cluster.if-unwanted") if reason == "banned" else ""
+            step = say("cluster.mend-there", name=matching_services[0].service) if reason == "failed" else step
             yield replace(
-                point, services=_service_names(matching), step=step, commands=(f"{command} {matching[0].service}",)
+                point,
+                services=_service_names(matching_services),
+                step=step,
+                commands=(f"{command} {matching_services[0].service}",),
             )
 
 
 def _memory_points(cluster: ClusterStates) -> Iterator[Point]:
     """Yield a point for each node whose services would not fit into the memory of the other nodes."""
     for shortage in memory_shortages(cluster.cib, cluster.ws.now, cluster.reply.usage):
-        yield Point(level="warning", said=shortage.message, services=shortage.services, commands=("quorate usage",))
+        yield Point(level="warning", message=shortage.message, services=shortage.services, commands=("quorate usage",))
 
 
 # The reason, the level of its point, and the command to suggest.
@@ -435,46 +470,66 @@ def _service_names(pinned_services: Sequence[PinnedService]) -> tuple[str, ...]:
     return tuple(pinned.service for pinned in pinned_services)
 
 
-def _other_points(cluster: ClusterStates, before: Sequence[Point]) -> Iterator[Point]:
+def _other_points(cluster: ClusterStates, earlier_points: Sequence[Point]) -> Iterator[Point]:
     """Yield the remaining points, or an overall statement if there are none at all."""
     reply = cluster.reply
-    runs: Said = "" if before else say("cluster.all-run")
-    online = cluster.nodes_in("online")
+    all_run_note: Said = "" if earlier_points else say("cluster.all-run")
+    online_nodes = cluster.nodes_in("online")
     points = []
-    if partly := [rsc for rsc, state in cluster.services if state == "partly" and is_serving(rsc)]:
+    if partly_running := [rsc for rsc, state in cluster.services if state == "partly" and is_serving(rsc)]:
         points.append(
-            _with_details(cluster, partly, make_point("warning", "partly", names=tuple(rsc.id for rsc in partly)))
+            _with_details(
+                cluster, partly_running, make_point("warning", "partly", names=tuple(rsc.id for rsc in partly_running))
+            )
         )
     if in_transition := tuple(
         rsc.id for rsc, state in cluster.services if state in TRANSITIONAL_STATES and is_serving(rsc)
     ):
         points.append(_transition_point(cluster, in_transition))
-    if silent := [arbiter for arbiter in reply.arbiters if arbiter.last == Verdict.SILENT.value]:
-        can_veto = any(NATURES.get(arbiter.kind) is Nature.VETO for arbiter in silent)
+    if silent_arbiters := [arbiter for arbiter in reply.arbiters if arbiter.last == Verdict.SILENT.value]:
+        can_veto = any(NATURES.get(arbiter.kind) is Nature.VETO for arbiter in silent_arbiters)
         risk: Said = say("cluster.arbiter-needed") if _needs_arbiter(cluster, can_veto=can_veto) else ""
-        point = make_point("warning", "arbiter", names=tuple(arbiter.name for arbiter in silent), runs=runs, risk=risk)
+        point = make_point(
+            "warning", "arbiter", names=tuple(arbiter.name for arbiter in silent_arbiters), runs=all_run_note, risk=risk
+        )
         points.append(replace(point, commands=("quorate arbiters",)))
-    if dead := [link for link in reply.links if link.peer in online and not link.up]:
-        point = make_point("warning", "links-down", count=len(dead), runs=runs, where=_dead_links_message(reply, dead))
+    if dead_links := [link for link in reply.links if link.peer in online_nodes and not link.up]:
+        point = make_point(
+            "warning",
+            "links-down",
+            count=len(dead_links),
+            runs=all_run_note,
+            where=_dead_links_message(reply, dead_links),
+        )
         points.append(replace(point, commands=("quorate links",)))
-    thin = _nodes_thinning_quorum(reply) if any(point.code == "next-quorum" for point in before) else ()
-    if (off := tuple(name for name in cluster.nodes_in("off") if name not in thin)) and all(
-        point.code != "next-alone" for point in before
+    quorum_risk_nodes = (
+        _absent_nodes_risking_quorum(reply) if any(point.code == "next-quorum" for point in earlier_points) else ()
+    )
+    if (off_nodes := tuple(name for name in cluster.nodes_in("off") if name not in quorum_risk_nodes)) and all(
+        point.code != "next-alone" for point in earlier_points
     ):
-        points.append(replace(make_point("notice", "off", nodes=off, runs=runs), step=_bring_back_step(cluster, off)))
-    if doubtful := tuple(entry.node for entry in cluster.unfenceable if entry.has_booted):
         points.append(
-            replace(make_point("notice", "fencing-doubtful", nodes=doubtful, runs=runs), commands=("quorate doctor",))
+            replace(
+                make_point("notice", "off", nodes=off_nodes, runs=all_run_note),
+                step=_bring_back_step(cluster, off_nodes),
+            )
+        )
+    if doubtful_nodes := tuple(entry.node for entry in cluster.unfenceable if entry.has_booted):
+        points.append(
+            replace(
+                make_point("notice", "fencing-doubtful", nodes=doubtful_nodes, runs=all_run_note),
+                commands=("quorate doctor",),
+            )
         )
     points += _partly_stopped_points(cluster)
-    points += _past_failure_points(cluster, before, runs)
+    points += _past_failure_points(cluster, earlier_points, all_run_note)
     yield from points
-    if before or points:
+    if earlier_points or points:
         return
-    if warnings := [message for message in reply.sentences if message.code not in _DELIBERATE_WARNINGS]:
+    if warnings := [message for message in reply.banner_messages if message.code not in _DELIBERATE_WARNINGS]:
         yield make_point("warning", "warned", count=len(warnings), first=warnings[0])
     elif cluster.services:
-        yield make_point("ok", "well", services=len(cluster.services), nodes=len(online))
+        yield make_point("ok", "well", services=len(cluster.services), nodes=len(online_nodes))
     elif cluster.without_ticket:
         names = tuple(rsc.id for rsc in cluster.without_ticket)
         tickets = tuple(
@@ -485,7 +540,7 @@ def _other_points(cluster: ClusterStates, before: Sequence[Point]) -> Iterator[P
     elif cluster.disabled:
         point = make_point("notice", "none-wanted", names=cluster.disabled)
         yield replace(
-            point, services=cluster.disabled, step=_IF_OVER, commands=(f"crm resource start {cluster.disabled[0]}",)
+            point, services=cluster.disabled, step=_UNDO_STEP, commands=(f"crm resource start {cluster.disabled[0]}",)
         )
     else:
         is_fencing_ok = not cluster.ws.fencing_enabled or bool(read_devices(cluster.cib))
@@ -503,41 +558,51 @@ def _needs_arbiter(cluster: ClusterStates, *, can_veto: bool) -> bool:
     permissions, regardless of votes and policy.
     """
     reply = cluster.reply
-    if not reply.quorate or _nodes_thinning_quorum(reply):
+    if not reply.quorate or _absent_nodes_risking_quorum(reply):
         return False
     if can_veto or not reply.expected_votes:
         return can_veto
     max_votes = max((node.votes for node in reply.nodes if node.in_view), default=0)
-    stops = options_at(cluster.cib, cluster.ws.now).policy not in ("ignore", "freeze")
-    return stops and reply.votes - max_votes < reply.expected_votes // 2 + 1
+    stops_without_quorum = options_at(cluster.cib, cluster.ws.now).policy not in ("ignore", "freeze")
+    return stops_without_quorum and reply.votes - max_votes < reply.expected_votes // 2 + 1
 
 
-def _dead_links_message(reply: StatusReply, dead: Sequence[LinkState]) -> Sentence:
+def _dead_links_message(reply: StatusReply, dead_links: Sequence[LinkState]) -> Sentence:
     """Return the message that says which peers are not heard on which link, and which links remain."""
-    peers, names = tuple(dict.fromkeys(link.peer for link in dead)), {link.link for link in dead}
+    peers, names = tuple(dict.fromkeys(link.peer for link in dead_links)), {link.link for link in dead_links}
     if len(names) > 1:
-        return say("cluster.links-silent", count=len(dead), paths=tuple(f"{link.peer} ({link.link})" for link in dead))
-    remaining = tuple(dict.fromkeys(link.link for link in reply.links if link.up and link.peer in peers))
-    risk: Said = say("cluster.link-needed", links=remaining, node=reply.node, nodes=peers) if remaining else ""
-    return say("cluster.link-silent", nodes=peers, link=dead[0].link, risk=risk)
+        return say(
+            "cluster.links-silent",
+            count=len(dead_links),
+            paths=tuple(f"{link.peer} ({link.link})" for link in dead_links),
+        )
+    remaining_links = tuple(dict.fromkeys(link.link for link in reply.links if link.up and link.peer in peers))
+    risk: Said = (
+        say("cluster.link-needed", links=remaining_links, node=reply.node, nodes=peers) if remaining_links else ""
+    )
+    return say("cluster.link-silent", nodes=peers, link=dead_links[0].link, risk=risk)
 
 
 def _partly_stopped_points(cluster: ClusterStates) -> Iterator[Point]:
     """Yield a point for each group in which the operator has stopped a member while the rest runs."""
     for rsc, _ in cluster.services:
-        stopped = (
+        stopped_members = (
             [part.id for part in rsc.children if is_disabled(part) and not part.running_on]
             if rsc.kind is ResourceVariant.GROUP
             else []
         )
-        if stopped and is_serving(rsc):
-            point = make_point("notice", "in-part", name=rsc.id, parts=tuple(stopped))
-            yield replace(point, services=(rsc.id,), step=_IF_OVER, commands=(f"crm resource start {stopped[0]}",))
+        if stopped_members and is_serving(rsc):
+            point = make_point("notice", "in-part", name=rsc.id, parts=tuple(stopped_members))
+            yield replace(
+                point, services=(rsc.id,), step=_UNDO_STEP, commands=(f"crm resource start {stopped_members[0]}",)
+            )
 
 
-def _past_failure_points(cluster: ClusterStates, before: Sequence[Point], runs: Said) -> Iterator[Point]:
+def _past_failure_points(
+    cluster: ClusterStates, earlier_points: Sequence[Point], all_run_note: Said
+) -> Iterator[Point]:
     """Yield a point for the running services whose failures have not been cleaned up."""
-    mentioned = {name for point in before for name in point.services}
+    mentioned_services = {name for point in earlier_points for name in point.services}
     failed_nodes = {
         rsc.id: tuple(
             dict.fromkeys(
@@ -545,11 +610,11 @@ def _past_failure_points(cluster: ClusterStates, before: Sequence[Point], runs: 
             )
         )
         for rsc, state in cluster.services
-        if state == "running" and is_serving(rsc) and rsc.id not in mentioned
+        if state == "running" and is_serving(rsc) and rsc.id not in mentioned_services
     }
     if names := tuple(name for name, nodes in failed_nodes.items() if nodes):
         nodes = tuple(dict.fromkeys(node for name in names for node in failed_nodes[name]))
-        barred = tuple(
+        barred_nodes = tuple(
             dict.fromkeys(
                 node for rsc, _ in cluster.services if rsc.id in names for node in barred_by_failures(cluster.ws, rsc)
             )
@@ -559,7 +624,7 @@ def _past_failure_points(cluster: ClusterStates, before: Sequence[Point], runs: 
             "failed-before",
             names=names,
             nodes=nodes,
-            runs=runs,
-            barred=say("cluster.barred", nodes=barred) if barred else "",
+            runs=all_run_note,
+            barred=say("cluster.barred", nodes=barred_nodes) if barred_nodes else "",
         )
         yield replace(point, services=names, commands=(f"quorate explain {names[0]}",))

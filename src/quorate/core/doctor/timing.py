@@ -19,17 +19,17 @@ from quorate.model.sentences import say
 from quorate.model.settings import Settings
 from quorate.model.values import parse_digits
 
-from .facts import Facts, Stance
+from .facts import Facts, SplitBrainProtection
 from .findings import Finding, Severity, as_sentence
 
 LEASE_MS_MAX = 30_000  # a failover may wait this long for a lease without causing a finding
 
 
-def findings(facts: Facts, stance: Stance) -> Iterator[Finding]:
+def findings(facts: Facts, protection: SplitBrainProtection) -> Iterator[Finding]:
     if len(facts.settings.nodes) < 2:
         return
     yield from _check_leases(facts.settings)
-    yield from _check_disk_times(facts, stance)
+    yield from _check_disk_times(facts, protection)
 
 
 def _check_leases(settings: Settings) -> Iterator[Finding]:
@@ -37,7 +37,7 @@ def _check_leases(settings: Settings) -> Iterator[Finding]:
     for arbiter in settings.arbiters:
         if arbiter.nature is not Nature.VOTE:
             continue
-        takeover_ms = delay.number("takeover_ms") if delay is not None else 0
+        takeover_ms = delay.int_option("takeover_ms") if delay is not None else 0
         lease_ms = arbiter.lease_for_cluster(len(settings.nodes), settings.token_ms)
         if takeover_ms and lease_ms > takeover_ms:
             severity = Severity.WARNING
@@ -58,28 +58,30 @@ def _check_leases(settings: Settings) -> Iterator[Finding]:
         yield Finding(
             code="lease-long",
             severity=severity,
-            what=description,
+            problem=description,
             where=settings.source,
             remedy=say("doctor.shorten-token" if is_for_token else "doctor.shorten-lease", arbiter=arbiter.name),
             lines=() if is_for_token else (f"lease_ms = {advised_ms}",),
         )
 
 
-def _check_disk_times(facts: Facts, stance: Stance) -> Iterator[Finding]:
+def _check_disk_times(facts: Facts, protection: SplitBrainProtection) -> Iterator[Finding]:
     """Yield the timing problems of a quorum disk, its watchdog, and poison-pill fencing through it."""
     for arbiter in facts.settings.arbiters:
         if arbiter.kind != "disk":
             continue
         times = disk_timing.times_of(facts.settings, arbiter)
-        for device in (device for device in stance.devices if stance.fencing and device.agent == DISK_AGENT):
+        for device in (device for device in protection.devices if protection.fencing and device.agent == DISK_AGENT):
             times = msgspec.structs.replace(
-                times, fence_ms=_fencing_ms(facts.options, device), letter_ms=_number(device, "letter_wait")
+                times,
+                fence_ms=_fencing_ms(facts.options, device),
+                pill_timeout_ms=_int_parameter(device, "letter_wait"),
             )
-        for problem in disk_timing.problems(times):
+        for problem in disk_timing.timing_problems(times):
             yield Finding(
                 code="disk-times",
                 severity=Severity.WARNING,
-                what=as_sentence(problem.what),
+                problem=as_sentence(problem.problem),
                 where=say("doctor.arbiter", file=facts.settings.source, arbiter=arbiter.name),
                 remedy=as_sentence(problem.remedy),
             )
@@ -89,6 +91,6 @@ def _fencing_ms(options: ClusterOptions, device: Device) -> int:
     return min(device.action_timeout_ms(action, options.stonith_timeout_ms) for action in ("off", "reboot"))
 
 
-def _number(device: Device, name: str) -> int:
+def _int_parameter(device: Device, name: str) -> int:
     text = device.parameters.get(name, "")
     return parse_digits(text) if text.isdecimal() else 0

@@ -22,7 +22,7 @@ from quorate.model.cib.status import RC_REFUSED
 from quorate.model.entries import AS_STARTED, ActionRequest, HistoryCleared
 
 from . import results
-from .queue import Name
+from .queue import ResourceKey
 
 # Permission to begin an action is checked again at the moment of execution. Actions that stop or monitor a resource are
 # always allowed. An action that starts or promotes one needs the `take_over` permission. The `keep` permission is
@@ -31,8 +31,8 @@ from .queue import Name
 # to obtain `take_over` in the first place, so it requires less. So does a resource whose `requires` attribute says so
 # (`model/cib/start_requirements`).
 
-STARTING = frozenset({"start", "migrate_from"})
-ACTIVATING = STARTING | {"promote"}
+STARTING_OPERATIONS = frozenset({"start", "migrate_from"})
+ACTIVATING_OPERATIONS = STARTING_OPERATIONS | {"promote"}
 
 
 class HeldResources:
@@ -71,7 +71,7 @@ class HeldResources:
     def refusal_reason(self, request: ActionRequest, name: tuple[str, str]) -> str:
         """Return the reason why the action may not begin now, or "" if it may."""
         operation, requires = request.operation, request.meta.get(start_requirements.START_REQUIRES)
-        if operation not in ACTIVATING or self._may_take_over():
+        if operation not in ACTIVATING_OPERATIONS or self._may_take_over():
             return ""
         if self.situation is None:
             return "this node is in no cluster yet"
@@ -97,8 +97,8 @@ class HeldResources:
 # the configuration, or removed from it, since then.
 
 
-DEACTIVATING = frozenset({"stop", "demote", "migrate_to"})
-APPLYING_PARAMETERS = ACTIVATING | {
+DEACTIVATING_OPERATIONS = frozenset({"stop", "demote", "migrate_to"})
+APPLYING_PARAMETERS = ACTIVATING_OPERATIONS | {
     "reload",
     "reload-agent",
 }  # after these, the resource runs with the request's parameters
@@ -179,25 +179,25 @@ def _agent_id(request: ActionRequest) -> tuple[str, str | None, str]:
     return request.agent_class, request.provider, request.agent
 
 
-def stop_request(last: ActionRequest, number: int, timeout_ms: int) -> ActionRequest:
+def stop_request(last_request: ActionRequest, number: int, timeout_ms: int) -> ActionRequest:
     """Return a request to stop the resource that `last_request` started or found active.
 
     The transition number in its key is -1, because no transition asked for it.
     """
     return ActionRequest(
-        key=f"{number}:-1:0:{last.executor}",
-        node=last.node,
-        executor=last.executor,
-        resource=last.resource,
-        agent_class=last.agent_class,
-        provider=last.provider,
-        agent=last.agent,
+        key=f"{number}:-1:0:{last_request.executor}",
+        node=last_request.node,
+        executor=last_request.executor,
+        resource=last_request.resource,
+        agent_class=last_request.agent_class,
+        provider=last_request.provider,
+        agent=last_request.agent,
         operation="stop",
         interval_ms=0,
         timeout_ms=timeout_ms,
         target_rc=0,
-        parameters=last.parameters,
-        meta=_resource_meta(last.meta) | {"timeout": str(timeout_ms)},
+        parameters=last_request.parameters,
+        meta=_resource_meta(last_request.meta) | {"timeout": str(timeout_ms)},
     )
 
 
@@ -212,7 +212,7 @@ def _resource_meta(meta: Mapping[str, str]) -> dict[str, str]:
     return {name: value for name, value in meta.items() if name in _RESOURCE_META_NAMES}
 
 
-SEEN_MAX = 8192
+LAST_REQUESTS_MAX = 8192
 
 
 class Activity:
@@ -224,20 +224,20 @@ class Activity:
     """
 
     def __init__(self) -> None:
-        self.active: dict[Name, ActionRequest] = {}
+        self.active: dict[ResourceKey, ActionRequest] = {}
         self.changes = 0
-        self._promoted: dict[Name, None] = {}
+        self._promoted: dict[ResourceKey, None] = {}
         self._uncertain: dict[
-            Name, ActionRequest
+            ResourceKey, ActionRequest
         ] = {}  # may be active here: the previous manager ran them, or no result was conclusive
         # the activating requests of resources whose history was cleared
-        self._cleared: dict[Name, ActionRequest] = {}
-        self._last_seen: OrderedDict[Name, ActionRequest] = (
+        self._cleared: dict[ResourceKey, ActionRequest] = {}
+        self._last_requests: OrderedDict[ResourceKey, ActionRequest] = (
             OrderedDict()
         )  # the request with which each resource was last monitored, started or reloaded here
         self._held_resources = HeldResources()
 
-    def possibly_active(self, starting: Mapping[Name, ActionRequest]) -> dict[Name, ActionRequest]:
+    def possibly_active(self, starting: Mapping[ResourceKey, ActionRequest]) -> dict[ResourceKey, ActionRequest]:
         """Return all resources that are not known to be stopped: the uncertain, the active and the `starting` ones."""
         return {**self._uncertain, **self.active, **starting}
 
@@ -264,27 +264,27 @@ class Activity:
     def on_situation_changed(self, situation: ev.Situation) -> None:
         self._held_resources.on_situation_changed(situation, {name: name in self._promoted for name in self.active})
 
-    def refusal_reason(self, request: ActionRequest, name: Name) -> str:
+    def refusal_reason(self, request: ActionRequest, name: ResourceKey) -> str:
         """Return the reason why this node may not run the action, or "" if it may."""
         return self._held_resources.refusal_reason(request, name)
 
-    def begin_action(self, request: ActionRequest, name: Name) -> ActionRequest:
+    def begin_action(self, request: ActionRequest, name: ResourceKey) -> ActionRequest:
         """Record that an action begins, and return the request to execute (see `with_running_parameters`)."""
         if request.operation == "monitor" and not request.interval_ms:
             self._restore_cleared_request(request, name)
         request = with_running_parameters(
-            request, self.active.get(name) or self._uncertain.get(name), self._last_seen.get(name)
+            request, self.active.get(name) or self._uncertain.get(name), self._last_requests.get(name)
         )
         if request.operation in CARRYING_PARAMETERS:
-            self._last_seen[name] = request
-            self._last_seen.move_to_end(name)
-            if len(self._last_seen) > SEEN_MAX:
-                self._last_seen.popitem(last=False)
-        if request.operation in ACTIVATING:
+            self._last_requests[name] = request
+            self._last_requests.move_to_end(name)
+            if len(self._last_requests) > LAST_REQUESTS_MAX:
+                self._last_requests.popitem(last=False)
+        if request.operation in ACTIVATING_OPERATIONS:
             self.changes += 1
         return request
 
-    def on_history_cleared(self, cleared: HistoryCleared) -> None:
+    def on_history_cleared(self, cleanup: HistoryCleared) -> None:
         """Forget the start parameters of resources whose history was cleared.
 
         An administrator may have changed such a resource by hand, so the next probe determines which parameters it runs
@@ -292,12 +292,12 @@ class Activity:
         """
         for requests in (self.active, self._uncertain):
             for (node, resource), request in requests.items():
-                if cleared.node in (None, node) and cleared.concerns(resource):
+                if cleanup.node in (None, node) and cleanup.concerns(resource):
                     if request.operation in APPLYING_PARAMETERS:
                         self._cleared[node, resource] = request
                     requests[node, resource] = msgspec.structs.replace(request, operation="monitor")
 
-    def _restore_cleared_request(self, probe: ActionRequest, name: Name) -> None:
+    def _restore_cleared_request(self, probe: ActionRequest, name: ResourceKey) -> None:
         """Undo `on_history_cleared` for a resource if the configuration has changed since its history was cleared.
 
         In that case the resource still runs with its start parameters, whereas the probe carries the new ones.
@@ -308,7 +308,7 @@ class Activity:
                 if name in requests:
                     requests[name] = active_request
 
-    def record_outcome(self, name: Name, request: ActionRequest, outcome: results.Outcome) -> None:
+    def record_outcome(self, name: ResourceKey, request: ActionRequest, outcome: results.Outcome) -> None:
         """Update the recorded state of a resource from the outcome of an action."""
         rc, status, _ = outcome
         operation, succeeded = request.operation, status == 0 and rc == 0
@@ -335,33 +335,33 @@ class Activity:
         elif operation in ("reload", "reload-agent"):
             if succeeded and name in self.active:
                 self.active[name] = request  # it runs with these parameters now
-        elif operation in ACTIVATING:
+        elif operation in ACTIVATING_OPERATIONS:
             if succeeded:
                 self._mark_active(name, request, promoted=operation == "promote")
             else:  # a failed action may have left the resource partly active
                 self.active.setdefault(name, request)
 
-    def _mark_stopped(self, name: Name) -> None:
+    def _mark_stopped(self, name: ResourceKey) -> None:
         for records in (self._uncertain, self.active, self._promoted, self._cleared):
             records.pop(name, None)
 
-    def _mark_uncertain(self, name: Name, request: ActionRequest) -> None:
+    def _mark_uncertain(self, name: ResourceKey, request: ActionRequest) -> None:
         """Record that the resource may be running here. That is a reason to stop it, but this node does not count as
         holding it.
         """
         if name not in self.active:
             self._uncertain.setdefault(name, request)
 
-    def _mark_active(self, name: Name, request: ActionRequest, *, promoted: bool) -> None:
-        former = self.active.get(name) or self._uncertain.get(name)
+    def _mark_active(self, name: ResourceKey, request: ActionRequest, *, promoted: bool) -> None:
+        previous_request = self.active.get(name) or self._uncertain.get(name)
         self._uncertain.pop(name, None)
         has_start_parameters = (
-            former is not None and former.operation in APPLYING_PARAMETERS
+            previous_request is not None and previous_request.operation in APPLYING_PARAMETERS
         )  # unlike a probe, such a request has the parameters that the resource runs with
-        if former is None or not has_start_parameters or request.operation == "start":
+        if previous_request is None or not has_start_parameters or request.operation == "start":
             self.active[name] = request
         else:
-            self.active[name] = former
+            self.active[name] = previous_request
         if promoted:
             self._promoted[name] = None
         self._held_resources.record_active(name, promoted)

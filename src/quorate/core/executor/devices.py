@@ -13,25 +13,25 @@ from quorate.core import effects as fx
 from quorate.model.entries import ActionRequest
 from quorate.model.time import parse_interval_ms
 
-from .queue import Name
+from .queue import ResourceKey
 
 _CONTROL_PREFIXES = ("pcmk_", "CRM_meta_")
-_NOT_PASSED = frozenset({"crm_feature_set", "action", "provides", "priority"})
+_WITHHELD_PARAMETERS = frozenset({"crm_feature_set", "action", "provides", "priority"})
 
 
 class RegisteredDevices:
     """The fence devices that are started on this node."""
 
     def __init__(self) -> None:
-        self._registered: dict[Name, ActionRequest] = {}
+        self._registered: dict[ResourceKey, ActionRequest] = {}
 
-    def is_registered(self, name: Name) -> bool:
+    def is_registered(self, name: ResourceKey) -> bool:
         return name in self._registered
 
-    def register(self, name: Name, request: ActionRequest) -> None:
+    def register(self, name: ResourceKey, request: ActionRequest) -> None:
         self._registered[name] = request
 
-    def unregister(self, name: Name) -> None:
+    def unregister(self, name: ResourceKey) -> None:
         self._registered.pop(name, None)
 
 
@@ -39,7 +39,7 @@ def monitor_timeout_ms(request: ActionRequest) -> int:
     return parse_interval_ms(request.parameters.get("pcmk_monitor_timeout"), request.timeout_ms) or request.timeout_ms
 
 
-def monitor_effect(request: ActionRequest, run: str) -> fx.RunFenceAgent:
+def monitor_effect(request: ActionRequest, run_key: str) -> fx.RunFenceAgent:
     """Return the effect that has the fence agent check the device, honouring `pcmk_monitor_action` and
     `pcmk_monitor_timeout`.
     """
@@ -48,10 +48,10 @@ def monitor_effect(request: ActionRequest, run: str) -> fx.RunFenceAgent:
     agent_parameters = {
         name: value
         for name, value in parameters.items()
-        if not name.startswith(_CONTROL_PREFIXES) and name not in _NOT_PASSED
+        if not name.startswith(_CONTROL_PREFIXES) and name not in _WITHHELD_PARAMETERS
     }
     return fx.RunFenceAgent(
-        key=run,
+        key=run_key,
         agent=request.agent,
         action=action,
         timeout_ms=monitor_timeout_ms(request),

@@ -1,6 +1,6 @@
 """Runs a service's monitor early when an event from the kernel or systemd suggests that the service has stopped.
 
-An event (`ServiceNews`) only brings the service's own recurring monitor forward; the agent still decides whether the
+An event (`ServiceStopHint`) only brings the service's own recurring monitor forward; the agent still decides whether the
 service has failed. A service without such a monitor is not checked.
 
 This module decides which services an event concerns, when an event is ignored, and when a first failed result does not
@@ -18,11 +18,11 @@ from collections.abc import Iterable, Iterator
 from quorate.core import events as ev
 from quorate.model.ids import MILLISECOND, SECOND
 
-from .queue import EarlyCheck, Name, RecurringMonitor, ResourceQueue
+from .queue import EarlyCheck, RecurringMonitor, ResourceKey, ResourceQueue
 
 SETTLE_TIME_NS = 3 * SECOND  # after a start, while addresses are still being announced and daemons fork
 MIN_INTERVAL_NS = SECOND  # between two early monitors of one service
-MINUTE_NS, MINUTE_MAX = 60 * SECOND, 10  # the limit on early monitors of one service per minute
+MINUTE_NS, RUNS_PER_MINUTE_MAX = 60 * SECOND, 10  # the limit on early monitors of one service per minute
 SUPERVISED_PAUSES_NS = (SECOND, 2 * SECOND)  # after a failed result, while a supervisor may restart the service
 HELD_PAUSES_NS = (SECOND, *(2 * SECOND,) * 10, 10 * SECOND)  # after results that are held back; the last pause repeats
 TRACKED_MAX = 4096
@@ -32,24 +32,24 @@ class EarlyMonitors:
     """Schedules and rate-limits the monitor runs that events trigger."""
 
     def __init__(self) -> None:
-        self._run_times: dict[Name, deque[int]] = {}  # the times of each service's recent early monitors
-        self._started: dict[Name, int] = {}
-        self.polled: dict[Name, None] = {}  # running services for whose failure this node would get no event
+        self._run_times: dict[ResourceKey, deque[int]] = {}  # the times of each service's recent early monitors
+        self._started_at: dict[ResourceKey, int] = {}
+        self.polled: dict[ResourceKey, None] = {}  # running services for whose failure this node would get no event
 
-    def record_start(self, name: Name, now: int) -> None:
+    def record_start(self, name: ResourceKey, now: int) -> None:
         """Record the time at which a service's start finished."""
-        self._started[name] = now
-        if len(self._started) > TRACKED_MAX:
-            self._started.pop(next(iter(self._started)))
+        self._started_at[name] = now
+        if len(self._started_at) > TRACKED_MAX:
+            self._started_at.pop(next(iter(self._started_at)))
 
-    def record_monitor_run(self, name: Name, event: ev.AgentExited) -> None:
+    def record_monitor_run(self, name: ResourceKey, event: ev.AgentExited) -> None:
         """Record whether the service depends on polling alone, as the agent's exit event reports."""
         self.polled.pop(name, None)
         if event.is_polled:
             self.polled[name] = None
 
     def request_early_run(
-        self, event: ev.ServiceNews, queue: ResourceQueue, monitor: RecurringMonitor, now: int
+        self, event: ev.ServiceStopHint, queue: ResourceQueue, monitor: RecurringMonitor, now: int
     ) -> bool:
         """Request an early run of the monitor, and return whether the caller must reschedule it.
 
@@ -60,28 +60,28 @@ class EarlyMonitors:
         if (
             event.about == "service" and not event.is_supervised
         ):  # the supervisor has exited too, so nothing will restart the service
-            for earlier in filter(None, (monitor.heard, monitor.late)):
-                earlier.is_supervised = False
+            for earlier_check in filter(None, (monitor.early_check, monitor.deferred_check)):
+                earlier_check.is_supervised = False
         is_running = current is not None and current.recurring is monitor
-        if (monitor.late if is_running else monitor.heard) is not None or (
+        if (monitor.deferred_check if is_running else monitor.early_check) is not None or (
             at := self._reserve_run_time(queue.name, now)
         ) is None:
             return False
         check = EarlyCheck(at=at, is_supervised=event.is_supervised)
         if is_running:
-            monitor.late = check  # the running monitor may have checked the service before the event
+            monitor.deferred_check = check  # the running monitor may have checked the service before the event
             return False
-        monitor.heard = check
-        return not monitor.waiting
+        monitor.early_check = check
+        return not monitor.has_job
 
-    def _reserve_run_time(self, name: Name, now: int) -> int | None:
+    def _reserve_run_time(self, name: ResourceKey, now: int) -> int | None:
         """Reserve and return the earliest time for another early monitor, or None if the limit per minute is reached."""
-        run_times = self._run_times.setdefault(name, deque(maxlen=MINUTE_MAX))
+        run_times = self._run_times.setdefault(name, deque(maxlen=RUNS_PER_MINUTE_MAX))
         if len(self._run_times) > TRACKED_MAX:
             self._run_times.pop(next(iter(self._run_times)))
-        if len(run_times) == MINUTE_MAX and now - run_times[0] < MINUTE_NS:
+        if len(run_times) == RUNS_PER_MINUTE_MAX and now - run_times[0] < MINUTE_NS:
             return None
-        at = max(now, self._started.get(name, now - SETTLE_TIME_NS) + SETTLE_TIME_NS)
+        at = max(now, self._started_at.get(name, now - SETTLE_TIME_NS) + SETTLE_TIME_NS)
         run_times.append(max(at, run_times[-1] + MIN_INTERVAL_NS) if run_times else at)
         return run_times[-1]
 
@@ -96,26 +96,26 @@ def find_monitor(queue: ResourceQueue) -> RecurringMonitor | None:
         return None
     monitors = [recurring for recurring in queue.recurring.values() if recurring.request.operation == "monitor"]
     monitors = [
-        recurring for recurring in monitors if recurring.last is not None or not recurring.request.start_delay_ms
+        recurring for recurring in monitors if recurring.last_result is not None or not recurring.request.start_delay_ms
     ]  # the service may need its start delay
     return min(monitors, key=lambda monitor: monitor.request.interval_ms, default=None)
 
 
-def accept_result(monitor: RecurringMonitor, has_failed: bool, system_stops: bool, is_held: bool) -> bool:
+def accept_result(monitor: RecurringMonitor, has_failed: bool, is_system_shutdown: bool, is_held: bool) -> bool:
     """Update the monitor's early-run state with a result, and return whether the result counts for the log.
 
     Afterwards, `next_run_time` gives the time of the next run.
     """
-    check = monitor.heard
+    check = monitor.early_check
     if check is not None and has_failed:
         # the system is shutting down and stops services in its own order, so do not restart them
-        if system_stops:
-            monitor.heard = None
+        if is_system_shutdown:
+            monitor.early_check = None
             return False
-        if is_held or (check.is_supervised and check.answers < len(SUPERVISED_PAUSES_NS)):
-            check.answers += 1
+        if is_held or (check.is_supervised and check.ignored_failures < len(SUPERVISED_PAUSES_NS)):
+            check.ignored_failures += 1
             return False
-    monitor.heard, monitor.late = None if has_failed else monitor.late, None
+    monitor.early_check, monitor.deferred_check = None if has_failed else monitor.deferred_check, None
     return True
 
 
@@ -123,19 +123,19 @@ def next_run_time(monitor: RecurringMonitor, now: int) -> int:
     """Return the time of a monitor's next run, after a run that finishes at `now`. An early run does not postpone the
     next regular one.
     """
-    if monitor.due <= now:
-        monitor.due = now + monitor.request.interval_ms * MILLISECOND
-    if monitor.heard is None:
-        return monitor.due
-    failures = monitor.heard.answers
-    if monitor.heard.is_supervised and 0 < failures <= len(SUPERVISED_PAUSES_NS):
+    if monitor.due_at <= now:
+        monitor.due_at = now + monitor.request.interval_ms * MILLISECOND
+    if monitor.early_check is None:
+        return monitor.due_at
+    failures = monitor.early_check.ignored_failures
+    if monitor.early_check.is_supervised and 0 < failures <= len(SUPERVISED_PAUSES_NS):
         return now + SUPERVISED_PAUSES_NS[failures - 1]
     if failures:
-        return min(now + HELD_PAUSES_NS[min(failures, len(HELD_PAUSES_NS)) - 1], monitor.due)
-    return min(max(now, monitor.heard.at), monitor.due)
+        return min(now + HELD_PAUSES_NS[min(failures, len(HELD_PAUSES_NS)) - 1], monitor.due_at)
+    return min(max(now, monitor.early_check.at), monitor.due_at)
 
 
-def affected_queues(event: ev.ServiceNews, queues: Iterable[ResourceQueue]) -> Iterator[ResourceQueue]:
+def affected_queues(event: ev.ServiceStopHint, queues: Iterable[ResourceQueue]) -> Iterator[ResourceQueue]:
     """Yield the queues of the services that an event concerns.
 
     For an address or a mount, these are the services that have it among their parameters.

@@ -30,7 +30,7 @@ from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.sentences import Sentence, say
 
 from . import results
-from .activity import STARTING
+from .activity import STARTING_OPERATIONS
 from .queue import RecurringMonitor
 
 GAP_NS = 20 * SECOND  # the longest gap of an address or a mount that is treated as intentional
@@ -55,10 +55,12 @@ class Gap(msgspec.Struct, kw_only=True):
 
     # None if the service had no event itself and is only restarted along with one that had
     monitor: ActionRequest | None
-    began: int
-    due: int  # when the regular monitor is due; from then on, polling would have acted in the same way
+    began_at: int = msgspec.field(name="began")
+    monitor_due_at: int = msgspec.field(
+        name="due"
+    )  # when the regular monitor is due; from then on, polling would have acted in the same way
     intended_until: int  # until this time, the gap may be intentional
-    last_event: int = 0
+    last_event_at: int = msgspec.field(default=0, name="last_event")
     cause: Literal["unknown", "crash", "stop"] = "unknown"
     is_held: bool = False  # a failed monitor result is being held back from the log
     # the failure counts only because the gap outlasted `intended_until`; no stop has followed yet
@@ -88,19 +90,22 @@ class Gaps:
         """Return the services that are known to be down but not yet reported to the cluster, each with a localized
         message.
         """
-        held = [resource for resource, gap in self._gaps.items() if gap.is_held]
-        return [(resource, say("services.held", resource=resource, node=self._node)) for resource in held]
+        held_resources = [resource for resource, gap in self._gaps.items() if gap.is_held]
+        return [(resource, say("services.held", resource=resource, node=self._node)) for resource in held_resources]
 
-    def open(self, event: ev.ServiceNews, monitor: RecurringMonitor, now: int) -> None:
+    def open(self, event: ev.ServiceStopHint, monitor: RecurringMonitor, now: int) -> None:
         """Record an event. Further events do not prolong a gap, and the first known cause is kept."""
         resource = monitor.request.resource
         gap = self._gaps.get(resource)
-        if gap is None or gap.monitor is None or (now >= gap.due and not gap.is_held):
+        if gap is None or gap.monitor is None or (now >= gap.monitor_due_at and not gap.is_held):
             until = now + (RESTART_NS if event.about == "service" and not event.has_crashed else GAP_NS)
             gap = self._add(
-                resource, Gap(monitor=monitor.request, began=now, due=max(now, monitor.due), intended_until=until)
+                resource,
+                Gap(
+                    monitor=monitor.request, began_at=now, monitor_due_at=max(now, monitor.due_at), intended_until=until
+                ),
             )
-        gap.last_event = now
+        gap.last_event_at = now
         if gap.cause == "unknown":
             gap.cause = "crash" if event.has_crashed else "stop" if event.was_stopped else "unknown"
 
@@ -131,14 +136,14 @@ class Gaps:
         rc, status, _ = outcome
         is_soft = status == TIMEOUT or (status == COMPLETE and rc in _SOFT_CODES)
         if is_recovering or recovery == "polled":
-            return gap.due
+            return gap.monitor_due_at
         if gap.cause == "crash":
-            return gap.began
+            return gap.began_at
         if gap.cause == "stop" or not is_soft or recovery == "lasting" or (recovery == "move" and not self._can_clear):
-            return gap.due
+            return gap.monitor_due_at
         if recovery == "move":
-            return min(gap.intended_until, gap.due)
-        return gap.began
+            return min(gap.intended_until, gap.monitor_due_at)
+        return gap.began_at
 
     def end_hold(self, resource: str) -> None:
         """Stop holding back a result, because the monitor was cancelled and no further result is expected."""
@@ -167,14 +172,14 @@ class Gaps:
             return
         if has_failed:
             gap.is_held = False
-            gap.is_overdue = gap.intended_until <= now < gap.due
+            gap.is_overdue = gap.intended_until <= now < gap.monitor_due_at
             self._last_failure, self._recovery_until = gap, now + GAP_NS
-        elif begun_at < gap.last_event:
+        elif begun_at < gap.last_event_at:
             if (
-                now >= gap.due and gap.monitor is not None and gap.monitor.key == monitor.key
+                now >= gap.monitor_due_at and gap.monitor is not None and gap.monitor.key == monitor.key
             ):  # this was the regular run
-                gap.due = now + monitor.interval_ms * MILLISECOND
-        elif gap.monitor is None or gap.monitor.key == monitor.key or now >= gap.due:
+                gap.monitor_due_at = now + monitor.interval_ms * MILLISECOND
+        elif gap.monitor is None or gap.monitor.key == monitor.key or now >= gap.monitor_due_at:
             self._close(monitor.resource)
 
     def record_request(self, request: ActionRequest, now: int) -> None:
@@ -190,15 +195,15 @@ class Gaps:
             and failure is not None
             and now < self._recovery_until
         ):
-            shared = Gap(
+            shared_gap = Gap(
                 monitor=None,
-                began=failure.began,
-                due=failure.due,
+                began_at=failure.began_at,
+                monitor_due_at=failure.monitor_due_at,
                 intended_until=failure.intended_until,
                 cause=failure.cause,
             )
-            self._add(resource, shared)
-        if (gap := self._gaps.get(resource)) is not None and request.operation in ("stop", *STARTING):
+            self._add(resource, shared_gap)
+        if (gap := self._gaps.get(resource)) is not None and request.operation in ("stop", *STARTING_OPERATIONS):
             self._end_probes(resource, gap)
 
     def take_last_probe(self, request: ActionRequest) -> ActionRequest | None:
@@ -223,9 +228,9 @@ class Gaps:
         worth a longer wait.
         """
         gap = self._gaps.get(request.resource)
-        if gap is None or outcome[1] == TIMEOUT or now >= gap.due + RECOVERY_NS:
+        if gap is None or outcome[1] == TIMEOUT or now >= gap.monitor_due_at + RECOVERY_NS:
             return False
-        is_short = now < gap.began + GAP_NS
+        is_short = now < gap.began_at + GAP_NS
         if request.operation == "stop":
             return is_short or gap.cause != "crash"
         return request.operation == "start" and is_short and gap.cause != "crash"
@@ -240,7 +245,7 @@ class Gaps:
             return outcome
         if request.operation == "stop" and not has_failed:
             self._begin_probes(resource, gap, now)
-        elif request.operation in STARTING and not has_failed:
+        elif request.operation in STARTING_OPERATIONS and not has_failed:
             self._close(resource)
         elif request.operation == "start" and (gap.has_failed_start or now < gap.intended_until + GAP_NS):
             return self._limit_ban(request, gap, outcome, now)
@@ -256,7 +261,7 @@ class Gaps:
         resource = start.resource
         if not gap.has_failed_start and self._can_clear and restarts_on_failure(start):
             self._bans[resource] = None
-            self._effects.set_timer(BAN_TIMER + resource, max(now + BAN_NS, gap.due))
+            self._effects.set_timer(BAN_TIMER + resource, max(now + BAN_NS, gap.monitor_due_at))
         gap.has_failed_start = True
         rc, status, reason = outcome
         return results.OCF_ERROR if rc == _OCF_NOT_CONFIGURED else rc, status, reason
@@ -297,26 +302,26 @@ class Gaps:
         else:
             gap.probes = None
 
-    def on_history_cleared(self, cleared: HistoryCleared) -> None:
+    def on_history_cleared(self, cleanup: HistoryCleared) -> None:
         """Cancel the bans and probes that are obsolete now that failures or history were cleared, at the request of any
         node.
         """
-        if cleared.node not in (None, self._node):
+        if cleanup.node not in (None, self._node):
             return
-        if cleared.failcounts and cleared.operation in (None, "start"):
-            for resource in [banned for banned in self._bans if cleared.concerns(banned)]:
+        if cleanup.failcounts and cleanup.operation in (None, "start"):
+            for resource in [banned_resource for banned_resource in self._bans if cleanup.concerns(banned_resource)]:
                 del self._bans[resource]
                 self._effects.cancel_timer(BAN_TIMER + resource)
-        if cleared.resource in self._gaps and cleared == self._build_refresh(cleared.resource):
-            gap = self._gaps[cleared.resource]
+        if cleanup.resource in self._gaps and cleanup == self._build_refresh(cleanup.resource):
+            gap = self._gaps[cleanup.resource]
             gap.has_come_back = gap.is_overdue = False
-            self._end_probes(cleared.resource, gap)
+            self._end_probes(cleanup.resource, gap)
 
     def _build_refresh(self, resource: str) -> HistoryCleared:
         return HistoryCleared(request="", node=self._node, resource=resource, exact=True)
 
     def _begin_probes(self, resource: str, gap: Gap, now: int) -> None:
-        if gap.monitor is not None and self._can_clear and now < max(gap.due, gap.intended_until) + BAN_NS:
+        if gap.monitor is not None and self._can_clear and now < max(gap.monitor_due_at, gap.intended_until) + BAN_NS:
             gap.probes = 0
             self._effects.set_timer(PROBE_TIMER + resource, now + PROBE_PAUSES_NS[0])
 

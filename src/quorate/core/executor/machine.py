@@ -40,9 +40,16 @@ from quorate.model.sentences import Sentence, say
 from quorate.model.words import in_words
 
 from . import devices, early_monitors, gaps, queue, results
-from .activity import ACTIVATING, DEACTIVATING, STARTING, Activity, probe_request, stop_request
+from .activity import (
+    ACTIVATING_OPERATIONS,
+    DEACTIVATING_OPERATIONS,
+    STARTING_OPERATIONS,
+    Activity,
+    probe_request,
+    stop_request,
+)
 from .onset import Onsets
-from .queue import AgentJob, Name, RecurringMonitor, ResourceQueue
+from .queue import AgentJob, RecurringMonitor, ResourceKey, ResourceQueue
 from .results import METADATA_TIMER, AwaitingMetadata
 
 PARALLEL_MAX = 64  # concurrent agents; actions that stop or demote are not counted
@@ -76,7 +83,7 @@ class Executor(ManagerPart):
         ev.EntryLost,
         ev.AgentExited,
         ev.AgentSlow,
-        ev.ServiceNews,
+        ev.ServiceStopHint,
         ev.MetadataLoaded,
     )
     TIMERS = (_TIMER,)
@@ -85,7 +92,7 @@ class Executor(ManagerPart):
         self,
         node: str,
         stop_ms: Callable[[str], int],
-        outdated: Callable[[], Sequence[str]] = tuple,
+        outdated_members: Callable[[], Sequence[str]] = tuple,
         tolerates_timeout: Callable[[str], bool] = lambda resource: False,
         predict_recovery: Callable[[ActionRequest], Recovery] = lambda monitor: "restart",
         *,
@@ -95,30 +102,30 @@ class Executor(ManagerPart):
         self._tolerates_timeout = tolerates_timeout
         self._predict_recovery = predict_recovery
         self._stop_ms = stop_ms
-        self._outdated = outdated
+        self._outdated_members = outdated_members
         self._effects = fx.Effects()
         self._activity = Activity()
         self._awaiting_metadata = AwaitingMetadata(self._log_result, self._effects)
-        self._queues: dict[Name, ResourceQueue] = {}
+        self._queues: dict[ResourceKey, ResourceQueue] = {}
         self._runs: dict[str, ResourceQueue] = {}
         self._limited_runs: dict[str, None] = {}  # runs that PARALLEL_MAX limits
-        self._ready: OrderedDict[Name, None] = OrderedDict()  # queues that wait because of PARALLEL_MAX
+        self._ready: OrderedDict[ResourceKey, None] = OrderedDict()  # queues that wait because of PARALLEL_MAX
         # None: the timer is for a delayed job at the head of the queue
-        self._timers: dict[str, tuple[Name, RecurringMonitor | None]] = {}
+        self._timers: dict[str, tuple[ResourceKey, RecurringMonitor | None]] = {}
         self._devices = devices.RegisteredDevices()
         self._early_monitors = early_monitors.EarlyMonitors()
         self._onsets = Onsets()
         self._gaps = gaps.Gaps(node, self._effects, can_clear=not is_remote)
         self._seen_keys: OrderedDict[str, None] = OrderedDict()
         # results that were submitted to the log and are not applied yet
-        self._unapplied: dict[ActionResult, None] = {}
-        self._refused: list[ActionResult] = []  # the unapplied results that the log had no room for
+        self._unapplied_results: dict[ActionResult, None] = {}
+        self._refused_results: list[ActionResult] = []  # the unapplied results that the log had no room for
         # the resources that `stop_all` has dealt with so far; None if it is not in progress
-        self._stopping: list[Name] | None = None
+        self._stopping: list[ResourceKey] | None = None
         self._spared: frozenset[str] = frozenset()  # the resources that `stop_all` leaves running
         # effects on success, effects on failure
         self._after_stop_all: tuple[tuple[fx.Effect, ...], tuple[fx.Effect, ...]] = ((), ())
-        self._calls = 0
+        self._last_call_id = 0
         self._run_number = 0
         self._wall = (0, 0)  # wall-clock seconds, and the BOOTTIME at which they were read
 
@@ -133,7 +140,7 @@ class Executor(ManagerPart):
                 self._on_entry_lost(event, now)
             case ev.AgentExited():
                 self._on_agent_exited(event, now)
-            case ev.ServiceNews():
+            case ev.ServiceStopHint():
                 self._on_service_event(event, now)
             case ev.AgentSlow():
                 self._on_agent_slow(event, now)
@@ -149,22 +156,24 @@ class Executor(ManagerPart):
                 pass  # the event is for other parts of the manager
         return self._effects.take()
 
-    def running(self) -> tuple[str, ...]:
+    def running_keys(self) -> tuple[str, ...]:
         """Return the sorted transition keys of requests that were accepted here and whose result is not in the log yet."""
-        keys = {result.key for result in self._unapplied}
+        keys = {result.key for result in self._unapplied_results}
         keys |= {*self._awaiting_metadata.keys()}
         for resource_queue in self._queues.values():
             jobs = [*resource_queue.jobs, *([resource_queue.current] if resource_queue.current else [])]
-            keys |= {job.request.key for job in jobs if not job.given_up and not job.local}
-            keys |= {monitor.request.key for monitor in resource_queue.recurring.values() if monitor.reported is None}
+            keys |= {job.request.key for job in jobs if not job.is_abandoned and not job.is_local}
+            keys |= {
+                monitor.request.key for monitor in resource_queue.recurring.values() if monitor.reported_outcome is None
+            }
         return tuple(sorted(keys))
 
-    def active(self) -> tuple[str, ...]:
+    def active_resources(self) -> tuple[str, ...]:
         """Return the resources that may be active here, in order of activation."""
         return tuple(resource for _, resource in self._possibly_active())
 
-    def services(self) -> tuple[str, ...]:
-        """Return the resources from `active` that are not fence devices."""
+    def active_services(self) -> tuple[str, ...]:
+        """Return the resources from `active_resources` that are not fence devices."""
         return tuple(name[1] for name, request in self._possibly_active().items() if request.agent_class != "stonith")
 
     def polled_services(self) -> tuple[str, ...]:
@@ -178,16 +187,16 @@ class Executor(ManagerPart):
         known.
         """
         jobs = [
-            (resource_queue.current.request, resource_queue.current.slow)
+            (resource_queue.current.request, resource_queue.current.diagnosis)
             for resource_queue in self._queues.values()
             if resource_queue.current is not None
         ]
-        slow = [
+        slow_actions = [
             (request.resource, queue.format_slow_action(request, diagnosis))
             for request, diagnosis in jobs
             if diagnosis is not None and diagnosis.cause
         ]
-        return (*self._gaps.describe_held(), *slow)
+        return (*self._gaps.describe_held(), *slow_actions)
 
     @property
     def activity_changes(self) -> int:
@@ -198,18 +207,18 @@ class Executor(ManagerPart):
         """Return the activating request of each resource that may be running here, in order of activation."""
         return tuple(self._possibly_active().values())
 
-    def _possibly_active(self) -> dict[Name, ActionRequest]:
+    def _possibly_active(self) -> dict[ResourceKey, ActionRequest]:
         starting = {
             name: resource_queue.current.request
             for name, resource_queue in self._queues.items()
-            if resource_queue.current is not None and resource_queue.current.request.operation in ACTIVATING
+            if resource_queue.current is not None and resource_queue.current.request.operation in ACTIVATING_OPERATIONS
         }
         return self._activity.possibly_active(starting)
 
     def allocate_call_id(self) -> int:
         """Return a new call ID, for the result of an operation that this executor did not run."""
-        self._calls += 1
-        return self._calls
+        self._last_call_id += 1
+        return self._last_call_id
 
     def restore_activities(self, activities: Sequence[ActionRequest]) -> None:
         """Record the resources that the previous manager process in this boot was running."""
@@ -221,7 +230,7 @@ class Executor(ManagerPart):
         `active` maps the resources that are certain to run here to whether each is promoted. Call IDs continue from
         `last_call`.
         """
-        self._calls = max(self._calls, last_call)
+        self._last_call_id = max(self._last_call_id, last_call)
         for request in self._activity.resume(active, self.node):
             if request.agent_class == "stonith":
                 self._devices.register((request.node, request.resource), request)
@@ -234,8 +243,8 @@ class Executor(ManagerPart):
     def stop_all(
         self,
         now: int,
-        then: Sequence[fx.Effect] = (),
-        otherwise: Sequence[fx.Effect] = (),
+        on_success: Sequence[fx.Effect] = (),
+        on_failure: Sequence[fx.Effect] = (),
         spared: Collection[str] = (),
     ) -> list[fx.Effect]:
         """Stop all active resources except the `spared` ones, one at a time, the most recently started first.
@@ -244,8 +253,8 @@ class Executor(ManagerPart):
         `on_success`. Otherwise it emits "stop-all-failed", which names the resources that did not stop, and the effects
         `on_failure`. A further call while this is in progress only replaces these effects.
         """
-        if then or otherwise or self._stopping is None:
-            self._after_stop_all = (tuple(then), tuple(otherwise))
+        if on_success or on_failure or self._stopping is None:
+            self._after_stop_all = (tuple(on_success), tuple(on_failure))
         if self._stopping is None:
             self._stopping = []
             self._spared = frozenset(spared)
@@ -256,14 +265,18 @@ class Executor(ManagerPart):
             ]:
                 self._cancel_all_recurring(resource_queue)
                 self._drop_own_probe(resource_queue, now)
-                dropped = [job for job in resource_queue.jobs if job.request.operation not in DEACTIVATING]
-                resource_queue.jobs = deque(job for job in resource_queue.jobs if job.request.operation in DEACTIVATING)
-                for job in dropped:
+                dropped_jobs = [
+                    job for job in resource_queue.jobs if job.request.operation not in DEACTIVATING_OPERATIONS
+                ]
+                resource_queue.jobs = deque(
+                    job for job in resource_queue.jobs if job.request.operation in DEACTIVATING_OPERATIONS
+                )
+                for job in dropped_jobs:
                     self._submit_result(job, results.refused_outcome(STOPPING_ALL_REASON), now)
             self._effects.report(
                 "warning",
                 "stopping-all",
-                resources=" ".join(name for name in self.active() if name not in self._spared),
+                resources=" ".join(name for name in self.active_resources() if name not in self._spared),
             )
             self._stop_next(now)
         return self._effects.take()
@@ -284,15 +297,15 @@ class Executor(ManagerPart):
 
     def _on_applied(self, entry: Entry, *, mine: bool) -> None:
         if isinstance(entry, ActionResult) and mine:
-            self._unapplied.pop(entry, None)
+            self._unapplied_results.pop(entry, None)
 
     def _on_entry_lost(self, event: ev.EntryLost, now: int) -> None:
         """Submit a lost result to the log again, after a pause if the log had no room for it."""
         entry = event.entry
-        if not isinstance(entry, ActionResult) or entry not in self._unapplied:
+        if not isinstance(entry, ActionResult) or entry not in self._unapplied_results:
             return
         if event.cause in NO_ROOM:
-            self._refused.append(entry)
+            self._refused_results.append(entry)
             self._effects.set_timer(RESUBMIT_TIMER, now + RESUBMIT_NS)
         else:
             self._effects.append(fx.Log(entry=entry))
@@ -303,12 +316,12 @@ class Executor(ManagerPart):
         self._seen_keys[request.key] = None
         if len(self._seen_keys) > SEEN_MAX:
             self._seen_keys.popitem(last=False)
-        self._calls += 1
+        self._last_call_id += 1
         self._awaiting_metadata.request_metadata(request, now)
         resource_queue = self._get_or_create_queue((request.node, request.resource))
         self._drop_own_probe(resource_queue, now)
-        if self._stopping is not None and request.operation not in DEACTIVATING:
-            job = AgentJob(request=request, call_id=self._calls, queued_at=now)
+        if self._stopping is not None and request.operation not in DEACTIVATING_OPERATIONS:
+            job = AgentJob(request=request, call_id=self._last_call_id, queued_at=now)
             self._submit_result(job, results.refused_outcome(STOPPING_ALL_REASON), now)
         elif request.interval_ms:
             self._begin_recurring(resource_queue, request, now)
@@ -319,45 +332,45 @@ class Executor(ManagerPart):
             for job in [
                 job
                 for job in resource_queue.jobs
-                if request.operation == "stop" and job.not_before > now and not job.tries
+                if request.operation == "stop" and job.not_before > now and not job.failed_tries
             ]:
                 resource_queue.jobs.remove(job)
                 self._on_job_finished(resource_queue, job, results.refused_outcome(say("reasons.delayed-stop")), now)
-            call_id, not_before = self._calls, now + request.start_delay_ms * MILLISECOND
+            call_id, not_before = self._last_call_id, now + request.start_delay_ms * MILLISECOND
             if (monitor := self._gaps.take_last_probe(request)) is not None:
                 self._queue_probe(resource_queue, monitor, now)
             resource_queue.jobs.append(AgentJob(request=request, call_id=call_id, queued_at=now, not_before=not_before))
             self._advance(resource_queue, now)
 
-    def _on_history_cleared(self, cleared: HistoryCleared) -> None:
+    def _on_history_cleared(self, cleanup: HistoryCleared) -> None:
         """Cancel the monitors whose history was cleared, and let a cleared failure be logged again if it recurs.
 
         Clearing the fencing history has no effect here.
         """
-        if cleared.fences or not cleared.history:
+        if cleanup.fences or not cleanup.history:
             return
-        self._gaps.on_history_cleared(cleared)
-        if not cleared.failures_only and cleared.operation is None:
-            self._activity.on_history_cleared(cleared)
+        self._gaps.on_history_cleared(cleanup)
+        if not cleanup.failures_only and cleanup.operation is None:
+            self._activity.on_history_cleared(cleanup)
         for name, resource_queue in list(self._queues.items()):
             node, resource = name
-            if cleared.node not in (None, node) or not cleared.concerns(resource):
+            if cleanup.node not in (None, node) or not cleanup.concerns(resource):
                 continue
             for monitor in list(resource_queue.recurring.values()):
-                if cleared.operation not in (None, monitor.request.operation):
+                if cleanup.operation not in (None, monitor.request.operation):
                     continue
-                if cleared.interval_ms not in (None, monitor.request.interval_ms):
+                if cleanup.interval_ms not in (None, monitor.request.interval_ms):
                     continue
-                if cleared.failures_only:
-                    monitor.reported = None
+                if cleanup.failures_only:
+                    monitor.reported_outcome = None
                 else:
                     self._drop_recurring(resource_queue, monitor)
 
     def _begin_recurring(self, resource_queue: ResourceQueue, request: ActionRequest, now: int) -> None:
-        monitor = RecurringMonitor(request=request, call_id=self._calls)
-        former = resource_queue.recurring.get(monitor.slot)
-        if former is not None:
-            self._drop_recurring(resource_queue, former)
+        monitor = RecurringMonitor(request=request, call_id=self._last_call_id)
+        previous_monitor = resource_queue.recurring.get(monitor.slot)
+        if previous_monitor is not None:
+            self._drop_recurring(resource_queue, previous_monitor)
         resource_queue.recurring[monitor.slot] = monitor
         if request.start_delay_ms:
             self._schedule_monitor(resource_queue, monitor, now + request.start_delay_ms * MILLISECOND)
@@ -370,7 +383,7 @@ class Executor(ManagerPart):
         self._effects.set_timer(name, at)
 
     def _enqueue_monitor(self, resource_queue: ResourceQueue, monitor: RecurringMonitor, now: int) -> None:
-        monitor.waiting = True
+        monitor.has_job = True
         job = AgentJob(request=monitor.request, call_id=monitor.call_id, queued_at=now, recurring=monitor)
         resource_queue.jobs.append(job)
         self._advance(resource_queue, now)
@@ -381,9 +394,9 @@ class Executor(ManagerPart):
         self._drop_timer(_monitor_timer(resource_queue.name, monitor))
         resource_queue.jobs = deque(job for job in resource_queue.jobs if job.recurring is not monitor)
         current = resource_queue.current
-        if current is not None and current.recurring is monitor and not current.given_up:
-            current.given_up = True
-            self._effects.append(fx.KillAgent(key=current.run))
+        if current is not None and current.recurring is monitor and not current.is_abandoned:
+            current.is_abandoned = True
+            self._effects.append(fx.KillAgent(key=current.run_key))
 
     def _cancel_all_recurring(self, resource_queue: ResourceQueue) -> None:
         for monitor in list(resource_queue.recurring.values()):
@@ -401,7 +414,7 @@ class Executor(ManagerPart):
         if resource_queue is not None:
             self._forget_if_idle(resource_queue)
 
-    def _on_service_event(self, event: ev.ServiceNews, now: int) -> None:
+    def _on_service_event(self, event: ev.ServiceStopHint, now: int) -> None:
         """Run the monitors early for the services that the event says may have stopped."""
         for resource_queue in (
             [] if self.is_stopping else list(early_monitors.affected_queues(event, self._queues.values()))
@@ -420,15 +433,15 @@ class Executor(ManagerPart):
         """Diagnose a slow action and report a new cause. Ignore a run that has finished or been cancelled meanwhile."""
         resource_queue = self._runs.get(event.key)
         job = resource_queue.current if resource_queue is not None else None
-        if job is None or job.run != event.key or job.given_up:
+        if job is None or job.run_key != event.key or job.is_abandoned:
             return
-        diagnosis = queue.diagnose(event.look, job.slow, now - job.begun_at)
-        is_new_cause = job.slow is None or diagnosis.subject != job.slow.subject
-        job.slow = diagnosis
+        diagnosis = queue.diagnose(event.sample, job.diagnosis, now - job.begun_at)
+        is_new_cause = job.diagnosis is None or diagnosis.subject != job.diagnosis.subject
+        job.diagnosis = diagnosis
         if is_new_cause:
-            self._effects += queue.slow_action_reports(job.request, diagnosis, event.look)
+            self._effects += queue.slow_action_reports(job.request, diagnosis, event.sample)
 
-    def _get_or_create_queue(self, name: Name) -> ResourceQueue:
+    def _get_or_create_queue(self, name: ResourceKey) -> ResourceQueue:
         resource_queue = self._queues.get(name)
         if resource_queue is None:
             resource_queue = self._queues[name] = ResourceQueue(name=name)
@@ -440,7 +453,7 @@ class Executor(ManagerPart):
 
     def _advance(self, resource_queue: ResourceQueue, now: int) -> None:
         """Begin the resource's next action, if none is running and PARALLEL_MAX allows it."""
-        if resource_queue.current is not None and resource_queue.current.survives:
+        if resource_queue.current is not None and resource_queue.current.is_unkillable:
             self._skip_blocked_jobs(resource_queue, now)
         while resource_queue.current is None and resource_queue.jobs:
             job = resource_queue.jobs[0]
@@ -449,8 +462,8 @@ class Executor(ManagerPart):
                 self._timers[name] = (resource_queue.name, None)
                 self._effects.set_timer(name, job.not_before)
                 return
-            counted = job.request.operation not in DEACTIVATING
-            if counted and len(self._limited_runs) >= PARALLEL_MAX:
+            is_limited = job.request.operation not in DEACTIVATING_OPERATIONS
+            if is_limited and len(self._limited_runs) >= PARALLEL_MAX:
                 self._ready[resource_queue.name] = None
                 return
             resource_queue.jobs.popleft()
@@ -466,7 +479,7 @@ class Executor(ManagerPart):
                 )
                 self._on_job_finished(resource_queue, job, results.refused_outcome(refusal), now)
                 continue
-            self._begin_job(resource_queue, job, counted, now)
+            self._begin_job(resource_queue, job, is_limited, now)
         self._forget_if_idle(resource_queue)
 
     def _skip_blocked_jobs(self, resource_queue: ResourceQueue, now: int) -> None:
@@ -478,26 +491,30 @@ class Executor(ManagerPart):
         for job in [job for job in resource_queue.jobs if job.request.operation == "notify"]:
             resource_queue.jobs.remove(job)
             self._on_job_finished(resource_queue, job, (results.OCF_OK, 0, ""), now)
-        for job in [job for job in resource_queue.jobs if job.local and not job.is_own_probe]:
-            job.local = False
+        for job in [job for job in resource_queue.jobs if job.is_local and not job.is_own_probe]:
+            job.is_local = False
             self._on_local_stop_finished(
                 resource_queue.name, (results.OCF_ERROR, TIMEOUT, "what ran before could not be ended"), now
             )
 
-    def _refusal_reason(self, job: AgentJob, name: Name) -> str:
-        if job.request.operation in ACTIVATING and self._stopping is not None:
+    def _refusal_reason(self, job: AgentJob, name: ResourceKey) -> str:
+        if job.request.operation in ACTIVATING_OPERATIONS and self._stopping is not None:
             return STOPPING_ALL_REASON
-        if job.request.operation in STARTING and is_connection(job.request) and (outdated_nodes := self._outdated()):
+        if (
+            job.request.operation in STARTING_OPERATIONS
+            and is_connection(job.request)
+            and (outdated_nodes := self._outdated_members())
+        ):
             return (
                 f"{' '.join(outdated_nodes)} runs an older version, which does not know remote nodes; upgrade it first"
             )
         return self._activity.refusal_reason(job.request, name)
 
-    def _begin_job(self, resource_queue: ResourceQueue, job: AgentJob, counted: bool, now: int) -> None:
+    def _begin_job(self, resource_queue: ResourceQueue, job: AgentJob, is_limited: bool, now: int) -> None:
         name = resource_queue.name
         job.request = request = self._activity.begin_action(job.request, name)
         self._run_number += 1
-        job.run = f"run-{self._run_number}:{request.resource}_{request.operation}_{request.interval_ms}"
+        job.run_key = f"run-{self._run_number}:{request.resource}_{request.operation}_{request.interval_ms}"
         job.begun_at = now
         if request.agent_class == "stonith":
             self._begin_device_job(resource_queue, job, now)
@@ -507,7 +524,7 @@ class Executor(ManagerPart):
             resource_queue.current = job
             self._effects.append(
                 fx.RunAgent(
-                    key=job.run,
+                    key=job.run_key,
                     resource=request.resource,
                     agent_class=request.agent_class,
                     provider=request.provider,
@@ -519,19 +536,19 @@ class Executor(ManagerPart):
                     meta=request.meta,
                 )
             )
-        self._runs[job.run] = resource_queue
-        if counted:
-            self._limited_runs[job.run] = None
+        self._runs[job.run_key] = resource_queue
+        if is_limited:
+            self._limited_runs[job.run_key] = None
 
     def _begin_device_job(self, resource_queue: ResourceQueue, job: AgentJob, now: int) -> None:
         """Begin an action on a fence device. Most complete at once; the agent runs only to check the device."""
         request = job.request
-        registered = self._devices.is_registered(resource_queue.name)
+        is_registered = self._devices.is_registered(resource_queue.name)
         match request.operation:
             case "start":
                 needs_check = True
             case "monitor":
-                needs_check = registered and request.interval_ms > 0
+                needs_check = is_registered and request.interval_ms > 0
             case "stop":
                 self._devices.unregister(resource_queue.name)
                 needs_check = False
@@ -540,17 +557,17 @@ class Executor(ManagerPart):
                 return
         if needs_check:
             resource_queue.current = job
-            self._effects.append(devices.monitor_effect(request, job.run))
+            self._effects.append(devices.monitor_effect(request, job.run_key))
             return
-        inactive = request.operation == "monitor" and not registered
+        is_inactive = request.operation == "monitor" and not is_registered
         self._on_job_finished(
-            resource_queue, job, (results.OCF_NOT_RUNNING if inactive else results.OCF_OK, 0, ""), now
+            resource_queue, job, (results.OCF_NOT_RUNNING if is_inactive else results.OCF_OK, 0, ""), now
         )
 
     def _on_agent_exited(self, event: ev.AgentExited, now: int) -> None:
         resource_queue = self._runs.pop(event.key, None)
         self._limited_runs.pop(event.key, None)
-        if resource_queue is None or resource_queue.current is None or resource_queue.current.run != event.key:
+        if resource_queue is None or resource_queue.current is None or resource_queue.current.run_key != event.key:
             return
         job, resource_queue.current = resource_queue.current, None
         self._wall = (event.started_at + event.execution_ms // 1000, now) if event.started_at else self._wall
@@ -558,10 +575,13 @@ class Executor(ManagerPart):
             self._effects.report(
                 "error", "agent-survives", resource=job.request.resource, operation=job.request.operation
             )
-        for code, processes in (("stop-ended-more", event.ended), ("stop-left-others", event.left)):
+        for code, processes in (
+            ("stop-ended-more", event.killed_leftovers),
+            ("stop-left-others", event.running_leftovers),
+        ):
             if processes:
                 self._effects.report("notice", code, resource=job.request.resource, processes=", ".join(processes))
-        if not job.given_up:
+        if not job.is_abandoned:
             outcome = results.exit_outcome(event, job.request)
             self._report_stderr(job, event, outcome)
             if job.request.agent_class == "stonith":
@@ -569,7 +589,7 @@ class Executor(ManagerPart):
             self._on_job_finished(resource_queue, job, outcome, now, event)
         is_service = job.request.agent_class != "stonith" and job.request.operation not in LEAVES_MONITORS
         if event.alive and is_service:  # no other action may begin until this agent has exited
-            job.given_up = job.survives = True
+            job.is_abandoned = job.is_unkillable = True
             resource_queue.current, self._runs[event.key] = job, resource_queue
         self._advance(resource_queue, now)
         self._advance_waiting_queues(now)
@@ -578,16 +598,18 @@ class Executor(ManagerPart):
         """Write the agent's standard error to this node's log, unless a monitor repeats its previous output."""
         monitor, stderr_hash = job.recurring, hash(event.errors) if event.errors else 0
         if monitor is not None:
-            if monitor.said == stderr_hash:
+            if monitor.stderr_hash == stderr_hash:
                 return
-            monitor.said = stderr_hash
-        if job.is_own_probe or job.tries:
+            monitor.stderr_hash = stderr_hash
+        if job.is_own_probe or job.failed_tries:
             return  # these would repeat the same output; the last failure records it in the history
         failed = has_failed(outcome[0], outcome[1], job.request.key)
         fields = {"resource": job.request.resource, "operation": job.request.operation}
         self._effects += fx.agent_reports(event.errors, failed=failed, **fields)
 
-    def _on_device_checked(self, name: Name, request: ActionRequest, outcome: results.Outcome) -> results.Outcome:
+    def _on_device_checked(
+        self, name: ResourceKey, request: ActionRequest, outcome: results.Outcome
+    ) -> results.Outcome:
         """Register a fence device whose start succeeded, and return the outcome with the agent's exit code mapped to an
         OCF code.
         """
@@ -625,14 +647,14 @@ class Executor(ManagerPart):
             and event is not None
             and not self._accept_monitor_result(job, monitor, outcome, event, now)
         ):
-            monitor.waiting = False
+            monitor.has_job = False
             self._schedule_next_run(resource_queue, monitor, now)
             return
         if monitor is not None and event is not None:
             self._early_monitors.record_monitor_run(resource_queue.name, event)
-        if monitor is None and event is not None and not job.local and not event.is_refused:
+        if monitor is None and event is not None and not job.is_local and not event.is_refused:
             may_retry = is_failure and not (
-                self.is_stopping or resource_queue.jobs or event.alive or event.system_stops
+                self.is_stopping or resource_queue.jobs or event.alive or event.is_system_shutdown
             )
             if may_retry and self._gaps.should_retry(job.request, outcome, now):
                 self._retry(resource_queue, job, outcome, now)
@@ -645,7 +667,7 @@ class Executor(ManagerPart):
             self._submit_result(job, outcome, now, event)
         else:
             self._on_monitor_result(resource_queue, job, job.recurring, outcome, now, event)
-        if job.local:
+        if job.is_local:
             self._on_local_stop_finished(
                 resource_queue.name, results.with_failure_details(outcome, event, job.request), now
             )
@@ -656,22 +678,25 @@ class Executor(ManagerPart):
         """Return the outcome to record instead of a timeout if the service is slow but still answers its clients, else
         None.
         """
-        since, monitor.told_since = monitor.told_since, 0
+        tolerated_since, monitor.tolerated_since = monitor.tolerated_since, 0
         is_late = (
-            event.timed_out and not event.alive and monitor.last is not None and monitor.last[0] in results.ACTIVE_CODES
+            event.timed_out
+            and not event.alive
+            and monitor.last_result is not None
+            and monitor.last_result[0] in results.ACTIVE_CODES
         )
         if (
             not is_late
-            or job.slow is None
-            or not job.slow.is_alive
+            or job.diagnosis is None
+            or not job.diagnosis.is_alive
             or not self._tolerates_timeout(resource_queue.name[1])
         ):
             return None
-        if since and now - since > queue.TOLERATED_NS:
+        if tolerated_since and now - tolerated_since > queue.TOLERATED_NS:
             return None
-        monitor.told_since = since or now
-        assert monitor.last is not None
-        return results.degraded_outcome(job.request, is_promoted=monitor.last[0] in results.PROMOTED_CODES)
+        monitor.tolerated_since = tolerated_since or now
+        assert monitor.last_result is not None
+        return results.degraded_outcome(job.request, is_promoted=monitor.last_result[0] in results.PROMOTED_CODES)
 
     def _on_monitor_result(
         self,
@@ -683,12 +708,12 @@ class Executor(ManagerPart):
         event: ev.AgentExited | None,
     ) -> None:
         """Log the result of a recurring monitor if it has changed, and schedule the next run."""
-        monitor.waiting = False
+        monitor.has_job = False
         started_at = event.started_at if event else 0
-        if monitor.last != outcome[:2]:
-            monitor.last, monitor.changed_at = outcome[:2], started_at or self._wall_seconds(now)
-        if monitor.reported != outcome:
-            monitor.reported = outcome
+        if monitor.last_result != outcome[:2]:
+            monitor.last_result, monitor.changed_at = outcome[:2], started_at or self._wall_seconds(now)
+        if monitor.reported_outcome != outcome:
+            monitor.reported_outcome = outcome
             self._submit_result(job, outcome, now, event, changed_at=monitor.changed_at)
         self._schedule_next_run(resource_queue, monitor, now)
 
@@ -711,7 +736,7 @@ class Executor(ManagerPart):
             call_id=job.call_id,
             queue_ms=results.queue_ms(job),
             outcome=results.with_failure_details(
-                outcome, event, job.request, job.slow.message if job.slow is not None else ""
+                outcome, event, job.request, job.diagnosis.message if job.diagnosis is not None else ""
             ),
             started_at=started_at,
             changed_at=changed_at or started_at,
@@ -722,38 +747,38 @@ class Executor(ManagerPart):
         self._awaiting_metadata.add(action, now)
 
     def _log_result(self, result: ActionResult) -> None:
-        self._unapplied[result] = None
+        self._unapplied_results[result] = None
         self._effects.append(fx.Log(entry=result))
 
     def _wall_seconds(self, now: int) -> int:
-        wall, at = self._wall
-        return wall + (now - at) // SECOND if wall else 0
+        wall, read_at = self._wall
+        return wall + (now - read_at) // SECOND if wall else 0
 
     def _accept_monitor_result(
         self, job: AgentJob, monitor: RecurringMonitor, outcome: results.Outcome, event: ev.AgentExited, now: int
     ) -> bool:
         """Pass a recurring monitor's result to the gap tracking, and return whether it counts for the log."""
         request = monitor.request
-        is_bad = has_failed(effective_rc(outcome[0]), outcome[1], request.key)
-        is_early = is_bad and monitor.heard is not None and not event.alive and not event.system_stops
+        is_failure = has_failed(effective_rc(outcome[0]), outcome[1], request.key)
+        is_early = is_failure and monitor.early_check is not None and not event.alive and not event.is_system_shutdown
         is_held = is_early and self._gaps.update_hold(
             request, outcome, self._predict_recovery(request), event.is_recovering, now
         )
-        if not early_monitors.accept_result(monitor, is_bad, event.system_stops, is_held):
+        if not early_monitors.accept_result(monitor, is_failure, event.is_system_shutdown, is_held):
             return False
-        if not is_bad and self._gaps.refutes_failure(request.resource, now):
+        if not is_failure and self._gaps.refutes_failure(request.resource, now):
             return False
-        self._gaps.record_monitor_result(request, is_bad, job.begun_at, now)
+        self._gaps.record_monitor_result(request, is_failure, job.begun_at, now)
         return True
 
     def _retry(self, resource_queue: ResourceQueue, job: AgentJob, outcome: results.Outcome, now: int) -> None:
         request = job.request
-        if not job.tries:
+        if not job.failed_tries:
             self._effects.report(
                 "notice", "action-retried", resource=request.resource, operation=request.operation, rc=str(outcome[0])
             )
         self._activity.record_outcome(resource_queue.name, request, outcome)
-        job.tries, job.not_before, job.slow = job.tries + 1, now + gaps.RETRY_NS, None
+        job.failed_tries, job.not_before, job.diagnosis = job.failed_tries + 1, now + gaps.RETRY_NS, None
         resource_queue.jobs.appendleft(job)
 
     def _probe_stopped_service(self, resource: str, now: int) -> None:
@@ -770,9 +795,14 @@ class Executor(ManagerPart):
         self._advance(resource_queue, now)
 
     def _queue_probe(self, resource_queue: ResourceQueue, monitor: ActionRequest, now: int) -> None:
-        self._calls += 1
+        self._last_call_id += 1
         resource_queue.jobs.append(
-            AgentJob(request=probe_request(monitor, self._calls), call_id=self._calls, queued_at=now, local=True)
+            AgentJob(
+                request=probe_request(monitor, self._last_call_id),
+                call_id=self._last_call_id,
+                queued_at=now,
+                is_local=True,
+            )
         )
 
     def _on_own_probe_finished(
@@ -790,12 +820,12 @@ class Executor(ManagerPart):
         jobs = [
             job
             for job in (*resource_queue.jobs, resource_queue.current)
-            if job is not None and job.is_own_probe and not job.given_up
+            if job is not None and job.is_own_probe and not job.is_abandoned
         ]
         for job in jobs:
-            job.given_up = True
+            job.is_abandoned = True
             if job is resource_queue.current:
-                self._effects.append(fx.KillAgent(key=job.run))
+                self._effects.append(fx.KillAgent(key=job.run_key))
             else:
                 resource_queue.jobs.remove(job)
             self._gaps.record_probe_result(resource_queue.name[1], False, now)
@@ -811,8 +841,8 @@ class Executor(ManagerPart):
             self._gaps.lift_ban(name.removeprefix(gaps.BAN_TIMER), now)
             return
         if name == RESUBMIT_TIMER:
-            self._effects += [fx.Log(entry=result) for result in self._refused]
-            self._refused.clear()
+            self._effects += [fx.Log(entry=result) for result in self._refused_results]
+            self._refused_results.clear()
             return
         target = self._timers.pop(name, None)
         if target is None:
@@ -821,7 +851,7 @@ class Executor(ManagerPart):
         monitor = target[1]
         if monitor is None:
             self._advance(resource_queue, now)
-        elif resource_queue.recurring.get(monitor.slot) is monitor and not monitor.waiting:
+        elif resource_queue.recurring.get(monitor.slot) is monitor and not monitor.has_job:
             self._enqueue_monitor(resource_queue, monitor, now)
 
     def _drop_timer(self, name: str) -> None:
@@ -831,29 +861,31 @@ class Executor(ManagerPart):
     def _stop_next(self, now: int) -> None:
         """Queue the next stop for `stop_all`, or report its end if no resource is left."""
         assert self._stopping is not None
-        waiting = [
+        remaining_names = [
             name
             for name in reversed(self._activity.active)
             if name not in self._stopping and name[1] not in self._spared
         ]
-        if not waiting:
-            failed = [resource for node, resource in self._stopping if (node, resource) in self._activity.active]
-            if failed:
-                self._effects.report("critical", "stop-all-failed", resources=" ".join(failed))
+        if not remaining_names:
+            failed_resources = [
+                resource for node, resource in self._stopping if (node, resource) in self._activity.active
+            ]
+            if failed_resources:
+                self._effects.report("critical", "stop-all-failed", resources=" ".join(failed_resources))
             else:
                 self._effects.report("notice", "all-stopped")
-            self._effects.extend(self._after_stop_all[1 if failed else 0])
+            self._effects.extend(self._after_stop_all[1 if failed_resources else 0])
             self._stopping = None
             return
-        name = waiting[0]
+        name = remaining_names[0]
         self._stopping.append(name)
-        self._calls += 1
-        request = stop_request(self._activity.active[name], self._calls, self._stop_ms(name[1]))
+        self._last_call_id += 1
+        request = stop_request(self._activity.active[name], self._last_call_id, self._stop_ms(name[1]))
         resource_queue = self._get_or_create_queue(name)
-        resource_queue.jobs.append(AgentJob(request=request, call_id=self._calls, queued_at=now, local=True))
+        resource_queue.jobs.append(AgentJob(request=request, call_id=self._last_call_id, queued_at=now, is_local=True))
         self._advance(resource_queue, now)
 
-    def _on_local_stop_finished(self, name: Name, outcome: results.Outcome, now: int) -> None:
+    def _on_local_stop_finished(self, name: ResourceKey, outcome: results.Outcome, now: int) -> None:
         if outcome[:2] != (0, 0):
             self._effects.report(
                 "error", "stop-failed", resource=name[1], reason=in_words(outcome[2]) or f"code {outcome[0]}"
@@ -862,7 +894,7 @@ class Executor(ManagerPart):
             self._stop_next(now)
 
 
-def _monitor_timer(name: Name, monitor: RecurringMonitor) -> str:
+def _monitor_timer(name: ResourceKey, monitor: RecurringMonitor) -> str:
     operation, interval_ms = monitor.slot
     return f"{_TIMER}{name[0]}:{name[1]}:{operation}:{interval_ms}"
 

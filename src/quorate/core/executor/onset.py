@@ -16,12 +16,12 @@ from quorate.model.cib import status
 from quorate.model.entries import ActionRequest, ServiceEvent
 from quorate.model.ids import MILLISECOND
 
-from .queue import AgentJob, Name
+from .queue import AgentJob, ResourceKey
 
-PROMPT_NS = (
+TRIGGER_WINDOW_NS = (
     1_500 * MILLISECOND
-# Events bring a monitor forward at most once a second, so a monitor that is queued later than this after an event was
-# not caused by it.
+    # Events bring a monitor forward at most once a second, so a monitor that is queued later than this after an event was
+    # not caused by it.
 )
 PENDING_MAX = 16  # per service; beyond that, a new event replaces the newest one
 _KINDS = {"systemd": "unit", "service": "service"}  # The class `service` stands for a unit or for an init script.
@@ -31,7 +31,7 @@ class PendingEvent(msgspec.Struct, frozen=True):
     """An event that no successful monitor has refuted. `at` is its time in ns."""
 
     at: int
-    news: ev.ServiceNews
+    hint: ev.ServiceStopHint = msgspec.field(name="news")
 
 
 class Onset(msgspec.Struct, frozen=True):
@@ -47,14 +47,14 @@ class Onsets:
     """Tracks the events and monitor results of each service until its failure is logged or it is started or stopped."""
 
     def __init__(self) -> None:
-        self._pending: dict[Name, list[PendingEvent]] = {}
-        self._onsets: dict[Name, Onset] = {}
+        self._pending: dict[ResourceKey, list[PendingEvent]] = {}
+        self._onsets: dict[ResourceKey, Onset] = {}
 
-    def on_event(self, name: Name, service_event: ev.ServiceNews, now: int) -> None:
+    def on_event(self, name: ResourceKey, service_event: ev.ServiceStopHint, now: int) -> None:
         pending = self._pending.setdefault(name, [])
         pending[PENDING_MAX - 1 :] = [PendingEvent(now, service_event)]
 
-    def on_action_ended(self, name: Name, job: AgentJob, *, has_failed: bool, timed_out: bool) -> None:
+    def on_action_ended(self, name: ResourceKey, job: AgentJob, *, has_failed: bool, timed_out: bool) -> None:
         """Record that an action has finished, even if its result is held back from the log."""
         operation = job.request.operation
         if operation == "notify" or (operation == "monitor" and not job.begun_at):
@@ -64,8 +64,8 @@ class Onsets:
             self._onsets.pop(name, None)
         elif not has_failed:
             self._onsets.pop(name, None)
-            if later := [event for event in self._pending.pop(name, ()) if event.at > job.begun_at]:
-                self._pending[name] = later
+            if later_events := [event for event in self._pending.pop(name, ()) if event.at > job.begun_at]:
+                self._pending[name] = later_events
         elif (onset := _choose_onset(self._pending.pop(name, []), job, timed_out=timed_out)) is not None:
             self._onsets.setdefault(name, onset)
 
@@ -74,7 +74,7 @@ class Onsets:
         onset = self._onsets.pop((request.node, request.resource), None) if request.interval_ms else None
         if onset is None:
             return None
-        service_event = onset.event.news
+        service_event = onset.event.hint
         kind, name = (
             (_KINDS.get(request.agent_class, "process"), request.agent)
             if service_event.about == "service"
@@ -87,8 +87,10 @@ class Onsets:
 
 def _has_failed_before(job: AgentJob) -> bool:
     """Return whether the previous result of this monitor that counted was also a failure."""
-    last = job.recurring.last if job.recurring is not None else None
-    return last is not None and status.has_failed(status.effective_rc(last[0]), last[1], job.request.key)
+    last_result = job.recurring.last_result if job.recurring is not None else None
+    return last_result is not None and status.has_failed(
+        status.effective_rc(last_result[0]), last_result[1], job.request.key
+    )
 
 
 def _choose_onset(pending: list[PendingEvent], job: AgentJob, *, timed_out: bool) -> Onset | None:
@@ -96,8 +98,8 @@ def _choose_onset(pending: list[PendingEvent], job: AgentJob, *, timed_out: bool
     triggered it.
     """
     if timed_out:
-        pending = [event for event in pending if job.queued_at - PROMPT_NS <= event.at <= job.begun_at]
-    prompt = next((event for event in pending if event.at >= job.queued_at - PROMPT_NS), None)
-    if prompt is not None:
-        return Onset(prompt, is_confirmed=True)
+        pending = [event for event in pending if job.queued_at - TRIGGER_WINDOW_NS <= event.at <= job.begun_at]
+    trigger = next((event for event in pending if event.at >= job.queued_at - TRIGGER_WINDOW_NS), None)
+    if trigger is not None:
+        return Onset(trigger, is_confirmed=True)
     return Onset(pending[-1], is_confirmed=False) if pending else None

@@ -19,7 +19,7 @@ from quorate.model.ids import SECOND
 from quorate.model.sentences import Said, Sentence, say
 from quorate.model.words import in_words
 
-Name = tuple[str, str]  # target node, resource
+ResourceKey = tuple[str, str]  # target node, resource
 
 
 class EarlyCheck(msgspec.Struct, kw_only=True):
@@ -27,7 +27,7 @@ class EarlyCheck(msgspec.Struct, kw_only=True):
 
     at: int  # the earliest time to run, in ns
     is_supervised: bool  # a supervisor process may be restarting the service
-    answers: int = 0  # failed results that did not count
+    ignored_failures: int = msgspec.field(default=0, name="answers")  # failed results that did not count
 
 
 class RecurringMonitor(msgspec.Struct, kw_only=True):
@@ -35,15 +35,25 @@ class RecurringMonitor(msgspec.Struct, kw_only=True):
 
     request: ActionRequest
     call_id: int
-    reported: tuple[int, int, Said] | None = None  # the outcome that was last submitted to the log
-    last: tuple[int, int] | None = None  # rc and op-status of the last result that counted
+    reported_outcome: tuple[int, int, Said] | None = msgspec.field(
+        default=None, name="reported"
+    )  # the outcome that was last submitted to the log
+    last_result: tuple[int, int] | None = msgspec.field(
+        default=None, name="last"
+    )  # rc and op-status of the last result that counted
     changed_at: int = 0  # wall-clock seconds at which `last_result` changed
-    waiting: bool = False  # a job for this monitor is queued or running
-    said: int = 0  # hash of the agent's standard error in the last run
-    due: int = 0  # when it runs next if no event arrives, in ns
-    heard: EarlyCheck | None = None  # the early run that an event has requested, if any
-    late: EarlyCheck | None = None  # the early run for an event that arrived while the monitor was running
-    told_since: int = 0  # since when (ns) its timeouts have been reported but tolerated; 0 if they are not
+    has_job: bool = msgspec.field(default=False, name="waiting")  # a job for this monitor is queued or running
+    stderr_hash: int = msgspec.field(default=0, name="said")  # hash of the agent's standard error in the last run
+    due_at: int = msgspec.field(default=0, name="due")  # when it runs next if no event arrives, in ns
+    early_check: EarlyCheck | None = msgspec.field(
+        default=None, name="heard"
+    )  # the early run that an event has requested, if any
+    deferred_check: EarlyCheck | None = msgspec.field(
+        default=None, name="late"
+    )  # the early run for an event that arrived while the monitor was running
+    tolerated_since: int = msgspec.field(
+        default=0, name="told_since"
+    )  # since when (ns) its timeouts have been reported but tolerated; 0 if they are not
 
     @property
     def slot(self) -> tuple[str, int]:
@@ -56,25 +66,31 @@ class AgentJob(msgspec.Struct, kw_only=True):
     request: ActionRequest
     call_id: int
     queued_at: int
-    run: str = ""  # the key of its RunAgent effect
+    run_key: str = msgspec.field(default="", name="run")  # the key of its RunAgent effect
     not_before: int = 0
     begun_at: int = 0
     recurring: RecurringMonitor | None = None
-    local: bool = False  # requested by the executor itself, not through the log
-    given_up: bool = False  # cancelled while running, or already reported, so its result is ignored
-    survives: bool = False  # the agent could not be killed and may still do its work
-    tries: int = 0  # how often it has failed before (see `gaps`)
-    slow: SlowDiagnosis | None = None  # set once its processes have been sampled to find out why it is slow
+    is_local: bool = msgspec.field(default=False, name="local")  # requested by the executor itself, not through the log
+    is_abandoned: bool = msgspec.field(
+        default=False, name="given_up"
+    )  # cancelled while running, or already reported, so its result is ignored
+    is_unkillable: bool = msgspec.field(
+        default=False, name="survives"
+    )  # the agent could not be killed and may still do its work
+    failed_tries: int = msgspec.field(default=0, name="tries")  # how often it has failed before (see `gaps`)
+    diagnosis: SlowDiagnosis | None = msgspec.field(
+        default=None, name="slow"
+    )  # set once its processes have been sampled to find out why it is slow
 
     @property
     def is_own_probe(self) -> bool:
-        return self.local and self.request.operation == "monitor"
+        return self.is_local and self.request.operation == "monitor"
 
 
 class ResourceQueue(msgspec.Struct, kw_only=True):
     """The pending jobs, the running job and the recurring monitors of one resource."""
 
-    name: Name
+    name: ResourceKey
     jobs: deque[AgentJob] = msgspec.field(default_factory=deque)
     current: AgentJob | None = None
     recurring: dict[tuple[str, int], RecurringMonitor] = msgspec.field(default_factory=dict)
@@ -118,24 +134,28 @@ def diagnose(sample: WaitSample, previous: SlowDiagnosis | None, after_ns: int) 
     return SlowDiagnosis(finding.said, finding.subject, after_ns, is_merely_slow(sample, finding))
 
 
-def format_slow_action(request: ActionRequest, slow: SlowDiagnosis) -> Sentence:
+def format_slow_action(request: ActionRequest, diagnosis: SlowDiagnosis) -> Sentence:
     return say(
         "slowness.takes-long",
         resource=request.resource,
         operation=request.operation,
-        time=f"{slow.after_ns / SECOND:.0f}s",
+        time=f"{diagnosis.after_ns / SECOND:.0f}s",
         limit=f"{request.timeout_ms / 1000:g}s",
-        why=slow.message,
+        why=diagnosis.message,
     )
 
 
-def slow_action_reports(request: ActionRequest, slow: SlowDiagnosis, sample: WaitSample) -> list[fx.Report]:
+def slow_action_reports(request: ActionRequest, diagnosis: SlowDiagnosis, sample: WaitSample) -> list[fx.Report]:
     """Return the report of a slow action for this node's log: the cause if it is known, otherwise the states of its
     processes.
     """
-    fields = {"resource": request.resource, "operation": request.operation, "time": f"{slow.after_ns / SECOND:.0f}s"}
-    if slow.cause is not None:
-        return [fx.Report(severity="notice", code="agent-slow", fields={**fields, "why": in_words(slow.cause)})]
+    fields = {
+        "resource": request.resource,
+        "operation": request.operation,
+        "time": f"{diagnosis.after_ns / SECOND:.0f}s",
+    }
+    if diagnosis.cause is not None:
+        return [fx.Report(severity="notice", code="agent-slow", fields={**fields, "why": in_words(diagnosis.cause)})]
     processes = [process for process in sample.processes if process.part == "operation" and "-" not in process.states][
         -_LISTED_PROCESSES_MAX:
     ]

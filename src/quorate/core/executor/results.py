@@ -82,7 +82,7 @@ _CLASSES_WITH_PARAMETERS = frozenset({"ocf", "stonith"})
 _OPERATIONS_WITH_DIGESTS = frozenset(
     {"start", "monitor", "promote", "demote", "reload", "reload-agent", "migrate_to", "migrate_from"}
 )
-_SCRIPTS = frozenset({"lsb", "service"})
+_SCRIPT_CLASSES = frozenset({"lsb", "service"})
 _RELOADS = frozenset({"reload", "reload-agent"})
 _MIGRATIONS = frozenset({"migrate_to", "migrate_from"})
 
@@ -112,13 +112,13 @@ def exit_outcome(event: AgentExited, request: ActionRequest) -> Outcome:
         return OCF_NOT_INSTALLED, NOT_INSTALLED, exit_reason or say("reasons.no-such-agent", agent=agent_name(request))
     if event.timed_out:
         is_device = request.agent_class == "stonith"
-        time = f"{(monitor_timeout_ms(request) if is_device else request.timeout_ms) / 1000:g}s"
+        timeout_text = f"{(monitor_timeout_ms(request) if is_device else request.timeout_ms) / 1000:g}s"
         if event.alive:
-            timeout_reason = say("reasons.fence-agent-stays" if is_device else "reasons.agent-stays", time=time)
+            timeout_reason = say("reasons.fence-agent-stays" if is_device else "reasons.agent-stays", time=timeout_text)
         elif is_device:
-            timeout_reason = say("reasons.fence-agent-late-option", time=time, option="pcmk_monitor_timeout")
+            timeout_reason = say("reasons.fence-agent-late-option", time=timeout_text, option="pcmk_monitor_timeout")
         else:
-            timeout_reason = say("reasons.agent-late", time=time)
+            timeout_reason = say("reasons.agent-late", time=timeout_text)
         return (
             OCF_ERROR,
             TIMEOUT,
@@ -176,7 +176,7 @@ def with_failure_details(
     errors = (
         "" if request.agent_class == "stonith" and not event.timed_out else event.errors
     )  # a fence agent's reason already comes from its standard error
-    if request.agent_class in _SCRIPTS and not errors.strip():
+    if request.agent_class in _SCRIPT_CLASSES and not errors.strip():
         errors = event.output[-OUTPUT_CHARACTERS_MAX:]  # init scripts print their errors to standard output
     return rc, status, full_reason(reason, None if is_code_evident else exit_code, errors)
 
@@ -222,7 +222,7 @@ def action_result(action: FinishedAction, facts: ParameterFacts | None) -> Actio
     rc, status, reason = action.outcome
     text = in_words(reason)
     facts = facts if facts is not None and needs_metadata(request) else NO_FACTS
-    restart = facts.restart if not request.interval_ms else None  # monitors are never reloaded
+    restart_parameters = facts.restart if not request.interval_ms else None  # monitors are never reloaded
     return ActionResult(
         key=request.key,
         node=request.node,
@@ -243,8 +243,8 @@ def action_result(action: FinishedAction, facts: ParameterFacts | None) -> Actio
         execution_ms=action.execution_ms,
         queue_ms=action.queue_ms,
         digest=request_digest(request),
-        restart_digest=None if restart is None else restart_digest(request.parameters, restart),
-        restart_parameters=None if restart is None else format_name_list(restart),
+        restart_digest=None if restart_parameters is None else restart_digest(request.parameters, restart_parameters),
+        restart_parameters=None if restart_parameters is None else format_name_list(restart_parameters),
         secure_digest=request_digest(request, facts.private) if facts.private else None,
         secure_parameters=format_name_list(facts.private) if facts.private else None,
         migrate_source=request.meta.get("migrate_source"),
@@ -269,9 +269,9 @@ class AwaitingMetadata:
     The `log` callback receives each result as soon as it is complete.
     """
 
-    def __init__(self, log: Callable[[ActionResult], None], out: fx.Effects) -> None:
+    def __init__(self, log: Callable[[ActionResult], None], effects: fx.Effects) -> None:
         self._log = log
-        self._out = out
+        self._effects = effects
         self._facts: OrderedDict[str, ParameterFacts] = OrderedDict()
         self._loading: dict[str, int] = {}  # agents whose metadata is loading, and since when
         self._unavailable: dict[str, int] = {}  # agents whose metadata could not be loaded, and when that was tried
@@ -279,50 +279,52 @@ class AwaitingMetadata:
 
     def keys(self) -> Iterator[str]:
         """Return the transition keys of the waiting results."""
-        return (action.request.key for waiting in self._waiting.values() for action in waiting)
+        return (action.request.key for actions in self._waiting.values() for action in actions)
 
     def request_metadata(self, request: ActionRequest, now: int) -> None:
         """Start loading the metadata of the request's agent, unless it is cached or was requested recently."""
         agent = agent_name(request)
         if request.agent_class not in ("ocf", "stonith") or agent in self._facts:
             return
-        last = max(
+        last_attempt_at = max(
             self._loading.get(agent, now - METADATA_RETRY_NS), self._unavailable.get(agent, now - METADATA_RETRY_NS)
         )
-        if now - last >= METADATA_RETRY_NS:
+        if now - last_attempt_at >= METADATA_RETRY_NS:
             self._loading[agent] = now
-            self._out.append(fx.LoadMetadata(agent=agent))
+            self._effects.append(fx.LoadMetadata(agent=agent))
 
     def add(self, action: FinishedAction, now: int) -> None:
         """Log the result, either at once or when the agent's metadata has arrived."""
         agent = agent_name(action.request)
-        since = self._loading.get(agent) if needs_metadata(action.request) else None
-        if since is None or now - since >= METADATA_WAIT_NS:
+        loading_since = self._loading.get(agent) if needs_metadata(action.request) else None
+        if loading_since is None or now - loading_since >= METADATA_WAIT_NS:
             self._log(action_result(action, self._facts.get(agent)))
             return
         if agent not in self._waiting:
             self._waiting[agent] = []
-            self._out.set_timer(METADATA_TIMER + agent, since + METADATA_WAIT_NS)
+            self._effects.set_timer(METADATA_TIMER + agent, loading_since + METADATA_WAIT_NS)
         self._waiting[agent].append(action)
 
     def on_metadata_loaded(self, event: ev.MetadataLoaded) -> None:
         facts = read_facts(event.xml) if event.xml is not None else None
-        since = self._loading.pop(event.agent, None)
+        loading_since = self._loading.pop(event.agent, None)
         if facts is not None:
             self._facts[event.agent] = facts
             self._unavailable.pop(event.agent, None)
             if len(self._facts) > FACTS_MAX:
                 self._facts.popitem(last=False)
-        elif since is not None:
-            self._unavailable[event.agent] = since
-            self._out.report("warning", "no-metadata", agent=event.agent, error=event.error or "it is not valid XML")
+        elif loading_since is not None:
+            self._unavailable[event.agent] = loading_since
+            self._effects.report(
+                "warning", "no-metadata", agent=event.agent, error=event.error or "it is not valid XML"
+            )
         self.release(event.agent)
 
     def release(self, agent: str) -> None:
         """Log the results that have waited for this agent's metadata, whether or not it has arrived."""
-        waiting = self._waiting.pop(agent, None)
-        if waiting is None:
+        actions = self._waiting.pop(agent, None)
+        if actions is None:
             return
-        self._out.cancel_timer(METADATA_TIMER + agent)
-        for action in waiting:
+        self._effects.cancel_timer(METADATA_TIMER + agent)
+        for action in actions:
             self._log(action_result(action, self._facts.get(agent)))

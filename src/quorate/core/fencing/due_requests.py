@@ -13,12 +13,12 @@ from quorate.model import entries
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.model.sentences import Said, say
-from quorate.model.state.fencings import MANUAL
+from quorate.model.state.fencings import MANUAL_DEVICE
 from quorate.model.words import in_words
 
 BACKOFF_NS_MAX = 60 * SECOND
 # The target and its required state: "on", "down" (rebooted or off) or "off" (stays off).
-Need = tuple[str, str]
+RequiredState = tuple[str, str]
 
 
 class DueRequest(msgspec.Struct, frozen=True, kw_only=True):
@@ -36,14 +36,14 @@ class DueRequest(msgspec.Struct, frozen=True, kw_only=True):
     id: str = ""
 
     @property
-    def need(self) -> Need:
+    def need(self) -> RequiredState:
         return need_of(self.target, self.action, self.by_operator)
 
-    def satisfies(self, need: Need) -> bool:
+    def satisfies(self, need: RequiredState) -> bool:
         return action_satisfies(self.target, self.action, need)
 
 
-def need_of(target: str, action: str, by_operator: bool) -> Need:
+def need_of(target: str, action: str, by_operator: bool) -> RequiredState:
     """Return the state that a request requires of its target.
 
     The cluster only needs the node to have been down, by reboot or by power-off. An operator who requests "off" needs
@@ -54,7 +54,7 @@ def need_of(target: str, action: str, by_operator: bool) -> Need:
     return target, "off" if by_operator and action == "off" else "down"
 
 
-def action_satisfies(target: str, action: str, need: Need) -> bool:
+def action_satisfies(target: str, action: str, need: RequiredState) -> bool:
     """Return whether a fencing with this target and action satisfies `need`."""
     return target == need[0] and need[1] in {"on": ("on",), "off": ("down", "off")}.get(action, ("down",))
 
@@ -93,7 +93,7 @@ def manual_confirmation(
         boot_id=state.boot_ids.get(target, ""),
         action="off",
         executor=executor,
-        device=MANUAL,
+        device=MANUAL_DEVICE,
         confirmed=not refusal,
         by_hand=True,
         reason=in_words(reason),

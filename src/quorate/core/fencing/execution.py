@@ -21,14 +21,14 @@ import msgspec
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.quorum.conditions import Presence, is_present
-from quorate.core.replication.refuted import doubted_for, stops_node_immediately
+from quorate.core.replication.refuted import distrusted_devices_for, stops_node_immediately
 from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
 from quorate.model.cib import options_at
 from quorate.model.fencing.devices import (
     CHECK_TIMEOUT_MS,
     UNKNOWN_AGENT,
-    AgentFacts,
+    AgentCapabilities,
     Device,
     read_devices,
     timeout_message,
@@ -61,10 +61,10 @@ _STEP_MESSAGES = {"off": "reasons.step-off", "on": "reasons.step-on", "reboot": 
 METADATA_WAIT_NS = 5 * SECOND  # After this, the agent is assumed to behave like a typical one.
 LIST_VALID_NS = 60 * SECOND  # How long a device's host list is cached, as in Pacemaker.
 # A member that is off has left the view after this many token timeouts plus this time.
-LEAVES_TOKENS, LEAVES_NS = 5, 5 * SECOND
+LEAVE_VIEW_TOKENS, LEAVE_VIEW_NS = 5, 5 * SECOND
 # While a retry waits for its turn, the device is asked at this interval whether the target is off.
 STATUS_POLL_NS = 10 * SECOND
-RETRY_SHARE = 0.7  # As in Pacemaker, an action is not retried once it has used this fraction of its timeout.
+RETRY_TIME_FRACTION = 0.7  # As in Pacemaker, an action is not retried once it has used this fraction of its timeout.
 
 
 class FenceJob(msgspec.Struct):
@@ -80,38 +80,44 @@ class FenceJob(msgspec.Struct):
     tries: int = 0  # The number of tries of the current step.
     runs: int = 0  # The number of agent runs so far, which makes their keys unique.
     agent_key: str = ""  # The key of the running agent; "" if none runs.
-    began: int = 0  # When the current step or host check was first tried. All its tries share one timeout.
+    step_began_at: int = msgspec.field(
+        default=0, name="began"
+    )  # When the current step or host check was first tried. All its tries share one timeout.
     # Set while the running agent only checks whether this device can fence the target.
-    check: Device | None = None
-    questions: int = 0  # The number of tries of that host check.
+    checked_device: Device | None = msgspec.field(default=None, name="check")
+    check_tries: int = msgspec.field(default=0, name="questions")  # The number of tries of that host check.
     # Devices that are known to be able to fence the target.
-    checked: set[str] = msgspec.field(default_factory=set)
+    verified_devices: set[str] = msgspec.field(name="checked", default_factory=set)
     waits_until: int = 0
-    waits_for: set[str] = msgspec.field(default_factory=set)  # Agents whose metadata has not been loaded yet.
-    held: bool = False  # Paused because this node is between views.
-    passes_at: int = 0  # When the wait of a virtual device ends.
+    awaited_agents: set[str] = msgspec.field(
+        name="waits_for", default_factory=set
+    )  # Agents whose metadata has not been loaded yet.
+    is_paused: bool = msgspec.field(default=False, name="held")  # Paused because this node is between views.
+    virtual_wait_until: int = msgspec.field(default=0, name="passes_at")  # When the wait of a virtual device ends.
     # The device, action and timeout of a run that waits because of the action limit.
-    queued: tuple[Device, str, int] | None = None
+    queued_run: tuple[Device, str, int] | None = msgspec.field(default=None, name="queued")
     device: str = ""  # The device whose agent is running.
     action: str = ""  # The action of the last agent run.
     was_absent: bool = False  # The target was absent when the job began.
     was_off: bool = False  # The device reported the target as off before any power action.
-    acted: bool = False  # An agent has completed an action on the target.
+    has_acted: bool = msgspec.field(default=False, name="acted")  # An agent has completed an action on the target.
     # The device that has just reported success, until the target is seen to have left the view.
     off_by: str = ""
     off_at: int = 0  # When it reported that.
     # The result has been submitted or is in the log. Later steps (`on` after `off`) are best effort.
-    told: bool = False
+    is_result_submitted: bool = msgspec.field(default=False, name="told")
     reasons: list[Said] = msgspec.field(default_factory=list)  # Why each level so far has failed.
     # The keys of running `status` probes that check whether the target is already off.
-    looks: set[str] = msgspec.field(default_factory=set)
+    status_probes: set[str] = msgspec.field(name="looks", default_factory=set)
 
     @property
     def is_irrevocable(self) -> bool:
         """Whether an agent is acting on the target, or has finished and its result is not submitted yet. That cannot be
         undone.
         """
-        return not self.told and (bool(self.agent_key) and self.check is None or bool(self.off_by))
+        return not self.is_result_submitted and (
+            bool(self.agent_key) and self.checked_device is None or bool(self.off_by)
+        )
 
 
 class FenceExecution:
@@ -121,9 +127,9 @@ class FenceExecution:
     resubmitted if the log loses them.
     """
 
-    def __init__(self, node: str, facts: Mapping[str, AgentFacts], wall: WallTime, token_ms: int) -> None:
+    def __init__(self, node: str, facts: Mapping[str, AgentCapabilities], wall: WallTime, token_ms: int) -> None:
         self.node = node
-        self._leaves_ns = LEAVES_NS + LEAVES_TOKENS * token_ms * MILLISECOND
+        self._leave_view_ns = LEAVE_VIEW_NS + LEAVE_VIEW_TOKENS * token_ms * MILLISECOND
         self.jobs: dict[str, FenceJob] = {}
         self.results: dict[str, entries.FenceResult] = {}
         # By target: the turns in the fence races in which this node has requested fencing.
@@ -140,7 +146,7 @@ class FenceExecution:
 
     def unfinished_requests(self) -> tuple[str, ...]:
         """Return the ids of the requests that this node has accepted and whose result is not in the log yet."""
-        return tuple(sorted({key for key, job in self.jobs.items() if not job.told} | set(self.results)))
+        return tuple(sorted({key for key, job in self.jobs.items() if not job.is_result_submitted} | set(self.results)))
 
     def turns_against(self, target: str, boot_id: str) -> Turns | None:
         """Return this partition's turns if it is in a fence race against this boot of the target."""
@@ -172,9 +178,9 @@ class FenceExecution:
             return self._drain_effects()
         self._report("notice", "fencing-begun", job, devices=" ".join(request.devices), cause=request.cause)
         agent_names = {device.agent for device in read_devices(state.cib) if device.id in request.devices}
-        job.waits_for = agent_names - set(self._facts) - {WATCHDOG_AGENT}
-        if job.waits_for:
-            self._effects += [fx.LoadMetadata(agent=f"stonith:{agent}") for agent in sorted(job.waits_for)]
+        job.awaited_agents = agent_names - set(self._facts) - {WATCHDOG_AGENT}
+        if job.awaited_agents:
+            self._effects += [fx.LoadMetadata(agent=f"stonith:{agent}") for agent in sorted(job.awaited_agents)]
             self._wait(job, now + METADATA_WAIT_NS)
         else:
             self._wait_for_delay(job, now, state)
@@ -184,10 +190,10 @@ class FenceExecution:
         """Wait for the fencing delay, or start the first level if it is over. The agents' metadata has been loaded, or
         the wait for it has timed out.
         """
-        job.waits_for.clear()
+        job.awaited_agents.clear()
         if now < job.acts_at:
             self._wait(job, min(job.acts_at, now + STATUS_POLL_NS) if job.request.attempt > 1 else job.acts_at)
-            if not job.looks:
+            if not job.status_probes:
                 self._probe_power_status(job, now, state)
         else:
             self._start_next_level(job, now, state)
@@ -209,15 +215,15 @@ class FenceExecution:
             return
         for number, device in enumerate(devices):
             key = f"fence:{job.request.id}:look{number}-{(job.acts_at - now) // SECOND}"
-            job.looks.add(key)
+            job.status_probes.add(key)
             timeout_ms = min(device.action_timeout_ms("status", CHECK_TIMEOUT_MS), (job.acts_at - now) // MILLISECOND)
             self._effects.append(self._agent_effect(key, device, "status", max(1, timeout_ms), job, state))
 
     def _on_status_probe_exited(self, job: FenceJob, event: ev.AgentExited, now: int, state: ReplicatedState) -> None:
-        job.looks.discard(event.key)
+        job.status_probes.discard(event.key)
         if event.rc != STATUS_OFF or event.timed_out:
-            job.looks.clear()  # The results of the other probes no longer matter.
-        elif not job.looks and job.level < 0 and not job.told and now < job.acts_at:
+            job.status_probes.clear()  # The results of the other probes no longer matter.
+        elif not job.status_probes and job.level < 0 and not job.is_result_submitted and now < job.acts_at:
             self._report("notice", "fencing-at-once", job)
             job.was_off = True
             job.acts_at, job.waits_until = now, 0
@@ -225,17 +231,17 @@ class FenceExecution:
 
     def on_metadata_loaded(self, agent: str, now: int, state: ReplicatedState) -> list[fx.Effect]:
         for job in list(self.jobs.values()):
-            if agent in job.waits_for:
-                job.waits_for.discard(agent)
-                if not job.waits_for:
+            if agent in job.awaited_agents:
+                job.awaited_agents.discard(agent)
+                if not job.awaited_agents:
                     self._wait_for_delay(job, now, state)
         return self._drain_effects()
 
-    def on_situation(self, on_situation: ev.Situation, now: int, state: ReplicatedState) -> list[fx.Effect]:
-        self._situation = on_situation
-        if not on_situation.synced:
+    def on_situation(self, situation: ev.Situation, now: int, state: ReplicatedState) -> list[fx.Effect]:
+        self._situation = situation
+        if not situation.synced:
             for job in self.jobs.values():
-                job.passes_at = 0  # The target may have rejoined in the meantime, so the wait starts over.
+                job.virtual_wait_until = 0  # The target may have rejoined in the meantime, so the wait starts over.
             return []
         for key, result in sorted(self.results.items()):
             fence = state.fences.get(key)
@@ -244,19 +250,19 @@ class FenceExecution:
             else:
                 self._effects.append(fx.Log(entry=result))
         for job in list(self.jobs.values()):
-            if job.is_irrevocable and self._is_forgotten(job, state):
+            if job.is_irrevocable and self._is_missing_from_state(job, state):
                 context = {"cause": job.request.cause, "attempt": str(job.request.attempt)}
                 self._report("notice", "fencing-requested", job, executor=self.node, **context)
                 self._effects.append(fx.Log(entry=job.request))
                 continue
-            if job.held:
-                job.held = False
+            if job.is_paused:
+                job.is_paused = False
                 self._continue_job(job, now, state)
             elif job.off_by:
                 self._verify_success(job, now, state)
             elif (
                 not job.agent_key
-                and not job.told
+                and not job.is_result_submitted
                 and (self._stop_reason(job, now, state) or self._must_restart_wait(job))
             ):
                 self._continue_job(job, now, state)
@@ -270,7 +276,7 @@ class FenceExecution:
             0 <= job.level
             and job.step < len(job.steps)
             and bool(job.steps[job.step].device.wait_ms)
-            and not job.passes_at
+            and not job.virtual_wait_until
         )
 
     def on_timer(self, name: str, now: int, state: ReplicatedState) -> list[fx.Effect]:
@@ -278,7 +284,7 @@ class FenceExecution:
         if job is None or job.agent_key or not job.waits_until or now < job.waits_until:
             return []
         job.waits_until = 0
-        if job.waits_for or job.level < 0 and now < job.acts_at:
+        if job.awaited_agents or job.level < 0 and now < job.acts_at:
             self._wait_for_delay(job, now, state)
         else:
             self._continue_job(job, now, state)
@@ -288,26 +294,26 @@ class FenceExecution:
         """End the job for a request whose result is now in the log, whichever node submitted it."""
         self.results.pop(result.id, None)
         job = self.jobs.get(result.id)
-        if job is not None and not job.told:
-            job.told = True  # There is nothing left to report. A running agent is allowed to finish.
+        if job is not None and not job.is_result_submitted:
+            job.is_result_submitted = True  # There is nothing left to report. A running agent is allowed to finish.
             if not job.agent_key:
-                self._drop(job)
+                self._drop_job(job)
         return self._drain_effects()
 
     def on_result_lost(self, result: entries.FenceResult, state: ReplicatedState) -> list[fx.Effect]:
         """Resubmit a result of this node that the log has lost, at the latest in the next view."""
-        pending = self.results.get(result.id)
+        pending_result = self.results.get(result.id)
         fence = state.fences.get(result.id)
-        if pending is None or fence is None or not fence.is_open:
+        if pending_result is None or fence is None or not fence.is_open:
             self.results.pop(result.id, None)
             return []
         if self._situation is not None and self._situation.synced:
-            return [fx.Log(entry=pending)]
+            return [fx.Log(entry=pending_result)]
         return []
 
     def on_agent_exited(self, event: ev.AgentExited, now: int, state: ReplicatedState) -> list[fx.Effect]:
         job = self.jobs.get(event.key.split(":")[1]) if event.key.count(":") == 2 else None
-        if job is not None and event.key in job.looks:
+        if job is not None and event.key in job.status_probes:
             self._on_status_probe_exited(job, event, now, state)
             return self._drain_effects()
         if job is None or event.key != job.agent_key:
@@ -316,7 +322,7 @@ class FenceExecution:
         context = {"device": job.device, "step": job.action, "target": job.request.target}
         self._effects += fx.agent_reports(event.errors, failed=not succeeded, **context)
         job.agent_key = job.device = ""
-        device, job.check = job.check, None
+        device, job.checked_device = job.checked_device, None
         if device is not None:
             self._on_host_check_exited(job, device, event, now, state)
         else:
@@ -327,7 +333,7 @@ class FenceExecution:
     def _continue_job(self, job: FenceJob, now: int, state: ReplicatedState) -> None:
         if job.off_by:
             self._verify_success(job, now, state)
-        elif job.queued is not None:
+        elif job.queued_run is not None:
             if not self._stop_if_needed(job, now, state):
                 self._start_queued(now, state)
         elif job.level < 0:
@@ -347,7 +353,7 @@ class FenceExecution:
         request = job.request
         default_ms = self._step_timeout_ms(state, request)
         job.steps = steps_of(job.levels[job.level], request.action, request.target, request.id, default_ms, self._facts)
-        job.step, job.tries, job.passes_at, job.began = 0, 0, 0, 0
+        job.step, job.tries, job.virtual_wait_until, job.step_began_at = 0, 0, 0, 0
         wait_ns = self._wait_for_turn_ns(job, now) if job.level and not job.steps[0].device.wait_ms else 0
         if not wait_ns:
             self._run_step(job, now, state)
@@ -374,14 +380,14 @@ class FenceExecution:
 
     def _levels(self, request: entries.FenceRequest, state: ReplicatedState) -> tuple[FenceLevel, ...]:
         self_fencing = self._self_fence_waits(request.target, state)
-        doubted = doubted_for(state, request.target)
+        distrusted_devices = distrusted_devices_for(state, request.target)
         levels = levels_for(
-            state.cib, request.target, self._facts, self_fencing, action=request.action, distrusted=doubted
+            state.cib, request.target, self._facts, self_fencing, action=request.action, distrusted=distrusted_devices
         )
         return tuple(
             level
             for level in levels
-            if all(device.id in request.devices and self.node not in device.banned for device in level.devices)
+            if all(device.id in request.devices and self.node not in device.banned_nodes for device in level.devices)
         )
 
     def _step_timeout_ms(self, state: ReplicatedState, request: entries.FenceRequest) -> int:
@@ -407,13 +413,13 @@ class FenceExecution:
 
     @staticmethod
     def _remaining_ms(job: FenceJob, timeout_ms: int, now: int) -> int:
-        return max(1, timeout_ms - (now - job.began) // MILLISECOND) if job.began else timeout_ms
+        return max(1, timeout_ms - (now - job.step_began_at) // MILLISECOND) if job.step_began_at else timeout_ms
 
     def _wait_for_virtual_device(self, job: FenceJob, step: FenceStep, now: int, state: ReplicatedState) -> None:
         """Wait until the target's promise to self-fence has expired."""
         # It is about to rejoin, and is then not fenced.
         if state.presence(job.request.target) is Presence.JOINING:
-            job.passes_at = 0
+            job.virtual_wait_until = 0
             self._wait(job, now + SECOND)
             return
         self_fencing = self._self_fence_waits(job.request.target, state)
@@ -421,14 +427,14 @@ class FenceExecution:
         if not wait_ms:
             self._fail_level(job, say("reasons.device-gone", device=step.device.id), now, state)
             return
-        over_at = self_fencing.ends_at(step.device)
-        if not job.passes_at:
+        ends_at = self_fencing.ends_at(step.device)
+        if not job.virtual_wait_until:
             self._report("notice", "fencing-waits", job, device=step.device.id, wait_ms=str(wait_ms))
-        job.passes_at = over_at or now + SECOND  # A member must first self-fence and leave the view.
-        if now >= job.passes_at:
+        job.virtual_wait_until = ends_at or now + SECOND  # A member must first self-fence and leave the view.
+        if now >= job.virtual_wait_until:
             self._on_step_done(job, now, state)
         else:
-            self._wait(job, job.passes_at)
+            self._wait(job, job.virtual_wait_until)
 
     def _check_target(self, job: FenceJob, device: Device, now: int, state: ReplicatedState) -> bool:
         """Return whether the device is known to be able to fence the target.
@@ -437,17 +443,17 @@ class FenceExecution:
         """
         check_action = self._host_check_action(device)
         target = job.request.target
-        if not check_action or device.id in job.checked:
+        if not check_action or device.id in job.verified_devices:
             return True
-        cached = self._cached_host_list(device) if check_action == "list" else None
-        if cached is not None and now - cached[0] < LIST_VALID_NS:
-            if device.alias(target).lower() in cached[1]:
-                job.checked.add(device.id)
+        cached_list = self._cached_host_list(device) if check_action == "list" else None
+        if cached_list is not None and now - cached_list[0] < LIST_VALID_NS:
+            if device.alias(target).lower() in cached_list[1]:
+                job.verified_devices.add(device.id)
                 return True
             self._fail_level(job, say("reasons.not-on-list", device=device.id, node=target), now, state)
             return False
-        job.check = device
-        job.questions += 1
+        job.checked_device = device
+        job.check_tries += 1
         timeout_ms = device.action_timeout_ms(check_action, CHECK_TIMEOUT_MS)
         self._start_agent(job, device, check_action, self._remaining_ms(job, timeout_ms, now), now, state)
         return False
@@ -458,16 +464,16 @@ class FenceExecution:
         return actions[-1 if self._without_host_list.get(device.id) == device else 0] if actions else ""
 
     def _cached_host_list(self, device: Device) -> tuple[int, frozenset[str], Device] | None:
-        cached = self._host_lists.get(device.id)
-        return cached if cached is not None and cached[2] == device else None
+        cached_list = self._host_lists.get(device.id)
+        return cached_list if cached_list is not None and cached_list[2] == device else None
 
     def _on_list_failed(self, job: FenceJob, device: Device, event: ev.AgentExited) -> bool | None:
         """Return whether the target is in the last host list of a device whose `list` action has failed.
 
         Return None if the device never returned a list and can be asked for the target's status instead.
         """
-        cached = self._cached_host_list(device)
-        if cached is not None:
+        cached_list = self._cached_host_list(device)
+        if cached_list is not None:
             self._report(
                 "warning",
                 "fencing-list-failed",
@@ -476,7 +482,7 @@ class FenceExecution:
                 reason=reason_of(event),
                 instead="its last list",
             )
-            return device.alias(job.request.target).lower() in cached[1]
+            return device.alias(job.request.target).lower() in cached_list[1]
         supports_status = len(host_check_actions(device, self._facts.get(device.agent, UNKNOWN_AGENT))) > 1
         if supports_status and not event.missing and not event.alive:
             self._report(
@@ -493,34 +499,34 @@ class FenceExecution:
         check_action = job.action
         # The metadata has arrived in the meantime, and shows that no check was needed.
         if not self._host_check_action(device):
-            job.questions = job.began = 0
-            self._drop(job) if job.told else self._run_step(job, now, state)
+            job.check_tries = job.step_began_at = 0
+            self._drop_job(job) if job.is_result_submitted else self._run_step(job, now, state)
             return
         succeeded = not event.timed_out and event.rc in ((0,) if check_action == "list" else (0, 2))
         timeout_ms = device.action_timeout_ms(check_action, CHECK_TIMEOUT_MS)
         if (
             not succeeded
-            and not job.told
-            and job.questions < device.tries(check_action)
+            and not job.is_result_submitted
+            and job.check_tries < device.attempt_count(check_action)
             and self._has_time(job, timeout_ms, event, now)
         ):
             self._run_step(job, now, state)
             return
-        job.questions = job.began = 0
+        job.check_tries = job.step_began_at = 0
         can_fence = succeeded
         if succeeded and check_action == "list":
             self._host_lists[device.id] = (now, parse_hosts(event.output), device)
             can_fence = device.alias(target).lower() in self._host_lists[device.id][1]
-        elif check_action == "list" and not job.told:
+        elif check_action == "list" and not job.is_result_submitted:
             is_listed = self._on_list_failed(job, device, event)
             if is_listed is None:
                 self._run_step(job, now, state)
                 return
             can_fence = is_listed
-        if job.told:
-            self._drop(job)
+        if job.is_result_submitted:
+            self._drop_job(job)
         elif can_fence:
-            job.checked.add(device.id)
+            job.verified_devices.add(device.id)
             self._run_step(job, now, state)
         else:
             is_unknown = event.rc == 0
@@ -535,12 +541,12 @@ class FenceExecution:
         self, job: FenceJob, device: Device, action: str, timeout_ms: int, now: int, state: ReplicatedState
     ) -> None:
         if not self._has_capacity(device):
-            job.queued = (device, action, timeout_ms)
+            job.queued_run = (device, action, timeout_ms)
             self._report("info", "fencing-queued", job, device=device.id, limit=str(device.action_limit))
             return
         job.runs += 1
         job.agent_key = f"fence:{job.request.id}:{job.runs}"
-        job.began = job.began or now
+        job.step_began_at = job.step_began_at or now
         job.device, job.action = device.id, action
         self._effects.append(self._agent_effect(job.agent_key, device, action, timeout_ms, job, state))
 
@@ -562,23 +568,23 @@ class FenceExecution:
         )
 
     def _has_capacity(self, device: Device) -> bool:
-        busy = sum(job.device == device.id for job in self.jobs.values())
-        return not device.action_limit or busy < device.action_limit
+        running_count = sum(job.device == device.id for job in self.jobs.values())
+        return not device.action_limit or running_count < device.action_limit
 
     def _start_queued(self, now: int, state: ReplicatedState) -> None:
         """Start the queued agent runs whose device is below its action limit, in the order of their requests."""
         for job in list(self.jobs.values()):
-            if job.queued is None or job.request.id not in self.jobs or not self._has_capacity(job.queued[0]):
+            if job.queued_run is None or job.request.id not in self.jobs or not self._has_capacity(job.queued_run[0]):
                 continue
             if self._stop_if_needed(job, now, state):
                 continue
-            (device, action, timeout_ms), job.queued = job.queued, None
+            (device, action, timeout_ms), job.queued_run = job.queued_run, None
             self._start_agent(job, device, action, timeout_ms, now, state)
 
     def _on_step_exited(self, job: FenceJob, event: ev.AgentExited, now: int, state: ReplicatedState) -> None:
         step = job.steps[job.step]
         if event.rc == 0 and not event.timed_out and not event.alive:
-            job.acted = True
+            job.has_acted = True
             self._report("info", "fencing-step", job, device=step.device.id, step=step.action)
             self._on_step_done(job, now, state)
             return
@@ -589,8 +595,8 @@ class FenceExecution:
         if not step.essential:
             self._on_step_done(job, now, state)
             return
-        if job.told:
-            self._drop(job)
+        if job.is_result_submitted:
+            self._drop_job(job)
             return
         if (
             job.tries < step.tries
@@ -605,20 +611,20 @@ class FenceExecution:
     @staticmethod
     def _has_time(job: FenceJob, timeout_ms: int, event: ev.AgentExited, now: int) -> bool:
         """Return whether a failed action may be retried within its timeout."""
-        used = (now - job.began) / MILLISECOND / max(1, timeout_ms)
-        return used < RETRY_SHARE and not event.missing and not event.alive
+        used_fraction = (now - job.step_began_at) / MILLISECOND / max(1, timeout_ms)
+        return used_fraction < RETRY_TIME_FRACTION and not event.missing and not event.alive
 
     def _on_step_done(self, job: FenceJob, now: int, state: ReplicatedState) -> None:
         device = job.steps[job.step].device.id
         job.step += 1
-        job.tries = job.began = 0
-        remaining = job.steps[job.step :]
-        if not any(step.essential for step in remaining) and not job.told:
+        job.tries = job.step_began_at = 0
+        remaining_steps = job.steps[job.step :]
+        if not any(step.essential for step in remaining_steps) and not job.is_result_submitted:
             job.off_by, job.off_at = device, now
             self._verify_success(job, now, state)
             return
-        if not remaining:
-            self._drop(job)
+        if not remaining_steps:
+            self._drop_job(job)
             return
         self._run_step(job, now, state)
 
@@ -630,14 +636,14 @@ class FenceExecution:
         level fails.
         """
         fence = state.fences.get(job.request.id)
-        if self._is_forgotten(job, state) and now < job.deadline:
+        if self._is_missing_from_state(job, state) and now < job.deadline:
             self._wait(job, now + SECOND)  # The request is being resubmitted.
             return
         if fence is None or not fence.is_open:
-            self._drop(job)
+            self._drop_job(job)
             return
         is_alive = self._is_target_still_sending(job, state)
-        until = job.off_at + self._leaves_ns
+        until = job.off_at + self._leave_view_ns
         if is_alive and (now < until or self._situation is None or not self._situation.synced):
             self._wait(job, max(until, now + SECOND))
             return
@@ -657,10 +663,10 @@ class FenceExecution:
         if job.step < len(job.steps):
             self._run_step(job, now, state)
         else:
-            self._drop(job)
+            self._drop_job(job)
 
     @staticmethod
-    def _is_forgotten(job: FenceJob, state: ReplicatedState) -> bool:
+    def _is_missing_from_state(job: FenceJob, state: ReplicatedState) -> bool:
         """Return whether the job's request is missing from the replicated state.
 
         This happens when this node has merged with other nodes, perhaps the target itself, and adopted their state. The
@@ -701,7 +707,7 @@ class FenceExecution:
             return "booted"
         if situation is not None and not situation.rights.fence:
             return "no-right"
-        if job.was_absent and not job.acted and job.request.client == CONTROLLER:
+        if job.was_absent and not job.has_acted and job.request.client == CONTROLLER:
             if situation is not None and job.request.target in situation.postponed:
                 return "postponed"
             if state.presence(job.request.target) is Presence.ONLINE:
@@ -710,17 +716,17 @@ class FenceExecution:
 
     def _stop_if_needed(self, job: FenceJob, now: int, state: ReplicatedState) -> bool:
         """End or pause the job if it must not continue now. Return whether it did so."""
-        if job.told:  # The fencing is done; only the power-on steps remain.
+        if job.is_result_submitted:  # The fencing is done; only the power-on steps remain.
             return False
         if self._situation is None or not self._situation.synced:
-            job.held = True
+            job.is_paused = True
             return True
         stop_reason = self._stop_reason(job, now, state)
         match stop_reason:
             case "":
                 return False
             case "settled":
-                self._drop(job)
+                self._drop_job(job)
             case "booted":
                 self._fail_job(job, now, reason=say("reasons.booted-since", node=job.request.target), void=True)
             case "back":
@@ -735,7 +741,7 @@ class FenceExecution:
 
     def _fail_job(self, job: FenceJob, now: int, *, reason: Said, void: bool = False) -> None:
         self._submit_result(job, now, confirmed=False, device="", reason=reason, void=void)
-        self._drop(job)
+        self._drop_job(job)
 
     def _submit_result(
         self,
@@ -763,11 +769,11 @@ class FenceExecution:
             took_ms=took_ms or msgspec.UNSET,
             said=entries.localized_field(truncate_reason(reason)),
         )
-        job.told = True
+        job.is_result_submitted = True
         self.results[request.id] = result
         self._effects.append(fx.Log(entry=result))
 
-    def _drop(self, job: FenceJob) -> None:
+    def _drop_job(self, job: FenceJob) -> None:
         self.jobs.pop(job.request.id, None)
 
     def _wait(self, job: FenceJob, until: int) -> None:

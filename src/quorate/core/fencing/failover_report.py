@@ -37,13 +37,17 @@ class FailoverTimeline(msgspec.Struct):
     boot_id: str
     lost_at: int
     paths: tuple[str, ...]  # The heartbeat links, in the order in which they failed.
-    left: dict[str, bool]  # The resources that have yet to be started, and whether each was promoted.
+    unstarted: dict[str, bool] = msgspec.field(
+        name="left"
+    )  # The resources that have yet to be started, and whether each was promoted.
     is_member: bool = False  # The node was not lost: it is a member that is fenced because of a failure.
-    asked_at: int = 0
-    asked: entries.FenceRequest | None = None  # The last fencing request.
+    requested_at: int = msgspec.field(default=0, name="asked_at")
+    request: entries.FenceRequest | None = msgspec.field(default=None, name="asked")  # The last fencing request.
     attempts: int = 0
     off_at: int = 0
-    off: entries.FenceResult | None = None  # The result that confirmed the fencing.
+    result: entries.FenceResult | None = msgspec.field(
+        default=None, name="off"
+    )  # The result that confirmed the fencing.
     # (resource, node, time) for each start or promotion.
     started: list[tuple[str, str, int]] = msgspec.field(default_factory=list)
     # (resource, time) for each virtual IP that was announced.
@@ -65,12 +69,12 @@ class FailoverReporter:
         self._link_down_at: dict[str, dict[str, int]] = {}  # Peer -> link -> when it went down, in ns.
         self._effects: list[fx.Effect] = []
 
-    def on_link_changed(self, peer: str, on_link_changed: str, up: bool, now: int) -> None:
-        downs = self._link_down_at.setdefault(peer, {})
+    def on_link_changed(self, peer: str, link: str, up: bool, now: int) -> None:
+        down_at_by_link = self._link_down_at.setdefault(peer, {})
         if up:
-            downs.pop(on_link_changed, None)
+            down_at_by_link.pop(link, None)
         else:
-            downs[on_link_changed] = now
+            down_at_by_link[link] = now
 
     def handle(self, event: ev.Routed, now: int, state: ReplicatedState) -> list[fx.Effect]:
         match event:
@@ -96,7 +100,7 @@ class FailoverReporter:
             return
         self._is_dc = situation.dc == self.node
         self._online = situation.online
-        began = now if self._was_synced else (self._left_at or now)
+        lost_at = now if self._was_synced else (self._left_at or now)
         self._was_synced = True
         for name in [name for name in self.timelines if name not in situation.absent]:
             timeline = self.timelines[name]
@@ -105,20 +109,20 @@ class FailoverReporter:
                 del self.timelines[name]
         for name in situation.absent:
             if name not in self.timelines and state.presence(name) is Presence.LOST and len(self.timelines) < OPEN_MAX:
-                self.timelines[name] = self._new_timeline(name, began, state)
+                self.timelines[name] = self._new_timeline(name, lost_at, state)
 
     def _new_timeline(self, name: str, at: int, state: ReplicatedState) -> FailoverTimeline:
-        others = (other for other in self._online if other != name)
-        elsewhere = {resource for other in others for resource, _ in started_resources(state.cib, other)}
+        other_nodes = (other for other in self._online if other != name)
+        running_elsewhere = {resource for other in other_nodes for resource, _ in started_resources(state.cib, other)}
         to_start = {
             resource: is_promoted
             for resource, is_promoted in started_resources(state.cib, name)
-            if resource not in elsewhere or is_promoted
+            if resource not in running_elsewhere or is_promoted
         }
         paths = self._link_down_at.get(name, {})
-        ordered = tuple(link for link, _ in sorted(paths.items(), key=lambda item: (item[1], item[0])))
+        ordered_links = tuple(link for link, _ in sorted(paths.items(), key=lambda item: (item[1], item[0])))
         return FailoverTimeline(
-            node=name, boot_id=state.boot_ids.get(name, ""), lost_at=at, paths=ordered, left=to_start
+            node=name, boot_id=state.boot_ids.get(name, ""), lost_at=at, paths=ordered_links, unstarted=to_start
         )
 
     def _on_fence_request(self, request: entries.FenceRequest, now: int, state: ReplicatedState) -> None:
@@ -134,20 +138,20 @@ class FailoverReporter:
         if timeline is None or request.action == "on" or timeline.off_at:
             return
         timeline.attempts += 1
-        timeline.asked, timeline.asked_at = request, now
+        timeline.request, timeline.requested_at = request, now
 
     def _on_fence_result(self, result: entries.FenceResult, now: int, state: ReplicatedState) -> None:
         timeline = self.timelines.get(result.target)
         if timeline is None or result.action == "on" or timeline.off_at:
             return
         if not result.confirmed:
-            if timeline.is_member and timeline.asked is not None and timeline.asked.id == result.id:
+            if timeline.is_member and timeline.request is not None and timeline.request.id == result.id:
                 del self.timelines[result.target]  # The member stays up. Another attempt gets a new timeline.
             return
         if settled_by(state.presence(result.target)) is None or result.boot_id != timeline.boot_id:
             return
-        timeline.off, timeline.off_at = result, now
-        if timeline.left:
+        timeline.result, timeline.off_at = result, now
+        if timeline.unstarted:
             self._effects.append(fx.SetTimer(name=FAILOVER_TIMER + timeline.node, at=now + REPORT_TIMEOUT_NS))
         self._finish(timeline.node, now, only_if_complete=True)
 
@@ -155,18 +159,18 @@ class FailoverReporter:
         if action.operation not in ("start", "promote") or action.rc != 0 or action.status != status.COMPLETE:
             return
         for timeline in list(self.timelines.values()):
-            if not timeline.off_at or action.resource not in timeline.left:
+            if not timeline.off_at or action.resource not in timeline.unstarted:
                 continue
             timeline.started.append((f"{action.resource} ({action.operation})", action.node, now))
             if action.agent in ADDRESS_AGENTS:
                 timeline.announced.append((action.resource, now))
-            if action.operation == "promote" or not timeline.left[action.resource]:
-                del timeline.left[action.resource]
+            if action.operation == "promote" or not timeline.unstarted[action.resource]:
+                del timeline.unstarted[action.resource]
             self._finish(timeline.node, now, only_if_complete=True)
 
     def _finish(self, name: str, now: int, *, only_if_complete: bool) -> None:
         timeline = self.timelines.get(name)
-        if timeline is None or (only_if_complete and timeline.left):
+        if timeline is None or (only_if_complete and timeline.unstarted):
             return
         del self.timelines[name]
         if timeline.started:
@@ -181,25 +185,25 @@ def format_report(timeline: FailoverTimeline) -> dict[str, str]:
     def format_offset(at: int) -> str:
         return f"+{max(0, at - timeline.lost_at) / SECOND:.3f} s"
 
-    assert timeline.off is not None
+    assert timeline.result is not None
     fields = {
         "node": timeline.node,
         "lost": "heartbeats lost on every path" + (f" ({', '.join(timeline.paths)})" if timeline.paths else ""),
         "sent": "no device was asked",
-        "off": f"{format_offset(timeline.off_at)} the power is off (device {timeline.off.device})",
+        "off": f"{format_offset(timeline.off_at)} the power is off (device {timeline.result.device})",
         "started": ", ".join(f"{format_offset(at)} {operation} on {node}" for operation, node, at in timeline.started)
         or "nothing ran there alone",
         "announced": ", ".join(f"{format_offset(at)} {address}" for address, at in timeline.announced) or "no address",
     }
     if timeline.is_member:
         fields["lost"] = "a member that must be fenced"
-    if timeline.off.by_hand:
-        fields["off"] = f"{format_offset(timeline.off_at)} a person says that it is off ({timeline.off.reason})"
-    if timeline.asked is not None:
-        tries = f", attempt {timeline.attempts}" if timeline.attempts > 1 else ""
+    if timeline.result.by_hand:
+        fields["off"] = f"{format_offset(timeline.off_at)} a person says that it is off ({timeline.result.reason})"
+    if timeline.request is not None:
+        attempt_note = f", attempt {timeline.attempts}" if timeline.attempts > 1 else ""
         fields["sent"] = (
-            f"{format_offset(timeline.asked_at)} {timeline.asked.action} by {timeline.asked.executor}{tries}: {timeline.asked.cause}"
+            f"{format_offset(timeline.requested_at)} {timeline.request.action} by {timeline.request.executor}{attempt_note}: {timeline.request.cause}"
         )
-    if timeline.left:
-        fields["missing"] = " ".join(sorted(timeline.left))
+    if timeline.unstarted:
+        fields["missing"] = " ".join(sorted(timeline.unstarted))
     return fields

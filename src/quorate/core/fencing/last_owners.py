@@ -18,33 +18,35 @@ import msgspec
 from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
 from quorate.model.cib import Cib, status
-from quorate.model.cib.private import known_attribute
+from quorate.model.cib.private import get_any_attribute
 from quorate.model.cib.remotes import remote_names
 from quorate.model.fencing.devices import service_state, started_resources
 from quorate.model.store import won
 from quorate.model.values import parse_score
 
-STEPS_MAX = 256  # A member that acknowledges nothing for this many load changes is about to be lost.
+SNAPSHOTS_MAX = 256  # A member that acknowledges nothing for this many load changes is about to be lost.
 
 # The sum of resource priorities, the number of promoted instances, and the number of instances.
 Load = tuple[int, int, int]
 
 
-def load(state: ReplicatedState, node: str, *, with_won: bool = False) -> Load:
+def load_of_node(state: ReplicatedState, node: str, *, with_won: bool = False) -> Load:
     """Return the load of the resources that run on a node, and on the remote and guest nodes that it is connected to.
 
     With `with_won`, the result includes `won_load`.
     """
     counter = _LoadCounter(state.cib, node)
-    own = _sum([counter.load, won_load(state.cib, node)]) if with_won else counter.load
-    return _sum([own, *(_LoadCounter(state.cib, name).load for name in remote_names(state.cib) if name in counter)])
+    own_load = _sum([counter.load, won_load(state.cib, node)]) if with_won else counter.load
+    return _sum(
+        [own_load, *(_LoadCounter(state.cib, name).load for name in remote_names(state.cib) if name in counter)]
+    )
 
 
 def won_load(cib: Cib, node: str) -> Load:
     """Return the load from the keys and claims that the node's programs have won in the two-node key-value store. An
     example is a primary that no cluster agent runs, such as Patroni's.
     """
-    wins = won.parse_attribute(known_attribute(cib, node, won.ATTRIBUTE))
+    wins = won.parse_attribute(get_any_attribute(cib, node, won.ATTRIBUTE))
     return (0, wins.keys, wins.claims)
 
 
@@ -98,11 +100,15 @@ class _LoadCounter:
         )
 
     def _count(self, resource: str, share: Load) -> None:
-        before = self._shares.pop(resource, (0, 0, 0))
+        previous_share = self._shares.pop(resource, (0, 0, 0))
         if share[2]:
             self._shares[resource] = share
         priorities, promoted, count = self.load
-        self.load = (priorities + share[0] - before[0], promoted + share[1] - before[1], count + share[2] - before[2])
+        self.load = (
+            priorities + share[0] - previous_share[0],
+            promoted + share[1] - previous_share[1],
+            count + share[2] - previous_share[2],
+        )
 
 
 _LOAD_NEUTRAL_ENTRIES = (  # Entries that do not change what any node runs.
@@ -125,14 +131,14 @@ class LastOwners:
 
     def __init__(self) -> None:
         # The loads when a member was lost; None if none was lost, or a node has joined since.
-        self.shared: Mapping[str, Load] | None = None
-        self.parted: frozenset[int] = frozenset()  # The ids of the members that were lost then.
+        self.shared_loads: Mapping[str, Load] | None = None
+        self.lost_members: frozenset[int] = frozenset()  # The ids of the members that were lost then.
         # The ids of all nodes that have shared a view (membership) with this manager process.
-        self.met: frozenset[int] = frozenset()
+        self.seen_members: frozenset[int] = frozenset()
         # The last shared view had a member of an older release, whose fencing delay leaves no time for retries.
         self.has_earlier_release = False
         self._members: frozenset[int] = frozenset()
-        self._snapshots: deque[_LoadSnapshot] = deque(maxlen=STEPS_MAX)
+        self._snapshots: deque[_LoadSnapshot] = deque(maxlen=SNAPSHOTS_MAX)
         self._cib_version: tuple[int, ...] = ()
         self._counters: dict[str, _LoadCounter] = {}
         self._counted_at = 0  # The CIB's `configuration_changes` when the loads were counted.
@@ -168,12 +174,12 @@ class LastOwners:
             self._snapshots.append(_LoadSnapshot(index, loads))
 
     def _loads(self, state: ReplicatedState) -> dict[str, Load]:
-        cib, changed = state.cib, self._changed_resources
-        if changed is None or cib.configuration_changes != self._counted_at:
+        cib, changed_resources = state.cib, self._changed_resources
+        if changed_resources is None or cib.configuration_changes != self._counted_at:
             self._counters.clear()
         self._counted_at, self._changed_resources = cib.configuration_changes, None
         for counter in self._counters.values():
-            for resource in changed or ():
+            for resource in changed_resources or ():
                 counter.recount(cib, resource)
         remotes = remote_names(cib)
         self._counters = {
@@ -201,11 +207,11 @@ class LastOwners:
         `leave_view`.
         """
         if self._members - set(members):
-            self.parted = self._members - set(members)
-            self.shared = self._snapshots[0].loads if self._snapshots else None
+            self.lost_members = self._members - set(members)
+            self.shared_loads = self._snapshots[0].loads if self._snapshots else None
         elif set(members) - self._members:
-            self.shared, self.parted = None, frozenset()
+            self.shared_loads, self.lost_members = None, frozenset()
         self._members = frozenset(members)
-        self.met |= self._members
+        self.seen_members |= self._members
         self._snapshots.clear()
         self._counters.clear()

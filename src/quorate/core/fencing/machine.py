@@ -27,16 +27,16 @@ from quorate.core import events as ev
 from quorate.core.arbitration import lost_node_waits as waits
 from quorate.core.parts import ClusterMoment, ManagerPart
 from quorate.core.quorum.conditions import Presence
-from quorate.core.replication.apply import LAPSE
+from quorate.core.replication.apply import SELF_FENCING_DEVICE
 from quorate.core.replication.outbox import NO_ROOM
-from quorate.core.replication.refuted import doubted_for, refuted_devices, result_reason
+from quorate.core.replication.refuted import distrusted_devices_for, refuted_devices, result_reason
 from quorate.core.replication.state import FenceState, ReplicatedState
 from quorate.model import entries
 from quorate.model.agents import AgentError
 from quorate.model.cib import options_at
 from quorate.model.cib.remotes import remote_names
 from quorate.model.engine import group
-from quorate.model.fencing.devices import AgentFacts, agents, parse_agent, read_devices
+from quorate.model.fencing.devices import AgentCapabilities, configured_agents, parse_agent, read_devices
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import protocol
 from quorate.model.options import ClusterOptions
@@ -44,7 +44,7 @@ from quorate.model.sentences import Said, say
 from quorate.model.words import in_words
 
 from . import race
-from .due_requests import DueRequest, Need, action_satisfies, backoff_ns, manual_confirmation, need_of
+from .due_requests import DueRequest, RequiredState, action_satisfies, backoff_ns, manual_confirmation, need_of
 from .execution import CONTROLLER, JOB_TIMER, FenceExecution
 from .failover_report import FailoverReporter
 from .last_owners import LastOwners
@@ -55,12 +55,12 @@ from .wall import WallTime
 from .watchdog_fencing import relies_on_self_fencing, self_fence_waits
 
 LOST_RETRY_NS = 200 * MILLISECOND  # The delay before resubmitting an entry that the log lost.
-GUARD_MARGIN_NS = 30 * SECOND  # A request's outcome counts as unknown this long after its own timeout.
+EXPIRY_MARGIN_NS = 30 * SECOND  # A request's outcome counts as unknown this long after its own timeout.
 DUE_REQUESTS_MAX = 1_000
 CONFIRMATION_RETRY_NS = 20 * SECOND  # An operator's confirmation that the log lost is resubmitted for this long.
 
 DUE_TIMER = "fencing-want"
-GUARD_TIMER = "fencing-guard"
+EXPIRY_TIMER = "fencing-guard"
 CONFIRMATION_TIMER = "fencing-word"
 
 
@@ -91,16 +91,18 @@ class Fencer(ManagerPart):
         self.node = node
         self.token_ms = token_ms
         self.last_owners = LastOwners()
-        self._facts: dict[str, AgentFacts] = {}  # By agent name.
-        self._metadata_asked: set[str] = set()
+        self._facts: dict[str, AgentCapabilities] = {}  # By agent name.
+        self._metadata_requested: set[str] = set()
         self._wall = WallTime()
         self._execution = FenceExecution(node, self._facts, self._wall, token_ms)
         self._situation: ev.Situation | None = None
         self._incarnation = 0
         self._request_count = 0
         # Fencings that are needed and have not been submitted to the log.
-        self._due: dict[Need, DueRequest] = {}
-        self._sent: dict[str, DueRequest] = {}  # By request id: submitted to the log, but not applied yet.
+        self._due_requests: dict[RequiredState, DueRequest] = {}
+        self._submitted_requests: dict[
+            str, DueRequest
+        ] = {}  # By request id: submitted to the log, but not applied yet.
         # Operators' requests that have no result yet, by the id of the logged request that satisfies them.
         self._operator_requests: dict[str, DueRequest] = {}
         self._absent: tuple[str, ...] = ()  # The absent nodes in the last synchronized situation.
@@ -109,16 +111,16 @@ class Fencer(ManagerPart):
         # By request id: when this node learned of each open request, in ns.
         self._open_since: dict[str, int] = {}
         self._late_orders = LateOrders(token_ms)
-        self._given_up: set[str] = set()  # Requests for which this node has submitted an unknown outcome.
+        self._expired_requests: set[str] = set()  # Requests for which this node has submitted an unknown outcome.
         # Operators' confirmations in flight, each with its retry deadline.
         self._confirmations: dict[str, tuple[entries.FenceResult, int]] = {}
         # (target, boot id) pairs whose postponement has been logged.
         self._postponed: set[tuple[str, str]] = set()
         self._links = OwnLinks(node, token_ms)
-        self.takeovers = FailoverReporter(node)
+        self.failover_reporter = FailoverReporter(node)
         self._refuted_devices: dict[str, str] = {}  # The distrusted devices, as last reported.
         # The CIB's `configuration_changes` when the devices' agents were last read.
-        self._configuration_at = -1
+        self._configuration_changes = -1
         self._agents: frozenset[str] = frozenset()  # The devices' agents as of `_configuration_changes`.
         self._effects: list[fx.Effect] = []
 
@@ -154,10 +156,10 @@ class Fencer(ManagerPart):
                 return None
             if not result.void and not result.by_hand:
                 return request.why, result_reason(result) or say("reasons.unknown-reason")
-        due = self._due.get(need_of(target, "reboot", False))
-        if due is None or (target, boot_id, False) not in self._failures:
+        due_request = self._due_requests.get(need_of(target, "reboot", False))
+        if due_request is None or (target, boot_id, False) not in self._failures:
             return None
-        return due.cause, say("reasons.nobody")
+        return due_request.cause, say("reasons.nobody")
 
     def _options(self, state: ReplicatedState) -> ClusterOptions:
         return options_at(state.cib, self._wall.local)
@@ -165,7 +167,12 @@ class Fencer(ManagerPart):
     def _levels(self, target: str, state: ReplicatedState, action: str = "off") -> tuple[FenceLevel, ...]:
         self_fencing = self_fence_waits(self._options(state), self._situation, state.presence(target), target)
         return levels_for(
-            state.cib, target, self._facts, self_fencing, action=action, distrusted=doubted_for(state, target)
+            state.cib,
+            target,
+            self._facts,
+            self_fencing,
+            action=action,
+            distrusted=distrusted_devices_for(state, target),
         )
 
     def is_in_progress(self, target: str, action: str, state: ReplicatedState) -> bool:
@@ -173,11 +180,14 @@ class Fencer(ManagerPart):
         node.
         """
         need = need_of(target, action, True)
-        if need in self._due or self._find_open(need, state) is not None:
+        if need in self._due_requests or self._find_open(need, state) is not None:
             return True
         boot_id = state.boot_ids.get(target, "")
-        requests = (*self._sent.values(), *self._operator_requests.values())
-        return any(due.satisfies(need) and (due.action == "on" or due.boot_id == boot_id) for due in requests)
+        requests = (*self._submitted_requests.values(), *self._operator_requests.values())
+        return any(
+            due_request.satisfies(need) and (due_request.action == "on" or due_request.boot_id == boot_id)
+            for due_request in requests
+        )
 
     def withdraw(self, target: str, action: str) -> bool:
         """Withdraw an operator's request that no client waits for any more.
@@ -186,9 +196,9 @@ class Fencer(ManagerPart):
         target stays.
         """
         need = need_of(target, action, True)
-        is_operators = need in self._due and self._due[need].by_operator
+        is_operators = need in self._due_requests and self._due_requests[need].by_operator
         if is_operators:
-            del self._due[need]
+            del self._due_requests[need]
         return is_operators
 
     def is_final(self, result: entries.FenceResult) -> bool:
@@ -225,7 +235,7 @@ class Fencer(ManagerPart):
             case ev.TimerFired():
                 self._on_timer(event.name, now, state)
             case group.LinkChanged():
-                self.takeovers.on_link_changed(moment.name_of(event.peer), event.link, event.up, now)
+                self.failover_reporter.on_link_changed(moment.name_of(event.peer), event.link, event.up, now)
                 if event.up:
                     self._links.on_link_up(event.link)
                 self._effects += self._links.publish_faults(self._situation, now, state)
@@ -235,7 +245,7 @@ class Fencer(ManagerPart):
                 self._effects += self._links.publish_faults(self._situation, now, state)
             case _:
                 pass
-        self._effects += self.takeovers.handle(event, now, state)
+        self._effects += self.failover_reporter.handle(event, now, state)
         effects, self._effects = self._effects, []
         return effects
 
@@ -247,17 +257,17 @@ class Fencer(ManagerPart):
             return
         boot_ids = dict(situation.boot_ids)
         # If a returned node is lost again, its fencing starts over without backoff.
-        returned = {*self._absent} & {*situation.online}
+        returned_nodes = {*self._absent} & {*situation.online}
         self._absent = situation.absent
         for failure_key in [
-            key for key in self._failures if key[0] in returned or boot_ids.get(key[0], key[1]) != key[1]
+            key for key in self._failures if key[0] in returned_nodes or boot_ids.get(key[0], key[1]) != key[1]
         ]:
             del self._failures[failure_key]
         self._postponed = {boot for boot in self._postponed if boot[0] in situation.postponed}
         self._load_agent_metadata(state)
         self._report_refuted_devices(state)
         self._retry_operator_requests(now, state)
-        self._given_up.clear()
+        self._expired_requests.clear()
         open_ids = [fence.request.id for fence in state.fences.values() if fence.is_open]
         self._open_since = {key: self._open_since.get(key, now) for key in open_ids}
         self._expire_open_requests(now, state)
@@ -269,9 +279,9 @@ class Fencer(ManagerPart):
             case entries.Change():
                 self._load_agent_metadata(state)
             case entries.FenceRequest():
-                self._sent.pop(entry.id, None)
+                self._submitted_requests.pop(entry.id, None)
                 self._open_since[entry.id] = now
-                self._set_guard_timer(now, state)
+                self._set_expiry_timer(now, state)
             case entries.FenceResult():
                 self._on_result(entry, now, state)
                 self._self_fence_if_declared_fenced(entry, state)
@@ -303,7 +313,7 @@ class Fencer(ManagerPart):
         """
         if result.target != self.node or not result.confirmed or result.void or result.action == "on":
             return
-        if result.boot_id != state.boot_ids.get(self.node, "") or result.device == LAPSE:
+        if result.boot_id != state.boot_ids.get(self.node, "") or result.device == SELF_FENCING_DEVICE:
             # The result is true: it concerns an earlier boot, or only says that this node's services have stopped.
             return
         how = "off" if result.action == "off" and not result.by_hand else "reboot"
@@ -318,15 +328,15 @@ class Fencer(ManagerPart):
 
     def _on_result(self, result: entries.FenceResult, now: int, state: ReplicatedState) -> None:
         self._effects += self._execution.on_result_applied(result, now)
-        began = self._open_since.pop(result.id, now)
+        began_at = self._open_since.pop(result.id, now)
         if (
             result.confirmed
             and not result.by_hand
             and result.action != "on"
             and result.boot_id != state.boot_ids.get(result.target, "")
         ):
-            self._late_orders.on_order_succeeded(result.target, began, now)
-        self._given_up.discard(result.id)
+            self._late_orders.on_order_succeeded(result.target, began_at, now)
+        self._expired_requests.discard(result.id)
         operator_request = self._operator_requests.pop(result.id, None)
         if (
             operator_request is not None
@@ -361,7 +371,7 @@ class Fencer(ManagerPart):
             request=result.id,
         )
         self._report_refuted_devices(state)
-        if any(target == result.target for target, _ in self._due):
+        if any(target == result.target for target, _ in self._due_requests):
             self._effects.append(fx.SetTimer(name=DUE_TIMER, at=now))
 
     def _report_refuted_devices(self, state: ReplicatedState) -> None:
@@ -377,16 +387,16 @@ class Fencer(ManagerPart):
     def _on_entry_lost(self, event: ev.EntryLost, now: int, state: ReplicatedState) -> None:
         entry = event.entry
         if isinstance(entry, entries.FenceRequest):
-            due = self._sent.pop(entry.id, None)
+            due_request = self._submitted_requests.pop(entry.id, None)
             self._operator_requests.pop(
                 entry.id, None
             )  # It is tracked again under the id of the request that replaces it.
-            if due is not None and due.need not in self._due:
-                self._schedule_retry(due, now + LOST_RETRY_NS)
+            if due_request is not None and due_request.need not in self._due_requests:
+                self._schedule_retry(due_request, now + LOST_RETRY_NS)
         elif isinstance(entry, entries.FenceResult):
             if entry.unknown:
-                self._given_up.discard(entry.id)
-                self._set_guard_timer(now, state, at=now + LOST_RETRY_NS)
+                self._expired_requests.discard(entry.id)
+                self._set_expiry_timer(now, state, at=now + LOST_RETRY_NS)
             elif entry.by_hand:
                 if event.cause not in NO_ROOM:  # It was in flight. The log queues it until it can be sent.
                     self._effects.append(fx.Log(entry=entry))
@@ -400,7 +410,7 @@ class Fencer(ManagerPart):
             self._effects += self._execution.on_timer(name, now, state)
         elif name == DUE_TIMER:
             self._submit_due(now, state)
-        elif name == GUARD_TIMER:
+        elif name == EXPIRY_TIMER:
             self._expire_open_requests(now, state)
         elif name == CONFIRMATION_TIMER:
             self._resubmit_confirmations(now, state)
@@ -426,9 +436,9 @@ class Fencer(ManagerPart):
         request satisfies the same need. The outcome arrives as an `Applied(FenceResult)` for the target.
         """
         boot_id = state.boot_ids.get(target, "")
-        count, last = self._failures.get((target, boot_id, action == "on"), (0, 0))
+        count, last_failed_at = self._failures.get((target, boot_id, action == "on"), (0, 0))
         turns = self._execution.turns_against(target, boot_id) if action != "on" else None
-        due = DueRequest(
+        due_request = DueRequest(
             target=target,
             action=action,
             boot_id=boot_id,
@@ -436,9 +446,11 @@ class Fencer(ManagerPart):
             client=CONTROLLER,
             delay_ms=delay_ms,
             timeout_ms=timeout_ms,
-            not_before=last + (turns.backoff_ns(count, last) if turns else backoff_ns(count)) if count else now,
+            not_before=last_failed_at + (turns.backoff_ns(count, last_failed_at) if turns else backoff_ns(count))
+            if count
+            else now,
         )
-        self._due[due.need] = due
+        self._due_requests[due_request.need] = due_request
         self._submit_due(now, state)
         effects, self._effects = self._effects, []
         return effects
@@ -447,13 +459,15 @@ class Fencer(ManagerPart):
         """Drop the cluster's due requests that a new transition graph does not contain. Requests that are already open
         run to completion.
         """
-        retained = {need_of(target, action, False) for target, action in needs}
-        self._due = {need: due for need, due in self._due.items() if due.by_operator or need in retained}
+        retained_needs = {need_of(target, action, False) for target, action in needs}
+        self._due_requests = {
+            need: due for need, due in self._due_requests.items() if due.by_operator or need in retained_needs
+        }
         return []
 
     def drop_cluster_requests(self) -> None:
         """Drop the due requests that do not come from an operator, because this node is no longer the DC."""
-        self._due = {need: due for need, due in self._due.items() if due.by_operator}
+        self._due_requests = {need: due for need, due in self._due_requests.items() if due.by_operator}
 
     def on_operator_request(
         self,
@@ -474,7 +488,7 @@ class Fencer(ManagerPart):
             entry = manual_confirmation(request, client, self.node, self._wall.seconds(now), state, key)
             self._confirmations[entry.id] = (entry, now + CONFIRMATION_RETRY_NS)
             return [fx.Log(entry=entry)]
-        due = DueRequest(
+        due_request = DueRequest(
             target=request.target,
             action=request.action,
             boot_id=state.boot_ids.get(request.target, ""),
@@ -486,18 +500,18 @@ class Fencer(ManagerPart):
             by_operator=True,
             id=request.request,
         )
-        existing = self._find_open(due.need, state)
-        if existing is not None:
-            self._operator_requests.setdefault(existing.request.id, due)
+        open_request = self._find_open(due_request.need, state)
+        if open_request is not None:
+            self._operator_requests.setdefault(open_request.request.id, due_request)
         else:
-            self._due[due.need] = due
+            self._due_requests[due_request.need] = due_request
             self._submit_due(now, state)
         effects, self._effects = self._effects, []
         return effects
 
-    def _schedule_retry(self, due: DueRequest, not_before: int) -> None:
-        if len(self._due) < DUE_REQUESTS_MAX:
-            self._due[due.need] = msgspec.structs.replace(due, not_before=not_before)
+    def _schedule_retry(self, due_request: DueRequest, not_before: int) -> None:
+        if len(self._due_requests) < DUE_REQUESTS_MAX:
+            self._due_requests[due_request.need] = msgspec.structs.replace(due_request, not_before=not_before)
             self._effects.append(fx.SetTimer(name=DUE_TIMER, at=not_before))
 
     def _submit_due(self, now: int, state: ReplicatedState) -> None:
@@ -506,84 +520,88 @@ class Fencer(ManagerPart):
         if situation is None or not situation.synced:
             return
         retry_times: list[int] = []
-        for need, due in sorted(self._due.items()):
-            if self._find_open(need, state) is not None or any(sent.satisfies(need) for sent in self._sent.values()):
-                del self._due[need]  # The other request satisfies this need too.
+        for need, due_request in sorted(self._due_requests.items()):
+            if self._find_open(need, state) is not None or any(
+                submitted_request.satisfies(need) for submitted_request in self._submitted_requests.values()
+            ):
+                del self._due_requests[need]  # The other request satisfies this need too.
                 continue
-            if need[1] == "off" and self._find_open((due.target, "down"), state) is not None:
+            if need[1] == "off" and self._find_open((due_request.target, "down"), state) is not None:
                 continue  # Let the open request finish first: it would power the node on again.
-            if due.action != "on" and state.boot_ids.get(due.target, "") != due.boot_id:
-                del self._due[need]  # The target has rebooted, so no fencing is needed.
+            if due_request.action != "on" and state.boot_ids.get(due_request.target, "") != due_request.boot_id:
+                del self._due_requests[need]  # The target has rebooted, so no fencing is needed.
                 continue
-            if now < due.not_before:
-                retry_times.append(due.not_before)
+            if now < due_request.not_before:
+                retry_times.append(due_request.not_before)
                 continue
-            if may_self_fence(situation, due.target):
-                self._submit(due, due.target, (), 1, now)
+            if may_self_fence(situation, due_request.target):
+                self._submit(due_request, due_request.target, (), 1, now)
                 continue
-            if not situation.rights.fence and not due.by_operator:
+            if not situation.rights.fence and not due_request.by_operator:
                 continue  # This is checked again when the situation changes.
-            if waits.is_request_held_back(due.target, situation.postponed, by_operator=due.by_operator):
-                self._report_postponed(due)
+            if waits.is_request_held_back(due_request.target, situation.postponed, by_operator=due_request.by_operator):
+                self._report_postponed(due_request)
                 continue  # This is checked again when the postponement ends.
-            if not due.by_operator and due.action != "on":
-                until = late_order_deadline(due.target, due.boot_id, state, self._open_since, now)
-                until = until or self._late_orders.back_by(due.target, due.boot_id, now)
+            if not due_request.by_operator and due_request.action != "on":
+                until = late_order_deadline(due_request.target, due_request.boot_id, state, self._open_since, now)
+                until = until or self._late_orders.rejoin_deadline(due_request.target, due_request.boot_id, now)
                 if now < until:
-                    self._report_postponed(due)
+                    self._report_postponed(due_request)
                     retry_times.append(until)  # It is also checked again when the late order ends.
                     continue
-            self._choose_executor_and_submit(due, now, state, situation)
-            if need in self._due:
-                retry_times.append(self._due[need].not_before)
+            self._choose_executor_and_submit(due_request, now, state, situation)
+            if need in self._due_requests:
+                retry_times.append(self._due_requests[need].not_before)
         if retry_times:
             self._effects.append(fx.SetTimer(name=DUE_TIMER, at=min(retry_times)))
 
-    def _report_postponed(self, due: DueRequest) -> None:
-        if (due.target, due.boot_id) not in self._postponed:
-            self._postponed.add((due.target, due.boot_id))
-            self._report("warning", "fencing-postponed", target=due.target, cause=due.cause)
+    def _report_postponed(self, due_request: DueRequest) -> None:
+        if (due_request.target, due_request.boot_id) not in self._postponed:
+            self._postponed.add((due_request.target, due_request.boot_id))
+            self._report("warning", "fencing-postponed", target=due_request.target, cause=due_request.cause)
 
     def _choose_executor_and_submit(
-        self, due: DueRequest, now: int, state: ReplicatedState, situation: ev.Situation
+        self, due_request: DueRequest, now: int, state: ReplicatedState, situation: ev.Situation
     ) -> None:
-        levels = self._levels(due.target, state, due.action)
-        failure_key = (due.target, due.boot_id, due.action == "on")
+        levels = self._levels(due_request.target, state, due_request.action)
+        failure_key = (due_request.target, due_request.boot_id, due_request.action == "on")
         attempt = self._failures.get(failure_key, (0, 0))[0] + 1
         submitted_targets = {
             submitted.target
-            for submitted in self._sent.values()
+            for submitted in self._submitted_requests.values()
             if submitted.action != "on" and submitted.boot_id == state.boot_ids.get(submitted.target, "")
         }
         being_fenced = submitted_targets | state.being_fenced
         candidates = [name for name in situation.online if name not in being_fenced]
 
         def executor_of(online: Sequence[str]) -> str | None:
-            return choose_executor(state, online, due.target, due.action, levels, self._facts, attempt, self.node)
+            return choose_executor(
+                state, online, due_request.target, due_request.action, levels, self._facts, attempt, self.node
+            )
 
-        busy = busy_executors(due.target, due.boot_id, state)
-        executor = executor_of([name for name in candidates if name not in busy]) or executor_of(candidates)
+        busy_nodes = busy_executors(due_request.target, due_request.boot_id, state)
+        executor = executor_of([name for name in candidates if name not in busy_nodes]) or executor_of(candidates)
         if executor is None and executor_of(situation.online) is not None:
             # The only possible executor is about to be fenced itself, so wait for that.
-            self._schedule_retry(due, now + SECOND)
+            self._schedule_retry(due_request, now + SECOND)
             return
-        if executor is None and due.by_operator:
+        if executor is None and due_request.by_operator:
             # Execution will fail here, which gives a history entry and a reply.
             executor, levels = self.node, ()
         if executor is None:
             self._failures[failure_key] = (attempt, now)
-            self._schedule_retry(due, now + backoff_ns(attempt))
-            context = {"target": due.target, "action": due.action, "cause": due.cause}
+            self._schedule_retry(due_request, now + backoff_ns(attempt))
+            context = {"target": due_request.target, "action": due_request.action, "cause": due_request.cause}
             if devices := dict.fromkeys(device.id for level in levels for device in level.devices):
                 self._report("error", "fencing-devices-unusable", **context, devices=", ".join(devices))
             else:
                 self._report("error", "fencing-no-executor", **context)
             return
-        due = self._with_fencing_delay(due, attempt, now, state, situation)
-        self._submit(due, executor, levels, attempt, now)
+        due_request = self._with_fencing_delay(due_request, attempt, now, state, situation)
+        self._submit(due_request, executor, levels, attempt, now)
 
     def _with_fencing_delay(
-        self, due: DueRequest, attempt: int, now: int, state: ReplicatedState, situation: ev.Situation
+        self, due_request: DueRequest, attempt: int, now: int, state: ReplicatedState, situation: ev.Situation
     ) -> DueRequest:
         """Return the request with its fencing delay: if the other partition may be about to fence this one, the one
         that should lose waits.
@@ -592,65 +610,72 @@ class Fencer(ManagerPart):
         sum, so both partitions might wait and then fence each other.
         """
         # A remote node fences no one.
-        if due.by_operator or due.action == "on" or due.target in remote_names(state.cib):
-            return due
-        faulty, options = self._links.faulty_count(now, state), self._options(state)
+        if due_request.by_operator or due_request.action == "on" or due_request.target in remote_names(state.cib):
+            return due_request
+        faulty_links, options = self._links.faulty_count(now, state), self._options(state)
         devices = read_devices(state.cib)
         position = race.race_position(
-            state, situation, due.target, devices, faulty, options, self.token_ms, self.last_owners
+            state, situation, due_request.target, devices, faulty_links, options, self.token_ms, self.last_owners
         )
         if position is None:
-            self._execution.turns.pop(due.target, None)
-            return due
-        turns = self._execution.turns_against(due.target, due.boot_id)
+            self._execution.turns.pop(due_request.target, None)
+            return due_request
+        turns = self._execution.turns_against(due_request.target, due_request.boot_id)
         if attempt > 1 and turns is not None:
             delay_ms = turns.retry_delay_ms(now, is_faulty=position.is_faulty)
         else:
-            self._execution.turns[due.target] = position.turns(due.boot_id, now, is_first_attempt=attempt == 1)
+            self._execution.turns[due_request.target] = position.turns(
+                due_request.boot_id, now, is_first_attempt=attempt == 1
+            )
             # If this is a retry, another node has had the first turn.
             delay_ms = position.first_delay_ms + (2 * position.delay_ms if attempt > 1 else 0)
-        if delay_ms == due.delay_ms:
-            return due
+        if delay_ms == due_request.delay_ms:
+            return due_request
         if delay_ms:
-            self._report("notice", "fencing-head-start", target=due.target, delay_ms=str(delay_ms))
-        return msgspec.structs.replace(due, delay_ms=delay_ms)
+            self._report("notice", "fencing-head-start", target=due_request.target, delay_ms=str(delay_ms))
+        return msgspec.structs.replace(due_request, delay_ms=delay_ms)
 
-    def _submit(self, due: DueRequest, executor: str, levels: Sequence[FenceLevel], attempt: int, now: int) -> None:
-        del self._due[due.need]
+    def _submit(
+        self, due_request: DueRequest, executor: str, levels: Sequence[FenceLevel], attempt: int, now: int
+    ) -> None:
+        del self._due_requests[due_request.need]
         self._request_count += 1
         turns = (
-            self._execution.turns_against(due.target, due.boot_id)
-            if due.action != "on" and not due.by_operator
+            self._execution.turns_against(due_request.target, due_request.boot_id)
+            if due_request.action != "on" and not due_request.by_operator
             else None
         )
         # Each further level may have to wait for a turn.
         turns_ms = 2 * turns.delay_ns // MILLISECOND * len(levels[1:]) if turns else 0
         request = entries.FenceRequest(
-            id=due.id or self._new_id(),
-            target=due.target,
-            boot_id=due.boot_id,
-            action=due.action,
+            id=due_request.id or self._new_id(),
+            target=due_request.target,
+            boot_id=due_request.boot_id,
+            action=due_request.action,
             origin=self.node,
-            client=due.client,
+            client=due_request.client,
             executor=executor,
             devices=tuple(dict.fromkeys(device.id for level in levels for device in level.devices)),
-            timeout_ms=total_timeout_ms(levels, due.action, due.target, due.id, due.timeout_ms, self._facts) + turns_ms,
-            delay_ms=due.delay_ms,
-            cause=in_words(due.cause),
+            timeout_ms=total_timeout_ms(
+                levels, due_request.action, due_request.target, due_request.id, due_request.timeout_ms, self._facts
+            )
+            + turns_ms,
+            delay_ms=due_request.delay_ms,
+            cause=in_words(due_request.cause),
             at=self._wall.seconds(now),
             attempt=attempt,
-            said=entries.localized_field(due.cause),
+            said=entries.localized_field(due_request.cause),
         )
-        self._sent[request.id] = due
-        if due.by_operator:
-            self._operator_requests[request.id] = due
+        self._submitted_requests[request.id] = due_request
+        if due_request.by_operator:
+            self._operator_requests[request.id] = due_request
         self._report(
             "notice",
             "fencing-requested",
-            target=due.target,
-            action=due.action,
+            target=due_request.target,
+            action=due_request.action,
             executor=executor,
-            cause=due.cause,
+            cause=due_request.cause,
             attempt=str(attempt),
             request=request.id,
         )
@@ -661,7 +686,7 @@ class Fencer(ManagerPart):
         return f"{digest[:8]}-{digest[8:12]}-{digest[12:16]}-{digest[16:20]}-{digest[20:32]}"
 
     @staticmethod
-    def _find_open(need: Need, state: ReplicatedState) -> FenceState | None:
+    def _find_open(need: RequiredState, state: ReplicatedState) -> FenceState | None:
         """Return an open request that satisfies the need, or None."""
         for fence in state.fences.values():
             request = fence.request
@@ -673,16 +698,16 @@ class Fencer(ManagerPart):
 
     def _retry_operator_requests(self, now: int, state: ReplicatedState) -> None:
         """Retry the operators' requests that a membership change voided before they began."""
-        for key, due in sorted(self._operator_requests.items()):
+        for key, due_request in sorted(self._operator_requests.items()):
             fence = state.fences.get(key)
-            if key in self._sent or (fence is not None and fence.result is None):
+            if key in self._submitted_requests or (fence is not None and fence.result is None):
                 continue  # It is still in flight.
             del self._operator_requests[key]
             if fence is None or fence.result is None:
                 # It was lost in a merge with another partition. Its outcome is unknown, so it is not repeated.
                 continue
-            if fence.result.void and state.boot_ids.get(due.target, "") == due.boot_id:
-                self._schedule_retry(msgspec.structs.replace(due, id=""), now)
+            if fence.result.void and state.boot_ids.get(due_request.target, "") == due_request.boot_id:
+                self._schedule_retry(msgspec.structs.replace(due_request, id=""), now)
 
     def _expire_open_requests(self, now: int, state: ReplicatedState) -> None:
         """On the DC, submit an unknown outcome for each request whose executor is gone or whose deadline has passed.
@@ -694,7 +719,7 @@ class Fencer(ManagerPart):
             return
         for fence in list(state.fences.values()):
             request = fence.request
-            if not fence.is_open or request.id in self._given_up:
+            if not fence.is_open or request.id in self._expired_requests:
                 continue
             reason: Said = ""
             if state.presence(request.executor) not in (Presence.ONLINE, Presence.JOINING):
@@ -702,24 +727,24 @@ class Fencer(ManagerPart):
             elif now >= self._deadline(request, now):
                 reason = say("reasons.executor-silent", node=request.executor)
             if reason:
-                self._given_up.add(request.id)
+                self._expired_requests.add(request.id)
                 self._effects.append(fx.Log(entry=self._unknown_result(request, reason, now)))
-        self._set_guard_timer(now, state)
+        self._set_expiry_timer(now, state)
 
     def _deadline(self, request: entries.FenceRequest, now: int) -> int:
         since = self._open_since.setdefault(request.id, now)
-        return since + (request.timeout_ms + max(0, request.delay_ms)) * MILLISECOND + GUARD_MARGIN_NS
+        return since + (request.timeout_ms + max(0, request.delay_ms)) * MILLISECOND + EXPIRY_MARGIN_NS
 
-    def _set_guard_timer(self, now: int, state: ReplicatedState, at: int | None = None) -> None:
+    def _set_expiry_timer(self, now: int, state: ReplicatedState, at: int | None = None) -> None:
         times = [
             self._deadline(fence.request, now)
             for fence in state.fences.values()
-            if fence.is_open and fence.request.id not in self._given_up
+            if fence.is_open and fence.request.id not in self._expired_requests
         ]
         if at is not None:
             times.append(at)
         if times:
-            self._effects.append(fx.SetTimer(name=GUARD_TIMER, at=min(times)))
+            self._effects.append(fx.SetTimer(name=EXPIRY_TIMER, at=min(times)))
 
     def _unknown_result(self, request: entries.FenceRequest, reason: Said, now: int) -> entries.FenceResult:
         return entries.FenceResult(
@@ -739,21 +764,21 @@ class Fencer(ManagerPart):
     def _load_agent_metadata(self, state: ReplicatedState) -> None:
         """Load the metadata of the devices' agents once per configuration, long before it is needed."""
         changes = state.cib.configuration_changes
-        if changes == self._configuration_at:
+        if changes == self._configuration_changes:
             return
-        self._configuration_at = changes
-        previous, self._agents = self._agents, agents(state.cib)
+        self._configuration_changes = changes
+        previous_agents, self._agents = self._agents, configured_agents(state.cib)
         # An agent whose metadata fails to load is asked again when it is needed.
-        for agent in sorted(self._agents - previous):
-            if agent not in self._facts and agent not in self._metadata_asked:
-                self._metadata_asked.add(agent)
+        for agent in sorted(self._agents - previous_agents):
+            if agent not in self._facts and agent not in self._metadata_requested:
+                self._metadata_requested.add(agent)
                 self._effects.append(fx.LoadMetadata(agent=f"stonith:{agent}"))
 
     def _on_metadata_loaded(self, event: ev.MetadataLoaded, now: int, state: ReplicatedState) -> None:
         if not event.agent.startswith("stonith:"):
             return
         agent = event.agent.removeprefix("stonith:")
-        self._metadata_asked.discard(agent)
+        self._metadata_requested.discard(agent)
         try:
             if event.xml is None:
                 raise ValueError(event.error or "no metadata")

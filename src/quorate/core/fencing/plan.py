@@ -14,21 +14,21 @@ import msgspec
 
 from quorate.core import events as ev
 from quorate.core.events import Situation
-from quorate.core.replication.refuted import doubted_for
+from quorate.core.replication.refuted import distrusted_devices_for
 from quorate.core.replication.state import ReplicatedState
 from quorate.model.cib import Cib
-from quorate.model.fencing.agents import format_device_problem, is_proof, lack_of
+from quorate.model.fencing.agents import device_limitation, format_device_problem, proves_node_off
 from quorate.model.fencing.devices import (
     CHECK_TIMEOUT_MS,
     UNKNOWN_AGENT,
-    AgentFacts,
+    AgentCapabilities,
     Device,
     HostCheck,
     failure_reason,
+    fencing_levels,
     node_attributes,
+    nodes_running_device,
     read_devices,
-    running_on,
-    topology,
 )
 from quorate.model.sentences import Said, Sentence, map_texts, say
 
@@ -58,7 +58,7 @@ class FenceLevel(msgspec.Struct, frozen=True, kw_only=True):
 def levels_for(
     cib: Cib,
     target: str,
-    facts: Mapping[str, AgentFacts],
+    facts: Mapping[str, AgentCapabilities],
     self_fencing: SelfFenceWaits = NO_SELF_FENCING,
     *,
     action: str = "off",
@@ -77,51 +77,59 @@ def levels_for(
     """
     configured_devices = read_devices(cib)
     devices = with_watchdogs({device.id: device for device in configured_devices}, self_fencing)
-    lapse, watchdog = self_fencing.lapse(), self_fencing.watchdog()
+    lapse_device, watchdog = self_fencing.lapse(), self_fencing.watchdog()
     if any(device.agent == WATCHDOG_AGENT for device in configured_devices):
         watchdog = None  # The configured watchdog device says which nodes have one.
-    last_resort = (FenceLevel(devices=(lapse,)),) if lapse is not None else ()
+    last_resort = (FenceLevel(devices=(lapse_device,)),) if lapse_device is not None else ()
     if watchdog is not None:
         devices.setdefault(WATCHDOG, watchdog)
-    configured = topology(cib, target, node_attributes(cib, target))
-    suitable = {
+    topology_levels = fencing_levels(cib, target, node_attributes(cib, target))
+    suitable_devices = {
         name: device
         for name, device in devices.items()
         if not device.excludes(target, facts.get(device.agent, UNKNOWN_AGENT))
     }
 
     def is_sufficient(level: Sequence[Device]) -> bool:
-        return action == "on" or (is_proof(level, cib, target) and all(device.id not in distrusted for device in level))
+        return action == "on" or (
+            proves_node_off(level, cib, target) and all(device.id not in distrusted for device in level)
+        )
 
-    unfencing = tuple(device for device in suitable.values() if facts.get(device.agent, UNKNOWN_AGENT).automatic)
-    if action == "on" and unfencing:
-        return (FenceLevel(devices=unfencing),)
-    if configured:
-        levels = (tuple(suitable[name] for name in names if name in suitable) for names in configured)
-        pairs = zip(levels, configured, strict=True)
-        usable = (level for level, names in pairs if len(level) == len(names) and is_sufficient(level))
-        return (*(FenceLevel(devices=level) for level in usable if level), *last_resort)
-    certain: list[FenceLevel] = []
-    uncertain: list[FenceLevel] = []
-    for device in suitable.values():
+    unfencing_devices = tuple(
+        device for device in suitable_devices.values() if facts.get(device.agent, UNKNOWN_AGENT).automatic
+    )
+    if action == "on" and unfencing_devices:
+        return (FenceLevel(devices=unfencing_devices),)
+    if topology_levels:
+        levels = (
+            tuple(suitable_devices[name] for name in names if name in suitable_devices) for names in topology_levels
+        )
+        pairs = zip(levels, topology_levels, strict=True)
+        usable_levels = (level for level, names in pairs if len(level) == len(names) and is_sufficient(level))
+        return (*(FenceLevel(devices=level) for level in usable_levels if level), *last_resort)
+    certain_levels: list[FenceLevel] = []
+    uncertain_levels: list[FenceLevel] = []
+    for device in suitable_devices.values():
         if device.id == WATCHDOG and device.wait_ms and not device.hosts:
             # The implicit watchdog device, which has no resource, is used only if there is no other way.
             continue
         if not is_sufficient((device,)):
             continue
         check = device.host_check(facts.get(device.agent, UNKNOWN_AGENT))
-        (certain if check in (HostCheck.STATIC, HostCheck.NONE) else uncertain).append(FenceLevel(devices=(device,)))
-    if not certain and not uncertain and watchdog is not None:
-        certain.append(FenceLevel(devices=(watchdog,)))
-    return (*certain, *uncertain, *last_resort)
+        (certain_levels if check in (HostCheck.STATIC, HostCheck.NONE) else uncertain_levels).append(
+            FenceLevel(devices=(device,))
+        )
+    if not certain_levels and not uncertain_levels and watchdog is not None:
+        certain_levels.append(FenceLevel(devices=(watchdog,)))
+    return (*certain_levels, *uncertain_levels, *last_resort)
 
 
 def steps_of(
-    level: FenceLevel, action: str, target: str, request: str, timeout_ms: int, facts: Mapping[str, AgentFacts]
+    level: FenceLevel, action: str, target: str, request: str, timeout_ms: int, facts: Mapping[str, AgentCapabilities]
 ) -> list[FenceStep]:
     """Return the steps of one level.
 
-    A reboot with several devices, or with one that cannot reboot, becomes `off` on all devices and then `on` on all.
+    A reboot with several devices, or with one that cannot reboot, becomes `off_steps` on all devices and then `on_steps` on all.
     """
     delays = {device.id: delay_ms(device, target, request) for device in level.devices}
 
@@ -133,7 +141,7 @@ def steps_of(
             device=device,
             action=step_action,
             timeout_ms=step_timeout_ms,
-            tries=device.tries(step_action),
+            tries=device.attempt_count(step_action),
             delay_ms=delays[device.id] if delayed else 0,
             essential=essential,
         )
@@ -144,12 +152,12 @@ def steps_of(
 
     if action != "reboot" or (len(level.devices) == 1 and can_reboot(level.devices[0])):
         return [step(device, action, delayed=action != "on") for device in level.devices]
-    off = [step(device, "off", delayed=True) for device in level.devices]
-    on = [step(device, "on", delayed=False, essential=False) for device in level.devices if not device.wait_ms]
-    return off + on
+    off_steps = [step(device, "off", delayed=True) for device in level.devices]
+    on_steps = [step(device, "on", delayed=False, essential=False) for device in level.devices if not device.wait_ms]
+    return off_steps + on_steps
 
 
-def host_check_actions(device: Device, facts: AgentFacts) -> tuple[str, ...]:
+def host_check_actions(device: Device, facts: AgentCapabilities) -> tuple[str, ...]:
     """Return the agent actions that find out whether a device can fence a node.
 
     The second action is the fallback if the first has never succeeded. Pacemaker does the same, unless
@@ -175,7 +183,7 @@ def total_timeout_ms(
     target: str,
     request: str,
     timeout_ms: int,
-    facts: Mapping[str, AgentFacts],
+    facts: Mapping[str, AgentCapabilities],
 ) -> int:
     """Return how long all levels may take in sequence, including the devices' host checks."""
     total = 0
@@ -203,7 +211,7 @@ def choose_executor(
     target: str,
     action: str,
     levels: Sequence[FenceLevel],
-    facts: Mapping[str, AgentFacts],
+    facts: Mapping[str, AgentCapabilities],
     attempt: int,
     node: str,
 ) -> str | None:
@@ -215,7 +223,9 @@ def choose_executor(
     """
 
     def candidates_for(devices: Sequence[Device]) -> list[str]:
-        return [name for name in online if name != target and all(name not in device.banned for device in devices)]
+        return [
+            name for name in online if name != target and all(name not in device.banned_nodes for device in devices)
+        ]
 
     devices = next(
         (level.devices for level in levels if candidates_for(level.devices)), levels[0].devices if levels else ()
@@ -225,8 +235,8 @@ def choose_executor(
     candidates = candidates_for(devices)
     if not candidates:
         return None
-    started = running_on(state.cib, devices[0].id) if devices else ()
-    candidates.sort(key=lambda name: (name not in started, name != node, name))
+    hosting_nodes = nodes_running_device(state.cib, devices[0].id) if devices else ()
+    candidates.sort(key=lambda name: (name not in hosting_nodes, name != node, name))
     return candidates[(attempt - 1) % len(candidates)]
 
 
@@ -253,10 +263,10 @@ def no_device_reason(state: ReplicatedState, target: str) -> Said:
 
     A device that is configured but would not stop the target is reported first, because operators rely on it.
     """
-    for device, node in sorted(doubted_for(state, target).items()):
+    for device, node in sorted(distrusted_devices_for(state, target).items()):
         return say("reasons.not-trusted", device=device, node=node)
-    lacks = ((device, lack_of(device, state.cib, target)) for device in read_devices(state.cib))
-    reasons = (format_device_problem(device, lack) for device, lack in lacks if lack is not None)
+    device_problems = ((device, device_limitation(device, state.cib, target)) for device in read_devices(state.cib))
+    reasons = (format_device_problem(device, problem) for device, problem in device_problems if problem is not None)
     return next(reasons, say("reasons.no-device-for", node=target))
 
 

@@ -29,14 +29,14 @@ from quorate.core.replication.refuted import is_refuted
 from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
 from quorate.model.cib import Cib
-from quorate.model.cib.private import known_attribute
+from quorate.model.cib.private import get_any_attribute
 from quorate.model.fencing.devices import Device, node_attributes, read_devices
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.options import ClusterOptions
 from quorate.model.time import INTERVAL_MS_MAX, parse_interval_ms
 from quorate.model.values import parse_digits
 
-from .last_owners import LastOwners, Load, load
+from .last_owners import LastOwners, Load, load_of_node
 from .turns import Turns
 
 # Link faults. A node whose NIC has no carrier may be the one that is cut off, so it waits longer in a fence race. It
@@ -51,11 +51,13 @@ TIMER = "fencing-links"
 # A link counts as faulty for this long after a send error. The engine repeats the error every 10 s.
 FAULT_NS = 15 * SECOND
 RESUBMIT_NS = 2 * SECOND  # The delay before resubmitting an update that the log may have lost.
-DOUBT_TOKENS = 5  # After withdrawing a report, the node counts as faulty for at least this many token timeouts.
+WITHDRAWAL_HOLD_TOKENS = (
+    5  # After withdrawing a report, the node counts as faulty for at least this many token timeouts.
+)
 
 
 def has_reported_fault(cib: Cib, node: str) -> bool:
-    return known_attribute(cib, node, FAULTY_LINKS_ATTRIBUTE) is not None
+    return get_any_attribute(cib, node, FAULTY_LINKS_ATTRIBUTE) is not None
 
 
 class OwnLinks:
@@ -63,9 +65,9 @@ class OwnLinks:
 
     def __init__(self, node: str, token_ms: int) -> None:
         self._node = node
-        self._doubt_ns = max(FAULT_NS, DOUBT_TOKENS * token_ms * MILLISECOND)
+        self._withdrawal_hold_ns = max(FAULT_NS, WITHDRAWAL_HOLD_TOKENS * token_ms * MILLISECOND)
         self._faults: dict[str, int] = {}  # Link -> time of its last send error, in ns.
-        self._doubted_until = 0
+        self._faulty_until = 0
         self._submitted_at = -RESUBMIT_NS
         self._update_count = 0
 
@@ -80,11 +82,11 @@ class OwnLinks:
         node has a fault.
         """
         count = sum(now - at <= FAULT_NS for at in self._faults.values())
-        return count or int(now < self._doubted_until or has_reported_fault(state.cib, self._node))
+        return count or int(now < self._faulty_until or has_reported_fault(state.cib, self._node))
 
     def on_attribute_applied(self, entry: entries.AttributeUpdate, now: int) -> None:
         if (entry.node, entry.name, entry.value) == (self._node, FAULTY_LINKS_ATTRIBUTE, None):
-            self._doubted_until = now + self._doubt_ns
+            self._faulty_until = now + self._withdrawal_hold_ns
 
     def publish_faults(self, situation: ev.Situation | None, now: int, state: ReplicatedState) -> list[fx.Effect]:
         """Set or clear the attribute if it no longer matches the state of the links."""
@@ -124,7 +126,7 @@ RETRY_TOKENS = 0.9
 # Extra time for retries with a device that has never been seen to work, and may also be slow to fail.
 UNMEASURED_RETRIES_MS = 3_000
 # The next fencing may take longer than the slowest so far: by this factor or by this time, whichever is more.
-MEASURED_SHARE, MEASURED_MORE_MS = (
+MEASURED_FACTOR, MEASURED_MARGIN_MS = (
     1.5,
     500,
 )
@@ -147,7 +149,7 @@ def power_off_ms(state: ReplicatedState, device: Device, devices: Iterable[Devic
     """Return the longest time that this kind of device may need from the command until the power is off."""
     longest_ms = measured_durations(state, devices).get(device.agent)
     if longest_ms is not None:
-        return max(round(longest_ms * MEASURED_SHARE), longest_ms + MEASURED_MORE_MS)
+        return max(round(longest_ms * MEASURED_FACTOR), longest_ms + MEASURED_MARGIN_MS)
     own_delay_ms = parse_interval_ms(device.parameters.get("delay"), 0) or 0
     return UNMEASURED_MS + 2 * _login_ms(state.cib, device.id) + max(0, own_delay_ms)
 
@@ -182,7 +184,7 @@ def measured_durations(state: ReplicatedState, devices: Iterable[Device]) -> dic
 def _login_ms(cib: Cib, device: str) -> int:
     """Return the longest recorded duration of the device's successful start or monitor, on any node."""
     status = cib.section("status")
-    longest = 0
+    longest_ms = 0
     for resource in status.iter("lrm_resource") if status is not None else ():
         if resource.get("id") == device:
             for operation in resource.iterchildren("lrm_rsc_op"):
@@ -192,8 +194,8 @@ def _login_ms(cib: Cib, device: str) -> int:
                     and operation.get("rc-code") == "0"
                     and text.isdecimal()
                 ):
-                    longest = max(longest, min(parse_digits(text), INTERVAL_MS_MAX))
-    return longest
+                    longest_ms = max(longest_ms, min(parse_digits(text), INTERVAL_MS_MAX))
+    return longest_ms
 
 
 # Extra fencing delays for a partition that knows it is unhealthy. It should win only if there is no other.
@@ -230,7 +232,7 @@ class RacePosition(msgspec.Struct, frozen=True, kw_only=True):
         is_clear = is_first_attempt and self.is_target_faulty and not self.is_faulty
         return Turns(
             boot_id=boot_id,
-            began=now,
+            began_at=now,
             delay_ns=self.delay_ms * MILLISECOND,
             open_ns=self.open_ms * MILLISECOND,
             is_favoured=self.is_favoured,
@@ -267,9 +269,11 @@ def race_position(
     if not delay_ms:
         return None
     local_nodes, other_nodes = (*situation.online, *situation.graced), situation.absent
-    if node_id(state, target) in last_owners.parted:
-        other_nodes = tuple(name for name in other_nodes if node_id(state, name) in last_owners.parted)
-    is_favoured = weight(state, local_nodes, last_owners.shared) > weight(state, other_nodes, last_owners.shared)
+    if node_id(state, target) in last_owners.lost_members:
+        other_nodes = tuple(name for name in other_nodes if node_id(state, name) in last_owners.lost_members)
+    is_favoured = partition_weight(state, local_nodes, last_owners.shared_loads) > partition_weight(
+        state, other_nodes, last_owners.shared_loads
+    )
     spare_ms = max(0, delay_ms - lead_ms(state, devices, token_ms)) if is_favoured else 0
     return RacePosition(
         delay_ms=delay_ms,
@@ -277,7 +281,7 @@ def race_position(
         + min(round(RETRY_TOKENS * token_ms), delay_ms // 3),  # A manually set delay may be very short.
         is_favoured=is_favoured,
         is_faulty=bool(faulty_links)
-        or node_id(state, target) not in last_owners.met
+        or node_id(state, target) not in last_owners.seen_members
         or any(is_unhealthy(state.cib, node) for node in local_nodes),
         is_target_faulty=len(local_nodes) == len(other_nodes) == 1 and has_reported_fault(state.cib, target),
     )
@@ -305,8 +309,12 @@ def fencing_delay_ms(
     )
 
 
-def weight(
-    state: ReplicatedState, nodes: Iterable[str], shared: Mapping[str, Load] | None = None, *, with_won: bool = False
+def partition_weight(
+    state: ReplicatedState,
+    nodes: Iterable[str],
+    shared_loads: Mapping[str, Load] | None = None,
+    *,
+    with_won: bool = False,
 ) -> Weight:
     """Return the weight of a partition: its resource priorities, promoted instances and instances. The lowest node id
     breaks a tie.
@@ -317,7 +325,9 @@ def weight(
     """
     names = list(nodes)
     loads = [
-        shared[name] if shared is not None and name in shared else load(state, name, with_won=with_won)
+        shared_loads[name]
+        if shared_loads is not None and name in shared_loads
+        else load_of_node(state, name, with_won=with_won)
         for name in names
     ]
     priorities, promoted, count = (sum(column) for column in zip(*loads, strict=True)) if loads else (0, 0, 0)
@@ -351,7 +361,7 @@ class _LateOrder(msgspec.Struct):
     """A successful fencing command for an earlier boot of its target."""
 
     ended_at: int
-    back_by: int  # When the target should have rejoined.
+    rejoin_deadline: int = msgspec.field(name="back_by")  # When the target should have rejoined.
     boot_id: str | None = None  # The boot that was lost when the command ended; None if none was.
 
 
@@ -362,18 +372,18 @@ class LateOrders:
         self._notice_ns = waits.late_order_notice_ns(token_ms)
         self._orders: dict[str, _LateOrder] = {}
 
-    def on_order_succeeded(self, target: str, began: int, now: int) -> None:
+    def on_order_succeeded(self, target: str, began_at: int, now: int) -> None:
         """Record that a command for an earlier boot of the target has succeeded."""
-        self._orders[target] = _LateOrder(now, waits.late_order_boot_until(began, now))
+        self._orders[target] = _LateOrder(now, waits.late_order_boot_until(began_at, now))
 
-    def back_by(self, target: str, boot_id: str, now: int) -> int:
+    def rejoin_deadline(self, target: str, boot_id: str, now: int) -> int:
         """Return until when this lost boot of the target need not be fenced, or 0 if no late order caused the loss."""
         order = self._orders.get(target)
         if order is None:
             return 0
         if order.boot_id is None and now <= order.ended_at + self._notice_ns:
             order.boot_id = boot_id
-        return order.back_by if order.boot_id == boot_id else 0
+        return order.rejoin_deadline if order.boot_id == boot_id else 0
 
 
 def _open_late_orders(target: str, boot_id: str, state: ReplicatedState) -> list[entries.FenceRequest]:

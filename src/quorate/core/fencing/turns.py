@@ -25,7 +25,7 @@ class Turns(msgspec.Struct, frozen=True, kw_only=True):
     """This partition's turns in the race against one boot of a lost node."""
 
     boot_id: str
-    began: int  # The time of this partition's first request, in ns.
+    began_at: int = msgspec.field(name="began")  # The time of this partition's first request, in ns.
     delay_ns: int  # The fencing delay at that time.
     open_ns: int  # How long each turn stays open.
     is_favoured: bool  # This partition should win, unless it has a fault of its own.
@@ -33,7 +33,7 @@ class Turns(msgspec.Struct, frozen=True, kw_only=True):
 
     def wait_ns(self, now: int) -> int:
         """Return the time until this partition may send a command to a device, or 0 if it may do so now."""
-        into_turn = (now - self.began - (0 if self.is_favoured else self.delay_ns)) % (2 * self.delay_ns)
+        into_turn = (now - self.began_at - (0 if self.is_favoured else self.delay_ns)) % (2 * self.delay_ns)
         return 0 if into_turn <= self.open_ns or now <= self.clear_until else 2 * self.delay_ns - into_turn
 
     def retry_delay_ms(self, now: int, *, is_faulty: bool) -> int:
@@ -48,8 +48,8 @@ class Turns(msgspec.Struct, frozen=True, kw_only=True):
     def backoff_ns(self, failures: int, failed_at: int) -> int:
         """Return the backoff after a failed attempt. It is shorter than the usual one if that would waste a turn."""
         usual_ns = backoff_ns(failures)
-        if failed_at <= max(self.clear_until, self.began + self.open_ns if self.is_favoured else 0):
+        if failed_at <= max(self.clear_until, self.began_at + self.open_ns if self.is_favoured else 0):
             return min(SECOND, RETRY_NS << min(failures - 1, 10))
-        if self.is_favoured and failed_at < self.began + EAGER_NS:
+        if self.is_favoured and failed_at < self.began_at + EAGER_NS:
             return min(usual_ns, self.wait_ns(failed_at) or usual_ns, self.delay_ns)
         return usual_ns

@@ -19,7 +19,7 @@ import msgspec
 from quorate.core import events as ev
 from quorate.core.promises.choice import WATCHDOG_AGENT as WATCHDOG_AGENT
 from quorate.core.quorum.conditions import Presence, is_present
-from quorate.core.replication.apply import LAPSE
+from quorate.core.replication.apply import SELF_FENCING_DEVICE
 from quorate.model.cib import Cib, status
 from quorate.model.fencing.devices import Device, read_devices
 from quorate.model.ids import MILLISECOND
@@ -38,21 +38,21 @@ class SelfFenceWaits(msgspec.Struct, frozen=True, kw_only=True):
     lapse_ms: int = 0  # After this wait the target's promise has expired, and its services are stopped.
     watchdog_at: int = 0  # When the watchdog wait ends, in BOOTTIME ns; 0 while the target is still a member.
     lapse_at: int = 0  # When the promise expires, likewise.
-    listens: bool = True  # The target reads poison pills on the quorum disk, or else its watchdog resets it.
+    reads_poison_pills: bool = True  # The target reads poison pills on the quorum disk, or else its watchdog resets it.
 
     def watchdog(self) -> Device | None:
         return virtual_device(WATCHDOG, self.watchdog_ms) if self.watchdog_ms else None
 
     def lapse(self) -> Device | None:
-        return virtual_device(LAPSE, self.lapse_ms) if self.lapse_ms else None
+        return virtual_device(SELF_FENCING_DEVICE, self.lapse_ms) if self.lapse_ms else None
 
     def wait_ms(self, device: Device) -> int:
         """Return the current wait of a virtual device, or 0 if the device cannot be relied on."""
-        return self.lapse_ms if device.id == LAPSE else self.watchdog_ms
+        return self.lapse_ms if device.id == SELF_FENCING_DEVICE else self.watchdog_ms
 
     def ends_at(self, device: Device) -> int:
         """Return when the wait of a virtual device ends, or 0 if it has not begun."""
-        return self.lapse_at if device.id == LAPSE else self.watchdog_at
+        return self.lapse_at if device.id == SELF_FENCING_DEVICE else self.watchdog_at
 
 
 NO_SELF_FENCING = SelfFenceWaits()
@@ -68,15 +68,15 @@ def with_watchdogs(devices: Mapping[str, Device], waits: SelfFenceWaits) -> dict
     Watchdog devices become virtual devices that wait, or are left out while the watchdog cannot be relied on.
     Poison-pill devices are left out if the target does not read its mailbox.
     """
-    usable: dict[str, Device] = {}
+    usable_devices: dict[str, Device] = {}
     for name, device in devices.items():
-        if device.agent == DISK_AGENT and not waits.listens:
+        if device.agent == DISK_AGENT and not waits.reads_poison_pills:
             continue
         if device.agent != WATCHDOG_AGENT:
-            usable[name] = device
+            usable_devices[name] = device
         elif waits.watchdog_ms:
-            usable[name] = msgspec.structs.replace(device, wait_ms=waits.watchdog_ms)
-    return usable
+            usable_devices[name] = msgspec.structs.replace(device, wait_ms=waits.watchdog_ms)
+    return usable_devices
 
 
 def relies_on_self_fencing(cib: Cib, devices: Sequence[str]) -> bool:
@@ -100,7 +100,7 @@ def self_fence_waits(
         return NO_SELF_FENCING
     # The node left with its watchdog disarmed and its services running, so its silence proves nothing.
     if presence is Presence.HOLDING:
-        return SelfFenceWaits(listens=False)
+        return SelfFenceWaits(reads_poison_pills=False)
     lapse_ms = 0 if is_present(presence) else dict(situation.lapses).get(target, 0)
     lapse_at = dict(situation.lapsed_at).get(target, 0) if lapse_ms else 0
     has_watchdog = (

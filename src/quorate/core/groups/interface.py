@@ -19,7 +19,7 @@ class FromEngine(msgspec.Struct, frozen=True):
     event: group.EngineEvent
 
 
-class ClientAsked(msgspec.Struct, frozen=True):
+class ClientRequest(msgspec.Struct, frozen=True):
     """A request from a local client."""
 
     client: int  # the number of the connection
@@ -33,7 +33,7 @@ class ClientGone(msgspec.Struct, frozen=True):
     client: int
 
 
-Event = Union[FromEngine, ManagerRequest, ManagerGone, ClientAsked, ClientGone]
+Event = Union[FromEngine, ManagerRequest, ManagerGone, ClientRequest, ClientGone]
 
 
 class ToEngine(msgspec.Struct, frozen=True):
@@ -45,7 +45,7 @@ class ToClient(msgspec.Struct, frozen=True):
     event: applications.GroupEvent
 
 
-class EndClient(msgspec.Struct, frozen=True):
+class DisconnectClient(msgspec.Struct, frozen=True):
     """Send `GroupEnded` with this cause as the final message, and close the connection. The layer has already forgotten
     the client.
     """
@@ -54,7 +54,7 @@ class EndClient(msgspec.Struct, frozen=True):
     cause: str
 
 
-class HoldClient(msgspec.Struct, frozen=True):
+class PauseClient(msgspec.Struct, frozen=True):
     """Pause (`held` is true) or resume reading from a client. A client is paused when it has sent more than can be in
     flight.
     """
@@ -63,4 +63,4 @@ class HoldClient(msgspec.Struct, frozen=True):
     held: bool
 
 
-Effect = Union[ToEngine, ToManager, ToClient, EndClient, HoldClient]
+Effect = Union[ToEngine, ToManager, ToClient, DisconnectClient, PauseClient]

@@ -32,15 +32,15 @@ from typing import assert_never
 import msgspec
 
 from quorate.core.groups.interface import (
-    ClientAsked,
     ClientGone,
+    ClientRequest,
+    DisconnectClient,
     Effect,
-    EndClient,
     Event,
     FromEngine,
-    HoldClient,
     ManagerGone,
     ManagerRequest,
+    PauseClient,
     ToClient,
     ToEngine,
     ToManager,
@@ -63,12 +63,12 @@ class _Client(msgspec.Struct):
     member: int
     name: str
     # in order of message number
-    waiting: deque[tuple[int, applications.GroupSend]] = msgspec.field(default_factory=deque)
-    waiting_bytes: int = 0
+    queued_messages: deque[tuple[int, applications.GroupSend]] = msgspec.field(default_factory=deque)
+    queued_bytes: int = 0
     last_number: int = 0
     # the members in the last view sent to the client; None if it is not a member yet
     last_members: dict[NodeId, int] | None = None
-    held: bool = False
+    is_paused: bool = False
 
 
 class _Submission(msgspec.Struct):
@@ -85,19 +85,19 @@ class GroupLayer:
     """The group layer of one node. `handle` returns effects in the order in which they must be executed."""
 
     def __init__(self, node: NodeId, names: Mapping[NodeId, str]) -> None:
-        self._me = node
+        self._node = node
         self._names = dict(names)
         self._effects: list[Effect] = []
         self._clients: dict[int, _Client] = {}
-        self._by_name: dict[str, _Client] = {}
+        self._client_by_group: dict[str, _Client] = {}
         self._view: group.View | None = None
-        self._settlement: applications.Settlement | None = None
-        self._awaited: set[NodeId] = set()  # nodes whose roster has not been delivered yet
+        self._settlement: applications.RosterViewId | None = None
+        self._awaited_rosters: set[NodeId] = set()  # nodes whose roster has not been delivered yet
         # nodes that have shared every view with this one since the last settlement
-        self._together: set[NodeId] = set()
+        self._transitional_nodes: set[NodeId] = set()
         self._rosters: dict[NodeId, dict[str, int]] = {}  # by node: the member ID in each group
         self._changes = 0  # the joins and leaves so far in this view; part of a group view's ID
-        self._sent: dict[int, _Submission] = {}
+        self._in_flight: dict[int, _Submission] = {}
         self._last_token = 0
         self._outstanding_bytes = 0
         self._room_bytes = 0
@@ -117,7 +117,7 @@ class GroupLayer:
                 self._on_manager_request(request)
             case ManagerGone(cause=cause):
                 self._end_memberships(cause)
-            case ClientAsked():
+            case ClientRequest():
                 self._on_client_request(event)
             case ClientGone(client=client):
                 self._remove_client(client)
@@ -133,8 +133,8 @@ class GroupLayer:
             if request.token < 0:  # negative tokens are reserved for this layer
                 self._effects.append(ToManager(group.SubmissionLost(token=request.token, cause="token")))
                 return
-            if request.payload.startswith(applications.ENVELOPE):
-                wrapped = applications.seal(applications.Wrapped(request.payload))
+            if request.payload.startswith(applications.ENVELOPE_PREFIX):
+                wrapped = applications.encode_enveloped(applications.Wrapped(request.payload))
                 request = group.Submit(token=request.token, payload=wrapped, bulk=request.bulk)
         self._effects.append(ToEngine(request))
         if isinstance(request, group.Leave):
@@ -142,7 +142,7 @@ class GroupLayer:
 
     def _on_engine_event(self, event: group.EngineEvent) -> None:
         match event:
-            case group.Delivered(payload=payload) if payload.startswith(applications.ENVELOPE):
+            case group.Delivered(payload=payload) if payload.startswith(applications.ENVELOPE_PREFIX):
                 self._on_delivered(event)
             case group.SubmissionLost(token=token) if token < 0:
                 self._on_submission_lost(token, event.cause)
@@ -160,17 +160,17 @@ class GroupLayer:
 
     def _on_view_changed(self, view: group.View) -> None:
         transitional = set(view.transitional)
-        self._together = (self._together & transitional) | {self._me}
+        self._transitional_nodes = (self._transitional_nodes & transitional) | {self._node}
         self._view = view
         self._changes = 0
         for node in [node for node in self._rosters if node not in transitional]:
             del self._rosters[node]
         if self._settlement is not None and set(view.members) == transitional:
-            self._together = transitional
+            self._transitional_nodes = transitional
             self._send_group_views()
             return
         self._settlement = None
-        self._awaited = set(view.members)
+        self._awaited_rosters = set(view.members)
         self._submit_roster()
 
     def _submit_roster(self) -> None:
@@ -181,7 +181,7 @@ class GroupLayer:
     def _on_delivered(self, event: group.Delivered) -> None:
         submission = self._pop_submission(event.token)
         try:
-            message = applications.unseal(event.payload)
+            message = applications.decode_enveloped(event.payload)
         except ValueError:
             return  # sent by a newer version, in a form that this one does not understand
         match message:
@@ -191,7 +191,7 @@ class GroupLayer:
             case applications.Roster():
                 self._on_roster(event.sender, message)
             case applications.Joined() | applications.Left() | applications.MemberMessage():
-                if message.settlement == self._settlement:
+                if message.roster_view == self._settlement:
                     self._on_group_message(event.sender, message, submission)
                 elif submission is not None and submission.client is not None:
                     self._requeue(submission)
@@ -200,14 +200,14 @@ class GroupLayer:
 
     def _on_roster(self, sender: NodeId, roster: applications.Roster) -> None:
         view = self._view
-        if view is None or sender not in self._awaited or roster.settlement != _settlement_of(view.id):
+        if view is None or sender not in self._awaited_rosters or roster.roster_view != _settlement_of(view.id):
             return
         self._rosters[sender] = dict(roster.members)
-        self._awaited.remove(sender)
-        if not self._awaited:
-            self._settlement = roster.settlement
+        self._awaited_rosters.remove(sender)
+        if not self._awaited_rosters:
+            self._settlement = roster.roster_view
             self._send_group_views()
-            self._together = set(view.members)
+            self._transitional_nodes = set(view.members)
 
     def _on_group_message(
         self,
@@ -232,7 +232,7 @@ class GroupLayer:
                 if not is_member:
                     return  # the sender has left the group meanwhile
                 token = submission.send.token if submission is not None and submission.send is not None else None
-                client = self._by_name.get(message.group)
+                client = self._client_by_group.get(message.group)
                 if client is not None and client.last_members is not None:
                     group_message = applications.GroupMessage(
                         sender=self._names[sender], payload=message.payload, token=token
@@ -240,54 +240,57 @@ class GroupLayer:
                     self._effects.append(ToClient(client.number, group_message))
 
     def _send_group_views(self) -> None:
-        for name in sorted(self._by_name):
+        for name in sorted(self._client_by_group):
             self._send_group_view(name)
 
     def _send_group_view(self, name: str) -> None:
         """Send a group's view to its local member, if there is one and the view has changed for it."""
-        client = self._by_name.get(name)
+        client = self._client_by_group.get(name)
         view = self._view
-        if client is None or view is None or self._rosters.get(self._me, {}).get(name) != client.member:
+        if client is None or view is None or self._rosters.get(self._node, {}).get(name) != client.member:
             return
         members = {node: self._rosters[node][name] for node in view.members if name in self._rosters.get(node, {})}
-        former = client.last_members
-        transitional = self._together if former is not None else {self._me}
-        same = [
+        previous_members = client.last_members
+        transitional = self._transitional_nodes if previous_members is not None else {self._node}
+        continuing_nodes = [
             node
             for node, member in members.items()
-            if node == self._me or (node in transitional and former is not None and former.get(node) == member)
+            if node == self._node
+            or (node in transitional and previous_members is not None and previous_members.get(node) == member)
         ]
-        if former == members and len(same) == len(members):
+        if previous_members == members and len(continuing_nodes) == len(members):
             return
         client.last_members = members
         group_view = applications.GroupView(
             id=(*_settlement_of(view.id), self._changes),
-            node=self._names[self._me],
+            node=self._names[self._node],
             members=tuple(sorted(self._names[node] for node in members)),
-            together=tuple(sorted(self._names[node] for node in same)),
+            together=tuple(sorted(self._names[node] for node in continuing_nodes)),
         )
         self._effects.append(ToClient(client.number, group_view))
 
-    def _on_client_request(self, event: ClientAsked) -> None:
+    def _on_client_request(self, event: ClientRequest) -> None:
         client = self._clients.get(event.client)
         request = event.request
         if isinstance(request, applications.GroupJoin):
             cause = self._join_refusal(request.name, client)
             if cause:
                 self._remove_client(event.client)
-                self._effects.append(EndClient(event.client, cause))
+                self._effects.append(DisconnectClient(event.client, cause))
                 return
             new_client = _Client(event.client, event.member, request.name)
-            self._clients[event.client] = self._by_name[request.name] = new_client
+            self._clients[event.client] = self._client_by_group[request.name] = new_client
         elif client is None:
-            self._effects.append(EndClient(event.client, "this program has not joined a group: GroupJoin comes first"))
+            self._effects.append(
+                DisconnectClient(event.client, "this program has not joined a group: GroupJoin comes first")
+            )
         elif len(request.payload) > applications.MESSAGE_BYTES_MAX:
             cause = f"a message of {len(request.payload)} bytes; at most {applications.MESSAGE_BYTES_MAX} go, cut it"
             self._effects.append(ToClient(event.client, applications.GroupLost(token=request.token, cause=cause)))
         else:
             client.last_number += 1
-            client.waiting.append((client.last_number, request))
-            client.waiting_bytes += len(request.payload)
+            client.queued_messages.append((client.last_number, request))
+            client.queued_bytes += len(request.payload)
 
     def _join_refusal(self, name: str, client: _Client | None) -> str:
         """Return the reason why a client may not join the group `name`, or "" if it may."""
@@ -298,48 +301,50 @@ class GroupLayer:
                 f"{name[:80]!r} is no name for a group: use letters, digits, _ - . : and at most "
                 f"{applications.NAME_CHARACTERS_MAX} of them"
             )
-        if name in self._by_name:
+        if name in self._client_by_group:
             return f"another program on this node is in group {name}: each node has one member"
         return ""
 
     def _remove_client(self, number: int) -> None:
         client = self._clients.pop(number, None)
         if client is not None:
-            del self._by_name[client.name]
+            del self._client_by_group[client.name]
 
     def _end_memberships(self, cause: str) -> None:
         """End all memberships, because this node is no longer in a view. Clients that are waiting to join keep waiting."""
         self._view = self._settlement = None
-        self._awaited = set()
-        self._together = set()
+        self._awaited_rosters = set()
+        self._transitional_nodes = set()
         self._rosters = {}
-        self._sent = {}
+        self._in_flight = {}
         self._outstanding_bytes = self._room_bytes = 0
         for client in list(self._clients.values()):
             if client.last_members is not None:
                 self._remove_client(client.number)
-                self._effects.append(EndClient(client.number, cause))
+                self._effects.append(DisconnectClient(client.number, cause))
 
     def _reconcile(self) -> None:
         """Submit this node's roster, or the next local join or leave that the cluster does not know of, one at a time."""
         if self._view is None or not self._room_bytes:
             return
-        in_flight = [type(submission.message) for submission in self._sent.values() if submission.client is None]
+        in_flight = [type(submission.message) for submission in self._in_flight.values() if submission.client is None]
         if self._settlement is None:
-            if self._me in self._awaited and applications.Roster not in in_flight:
+            if self._node in self._awaited_rosters and applications.Roster not in in_flight:
                 self._submit_roster()
             return
         if applications.Joined in in_flight or applications.Left in in_flight:
             return
-        agreed = self._rosters.get(self._me, {})
-        for name, member in sorted(agreed.items()):
-            client = self._by_name.get(name)
+        agreed_roster = self._rosters.get(self._node, {})
+        for name, member in sorted(agreed_roster.items()):
+            client = self._client_by_group.get(name)
             if client is None or client.member != member:
                 self._submit(_Submission(applications.Left(self._settlement, name, member)))
                 return
-        for name in sorted(self._by_name):
-            if name not in agreed:
-                self._submit(_Submission(applications.Joined(self._settlement, name, self._by_name[name].member)))
+        for name in sorted(self._client_by_group):
+            if name not in agreed_roster:
+                self._submit(
+                    _Submission(applications.Joined(self._settlement, name, self._client_by_group[name].member))
+                )
                 return
 
     def _submit_waiting_messages(self) -> None:
@@ -348,39 +353,41 @@ class GroupLayer:
         """
         if self._settlement is not None:
             while True:
-                ready = [
-                    client for client in self._clients.values() if client.waiting and client.last_members is not None
+                ready_clients = [
+                    client
+                    for client in self._clients.values()
+                    if client.queued_messages and client.last_members is not None
                 ]
-                if not ready:
+                if not ready_clients:
                     break
-                client = ready[self._turn % len(ready)]
-                number, send = client.waiting[0]
+                client = ready_clients[self._turn % len(ready_clients)]
+                number, send = client.queued_messages[0]
                 size = len(send.payload) + ENVELOPE_BYTES
                 budget = min(OUTSTANDING_BYTES_MAX, self._room_bytes // 4)
                 if self._outstanding_bytes + size > budget and (self._outstanding_bytes or size > self._room_bytes):
                     break
                 self._turn += 1
-                client.waiting.popleft()
-                client.waiting_bytes -= len(send.payload)
+                client.queued_messages.popleft()
+                client.queued_bytes -= len(send.payload)
                 message = applications.MemberMessage(self._settlement, client.name, client.member, send.payload)
                 self._submit(_Submission(message, client.number, number, send, size))
         for client in self._clients.values():
-            full = len(client.waiting) >= WAITING_MESSAGES_MAX or client.waiting_bytes >= WAITING_BYTES_MAX
-            if full != client.held:
-                client.held = full
-                self._effects.append(HoldClient(client.number, full))
+            is_full = len(client.queued_messages) >= WAITING_MESSAGES_MAX or client.queued_bytes >= WAITING_BYTES_MAX
+            if is_full != client.is_paused:
+                client.is_paused = is_full
+                self._effects.append(PauseClient(client.number, is_full))
 
     def _submit(self, submission: _Submission) -> None:
         self._last_token -= 1
-        self._sent[self._last_token] = submission
+        self._in_flight[self._last_token] = submission
         self._outstanding_bytes += submission.size
-        payload = applications.seal(submission.message)
+        payload = applications.encode_enveloped(submission.message)
         self._effects.append(
             ToEngine(group.Submit(token=self._last_token, payload=payload, bulk=submission.client is not None))
         )
 
     def _pop_submission(self, token: int | None) -> _Submission | None:
-        submission = self._sent.pop(token, None) if token is not None else None
+        submission = self._in_flight.pop(token, None) if token is not None else None
         if submission is not None:
             self._outstanding_bytes -= submission.size
         return submission
@@ -394,9 +401,9 @@ class GroupLayer:
         client = self._clients.get(submission.client) if submission.client is not None else None
         if client is None or submission.send is None:
             return
-        position = sum(1 for number, _ in client.waiting if number < submission.number)
-        client.waiting.insert(position, (submission.number, submission.send))
-        client.waiting_bytes += len(submission.send.payload)
+        position = sum(1 for number, _ in client.queued_messages if number < submission.number)
+        client.queued_messages.insert(position, (submission.number, submission.send))
+        client.queued_bytes += len(submission.send.payload)
 
     def _on_submission_lost(self, token: int, cause: str) -> None:
         submission = self._pop_submission(token)
@@ -412,5 +419,5 @@ class GroupLayer:
             self._effects.append(ToClient(submission.client, lost))
 
 
-def _settlement_of(id: ViewId) -> applications.Settlement:
+def _settlement_of(id: ViewId) -> applications.RosterViewId:
     return (id.counter, id.coordinator, id.minor)

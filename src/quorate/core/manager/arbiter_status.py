@@ -27,16 +27,20 @@ def banners(arbitration: Arbitration) -> list[Sentence]:
     Only the node that polls an arbiter knows that it does not answer.
     """
     messages = []
-    for line in arbitration.states:
-        objections = {name: answer for name, answer in sorted(line.words.items()) if answer.verdict is Verdict.OBJECTS}
+    for state in arbitration.states:
+        objections = {
+            name: answer
+            for name, answer in sorted(state.verdicts_by_holder.items())
+            if answer.verdict is Verdict.OBJECTS
+        }
         if objections:
             detail = next(iter(objections.values())).detail
             messages.append(
-                say("manager.arbiter-objects", name=line.arbiter.name, nodes=tuple(objections), detail=detail)
+                say("manager.arbiter-objects", name=state.arbiter.name, nodes=tuple(objections), detail=detail)
             )
-        elif line.last is not None and line.last.verdict is Verdict.SILENT:
-            problem = line.last.detail or say("manager.no-answer")
-            messages.append(say("manager.arbiter-silent", name=line.arbiter.name, detail=problem))
+        elif state.last is not None and state.last.verdict is Verdict.SILENT:
+            problem = state.last.detail or say("manager.no-answer")
+            messages.append(say("manager.arbiter-silent", name=state.arbiter.name, detail=problem))
     return messages
 
 
@@ -46,8 +50,8 @@ def states(arbitration: Arbitration, postponed: Collection[str], now: int) -> It
     `postponed` names the lost nodes whose failover is postponed.
     """
     for arbiter in arbitration.arbiters:
-        line = next((line for line in arbitration.states if line.arbiter is arbiter), None)
-        if line is None:  # this arbiter is not polled: it only postpones failovers
+        state = next((state for state in arbitration.states if state.arbiter is arbiter), None)
+        if state is None:  # this arbiter is not polled: it only postpones failovers
             message = say("manager.postpones", nodes=tuple(postponed)) if postponed else None
             detail = in_words(message) if message is not None else ""
             yield ArbiterState(name=arbiter.name, kind=arbiter.kind, granted=not postponed, detail=detail, said=message)
@@ -55,9 +59,9 @@ def states(arbitration: Arbitration, postponed: Collection[str], now: int) -> It
             yield ArbiterState(
                 name=arbiter.name,
                 kind=arbiter.kind,
-                granted=line.heard is not None and line.heard.is_in_force(now),
-                last=line.last.verdict.value if line.last is not None else "",
-                detail=line.last.detail if line.last is not None else "",
+                granted=state.effective_verdict is not None and state.effective_verdict.is_in_force(now),
+                last=state.last.verdict.value if state.last is not None else "",
+                detail=state.last.detail if state.last is not None else "",
             )
 
 
@@ -66,9 +70,9 @@ def arbiters_report(cluster: KnownCluster, arbitration: Arbitration, now: int) -
     arbiter_status = arbitration.status(now)
     rows = []
     for arbiter in arbitration.arbiters:
-        line = next((line for line in arbitration.states if line.arbiter is arbiter), None)
-        answer = line.heard if line is not None else None
-        last = line.last if line is not None else None
+        state = next((state for state in arbitration.states if state.arbiter is arbiter), None)
+        answer = state.effective_verdict if state is not None else None
+        last_answer = state.last if state is not None else None
         rows.append(
             {
                 "name": arbiter.name,
@@ -80,11 +84,16 @@ def arbiters_report(cluster: KnownCluster, arbitration: Arbitration, now: int) -
                 "word": answer.verdict.value if answer is not None else "",
                 "counts": answer is not None and answer.is_in_force(now),
                 "left_ms": max(0, answer.until - now) // MILLISECOND if answer is not None else 0,
-                "holder": (answer.holder if answer is not None else "") or (last.holder if last is not None else ""),
+                "holder": (answer.holder if answer is not None else "")
+                or (last_answer.holder if last_answer is not None else ""),
                 "token": answer.token if answer is not None else 0,
-                "last": last.verdict.value if last is not None else "",
-                "last_ms": (now - line.last_at) // MILLISECOND if line is not None and last is not None else -1,
-                "detail": last.detail if last is not None else (answer.detail if answer is not None else ""),
+                "last": last_answer.verdict.value if last_answer is not None else "",
+                "last_ms": (now - state.last_at) // MILLISECOND
+                if state is not None and last_answer is not None
+                else -1,
+                "detail": last_answer.detail
+                if last_answer is not None
+                else (answer.detail if answer is not None else ""),
             }
         )
     electorate, situation = cluster.electorate, cluster.situation
@@ -101,7 +110,7 @@ def arbiters_report(cluster: KnownCluster, arbitration: Arbitration, now: int) -
         "deliberating": situation.rights.deliberating,
         "objections": list(arbiter_status.objections),
         "postponed": list(situation.postponed),
-        "words": {lost.name: lost.word for lost in arbitration.facts.lost if lost.word},
+        "words": {lost.name: lost.decision for lost in arbitration.facts.lost if lost.decision},
         "lapses": [[name, max(0, at - now) // MILLISECOND] for name, at in situation.lapsed_at],
         "missing": [list(reason) for reason in situation.rights.why],
         "policy": situation.rights.policy,

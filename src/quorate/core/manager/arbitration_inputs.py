@@ -20,7 +20,7 @@ from quorate.core.arbitration.machine import Arbitration, ArbitrationFacts, Lost
 from quorate.core.effects import Output
 from quorate.core.executor import Executor
 from quorate.core.fencing.last_owners import LastOwners
-from quorate.core.fencing.race import weight
+from quorate.core.fencing.race import partition_weight
 from quorate.core.parts import ClusterMoment, ManagerPart
 from quorate.core.quorum.conditions import Presence, blocks_takeover, settled_by
 from quorate.core.quorum.last_man import change_of_voters, next_voters
@@ -29,7 +29,7 @@ from quorate.core.quorum.stop_timeouts import all_stops_ms
 from quorate.core.replication.guard import CLIENT
 from quorate.model import entries
 from quorate.model.cib import option_name
-from quorate.model.cib.handovers import ATTRIBUTE
+from quorate.model.cib.handovers import RELOAD_ATTRIBUTE
 from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND
 
@@ -50,7 +50,7 @@ class LastManStanding:
 
     def __init__(self, cluster: KnownCluster) -> None:
         self._cluster = cluster
-        self._away_since: dict[str, int] = {}  # by node name, in ns
+        self._offline_since: dict[str, int] = {}  # by node name, in ns
 
     def advance(self, now: int) -> list[Output]:
         """Log the next change of the electorate once the previous one is committed.
@@ -62,19 +62,19 @@ class LastManStanding:
         situation, replica = cluster.situation, cluster.replica
         if window_ms < 0 or replica is None or not situation.synced:
             return []
-        present = (*situation.online, *situation.graced)
+        present_nodes = (*situation.online, *situation.graced)
         names = tuple(cluster.electorate.votes)
-        self._away_since = {name: self._away_since.get(name, now) for name in names if name not in present}
+        self._offline_since = {name: self._offline_since.get(name, now) for name in names if name not in present_nodes}
         rights = situation.rights
         if situation.dc != cluster.node or not (rights.quorate and rights.write) or rights.deliberating:
             return []
         if not replica.is_stable():
             return [fx.SetTimer(name=VOTERS_TIMER, at=now + VOTERS_RETRY_NS)]
-        offline_ns = {name: now - since for name, since in self._away_since.items()}
-        window = window_ms * MILLISECOND
-        step = next_voters(cluster.electorate, cluster.state.cib, present, offline_ns, window)
+        offline_ns = {name: now - since for name, since in self._offline_since.items()}
+        window_ns = window_ms * MILLISECOND
+        step = next_voters(cluster.electorate, cluster.state.cib, present_nodes, offline_ns, window_ns)
         if step is None:
-            deadlines = [since + window for since in self._away_since.values() if since + window > now]
+            deadlines = [since + window_ns for since in self._offline_since.values() if since + window_ns > now]
             return [fx.SetTimer(name=VOTERS_TIMER, at=min(deadlines))] if deadlines else []
         if step.former:
             reason = "nodes have stayed away" if len(step.names) < len(step.former) else "nodes are back"
@@ -89,7 +89,7 @@ class LastManStanding:
 
 
 RETURN_TIMER = "arbitration-return"
-_COUNTED = (Presence.ONLINE, Presence.GRACED)  # the states in which a node's votes count
+_VOTING_PRESENCES = (Presence.ONLINE, Presence.GRACED)  # the states in which a node's votes count
 
 
 class ArbitrationInputs(ManagerPart):
@@ -117,17 +117,17 @@ class ArbitrationInputs(ManagerPart):
         # The id of the current view, without the part that changes when only a manager joins or leaves.
         self.ring = (0, 0)
         self.engine_restarts = EngineRestarts()
-        self._awaited: set[str] = set()  # lost nodes that were already reported as expected back
+        self._awaited_nodes: set[str] = set()  # lost nodes that were already reported as expected back
         self.arbitration = Arbitration(
             node=configuration.node,
             cluster=configuration.cluster,
             arbiters=configuration.arbiters,
             token_ms=configuration.token_ms,
             electorate=cluster.electorate,
-            epoch_and_lineage=self._place,
-            is_active_member=self._serves,
+            epoch_and_lineage=self._epoch_and_lineage,
+            is_active_member=self._is_active_member,
             all_have=self._all_have,
-            wall_clock=self._wall,
+            wall_clock=self._wall_seconds,
         )
 
     def reconfigure(self, now: int) -> None:
@@ -136,29 +136,29 @@ class ArbitrationInputs(ManagerPart):
         leaving, coming = configuration.leaving_arbiters, configuration.coming_arbiters
         self.arbitration.reconfigure(configuration.arbiters, self._cluster.electorate, now, leaving, coming)
 
-    def _wall(self) -> int:
+    def _wall_seconds(self) -> int:
         return self._cluster.wall
 
     def _all_have(self, index: int) -> bool:
         """Return whether every synced member has acknowledged the log entry at `index`."""
         replica = self._cluster.replica
-        return replica is not None and replica.all_have(index)
+        return replica is not None and replica.have_all_received(index)
 
-    def _place(self) -> tuple[int, int]:
+    def _epoch_and_lineage(self) -> tuple[int, int]:
         """Return the replica's epoch and the lineage of its configuration (the last epoch in which that could be
         changed).
         """
         replica = self._cluster.replica
         return (0, 0) if replica is None else (replica.epoch, self._cluster.state.position.lineage)
 
-    def _serves(self) -> bool:
+    def _is_active_member(self) -> bool:
         """Return whether this node carries the most service weight, by the measure that also decides a fence race.
 
         If no node runs a service, return whether this node is the DC.
         """
         cluster = self._cluster
         state, node = cluster.state, cluster.node
-        weights = {name: weight(state, (name,), with_won=True) for name in cluster.electorate.votes}
+        weights = {name: partition_weight(state, (name,), with_won=True) for name in cluster.electorate.votes}
         heaviest = max(weights, key=lambda name: weights[name])
         return heaviest == node if any(weights[heaviest][:-1]) else self.arbitration.facts.is_dc
 
@@ -178,7 +178,7 @@ class ArbitrationInputs(ManagerPart):
                 return self._on_situation_changed(event.before, event.after, now)
             case ev.HeartbeatRefused():
                 return self._on_sign_of_life(moment.name_of(event.peer), now)
-            case group.LinkChanged() if event.cause in group.ENGINE_ENDED:
+            case group.LinkChanged() if event.cause in group.ENGINE_EXIT_CAUSES:
                 return self._on_sign_of_life(moment.name_of(event.peer), now)
             case group.ViewChanged():
                 return self._on_view_changed(event.view, now)
@@ -195,7 +195,7 @@ class ArbitrationInputs(ManagerPart):
         if (view.id.counter, view.id.coordinator) != self.ring:
             self.ring = (view.id.counter, view.id.coordinator)
             self._reset_loss_times(view)
-        self._cluster.log.may_be_overtaken = self.arbitration.may_be_overtaken(now)
+        self._cluster.log.may_be_overtaken = self.arbitration.may_have_had_rival_quorum(now)
         self._cluster.log.continuity_ms = self.arbitration.continuity_ms(now)
         return self.arbitration.on_view_changed(now)
 
@@ -222,7 +222,7 @@ class ArbitrationInputs(ManagerPart):
         replaced.
         """
         if isinstance(event.entry, entries.AttributeUpdate):
-            if isinstance(event, ev.Applied) and event.entry.name == ATTRIBUTE and event.entry.value is not None:
+            if isinstance(event, ev.Applied) and event.entry.name == RELOAD_ATTRIBUTE and event.entry.value is not None:
                 self.engine_restarts.expect_restart(event.entry.node, now)
             return []
         if not isinstance(event.entry, entries.ArbiterGrant):
@@ -254,18 +254,18 @@ class ArbitrationInputs(ManagerPart):
     def _check_returning_nodes(self, now: int) -> list[Output]:
         """Update which lost nodes are expected back, report the new ones, and set the timer for the next check."""
         cluster = self._cluster
-        lost = (name for name, presence in cluster.state.presences.items() if presence is Presence.LOST)
+        lost_nodes = (name for name, presence in cluster.state.presences.items() if presence is Presence.LOST)
         stops_ms = (
             0
             if cluster.options.stonith_enabled
-            else max((all_stops_ms(cluster.state.cib, name) for name in lost), default=0)
+            else max((all_stops_ms(cluster.state.cib, name) for name in lost_nodes), default=0)
         )
         grace_ms = waits.engine_grace_ms(cluster.configuration.grace_ms, stops_ms)
         until = self.engine_restarts.refresh(cluster.state.presences, grace_ms * MILLISECOND, now)
-        self._awaited &= set(self.engine_restarts.names)
-        known = self._awaited | cluster.state.being_fenced  # a node that is being fenced usually reboots
-        newly_awaited = [name for name in self.engine_restarts.names if name not in known]
-        self._awaited |= set(newly_awaited)
+        self._awaited_nodes &= set(self.engine_restarts.spared_nodes)
+        known_nodes = self._awaited_nodes | cluster.state.being_fenced  # a node that is being fenced usually reboots
+        newly_awaited = [name for name in self.engine_restarts.spared_nodes if name not in known_nodes]
+        self._awaited_nodes |= set(newly_awaited)
         option_field = (
             {}
             if cluster.options.stonith_enabled
@@ -284,7 +284,7 @@ class ArbitrationInputs(ManagerPart):
     def update_facts(self, now: int) -> list[Output]:
         """Pass the current facts about membership and lost nodes to arbitration, and return the resulting outputs."""
         cluster = self._cluster
-        awaited = self._check_returning_nodes(now)
+        outputs = self._check_returning_nodes(now)
         replica, electorate = cluster.replica, cluster.electorate
         assert replica is not None
         presences = cluster.state.presences
@@ -296,35 +296,42 @@ class ArbitrationInputs(ManagerPart):
             and replica.plan.source != cluster.node
         ):
             self.arbitration.adopt_continuity(replica.hellos[replica.plan.source].continuity_ms)
-        counted = {name for name in electorate.names if presences.get(name) in _COUNTED}
-        others = [name for name in electorate.names if name not in counted]
-        parted = self._last_owners.parted
+        voting_nodes = {name for name in electorate.names if presences.get(name) in _VOTING_PRESENCES}
+        other_nodes = [name for name in electorate.names if name not in voting_nodes]
+        lost_member_ids = self._last_owners.lost_members
         # Nodes that were already offline before the split belong to neither partition.
-        others = [name for name in others if cluster.state.record(name).id in parted] or others
-        lost = (
-            sorted(n for n in electorate.names if blocks_takeover(presences.get(n, Presence.UNSEEN))) if synced else []
+        other_nodes = [name for name in other_nodes if cluster.state.record(name).id in lost_member_ids] or other_nodes
+        lost_nodes = (
+            sorted(
+                node_name
+                for node_name in electorate.names
+                if blocks_takeover(presences.get(node_name, Presence.UNSEEN))
+            )
+            if synced
+            else []
         )
         facts = ArbitrationFacts(
             synced=synced,
             is_dc=synced and replica.dc == cluster.node,
             votes=present_votes(electorate, presences),
-            largest=max((electorate.votes.get(name, 0) for name in sorted(counted)), default=0),
+            max_member_votes=max((electorate.votes.get(name, 0) for name in sorted(voting_nodes)), default=0),
             complete=all(presences.get(name) is Presence.ONLINE for name in electorate.votes),
-            members=tuple(sorted(counted)),
-            lost=tuple(self._lost_node(name) for name in lost),
-            leads=not lost
-            or weight(cluster.state, sorted(counted), with_won=True) > weight(cluster.state, others, with_won=True),
-            joining=tuple(sorted(replica.hellos.keys() - counted)),
-            settled=tuple(
+            members=tuple(sorted(voting_nodes)),
+            lost=tuple(self._lost_node(name) for name in lost_nodes),
+            has_most_services=not lost_nodes
+            or partition_weight(cluster.state, sorted(voting_nodes), with_won=True)
+            > partition_weight(cluster.state, other_nodes, with_won=True),
+            joining=tuple(sorted(replica.hellos.keys() - voting_nodes)),
+            known_stopped=tuple(
                 name for name in electorate.votes if settled_by(presences.get(name, Presence.UNSEEN)) is not None
             ),
-            holding=tuple(name for name in electorate.votes if presences.get(name) is Presence.HOLDING),
+            left_with_services=tuple(name for name in electorate.votes if presences.get(name) is Presence.HOLDING),
         )
-        return [*awaited, *self.arbitration.update_facts(facts, now)]
+        return [*outputs, *self.arbitration.update_facts(facts, now)]
 
     def _lost_node(self, name: str) -> LostNode:
         record = self._cluster.state.record(name)
-        return LostNode(name=name, boot_id=record.boot_id, word=record.word, loss=record.losses)
+        return LostNode(name=name, boot_id=record.boot_id, decision=record.failover_decision, loss=record.losses)
 
     def arbiter_verdicts(self, now: int) -> ArbiterAnswers:
         """Return the arbiters' current verdicts on this partition: granted votes and objections."""
@@ -332,26 +339,26 @@ class ArbitrationInputs(ManagerPart):
 
     def postponed_nodes(self, now: int) -> tuple[str, ...]:
         """Return the lost nodes that must not be fenced or presumed off yet."""
-        return waits.postponed_nodes(self.arbitration.postponed_nodes(now), self.engine_restarts.names)
+        return waits.postponed_nodes(self.arbitration.postponed_nodes(now), self.engine_restarts.spared_nodes)
 
-    def _on_situation_changed(self, before: ev.Situation, situation: ev.Situation, now: int) -> list[Output]:
+    def _on_situation_changed(self, previous: ev.Situation, situation: ev.Situation, now: int) -> list[Output]:
         """Advance last man standing, and stop the services or reboot if this node has just lost the permission to keep
         them.
         """
         rights = situation.rights
         self.arbitration.note_quorum(now, quorate=situation.synced and rights.quorate)
-        out = self._last_man_standing.advance(now)
+        outputs = self._last_man_standing.advance(now)
         could_keep, self._may_keep = self._may_keep, rights.keep or self._may_keep_demoted(situation, now)
         if self._may_keep or not (
-            could_keep and before.synced and situation.synced and self._cluster.configuration.self_fences
+            could_keep and previous.synced and situation.synced and self._cluster.configuration.self_fences
         ):
-            return out
+            return outputs
         if objection := self.arbitration.self_fence_objection(self.arbiter_verdicts(now)):
             return [fx.StopNode(how="reboot", cause=f"an arbiter objects to this node ({objection})")]
         if rights.policy not in ("stop", "suicide"):
             # An arbiter objects, and with this policy the scheduler would not stop the services.
-            out += self._executor.stop_all(now)
-        return out
+            outputs += self._executor.stop_all(now)
+        return outputs
 
     def _may_keep_demoted(self, situation: ev.Situation, now: int) -> bool:
         """Return whether `no-quorum-policy=demote` lets this node keep its services.

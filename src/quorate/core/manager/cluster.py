@@ -19,7 +19,7 @@ from quorate.core.quorum.agreement import electorate_in
 from quorate.core.quorum.rights import NO_RIGHTS, Electorate
 from quorate.core.replication.machine import Replication
 from quorate.core.replication.state import ReplicatedState
-from quorate.model.cib import reading_at
+from quorate.model.cib import parsed_options_at
 from quorate.model.options import ClusterOptions
 from quorate.model.promises import FeederReport
 from quorate.model.zones import UTC, LocalTime
@@ -48,7 +48,7 @@ class KnownCluster:
         self.replica: Replication | None = None
         self.boot_id = ""
         self.wall = 0  # the wall-clock time, in seconds
-        self.local = LocalTime(0, UTC)  # the same time with its time zone, for date rules
+        self.local_time = LocalTime(0, UTC)  # the same time with its time zone, for date rules
         self.promises = PromiseTable()  # each node's promise to self-fence when it is cut off
         # Members whose promise the options no longer ask for, but that have not been released from it yet.
         self.still_bound: tuple[str, ...] = ()
@@ -78,7 +78,7 @@ class KnownCluster:
     @property
     def options(self) -> ClusterOptions:
         """The cluster options that are in effect now, with date rules evaluated."""
-        return reading_at(self.state.cib, self.local).options
+        return parsed_options_at(self.state.cib, self.local_time).options
 
     @property
     def timing(self) -> Timing:
@@ -120,7 +120,7 @@ class Outputs:
         self.effects: list[fx.Effect] = []  # for the driver (the program that runs the manager), in order
         # The inner queue. The manager routes each item to the log, to other parts or to the driver, after the items
         # before it.
-        self.inner: deque[Output] = deque()
+        self.inner_queue: deque[Output] = deque()
 
     def emit(self, *effects: fx.Effect) -> None:
         """Add effects for the driver."""
@@ -128,7 +128,7 @@ class Outputs:
 
     def enqueue(self, outputs: Iterable[Output]) -> None:
         """Append outputs to the inner queue."""
-        self.inner.extend(outputs)
+        self.inner_queue.extend(outputs)
 
     def report(self, severity: str, code: str, **fields: str) -> None:
         """Add a message for this node's system log."""

@@ -51,15 +51,15 @@ class ManagerConfiguration(msgspec.Struct, frozen=True, kw_only=True):
     # Whether the cluster wrote the file. If so, it may lag behind the agreed settings, but nobody has edited it.
     is_file_written: bool = False
     # The content of an edited file that a later cluster-wide change has superseded.
-    passed: Agreed | None = None
+    obsolete_edit: Agreed | None = msgspec.field(default=None, name="passed")
     # The former and the next engine, if an engine change may not have finished on all nodes.
-    between: tuple[str, ...] = ()
+    engine_change: tuple[str, ...] = msgspec.field(default=(), name="between")
 
     @classmethod
     def from_settings(cls, settings: Settings, version: str) -> ManagerConfiguration:
         """Return the configuration for the node with these settings from quorate.toml."""
-        file = Agreed.from_settings(settings)
-        local = cls(
+        file_settings = Agreed.from_settings(settings)
+        local_configuration = cls(
             cluster=settings.cluster,
             node=settings.node,
             nodes=(),
@@ -67,9 +67,9 @@ class ManagerConfiguration(msgspec.Struct, frozen=True, kw_only=True):
             grace_ms=settings.manager_grace_ms,
             stall_ms=settings.manager_stall_ms,
             version=version,
-            file=file,
+            file=file_settings,
         )
-        return local.with_agreed(file)
+        return local_configuration.with_agreed(file_settings)
 
     def with_agreed(self, agreed: Agreed) -> ManagerConfiguration:
         """Return a copy in which the agreed settings replace those of the file.

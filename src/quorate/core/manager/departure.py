@@ -20,7 +20,7 @@ from quorate.core.attributes import Attributes
 from quorate.core.effects import Output
 from quorate.core.executor import Executor
 from quorate.core.parts import ClusterMoment, ManagerPart
-from quorate.core.replication.outbox import FULL
+from quorate.core.replication.outbox import QUEUE_FULL
 from quorate.core.scheduler.outcome import filter_unmanaged
 from quorate.model import entries
 from quorate.model.engine import group
@@ -41,13 +41,13 @@ RECORDING_NS = 3_000 * MILLISECOND
 class Departure(ManagerPart):
     """The part of the manager that takes this node out of the cluster when it is asked to stop."""
 
-    EVENTS = (ev.StopAsked, ev.Applied, ev.EntryLost, ev.LetGo, ev.Drained)
+    EVENTS = (ev.StopRequested, ev.Applied, ev.EntryLost, ev.LeaveGranted, ev.Drained)
     TIMERS = (DEPARTURE_TIMER, RECORDING_TIMER)
 
     def __init__(
         self,
         cluster: KnownCluster,
-        out: Outputs,
+        outputs: Outputs,
         *,
         attributes: Attributes,
         executor: Executor,
@@ -56,46 +56,46 @@ class Departure(ManagerPart):
         own_promise: OwnPromise,
     ) -> None:
         self._cluster = cluster
-        self._out = out
+        self._outputs = outputs
         self._attributes = attributes
         self._executor = executor
         self._arbitration_inputs = arbitration_inputs
         self._restart_facts = restart_facts
         self._own_promise = own_promise
-        self._is_awaited = False  # the cluster has been asked to let this node go
+        self._has_requested_leave = False  # the cluster has been asked to let this node go
         self._awaits_release = False  # the shutdown request waits for the release from the promise
-        self._goes_by: int | None = None  # set once the node is let go: the latest time to leave, in ns
+        self._leave_deadline: int | None = None  # set once the node is let go: the latest time to leave, in ns
         self._signal: entries.StopSignal | None = None  # the signal that asked for the stop
         # `is_stop_requested`: this manager was asked to stop. `has_left`: it was let go and has left.
-        self.is_wanted = self.has_gone = False
+        self.is_stop_requested = self.has_left = False
 
     def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
         match event:
-            case ev.StopAsked():
+            case ev.StopRequested():
                 self._on_stop_asked(event, moment.now)
             case ev.Applied() | ev.EntryLost():
                 self._on_log_event(event, moment.now)
-            case ev.LetGo():
-                self._goes_by = moment.now + RECORDING_NS
+            case ev.LeaveGranted():
+                self._leave_deadline = moment.now + RECORDING_NS
                 self._leave_when_recorded(moment.now)
-                return () if self.has_gone else [fx.SetTimer(name=RECORDING_TIMER, at=self._goes_by)]
-            case ev.Drained() | ev.TimerFired() if self._goes_by is not None:
+                return () if self.has_left else [fx.SetTimer(name=RECORDING_TIMER, at=self._leave_deadline)]
+            case ev.Drained() | ev.TimerFired() if self._leave_deadline is not None:
                 self._leave_when_recorded(moment.now)
             case ev.Drained() if self._awaits_release:
                 self._request_shutdown(moment.now)
             case ev.TimerFired() if event.name == DEPARTURE_TIMER:
-                self._give_up()
+                self._on_escalation_timeout()
         return ()
 
-    def _on_stop_asked(self, event: ev.StopAsked, now: int) -> None:
+    def _on_stop_asked(self, event: ev.StopRequested, now: int) -> None:
         """Begin the shutdown, or exit immediately if the request says so."""
         if event.at_once:
-            is_emptied = not self._executor.services()
-            self._out.emit(self._restart_facts.save_at_exit(is_expected=False))
-            self._out.emit(fx.StopNode(how="exit", cause="asked to stop at once", is_emptied=is_emptied))
+            is_emptied = not self._executor.active_services()
+            self._outputs.emit(self._restart_facts.save_at_exit(is_expected=False))
+            self._outputs.emit(fx.StopNode(how="exit", cause="asked to stop at once", is_emptied=is_emptied))
             return
-        self.is_wanted, self._signal = True, event.signal
-        self._out.enqueue(self._attributes.flush())
+        self.is_stop_requested, self._signal = True, event.signal
+        self._outputs.enqueue(self._attributes.flush())
         if self._cluster.log.view is None or self._is_without_a_dc():
             self._leave_alone(now)
             return
@@ -109,22 +109,24 @@ class Departure(ManagerPart):
             request = entries.ShutdownAsked(
                 node=self._cluster.node, at=self._cluster.wall, signal=self._signal or msgspec.UNSET
             )
-            self._out.enqueue([fx.Log(entry=request)])
+            self._outputs.enqueue([fx.Log(entry=request)])
 
     def _request_release(self, now: int) -> bool:
         """Ask for release from the promise if services will keep running. Return whether the node has to wait for that
         release.
         """
         is_needed = self._own_promise.is_bound(now) and bool(self.unmanaged_services())
-        self._own_promise.leaves_serving |= is_needed
+        self._own_promise.leaves_with_services |= is_needed
         return is_needed
 
     def unmanaged_services(self) -> tuple[str, ...]:
         """Return the services on this node that are unmanaged or in maintenance. The shutdown does not stop them."""
-        running = self._executor.services()
+        running_services = self._executor.active_services()
         return (
-            filter_unmanaged(self._cluster.state.cib.root, self._cluster.local, self._cluster.node, running)
-            if running
+            filter_unmanaged(
+                self._cluster.state.cib.root, self._cluster.local_time, self._cluster.node, running_services
+            )
+            if running_services
             else ()
         )
 
@@ -153,9 +155,9 @@ class Departure(ManagerPart):
             how="left", cause="asked to stop; nobody can let this node go", is_emptied=not spared
         )
         stop_after_failure = fx.StopNode(how="exit", cause="asked to stop; not all could be stopped")
-        self._out.enqueue(
+        self._outputs.enqueue(
             self._executor.stop_all(
-                now, then=(save_facts, stop_after_success), otherwise=(stop_after_failure,), spared=spared
+                now, on_success=(save_facts, stop_after_success), on_failure=(stop_after_failure,), spared=spared
             )
         )
 
@@ -163,17 +165,17 @@ class Departure(ManagerPart):
         """Start the `shutdown-escalation` timer, in case the cluster does not let this node go. It counts from the
         first request.
         """
-        if self._is_awaited:
+        if self._has_requested_leave:
             return
-        self._is_awaited = True
+        self._has_requested_leave = True
         escalation_ms = self._cluster.options.shutdown_escalation_ms
-        self._out.emit(fx.SetTimer(name=DEPARTURE_TIMER, at=now + escalation_ms * MILLISECOND))
+        self._outputs.emit(fx.SetTimer(name=DEPARTURE_TIMER, at=now + escalation_ms * MILLISECOND))
 
-    def _give_up(self) -> None:
+    def _on_escalation_timeout(self) -> None:
         """Leave although the cluster has not let this node go in time."""
-        self._out.report("critical", "departure-late")
-        self._out.emit(self._restart_facts.save_at_exit(is_expected=False))
-        self._out.emit(fx.StopNode(how="left", cause="the cluster did not let this node go in time"))
+        self._outputs.report("critical", "departure-late")
+        self._outputs.emit(self._restart_facts.save_at_exit(is_expected=False))
+        self._outputs.emit(fx.StopNode(how="left", cause="the cluster did not let this node go in time"))
 
     def _on_log_event(self, event: ev.Applied | ev.EntryLost, now: int) -> None:
         """Handle a request to shut this node down, which may come from the node itself or from a command on any node.
@@ -189,17 +191,17 @@ class Departure(ManagerPart):
             self._request_release(now)
             if self._is_without_a_dc():
                 self._leave_alone(now)
-        elif self.is_wanted and event.cause != FULL:
-            self._out.enqueue([fx.Log(entry=entry)])
+        elif self.is_stop_requested and event.cause != QUEUE_FULL:
+            self._outputs.enqueue([fx.Log(entry=entry)])
 
     def _leave_when_recorded(self, now: int) -> None:
         """Leave once the promises that this node waits for are recorded, or when `RECORDING_NS` have passed since it
         was let go.
         """
-        if self._goes_by is not None and (
-            now >= self._goes_by or not (self._own_promise.awaits_others(now) or self._awaits_lineage(now))
+        if self._leave_deadline is not None and (
+            now >= self._leave_deadline or not (self._own_promise.awaits_others(now) or self._awaits_lineage(now))
         ):
-            self._goes_by, self.has_gone = None, True
+            self._leave_deadline, self.has_left = None, True
             self._leave(now)
 
     def _awaits_lineage(self, now: int) -> bool:
@@ -214,27 +216,28 @@ class Departure(ManagerPart):
         An assumed promise (one that follows from the options and was never stated) does not, if a majority knew of the
         shutdown request.
         """
-        return (self._cluster.promises.is_stated or self._own_promise.leaves_serving) and self._own_promise.is_bound(
-            now
-        )
+        return (
+            self._cluster.promises.is_stated or self._own_promise.leaves_with_services
+        ) and self._own_promise.is_bound(now)
 
     def _leave(self, now: int) -> None:
         """Leave the cluster. Reboot instead if services still run and the other nodes may rely on this node's promise."""
         is_bound = self._is_still_bound(now)
-        self._out.emit(*self._arbitration_inputs.leave(now, is_serving=bool(self._executor.services())))
-        self._out.emit(self._restart_facts.save_at_exit(is_expected=True), fx.ToEngine(request=group.Leave()))
+        self._outputs.emit(*self._arbitration_inputs.leave(now, is_serving=bool(self._executor.active_services())))
+        self._outputs.emit(self._restart_facts.save_at_exit(is_expected=True), fx.ToEngine(request=group.Leave()))
         # These services are left running, and the other nodes remember them. The watchdog must not reset the node for
         # them.
-        running = " ".join(self._executor.services())
+        running_services = " ".join(self._executor.active_services())
         majority_knows = self._cluster.electorate.has_majority(tuple(self._cluster.log.hellos))
-        if running and is_bound and not majority_knows:
-            self._out.emit(
+        if running_services and is_bound and not majority_knows:
+            self._outputs.emit(
                 fx.StopNode(
-                    how="reboot", cause=f"this node leaves while {running} runs, and the others count on its promise"
+                    how="reboot",
+                    cause=f"this node leaves while {running_services} runs, and the others count on its promise",
                 )
             )
             return
-        if running:
-            self._out.emit(*self._own_promise.withdraw())
-        cause = f"let go by the DC; {running} runs on" if running else "emptied and let go by the DC"
-        self._out.emit(fx.StopNode(how="left", cause=cause, is_emptied=True))
+        if running_services:
+            self._outputs.emit(*self._own_promise.withdraw())
+        cause = f"let go by the DC; {running_services} runs on" if running_services else "emptied and let go by the DC"
+        self._outputs.emit(fx.StopNode(how="left", cause=cause, is_emptied=True))

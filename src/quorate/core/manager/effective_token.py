@@ -20,23 +20,23 @@ class EffectiveToken:
 
     def __init__(self, token_ms: int) -> None:
         self.token_ms = self._agreed_ms = token_ms
-        self._until = 0  # a former, longer token counts at least until this time, in ns
+        self._longer_token_until = 0  # a former, longer token counts at least until this time, in ns
 
     def on_agreed(self, token_ms: int, now: int) -> None:
         """Record that the cluster has agreed on this token."""
         if token_ms < self._agreed_ms:
-            self._until = now + TRANSITION_NS
+            self._longer_token_until = now + TRANSITION_NS
         self._agreed_ms = token_ms
         self.token_ms = max(self.token_ms, token_ms)
 
     def restore(self, token_ms: int, now: int) -> None:
         """Restore the token that was in effect for a previous manager in this boot."""
         if token_ms > self.token_ms:
-            self.token_ms, self._until = token_ms, now + TRANSITION_NS
+            self.token_ms, self._longer_token_until = token_ms, now + TRANSITION_NS
 
-    def advance_time(self, now: int, *, is_somebody_lost: bool) -> bool:
+    def advance_time(self, now: int, *, has_lost_node: bool) -> bool:
         """Switch to the agreed, shorter token if that is safe now. Return whether the effective token has changed."""
-        if self.token_ms == self._agreed_ms or now < self._until or is_somebody_lost:
+        if self.token_ms == self._agreed_ms or now < self._longer_token_until or has_lost_node:
             return False
         self.token_ms = self._agreed_ms
         return True

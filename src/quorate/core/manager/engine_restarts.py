@@ -30,22 +30,24 @@ class _Engine(msgspec.Struct):
     lost_at: int | None = None  # when the current loss began; None while the node is not lost
     back_at: int | None = None  # when the node last came back
     spent_ns: int = 0  # the total length of its past losses since it was last stable
-    ends: int = 0  # the number of losses since it was last stable
-    changes_until: int = 0  # a loss before this time is due to a planned engine change
+    loss_count: int = msgspec.field(default=0, name="ends")  # the number of losses since it was last stable
+    engine_change_until: int = msgspec.field(
+        default=0, name="changes_until"
+    )  # a loss before this time is due to a planned engine change
 
     @property
     def spared_by_change_until(self) -> int:
         """The end of the engine change during which the node was lost, or 0 if it was not lost during one."""
-        return self.changes_until if self.lost_at is not None and self.lost_at < self.changes_until else 0
+        return self.engine_change_until if self.lost_at is not None and self.lost_at < self.engine_change_until else 0
 
 
 class EngineRestarts:
     """Decides which lost nodes are spared because they are expected back."""
 
     def __init__(self) -> None:
-        self.names: tuple[str, ...] = ()  # the nodes that are spared now
+        self.spared_nodes: tuple[str, ...] = ()  # the nodes that are spared now
         self.version = 0  # grows whenever `spared_nodes` changes
-        self.latest: dict[str, int] = {}  # until when each is spared if the signs keep coming, in ns
+        self.latest_deadlines: dict[str, int] = {}  # until when each is spared if the signs keep coming, in ns
         self._engines: dict[str, _Engine] = {}
 
     def record_sign(self, node: str, at: int) -> None:
@@ -59,20 +61,22 @@ class EngineRestarts:
         The loss is planned, so the node's earlier losses are forgotten. A deadline from `expect_engine_change` stays in
         effect.
         """
-        former = self._engines.get(node, _Engine())
-        self._engines[node] = _Engine(sign_at=until, changes_until=former.changes_until)
+        previous = self._engines.get(node, _Engine())
+        self._engines[node] = _Engine(sign_at=until, engine_change_until=previous.engine_change_until)
 
     def expect_engine_change(self, node: str, until: int) -> None:
         """Expect the loss of a node, as `expect_restart` does, because all nodes change to another engine.
 
         Until `until` the node may be without a membership and keep its services.
         """
-        self._engines[node] = _Engine(changes_until=until)
+        self._engines[node] = _Engine(engine_change_until=until)
 
     def engine_change_deadlines(self) -> tuple[tuple[str, int], ...]:
         """Return the deadlines given to `expect_engine_change`, by node, so that a restarted manager can restore them."""
         return tuple(
-            (name, engine.changes_until) for name, engine in sorted(self._engines.items()) if engine.changes_until
+            (name, engine.engine_change_until)
+            for name, engine in sorted(self._engines.items())
+            if engine.engine_change_until
         )
 
     def refresh(self, presences: Mapping[str, Presence], grace_ns: int, now: int) -> int | None:
@@ -84,7 +88,7 @@ class EngineRestarts:
             if presence is Presence.LOST and engine.lost_at is None:
                 self._record_loss(engine, now)
             elif is_present(presence) and engine.lost_at is not None:
-                engine.spent_ns += now - engine.lost_at if engine.lost_at >= engine.changes_until else 0
+                engine.spent_ns += now - engine.lost_at if engine.lost_at >= engine.engine_change_until else 0
                 # a sign explains only one loss
                 engine.lost_at, engine.back_at, engine.sign_at = None, now, None
             elif settled_by(presence) is not None:
@@ -92,22 +96,22 @@ class EngineRestarts:
         deadlines = {
             name: self._current_deadline(engine, grace_ns)
             for name, engine in sorted(self._engines.items())
-            if presences.get(name) is Presence.LOST and engine.ends <= waits.LOSSES_MAX
+            if presences.get(name) is Presence.LOST and engine.loss_count <= waits.LOSSES_MAX
         }
         names = tuple(name for name, end in deadlines.items() if now < end)
-        self.latest = {name: self._latest_deadline(self._engines[name], grace_ns) for name in names}
-        if names != self.names:
-            self.names = names
+        self.latest_deadlines = {name: self._latest_deadline(self._engines[name], grace_ns) for name in names}
+        if names != self.spared_nodes:
+            self.spared_nodes = names
             self.version += 1
         return min((deadlines[name] for name in names), default=None)
 
     @staticmethod
     def _record_loss(engine: _Engine, now: int) -> None:
         """Record a new loss. Reset the counters first if the node has been stable for long enough."""
-        if engine.back_at is None or now - engine.back_at >= waits.STEADY_NS:
-            engine.spent_ns = engine.ends = 0
+        if engine.back_at is None or now - engine.back_at >= waits.STABLE_UPTIME_NS:
+            engine.spent_ns = engine.loss_count = 0
         engine.lost_at = now
-        engine.ends += 1
+        engine.loss_count += 1
 
     @staticmethod
     def _latest_deadline(engine: _Engine, grace_ns: int) -> int:

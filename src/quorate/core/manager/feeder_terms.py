@@ -17,7 +17,7 @@ from quorate.core import events as ev
 from quorate.core.arbitration.machine import Arbitration
 from quorate.core.effects import Output
 from quorate.core.executor import Executor
-from quorate.core.executor.activity import ACTIVATING
+from quorate.core.executor.activity import ACTIVATING_OPERATIONS
 from quorate.core.parts import ClusterMoment, ManagerPart
 from quorate.core.promises.coverage import covered_services, needs_quorum
 from quorate.core.promises.feeding import start_refusal
@@ -38,7 +38,7 @@ PING_NS = 500 * MILLISECOND
 
 def is_start(effect: fx.Effect) -> bool:
     """Return whether the effect starts or promotes a service that is covered by the promise."""
-    return isinstance(effect, fx.RunAgent) and effect.operation in ACTIVATING and needs_quorum(effect.meta)
+    return isinstance(effect, fx.RunAgent) and effect.operation in ACTIVATING_OPERATIONS and needs_quorum(effect.meta)
 
 
 def refusal_event(
@@ -77,7 +77,7 @@ class FeederLink(ManagerPart):
         self.had_quorum = False  # this node has had quorum at least once
         self._terms: FeederTerms | None = None  # the terms that were sent last
         self._has_services = False
-        self._activity_seen: object = None  # the cache key for `_has_services`
+        self._activity_cache_key: object = None  # the cache key for `_has_services`
         self._ping: tuple[entries.Noted, int] | None = None  # the ping in flight, and when it was sent
         self._returned_ping_at = 0  # the send time of the last ping that came back in this view
         self._next_ping_at = 0
@@ -86,7 +86,7 @@ class FeederLink(ManagerPart):
     def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
         match event:
             case ev.AgentExited():
-                self._activity_seen = None
+                self._activity_cache_key = None
             case group.ViewChanged() | group.EngineGone():
                 self._ping, self._returned_ping_at, self._next_ping_at = None, 0, 0
             case ev.Applied(mine=True) if self._ping is not None and event.entry == self._ping[0]:
@@ -97,44 +97,47 @@ class FeederLink(ManagerPart):
                 return self._send_ping(moment.now)
         return ()
 
-    def terms(self, effects: Sequence[fx.Effect], now: int) -> list[fx.Effect]:
+    def terms_effects(self, effects: Sequence[fx.Effect], now: int) -> list[fx.Effect]:
         """Return the effect that sends the feeder its terms, if they have changed. `effects` are the other effects of
         the same event.
         """
-        cluster, former = self._cluster, self._terms
-        if (cache_key := (self._executor.activity_changes, cluster.policy_key())) != self._activity_seen:
-            self._activity_seen, self._has_services = (
+        cluster, previous_terms = self._cluster, self._terms
+        if (cache_key := (self._executor.activity_changes, cluster.policy_key())) != self._activity_cache_key:
+            self._activity_cache_key, self._has_services = (
                 cache_key,
                 any(covered_services(cluster.state.cib, self._executor.activities())),
             )
         self.had_quorum = self.had_quorum or cluster.situation.rights.quorate
-        owed, requested = cluster.promises.owed, self._own_promise.requested
-        is_serving = self._has_services or (requested.resets_when_idle and self.had_quorum)
+        owed_promise, requested_promise = cluster.promises.owed, self._own_promise.requested_promise
+        is_serving = self._has_services or (requested_promise.resets_when_idle and self.had_quorum)
         if self.found_at is None or (
-            former is not None and owed.off_ms and not former.owed.off_ms and not former.requested.off_ms
+            previous_terms is not None
+            and owed_promise.off_ms
+            and not previous_terms.owed.off_ms
+            and not previous_terms.requested.off_ms
         ):
             self.found_at = now
-        if former is not None and is_serving and not former.is_serving:
+        if previous_terms is not None and is_serving and not previous_terms.is_serving:
             self.found_at = 0 if any(is_start(effect) for effect in effects) else now
         electorate, view = cluster.electorate, cluster.log.view
-        before, after = self._arbitration.grant_times()
+        old_grants, new_grants = self._arbitration.grant_times()
         rules = [
-            self._vote_rule(electorate, after),
-            *([self._vote_rule(electorate.former, before)] if electorate.former is not None else []),
+            self._vote_rule(electorate, new_grants),
+            *([self._vote_rule(electorate.former, old_grants)] if electorate.former is not None else []),
         ]
         self._terms = FeederTerms(
             node_id=cluster.log.identity.node_id,
-            owed=owed,
-            requested=requested,
+            owed=owed_promise,
+            requested=requested_promise,
             needs_watchdog=cluster.options.stonith_enabled,
-            fresh_ms=cluster.timing.fresh_ms_under(owed),
+            fresh_ms=cluster.timing.fresh_ms_under(owed_promise),
             is_serving=is_serving,
             found_at=self.found_at,
             rules=tuple(rules),
             view=view.id if view is not None and not self._uses_pings else None,
             peers=self._peers,
         )
-        return [] if self._terms == former else [fx.TellFeeder(terms=self._terms)]
+        return [] if self._terms == previous_terms else [fx.SetFeederTerms(terms=self._terms)]
 
     def _vote_rule(self, electorate: Electorate, grants: Sequence[tuple[int, int, str]]) -> VoteRule:
         """Return the rule by which the feeder counts the votes of one electorate, with node ids instead of names."""
@@ -144,7 +147,7 @@ class FeederLink(ManagerPart):
             votes=tuple((ids.get(name, -1), electorate.count((name,))) for name in electorate.votes),
             needed=electorate.needed,
             tie_breaker=ids.get(electorate.tie_breaker or "", 0),
-            blocking=electorate.blocking_votes if self._own_promise.requested.resets_when_idle else 0,
+            blocking=electorate.blocking_votes if self._own_promise.requested_promise.resets_when_idle else 0,
             grants=tuple((asked_at, votes, ids.get(holder, 0)) for asked_at, votes, holder in grants),
         )
 
@@ -156,7 +159,7 @@ class FeederLink(ManagerPart):
     def _send_ping(self, now: int) -> list[Output]:
         if not self._uses_pings or self._ping is not None or now < self._next_ping_at:
             return []
-        if not self._cluster.log.is_synced or not self._own_promise.requested.off_ms:
+        if not self._cluster.log.is_synced or not self._own_promise.requested_promise.off_ms:
             return []
         self._ping = (entries.Noted(request="", rc=0, message=f"renewal {now}"), now)
         self._next_ping_at = now + PING_NS if self._returned_ping_at else now

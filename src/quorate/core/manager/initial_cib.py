@@ -12,7 +12,7 @@ from .configuration import ManagerConfiguration
 from .safety import relies_on_fencing
 
 
-def first_cib(configuration: ManagerConfiguration) -> Cib:
+def initial_cib(configuration: ManagerConfiguration) -> Cib:
     """Return the initial CIB of a new cluster, with its name and nodes. It is identical on all nodes that have the same
     settings.
     """
@@ -37,5 +37,5 @@ def first_cib(configuration: ManagerConfiguration) -> Cib:
     assert nodes is not None
     for name, node_id, _ in configuration.nodes:
         etree.SubElement(nodes, "node", {"id": str(node_id), "uname": name})
-    cib.touch()
+    cib.invalidate_caches()
     return cib

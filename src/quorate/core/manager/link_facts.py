@@ -28,20 +28,20 @@ class LinkFacts(ManagerPart):
         group.EngineGone,
     )
 
-    def __init__(self, cluster: KnownCluster, out: Outputs) -> None:
+    def __init__(self, cluster: KnownCluster, outputs: Outputs) -> None:
         self._cluster = cluster
-        self._out = out
+        self._outputs = outputs
         self.links: dict[tuple[int, str], group.LinkChanged] = {}  # the last event, by (peer id, link name)
-        self.turns = 0  # how often a link has gone up or down
+        self.link_changes = 0  # how often a link has gone up or down
         self.status: group.EngineStatus | None = None  # None until the engine has reported it
         self.keys: group.KeyState | None = None  # None until the engine has reported it
 
     def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
-        name_of, report = moment.name_of, self._out.report
+        name_of, report = moment.name_of, self._outputs.report
         match event:
             case group.LinkChanged(peer=peer, link=link, up=is_up, cause=cause):
                 self.links[(peer, link)] = event
-                self.turns += 1
+                self.link_changes += 1
                 report(
                     "info" if is_up else "warning",
                     "link-up" if is_up else "link-down",
@@ -52,8 +52,8 @@ class LinkFacts(ManagerPart):
             case group.Diagnosis(code=group.MTU_RESTORED) if event.peer is not None:
                 report("notice", event.code, peer=name_of(event.peer), link=event.link or "", **event.fields)
             case group.Diagnosis():
-                suspect = "" if event.peer is None else name_of(event.peer)
-                report("warning", "wire-" + event.code, peer=suspect, link=event.link or "", **event.fields)
+                peer_name = "" if event.peer is None else name_of(event.peer)
+                report("warning", "wire-" + event.code, peer=peer_name, link=event.link or "", **event.fields)
             case group.EngineStatus():
                 self.status = event
             case group.KeyState():
@@ -65,13 +65,13 @@ class LinkFacts(ManagerPart):
         return ()
 
     def _report_view(self, view: group.View) -> None:
-        before, name = self._cluster.log.view, self._cluster.configuration.name_of
-        departed = sorted(set(before.members) - set(view.members)) if before is not None else []
-        self._out.report(
-            "warning" if departed else "notice",
+        previous_view, name_of = self._cluster.log.view, self._cluster.configuration.name_of
+        departed_ids = sorted(set(previous_view.members) - set(view.members)) if previous_view is not None else []
+        self._outputs.report(
+            "warning" if departed_ids else "notice",
             "view-changed",
             view=str(view.id),
-            nodes=" ".join(name(i) for i in view.nodes),
-            members=" ".join(name(i) for i in view.members),
-            lost=" ".join(name(i) for i in departed),
+            nodes=" ".join(name_of(node_id) for node_id in view.nodes),
+            members=" ".join(name_of(node_id) for node_id in view.members),
+            lost=" ".join(name_of(node_id) for node_id in departed_ids),
         )

@@ -66,11 +66,14 @@ class LogInput(ManagerPart):
         self._restart_facts.save()
         incarnation = self._cluster.situation.incarnation
         rejoin = (fx.ToEngine(request=group.Leave()), fx.ToEngine(request=group.Join(incarnation=incarnation)))
-        after_stop = rejoin if self._executor.services() else ()
-        return [*outputs, *self._executor.stop_all(now, then=after_stop, spared=self._departure.unmanaged_services())]
+        after_stop = rejoin if self._executor.active_services() else ()
+        return [
+            *outputs,
+            *self._executor.stop_all(now, on_success=after_stop, spared=self._departure.unmanaged_services()),
+        ]
 
 
-class OwnerNotes(ManagerPart):
+class OwnerRecorder(ManagerPart):
     """Keeps the fencer's record of which node runs services (`fencing/last_owners`) in step with the log.
 
     That record decides a fence race.
@@ -89,10 +92,10 @@ class OwnerNotes(ManagerPart):
             case ev.Applied():
                 self._last_owners.on_entry_applied(event.entry)
             case group.ViewChanged():
-                self._last_owners.leave_view(self._cluster.log.all_have)
+                self._last_owners.leave_view(self._cluster.log.have_all_received)
                 self._last_owners.enter_view(event.view.members)
             case group.EngineGone():
-                self._last_owners.leave_view(self._cluster.log.all_have)
+                self._last_owners.leave_view(self._cluster.log.have_all_received)
         return ()
 
     def _record_owners(self) -> None:

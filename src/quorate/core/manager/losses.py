@@ -21,7 +21,7 @@ from quorate.model.messages.protocol import Loss
 
 from .cluster import KnownCluster
 
-KEPT_MAX = 32
+LOSSES_KEPT_MAX = 32
 
 
 class Losses(ManagerPart):
@@ -32,16 +32,16 @@ class Losses(ManagerPart):
     def __init__(self, cluster: KnownCluster, arbitration: Arbitration) -> None:
         self._cluster = cluster
         self._arbitration = arbitration
-        self._known: dict[tuple[str, str, int], Loss] = {}  # by (node, boot id, number of the loss)
+        self._losses: dict[tuple[str, str, int], Loss] = {}  # by (node, boot id, number of the loss)
 
     @property
     def history(self) -> tuple[Loss, ...]:
         """The recorded losses, oldest first."""
-        return tuple(self._known.values())
+        return tuple(self._losses.values())
 
     def restore(self, losses: Iterable[Loss]) -> None:
         """Restore the losses that a previous manager has recorded."""
-        self._known = {(loss.node, loss.boot_id, loss.loss): loss for loss in losses}
+        self._losses = {(loss.node, loss.boot_id, loss.loss_number): loss for loss in losses}
 
     def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
         match event:
@@ -63,12 +63,12 @@ class Losses(ManagerPart):
 
     def _on_situation_changed(self, now: int) -> None:
         """Record new losses, and the return of lost nodes."""
-        present = {*self._cluster.situation.online, *self._cluster.situation.graced}
+        present_nodes = {*self._cluster.situation.online, *self._cluster.situation.graced}
         for name, _ in self._arbitration.lost_at:
             self._record_loss(name, now)
-        for key, loss in self._known.items():
-            if loss.node in present and not loss.back_at:
-                self._known[key] = msgspec.structs.replace(loss, back_at=self._cluster.wall)
+        for key, loss in self._losses.items():
+            if loss.node in present_nodes and not loss.back_at:
+                self._losses[key] = msgspec.structs.replace(loss, back_at=self._cluster.wall)
 
     def _record_loss(self, name: str, now: int, **updates: str | int) -> None:
         """Create or update the record of a node's current loss. A node that has never been a member does not count as
@@ -77,11 +77,13 @@ class Losses(ManagerPart):
         record, wall = self._cluster.state.record(name), self._cluster.wall
         key = name, record.boot_id, record.losses
         lost_at = self._arbitration.lost_at.get((name, record.boot_id))
-        loss = self._known.get(key)
+        loss = self._losses.get(key)
         if loss is None:
             if lost_at is None or not record.losses:
                 return
-            loss = Loss(node=name, boot_id=record.boot_id, loss=record.losses, lost_at=wall + (lost_at - now) // SECOND)
-        self._known[key] = msgspec.structs.replace(loss, **updates)
-        while len(self._known) > KEPT_MAX:
-            del self._known[next(iter(self._known))]
+            loss = Loss(
+                node=name, boot_id=record.boot_id, loss_number=record.losses, lost_at=wall + (lost_at - now) // SECOND
+            )
+        self._losses[key] = msgspec.structs.replace(loss, **updates)
+        while len(self._losses) > LOSSES_KEPT_MAX:
+            del self._losses[next(iter(self._losses))]

@@ -19,7 +19,7 @@ from quorate.core.attributes import Attributes
 from quorate.core.controller import Controller
 from quorate.core.executor import Executor
 from quorate.core.fencing import Fencer
-from quorate.core.manager.initial_cib import first_cib
+from quorate.core.manager.initial_cib import initial_cib
 from quorate.core.parts import ClusterMoment, ManagerPart
 from quorate.core.promises.table import PromiseTable
 from quorate.core.quorum.rights import Electorate
@@ -49,7 +49,7 @@ from .effective_token import EffectiveToken
 from .engine_restarts import REFUSED
 from .feeder_terms import FeederLink, is_start
 from .link_facts import LinkFacts
-from .log_input import LogInput, OwnerNotes
+from .log_input import LogInput, OwnerRecorder
 from .losses import Losses
 from .no_view import NoView
 from .node_elements import Members
@@ -59,13 +59,13 @@ from .restart_facts import RestartFacts, restore
 from .router import receivers
 from .safety import Safety
 from .settings import AgreedSettings
-from .signs_of_life import Signs
+from .signs_of_life import SignsOfLife
 from .situation import OptionDates, current_situation
 from .updating import Updating
 from .waiting_for import WaitingFor
 from .watchdog_waits import WatchdogWaits
 
-INNER_MAX = 100_000  # the most steps for one event of the driver; more means an internal loop
+INNER_STEPS_MAX = 100_000  # the most steps for one event of the driver; more means an internal loop
 _DRAINED, _ANSWERS_DUE, _HANDLED = ev.Drained(), ev.AnswersDue(), ev.Handled()
 
 
@@ -73,7 +73,9 @@ def truncate_at_stop(effects: list[fx.Effect]) -> list[fx.Effect]:
     """Drop the effects that follow a `StopNode`, except reports. A manager that exits must not begin anything."""
     for i, effect in enumerate(effects):
         if isinstance(effect, fx.StopNode):
-            return effects[: i + 1] + [later for later in effects[i + 1 :] if isinstance(later, fx.Report)]
+            return effects[: i + 1] + [
+                later_effect for later_effect in effects[i + 1 :] if isinstance(later_effect, fx.Report)
+            ]
     return effects
 
 
@@ -84,9 +86,9 @@ class Manager:
 
     def __init__(self, configuration: ManagerConfiguration) -> None:
         node, token_ms = configuration.node, configuration.token_ms
-        self._cluster = cluster = KnownCluster(configuration, ReplicatedState(cib=first_cib(configuration)))
-        self._out = out = Outputs()
-        self.link_facts = LinkFacts(cluster, out)
+        self._cluster = cluster = KnownCluster(configuration, ReplicatedState(cib=initial_cib(configuration)))
+        self._outputs = outputs = Outputs()
+        self.link_facts = LinkFacts(cluster, outputs)
         self.effective_token = EffectiveToken(token_ms)
         self.attributes = Attributes()
         self.executor = Executor(
@@ -101,7 +103,7 @@ class Manager:
         self.alerts = Alerts(node, _node_ids(configuration))
         self.arbitration_inputs = ArbitrationInputs(cluster, self.executor, self.fencer.last_owners)
         arbitration, engine_restarts = self.arbitration_inputs.arbitration, self.arbitration_inputs.engine_restarts
-        signs = Signs(cluster, arbitration)
+        signs = SignsOfLife(cluster, arbitration)
         self.promise_records = PromiseRecords(cluster, arbitration, self.executor)
         self.settings = AgreedSettings(
             cluster, arbitration, engine_restarts, self.executor, signs, self.promise_records
@@ -116,7 +118,7 @@ class Manager:
         self.losses = Losses(cluster, arbitration)
         self.restart_facts = RestartFacts(
             cluster,
-            out,
+            outputs,
             executor=self.executor,
             arbitration_inputs=self.arbitration_inputs,
             losses=self.losses,
@@ -127,7 +129,7 @@ class Manager:
         )
         self.departure = Departure(
             cluster,
-            out,
+            outputs,
             attributes=self.attributes,
             executor=self.executor,
             arbitration_inputs=self.arbitration_inputs,
@@ -161,14 +163,16 @@ class Manager:
             updating=self.updating,
             link_facts=self.link_facts,
         )
-        self.owner_notes = OwnerNotes(cluster, self.fencer.last_owners)
-        self.option_dates = OptionDates(cluster, out)
-        self.no_view = NoView(cluster, out, departure=self.departure, executor=self.executor, settings=self.settings)
+        self.owner_notes = OwnerRecorder(cluster, self.fencer.last_owners)
+        self.option_dates = OptionDates(cluster, outputs)
+        self.no_view = NoView(
+            cluster, outputs, departure=self.departure, executor=self.executor, settings=self.settings
+        )
         self.log_input = LogInput(
             cluster, departure=self.departure, executor=self.executor, restart_facts=self.restart_facts
         )
-        self._told_quorate = False  # the quorum state that was last reported
-        self._situation_seen: tuple[object, ...] = ()  # the inputs from which the situation was last computed
+        self._reported_quorate = False  # the quorum state that was last reported
+        self._last_situation_inputs: tuple[object, ...] = ()  # the inputs from which the situation was last computed
 
     @property
     def configuration(self) -> ManagerConfiguration:
@@ -196,24 +200,22 @@ class Manager:
         return self._cluster.promises
 
     @property
-    def leaving(self) -> bool:
+    def is_leaving(self) -> bool:
         """Whether this manager was asked to stop."""
-        return self.departure.is_wanted
+        return self.departure.is_stop_requested
 
     def handle(self, event: ev.Outer, now: int) -> list[fx.Effect]:
         """Handle one event of the driver, and return the effects that the driver must execute, in order. `now` is
         BOOTTIME in ns.
         """
         self.arbitration_inputs.advance_time(now)
-        if self.effective_token.advance_time(
-            now, is_somebody_lost=bool(self.arbitration_inputs.arbitration.facts.lost)
-        ):
+        if self.effective_token.advance_time(now, has_lost_node=bool(self.arbitration_inputs.arbitration.facts.lost)):
             self._apply_effective_token()
         self._on_driver_event(event, now)
         self._drain(now)
         self._route(_HANDLED, now)
         parts = self._cluster.optional_parts
-        effects = [*self._out.take(), *parts.take_reports()]
+        effects = [*self._outputs.take(), *parts.take_reports()]
         if self.promise_records.is_in_use and self._cluster.replica is not None:
             effects = self._with_feeder_terms(effects, now)
         if not effects:
@@ -228,11 +230,11 @@ class Manager:
         Both must know of a start before the agent runs.
         """
         found_at = self.feeder_link.found_at
-        terms = self.feeder_link.terms(effects, now)
+        terms = self.feeder_link.terms_effects(effects, now)
         if any(isinstance(effect, fx.StopNode) for effect in effects):
             return [*terms, *effects]
         if self.feeder_link.found_at == found_at and not (
-            self.own_promise.requested.off_ms and any(map(is_start, effects))
+            self.own_promise.requested_promise.off_ms and any(map(is_start, effects))
         ):
             return [*terms, *effects]
         facts = self.restart_facts.save_before_start()
@@ -258,11 +260,11 @@ class Manager:
             case ev.FromEngine():
                 self._route(event.event, now)
             case ev.WallClock():
-                cluster.wall, cluster.local = event.wall, LocalTime(event.wall, event.zone)
+                cluster.wall, cluster.local_time = event.wall, LocalTime(event.wall, event.zone)
                 self._route(event, now)
             case ev.Started():
                 self._start(event, now)
-            case ev.ServiceNews():
+            case ev.ServiceStopHint():
                 cluster.optional_parts.call("events", None, self._route, event, now)
             case ev.RemoteHeard(message=remote.ActionOutcome(entry=result)):
                 if is_result_acceptable(cluster.state.cib, cluster.state.pending, event.node, result):
@@ -283,14 +285,14 @@ class Manager:
             else:
                 outputs = cluster.optional_parts.call(part.OPTIONAL, (), part.handle, event, moment)
             if outputs:
-                self._out.enqueue(outputs)
+                self._outputs.enqueue(outputs)
 
     def _start(self, event: ev.Started, now: int) -> None:
         """Restore the stored state, create the replica, and join the group."""
         cluster, stored = self._cluster, event.stored
-        cluster.wall, cluster.local = event.wall, LocalTime(event.wall, event.zone)
+        cluster.wall, cluster.local_time = event.wall, LocalTime(event.wall, event.zone)
         cluster.boot_id = event.boot_id
-        restore(cluster.state, stored, self._out)
+        restore(cluster.state, stored, self._outputs)
         cluster.replica = self._create_replica(event)
         self.settings.start()
         cluster.replica.restore(dirty=stored.dirty, forked=stored.forked)
@@ -298,7 +300,7 @@ class Manager:
         self._reconfigure(now)
         cluster.situation = initial_situation(cluster.node, incarnation=event.incarnation)
         self._route(event, now)
-        self._out.emit(fx.ToEngine(request=group.Join(incarnation=event.incarnation)))
+        self._outputs.emit(fx.ToEngine(request=group.Join(incarnation=event.incarnation)))
 
     def _create_replica(self, event: ev.Started) -> Replication:
         configuration = self._cluster.configuration
@@ -314,11 +316,11 @@ class Manager:
         replica = Replication(
             identity, configuration.electorate, self._cluster.state, event.stored.promised, self._running_keys
         )
-        replica.file = configuration.file
-        replica.serves = self._has_services
-        replica.active = self._active_resources
-        replica.agrees = configuration.file is not None
-        replica.proposal = self._proposal
+        replica.file_settings = configuration.file
+        replica.is_serving = self._has_services
+        replica.active_resources = self._active_resources
+        replica.uses_agreed_settings = configuration.file is not None
+        replica.proposed_settings = self._proposal
         return replica
 
     # The callbacks below are methods and not closures, because a checkpoint (`core/recording`) stores them by name.
@@ -341,7 +343,7 @@ class Manager:
         return self._cluster.log.epoch
 
     def _has_services(self) -> bool:
-        return bool(self.executor.services())
+        return bool(self.executor.active_services())
 
     def _active_resources(self) -> tuple[str, ...]:
         """Return the resources that may be active on this node."""
@@ -360,8 +362,8 @@ class Manager:
         return tuple(
             sorted(
                 (
-                    *self.executor.running(),
-                    *self.hosts.running(),
+                    *self.executor.running_keys(),
+                    *self.hosts.running_action_keys(),
                     *(f"fence:{key}" for key in self.fencer.unfinished_requests()),
                 )
             )
@@ -369,28 +371,28 @@ class Manager:
 
     def _drain(self, now: int) -> None:
         """Route the outputs in the inner queue until it is empty and the situation is stable."""
-        cluster, out = self._cluster, self._out
-        for _ in range(INNER_MAX):
-            if not out.inner:
+        cluster, outputs = self._cluster, self._outputs
+        for _ in range(INNER_STEPS_MAX):
+            if not outputs.inner_queue:
                 if not self._update_situation(now):
                     return
                 continue
-            output = out.inner.popleft()
+            output = outputs.inner_queue.popleft()
             match output:
                 case fx.Log(entry=entry):
                     if self.departure.intercept_shutdown(entry, now):
                         continue
                     if isinstance(entry, entries.ActionResult):
-                        out.emit(
+                        outputs.emit(
                             *cluster.optional_parts.call(
                                 "alerts", [], self.alerts.on_result, entry, now, cluster.wall, cluster.state
                             )
                         )
-                    out.enqueue(cluster.log.submit(entry))
+                    outputs.enqueue(cluster.log.submit(entry))
                 case ev.Committed(entry=entries.ShutdownDone(node=cluster.node)):
-                    self._route(ev.LetGo(), now)
-                    if self.departure.has_gone:
-                        out.inner.clear()
+                    self._route(ev.LeaveGranted(), now)
+                    if self.departure.has_left:
+                        outputs.inner_queue.clear()
                         return
                 # an `AgentExited` here is the result of a connection to a remote node
                 case ev.Applied() | ev.Committed() | ev.EntryLost() | ev.AgentExited():
@@ -398,15 +400,17 @@ class Manager:
                 case ev.Situation():
                     self._route(output, now)
                 case fx.RunAgent() if is_connection(output):
-                    out.enqueue(self.hosts.run(output, now))
-                case fx.RunScheduler() if bundles.has_nodes(output.cib) and (
+                    outputs.enqueue(self.hosts.run(output, now))
+                case fx.RunScheduler() if bundles.has_guest_nodes(output.cib) and (
                     older_members := self._cluster.log.members_older_than(entries.BUNDLES)
                 ):
-                    out.emit(fx.RunScheduler(key=output.key, cib=bundles.marked_as_resting(output.cib, older_members)))
-                case fx.KillAgent() if (killed := self.hosts.kill(output.key)) is not None:
-                    out.enqueue(killed)
+                    outputs.emit(
+                        fx.RunScheduler(key=output.key, cib=bundles.copy_with_old_members(output.cib, older_members))
+                    )
+                case fx.KillAgent() if (kill_outputs := self.hosts.kill(output.key)) is not None:
+                    outputs.enqueue(kill_outputs)
                 case _:
-                    out.emit(output)
+                    outputs.emit(output)
         raise InvariantError("the machines of this node keep each other busy without end")
 
     def _update_situation(self, now: int) -> bool:
@@ -415,17 +419,17 @@ class Manager:
 
         Return whether `_drain` has to continue.
         """
-        cluster, enqueue = self._cluster, self._out.enqueue
+        cluster, enqueue = self._cluster, self._outputs.enqueue
         if cluster.replica is None:
             return False
-        before = situation = cluster.situation
+        previous = situation = cluster.situation
         if self.settings.refresh():
             self._reconfigure(now)
         awaits_engine = self.settings.awaits_engine
-        if self._situation_inputs(awaits_engine) != self._situation_seen:
+        if self._situation_inputs(awaits_engine) != self._last_situation_inputs:
             seeks_engine = self.settings.seeks_engine
             enqueue(self.arbitration_inputs.update_facts(now))
-            self._situation_seen = self._situation_inputs(awaits_engine)
+            self._last_situation_inputs = self._situation_inputs(awaits_engine)
             situation = current_situation(
                 cluster,
                 self.arbitration_inputs,
@@ -434,22 +438,22 @@ class Manager:
                 seeks_engine=seeks_engine,
                 awaits_engine=awaits_engine,
             )
-        if situation == before:
-            saved_values = (self.settings.away_until, self.promise_records.served_in)
+        if situation == previous:
+            saved_values = (self.settings.engine_change_until, self.promise_records.served_in)
             self._route(_DRAINED, now)
-            if (self.settings.away_until, self.promise_records.served_in) != saved_values:
+            if (self.settings.engine_change_until, self.promise_records.served_in) != saved_values:
                 # A manager that restarts meanwhile must not consider the other nodes lost.
                 self.restart_facts.save()
             self._route(_ANSWERS_DUE, now)
-            return bool(self._out.inner) or self.settings.awaits_engine != awaits_engine
+            return bool(self._outputs.inner_queue) or self.settings.awaits_engine != awaits_engine
         cluster.situation = situation
-        if situation.synced and not before.synced:
+        if situation.synced and not previous.synced:
             self.restart_facts.resume()
         self._write_situation_to_cib(situation)
-        self._report_situation(before, situation)
+        self._report_situation(previous, situation)
         enqueue([situation])
-        self._route(ev.SituationChanged(before=before, after=situation), now)
-        if situation.synced or before.synced:
+        self._route(ev.SituationChanged(before=previous, after=situation), now)
+        if situation.synced or previous.synced:
             self.restart_facts.save()
         return True
 
@@ -474,14 +478,14 @@ class Manager:
         elif "dc-uuid" in root.attrib:
             del root.attrib["dc-uuid"]
 
-    def _report_situation(self, before: ev.Situation, situation: ev.Situation) -> None:
+    def _report_situation(self, previous: ev.Situation, situation: ev.Situation) -> None:
         """Report a new DC, and the gain or loss of quorum."""
-        if situation.dc != before.dc and situation.dc is not None:
-            self._out.report("notice", "dc", node=situation.dc)
+        if situation.dc != previous.dc and situation.dc is not None:
+            self._outputs.report("notice", "dc", node=situation.dc)
         is_decided = situation.synced and not situation.rights.deliberating
-        if is_decided and situation.rights.quorate != self._told_quorate:
-            self._told_quorate = situation.rights.quorate
-            self._out.report(
+        if is_decided and situation.rights.quorate != self._reported_quorate:
+            self._reported_quorate = situation.rights.quorate
+            self._outputs.report(
                 "notice" if situation.rights.quorate else "warning",
                 "quorum-gained" if situation.rights.quorate else "quorum-lost",
                 why=" ".join(f"{right}:{reason}" for right, reason in situation.rights.why),
@@ -499,7 +503,7 @@ class Manager:
         """Pass the effective token timeout to the parts that compute waits from it."""
         token_ms = self.fencer.token_ms = self.controller.token_ms = self.effective_token.token_ms
         self.arbitration_inputs.arbitration.set_token_timeout(token_ms)
-        self._situation_seen = ()
+        self._last_situation_inputs = ()
 
 
 def _node_ids(configuration: ManagerConfiguration) -> tuple[tuple[str, int], ...]:

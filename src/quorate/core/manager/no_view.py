@@ -31,14 +31,20 @@ class NoView(ManagerPart):
     TIMERS = (NO_VIEW_TIMER,)
 
     def __init__(
-        self, cluster: KnownCluster, out: Outputs, *, departure: Departure, executor: Executor, settings: AgreedSettings
+        self,
+        cluster: KnownCluster,
+        outputs: Outputs,
+        *,
+        departure: Departure,
+        executor: Executor,
+        settings: AgreedSettings,
     ) -> None:
         self._cluster = cluster
-        self._out = out
+        self._outputs = outputs
         self._departure = departure
         self._executor = executor
         self._settings = settings
-        self._since: int | None = None  # since when there is no view, in ns; None while there is one
+        self._no_view_since: int | None = None  # since when there is no view, in ns; None while there is one
         self._timer_at: int | None = None
 
     def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
@@ -46,13 +52,13 @@ class NoView(ManagerPart):
             case ev.Handled():
                 self._set_timer()
             case ev.Started():
-                self._since = moment.now
+                self._no_view_since = moment.now
             case group.ViewChanged():
-                self._since = None
-            case group.EngineGone() if self._since is None:
+                self._no_view_since = None
+            case group.EngineGone() if self._no_view_since is None:
                 # An engine that exits repeatedly does not restart the clock, because the other nodes do not wait longer
                 # either.
-                self._since = moment.now
+                self._no_view_since = moment.now
             case ev.TimerFired():
                 return self._stop_services(moment.now)
         return ()
@@ -61,16 +67,22 @@ class NoView(ManagerPart):
         """Set or cancel the timer. While all nodes change their engine, a node may be without a view for longer, and
         the others know that.
         """
-        at = None if self._since is None else max(self._since + NO_VIEW_STOP_NS, self._settings.away_until)
+        at = (
+            None
+            if self._no_view_since is None
+            else max(self._no_view_since + NO_VIEW_STOP_NS, self._settings.engine_change_until)
+        )
         if at != self._timer_at:
             self._timer_at = at
-            self._out.emit(fx.CancelTimer(name=NO_VIEW_TIMER) if at is None else fx.SetTimer(name=NO_VIEW_TIMER, at=at))
+            self._outputs.emit(
+                fx.CancelTimer(name=NO_VIEW_TIMER) if at is None else fx.SetTimer(name=NO_VIEW_TIMER, at=at)
+            )
 
     def _stop_services(self, now: int) -> Sequence[Output]:
         """Stop the managed services, unless there is a view again or `no-quorum-policy` lets them run."""
         replica, policy = self._cluster.log, self._cluster.options.policy
         if replica.is_synced or replica.view is not None or policy in ("ignore", "freeze"):
             return ()
-        after_ns = NO_VIEW_STOP_NS if self._since is None else now - self._since
-        self._out.report("critical", "no-view", after_s=str(after_ns // SECOND))
+        after_ns = NO_VIEW_STOP_NS if self._no_view_since is None else now - self._no_view_since
+        self._outputs.report("critical", "no-view", after_s=str(after_ns // SECOND))
         return self._executor.stop_all(now, spared=self._departure.unmanaged_services())

@@ -49,10 +49,10 @@ class Members(Upkeep):
 
     def _corrections(self) -> list[Output]:
         state = self._cluster.state
-        missing = [
+        missing_nodes = [
             name
             for name in self._cluster.situation.online
             if node_element(state, name) is None and is_configured_node(state.cib, name)
         ]
-        new = b"".join(_element(str(state.record(name).id), name) for name in missing)
-        return [self._change("modify", "nodes", b"<nodes>" + new + b"</nodes>")] if new else []
+        new_elements = b"".join(_element(str(state.record(name).id), name) for name in missing_nodes)
+        return [self._change("modify", "nodes", b"<nodes>" + new_elements + b"</nodes>")] if new_elements else []

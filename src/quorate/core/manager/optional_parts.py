@@ -10,7 +10,7 @@ from collections.abc import Callable
 from typing import ParamSpec, TypeVar
 
 from quorate.core import effects as fx
-from quorate.model.state.optional_parts import REPORT, OptionalPart, format_error
+from quorate.model.state.optional_parts import LOG_CODE, OptionalPart, format_error
 
 _P = ParamSpec("_P")
 _T = TypeVar("_T")
@@ -35,7 +35,7 @@ class OptionalParts:
         except Exception as error:
             self.disabled[part] = format_error(error)
             self._reports.append(
-                fx.Report(severity="error", code=REPORT, fields={"part": part, "error": self.disabled[part]})
+                fx.Report(severity="error", code=LOG_CODE, fields={"part": part, "error": self.disabled[part]})
             )
             return default
 

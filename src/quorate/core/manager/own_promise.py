@@ -53,9 +53,9 @@ class OwnPromise(ManagerPart):
         self._records = records
         self._arbitration = arbitration
         self._settings = settings
-        self._desired = NOTHING
+        self._desired_promise = NOTHING
         # The cache of `_choose_promises`: its key, the desired promise, and the assumed promise.
-        self._chosen: tuple[tuple[object, ...], Promise, Promise] = (
+        self._choice_cache: tuple[tuple[object, ...], Promise, Promise] = (
             (),
             NOTHING,
             NOTHING,
@@ -65,12 +65,12 @@ class OwnPromise(ManagerPart):
         self._serial = 0
         self._retry_at = 0
         # the node is about to leave with running services, so it asks to promise nothing
-        self.leaves_serving = False
+        self.leaves_with_services = False
 
     @property
-    def requested(self) -> Promise:
+    def requested_promise(self) -> Promise:
         """The promise that the feeder is to enforce."""
-        return strongest(self._desired, self._cluster.promises.owed)
+        return strongest(self._desired_promise, self._cluster.promises.owed)
 
     def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
         match event:
@@ -132,8 +132,8 @@ class OwnPromise(ManagerPart):
         electorate = self._cluster.electorate
         if electorate.count((node,)) + electorate.arbiter_votes >= electorate.needed:
             return False
-        shut_down = [name for name in electorate.votes if name != node and self._records.is_shut_down(name)]
-        return bool(shut_down) and electorate.denies_others_quorum((node, *shut_down))
+        shut_down_nodes = [name for name in electorate.votes if name != node and self._records.is_shut_down(name)]
+        return bool(shut_down_nodes) and electorate.denies_others_quorum((node, *shut_down_nodes))
 
     def withdraw(self) -> list[fx.Effect]:
         """Drop this node's promise, because it leaves with running services. The other nodes infer that from its
@@ -142,7 +142,7 @@ class OwnPromise(ManagerPart):
         if not self._records.is_in_use:
             return []
         table = self._cluster.promises
-        table.owed, table.is_stated, self._desired = Promise(reason="left-serving"), False, NOTHING
+        table.owed, table.is_stated, self._desired_promise = Promise(reason="left-serving"), False, NOTHING
         return self._records.save()
 
     def _advance(self, now: int) -> list[Output]:
@@ -150,18 +150,18 @@ class OwnPromise(ManagerPart):
         cluster, table = self._cluster, self._cluster.promises
         record = table.records.get(cluster.node)
         outputs: list[Output] = []
-        if self.leaves_serving and table.owed.off_ms and not table.is_stated and cluster.situation.rights.quorate:
+        if self.leaves_with_services and table.owed.off_ms and not table.is_stated and cluster.situation.rights.quorate:
             outputs += self._records.open_lineage(cluster.log.hellos, now)
         if record is None or (
-            cluster.state.record(cluster.node).leaving and not (self.leaves_serving and table.is_stated)
+            cluster.state.record(cluster.node).leaving and not (self.leaves_with_services and table.is_stated)
         ):
             return outputs
-        before = table.owed
+        previous_promise = table.owed
         # If the other nodes know a stated promise that this node does not, it has lost its disk.
         if not record.is_assumed and not (table.is_stated and table.owed.covers(record.promise)):
             table.owed, table.is_stated = strongest(table.owed, record.promise), True
         elif not table.is_stated:
-            self._desired = NOTHING
+            self._desired_promise = NOTHING
             if record.promise.covers(table.owed) or self._is_configuration_known(now):
                 table.owed = record.promise
             elif cluster.situation.rights.quorate:
@@ -173,7 +173,7 @@ class OwnPromise(ManagerPart):
         self._arbitration.renewal_interval_ns = (
             (SECOND if len(cluster.situation.online) == 1 else SECOND // 2) if is_bound else 0
         )
-        if table.owed != before and (before.off_ms or table.owed.off_ms):
+        if table.owed != previous_promise and (previous_promise.off_ms or table.owed.off_ms):
             fields = {
                 "promise": in_words(describe_promise(table.owed)),
                 "off_ms": str(table.owed.off_ms),
@@ -191,16 +191,16 @@ class OwnPromise(ManagerPart):
     def _negotiate(self, now: int) -> list[Output]:
         """Take the next step towards the promise that the options ask for."""
         cluster, table = self._cluster, self._cluster.promises
-        desired, assumed = self._choose(now)
+        desired_value, assumed_value = self._choose_promises(now)
         is_compatible = cluster.options.failover_time_ms == COMPATIBLE
         if not table.is_stated and (is_compatible or not self._all_know_promises()):
             return []
         # A member of an older release could not read a statement, and waits only for the assumed time.
         if cluster.log.members_older_than(PROMISES):
-            self._desired = assumed
+            self._desired_promise = assumed_value
             return []
-        self._desired = assumed if is_compatible else desired
-        promise = assumed if is_compatible else self._enforceable(desired)
+        self._desired_promise = assumed_value if is_compatible else desired_value
+        promise = assumed_value if is_compatible else self._enforceable_promise(desired_value)
         if promise is None:
             return []
         record, statement = table.records[cluster.node], self._statement
@@ -237,32 +237,32 @@ class OwnPromise(ManagerPart):
         records = self._cluster.promises.records
         return all(name in records and not records[name].is_older_release for name in self._cluster.electorate.votes)
 
-    def _choose(self, now: int) -> tuple[Promise, Promise]:
+    def _choose_promises(self, now: int) -> tuple[Promise, Promise]:
         """Return the promise that the options ask for, and the assumed one.
 
         The first is extended while all nodes change their engine, because no renewals arrive then.
         """
         cluster = self._cluster
         key = (cluster.policy_key(), self._records.version, self._is_last_before_quorum_loss(cluster.node))
-        if key != self._chosen[0]:
+        if key != self._choice_cache[0]:
             choose = promise_before_quorum_loss if key[-1] else desired_promise
             desired = choose(cluster.state.cib, cluster.options, cluster.timing, cluster.node)
-            self._chosen = (key, desired, self._records.assumed_promise_of(cluster.node))
-        _, desired, assumed = self._chosen
-        if desired.off_ms and self.leaves_serving:
+            self._choice_cache = (key, desired, self._records.assumed_promise_of(cluster.node))
+        _, desired, assumed = self._choice_cache
+        if desired.off_ms and self.leaves_with_services:
             desired = Promise(reason="left-serving")
-        if desired.off_ms and now < self._settings.away_until:
+        if desired.off_ms and now < self._settings.engine_change_until:
             desired = msgspec.structs.replace(
                 desired, off_ms=desired.off_ms + CHANGE_GRACE_NS // MILLISECOND, reason="engine-change"
             )
         return desired, assumed
 
-    def _enforceable(self, desired: Promise) -> Promise | None:
+    def _enforceable_promise(self, desired: Promise) -> Promise | None:
         """Return as much of the desired promise as the feeder can enforce, or None until the feeder has answered."""
         if not desired.off_ms:
             return desired
         report = self._cluster.feeder_report
-        if report is None or report.requested != self.requested:
+        if report is None or report.requested != self.requested_promise:
             return None
         if not report.reset_ms and self._cluster.options.stonith_enabled:
             return Promise(reason="unarmed")

@@ -28,7 +28,7 @@ from quorate.core.promises.coverage import covered_services
 from quorate.core.promises.table import PromiseTable, Term, decode_table
 from quorate.core.quorum.conditions import Presence
 from quorate.core.quorum.rights import QuorumFacts, is_quorate
-from quorate.core.replication.apply import LAPSE
+from quorate.core.replication.apply import SELF_FENCING_DEVICE
 from quorate.core.replication.establish import SyncPlan
 from quorate.model import entries
 from quorate.model.cib.holdings import possibly_active
@@ -54,16 +54,16 @@ class PromiseRecords(ManagerPart):
         # The term since which this node has run services without a break, or the current term if it runs none. See
         # `_term`.
         self.served_in: Term | None = None
-        self._written = b""  # the encoded table as it was last saved
+        self._saved_table = b""  # the encoded table as it was last saved
         self._write_key = self._durable_key = 0  # negative, unlike the keys of the log's disk writes
-        self._assumed_for: tuple[object, ...] = ()  # the cache key of `_assume_for_members`
+        self._assumed_cache_key: tuple[object, ...] = ()  # the cache key of `_assume_for_members`
         self._to_release: tuple[str, ...] = ()  # members that should promise nothing under the options
         self._is_merged = False  # the members' tables have been merged in this view
         self._stated_at: dict[str, int] = {}  # by member: the index of its last promise in this view's log
-        self._stored: dict[str, int] = {}  # by member: up to which index it has the promises on disk
-        self._acknowledged = 0  # up to which index this node has reported them as stored
+        self._stored_indexes: dict[str, int] = {}  # by member: up to which index it has the promises on disk
+        self._acknowledged_index = 0  # up to which index this node has reported them as stored
         self._is_opening = False  # a `LineageOpened` entry has been submitted in this view
-        self._leavers: set[str] = set()  # members that have asked to shut down
+        self._leaving_members: set[str] = set()  # members that have asked to shut down
 
     def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
         match event:
@@ -71,11 +71,11 @@ class PromiseRecords(ManagerPart):
                 return self._load(event.stored)
             case group.ViewChanged() | group.EngineGone():
                 self._is_merged = self._is_opening = False
-                self._stated_at, self._stored, self._acknowledged = {}, {}, 0
+                self._stated_at, self._stored_indexes, self._acknowledged_index = {}, {}, 0
             case ev.Applied():
                 self._on_applied(event)
             case ev.EntryLost(entry=entries.PromisesStored()):
-                self._acknowledged = 0
+                self._acknowledged_index = 0
             case ev.EntryLost(entry=entries.LineageOpened()):
                 self._is_opening = False
             case ev.Saved() if not event.error:
@@ -87,7 +87,7 @@ class PromiseRecords(ManagerPart):
     @property
     def is_in_use(self) -> bool:
         """Whether this cluster uses promises, or has used them."""
-        return bool(self._written) or self._cluster.configuration.self_fences
+        return bool(self._saved_table) or self._cluster.configuration.self_fences
 
     @property
     def is_durable(self) -> bool:
@@ -112,7 +112,7 @@ class PromiseRecords(ManagerPart):
         """Return whether the node has stated a promise in this view that every later quorate partition will know."""
         index = self._stated_at.get(node)
         return index is not None and self.is_known_to_majority(
-            [name for name, stored in self._stored.items() if stored >= index], now
+            [name for name, stored_index in self._stored_indexes.items() if stored_index >= index], now
         )
 
     def is_unrecorded(self, node: str, now: int) -> bool:
@@ -121,7 +121,7 @@ class PromiseRecords(ManagerPart):
 
     def is_shut_down(self, node: str) -> bool:
         """Return whether the node has left cleanly, or has asked to."""
-        return node in self._leavers or self._cluster.state.presence(node) in (Presence.LEFT, Presence.HOLDING)
+        return node in self._leaving_members or self._cluster.state.presence(node) in (Presence.LEFT, Presence.HOLDING)
 
     def is_known_to_majority(self, nodes: Collection[str], now: int) -> bool:
         """Return whether every later quorate partition is certain to know what these members have on disk.
@@ -134,8 +134,8 @@ class PromiseRecords(ManagerPart):
         replica, electorate = self._cluster.log, self._cluster.electorate
         if self._cluster.state.position.lineage != replica.epoch or not replica.hellos.keys() <= set(nodes):
             return False
-        others = tuple(name for name in electorate.names if name not in nodes)
-        return not electorate.has_majority(others) and self._have_quorum(nodes, now, lineage=replica.epoch)
+        other_nodes = tuple(name for name in electorate.names if name not in nodes)
+        return not electorate.has_majority(other_nodes) and self._have_quorum(nodes, now, lineage=replica.epoch)
 
     def open_lineage(self, nodes: Collection[str], now: int) -> list[Output]:
         """Make this view open a lineage, if these members need an arbiter for a majority and there is no lineage for it
@@ -160,7 +160,7 @@ class PromiseRecords(ManagerPart):
             synced=True,
             writable=True,
             policy="stop",
-            standing=self._arbitration.status(now, lineage=lineage),
+            arbiter_answers=self._arbitration.status(now, lineage=lineage),
         )
         return is_quorate(self._cluster.electorate, facts)[0]
 
@@ -173,7 +173,7 @@ class PromiseRecords(ManagerPart):
         cluster.promises.trusted_lineage = cluster.state.position.lineage
         if not stored.promises:
             return []
-        self._written = cluster.log.promises = stored.promises
+        self._saved_table = cluster.log.promises = stored.promises
         try:
             cluster.promises = decode_table(stored.promises)
         except msgspec.MsgspecError as error:
@@ -198,9 +198,9 @@ class PromiseRecords(ManagerPart):
         """
         table = self._cluster.promises
         data = table.encode()
-        if data == self._written:
+        if data == self._saved_table:
             return []
-        self._written = self._cluster.log.promises = data
+        self._saved_table = self._cluster.log.promises = data
         self._write_key -= 1
         self.version += 1
         return [fx.SavePromiseTable(key=self._write_key, data=data, binds_release=table.binds_release)]
@@ -218,12 +218,12 @@ class PromiseRecords(ManagerPart):
             case entries.AttributeUpdate() if entry.pattern or entry.name in (UNARMED, "maintenance"):
                 self.version += 1
             case entries.ShutdownAsked():
-                self._leavers.add(entry.node)
+                self._leaving_members.add(entry.node)
             case entries.PromisesStored():
-                self._stored[entry.node] = entry.index
+                self._stored_indexes[entry.node] = entry.index
             case entries.PeerLapsed(cause="lapse"):
                 cluster.promises.expire(entry.node, self._term())
-            case entries.FenceResult(confirmed=True) if entry.device in (LAPSE, WATCHDOG):
+            case entries.FenceResult(confirmed=True) if entry.device in (SELF_FENCING_DEVICE, WATCHDOG):
                 cluster.promises.expire(entry.target, self._term())
             case entries.ShutdownDone() if self.is_in_use and possibly_active(cluster.state.cib, entry.node):
                 self._assume(entry.node, Promise(reason="left-serving"))
@@ -246,7 +246,7 @@ class PromiseRecords(ManagerPart):
         if not self._is_merged and (plan := cluster.log.plan) is not None:
             self._is_merged = True
             outputs += self._merge(plan)
-            self._leavers = {
+            self._leaving_members = {
                 name
                 for name in cluster.log.hellos
                 if get_attribute(cluster.state.cib, name, "shutdown") not in (None, "0")
@@ -264,19 +264,21 @@ class PromiseRecords(ManagerPart):
             min(lineage, cluster.promises.trusted_lineage), cluster.log.durable_lineage, now
         )
         index = max(self._stated_at.values(), default=0)
-        if index > self._acknowledged and self.is_durable and cluster.log.is_synced:
-            self._acknowledged = index
+        if index > self._acknowledged_index and self.is_durable and cluster.log.is_synced:
+            self._acknowledged_index = index
             outputs.append(fx.Log(entry=entries.PromisesStored(node=cluster.node, index=index)))
         return outputs
 
     def _update_still_bound(self, now: int) -> None:
         """Update `KnownCluster.still_bound`, the members that should promise nothing but have not been released yet."""
         cluster, records = self._cluster, self._cluster.promises.records
-        stated = (name for name in self._to_release if name in records and not records[name].is_assumed)
-        bound = tuple(name for name in stated if records[name].promise.off_ms or self.is_unrecorded(name, now))
+        stated_names = (name for name in self._to_release if name in records and not records[name].is_assumed)
+        bound_names = tuple(
+            name for name in stated_names if records[name].promise.off_ms or self.is_unrecorded(name, now)
+        )
         if not cluster.still_bound:
             cluster.still_bound_since = cluster.log.index
-        cluster.still_bound = bound if cluster.situation.synced else ()
+        cluster.still_bound = bound_names if cluster.situation.synced else ()
 
     def _merge(self, plan: SyncPlan) -> list[Output]:
         """Merge the members' tables into this one. If this node now learns that it was presumed off while it ran
@@ -287,7 +289,7 @@ class PromiseRecords(ManagerPart):
         known_expiry = table.expired.get(cluster.node)
         for name, hello in sorted(cluster.log.hellos.items()):
             try:
-                other = (
+                other_table = (
                     decode_table(hello.promises)
                     if hello.promises
                     else PromiseTable(trusted_lineage=hello.position.lineage)
@@ -297,13 +299,13 @@ class PromiseRecords(ManagerPart):
                     fx.Report(severity="error", code="bad-message", fields={"sender": name, "error": str(error)})
                 )
                 continue
-            table.merge(other)
+            table.merge(other_table)
             # In a two-node cluster, the node that gives up its configuration knows everything that both nodes have
             # done.
             if name == plan.source != cluster.node:
-                gives_way = cluster.node in plan.needs and len(cluster.electorate.names) == 2
+                gives_way = cluster.node in plan.needs_snapshot and len(cluster.electorate.names) == 2
                 table.trusted_lineage = max(
-                    table.trusted_lineage, hello.position.lineage if gives_way else other.trusted_lineage
+                    table.trusted_lineage, hello.position.lineage if gives_way else other_table.trusted_lineage
                 )
         expiry = table.expired.get(cluster.node)
         if expiry is not None and expiry != known_expiry and self.served_in is not None and self.served_in <= expiry:
@@ -330,15 +332,15 @@ class PromiseRecords(ManagerPart):
         cluster, records = self._cluster, self._cluster.promises.records
         online, names = cluster.situation.online, cluster.electorate.names
         key = (cluster.policy_key(), online, self.version)
-        if key == self._assumed_for:
+        if key == self._assumed_cache_key:
             return
-        self._assumed_for = key
+        self._assumed_cache_key = key
         self._to_release = tuple(
             name for name in online if no_promise_reason(cluster.state.cib, cluster.options, cluster.timing, name)
         )
-        older = cluster.log.members_older_than(PROMISES)
+        older_members = cluster.log.members_older_than(PROMISES)
         for name in online:
-            if (name in older or name not in records or records[name].is_assumed) and not cluster.state.record(
+            if (name in older_members or name not in records or records[name].is_assumed) and not cluster.state.record(
                 name
             ).leaving:
                 self._assume(name, self.assumed_promise_of(name))
@@ -354,11 +356,11 @@ class PromiseRecords(ManagerPart):
         record = PromiseRecord(
             promise=promise, version=(replica.epoch, replica.index, 1), is_assumed=True, is_older_release=is_older
         )
-        known = records.get(node)
+        existing_record = records.get(node)
         if (
-            known is None
-            or known.version[0] != replica.epoch
-            or msgspec.structs.replace(known, version=record.version) != record
+            existing_record is None
+            or existing_record.version[0] != replica.epoch
+            or msgspec.structs.replace(existing_record, version=record.version) != record
         ):
             records[node] = record
 

@@ -18,13 +18,13 @@ from quorate.core.executor import Executor
 from quorate.core.parts import ClusterMoment, ManagerPart
 from quorate.core.promises.table import Term
 from quorate.core.quorum.conditions import Presence, is_present
-from quorate.core.quorum.file_comparison import Counts
+from quorate.core.quorum.file_comparison import VotingSettingsByNode
 from quorate.core.replication.apply import write_node_state
 from quorate.core.replication.state import ReplicatedState
 from quorate.core.replication.stored import replay_journal
 from quorate.model import entries
 from quorate.model.cib import CibError
-from quorate.model.cib.handovers import active_on, is_replaced, last_call
+from quorate.model.cib.handovers import active_on, highest_call_id, is_reloading
 from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages.protocol import Loss
@@ -43,15 +43,17 @@ FACTS_DELAY_NS = 100 * MILLISECOND  # changes of the running services within thi
 LEASE_STEP_NS = 2 * SECOND  # a lease's expiry is saved with this precision, so not every renewal is written
 
 
-class _Absent(msgspec.Struct, frozen=True, array_like=True):
+class _AbsentNode(msgspec.Struct, frozen=True, array_like=True):
     """The saved record of a node that was lost, or has since become known to be stopped."""
 
     presence: Presence
     boot_id: str
     losses: int  # how often the node has been lost
-    word: str  # the operator's decision about its failover: "now", "no" or ""
+    decision: str = msgspec.field(name="word")  # the operator's decision about its failover: "now", "no" or ""
     lost_at: int | None  # BOOTTIME ns; None once the loss has been dealt with
-    unmoved: bool  # it made no promise to self-fence; only managers of earlier releases rely on this
+    is_unpromised: bool = msgspec.field(
+        name="unmoved"
+    )  # it made no promise to self-fence; only managers of earlier releases rely on this
 
 
 class _Facts(msgspec.Struct, frozen=True, kw_only=True):
@@ -59,12 +61,12 @@ class _Facts(msgspec.Struct, frozen=True, kw_only=True):
 
     boot_id: str
     seen_all: bool  # all nodes have been seen, for `wait_for_all`
-    absent: dict[str, _Absent]
+    absent: dict[str, _AbsentNode]
     ring: tuple[int, int]  # the id of the view in which the losses were timed
     quorate: bool
     last_dc: str | None = None
     activities: tuple[entries.ActionRequest, ...] = ()  # what this node may be running
-    counts: Counts = ()  # the nodes' voting settings, as in `Replica.counts`
+    counts: VotingSettingsByNode = ()  # the nodes' voting settings, as in `Replica.voting_settings_by_node`
     is_outcast: bool = False  # this node's state belongs to another cluster
     token_ms: int = 0  # the effective (longest) token timeout
     losses: tuple[Loss, ...] = ()
@@ -78,14 +80,14 @@ class _Facts(msgspec.Struct, frozen=True, kw_only=True):
     left_at: dict[int, int] = {}
 
 
-def restore(state: ReplicatedState, stored: ev.StoredState, out: Outputs) -> None:
+def restore(state: ReplicatedState, stored: ev.StoredState, outputs: Outputs) -> None:
     """Load the stored configuration and its journal into `state`.
 
     The log position reflects what was really loaded: the node claims a lineage (an epoch of the configuration's
     history) only if it has all of its changes.
     """
     if stored.report:
-        out.report("error", "stored-state", text=stored.report)
+        outputs.report("error", "stored-state", text=stored.report)
     if stored.cib is None:
         state.position = stored.position
         return
@@ -95,14 +97,14 @@ def restore(state: ReplicatedState, stored: ev.StoredState, out: Outputs) -> Non
     except CibError as error:
         raise InvariantError(f"the stored configuration does not parse: {error}") from error
     if replay.problem:
-        out.report("error", "journal-record", text=replay.problem)
+        outputs.report("error", "journal-record", text=replay.problem)
     else:
         position = max(position, stored.position)
     for name in ("have-quorum", "dc-uuid"):
         if name in replay.cib.root.attrib:
             del replay.cib.root.attrib[name]
     state.cib, state.lineages = replay.cib, replay.lineages
-    state.position = max(position, replay.reached or position)
+    state.position = max(position, replay.last_position or position)
 
 
 class RestartFacts(ManagerPart):
@@ -117,7 +119,7 @@ class RestartFacts(ManagerPart):
     def __init__(
         self,
         cluster: KnownCluster,
-        out: Outputs,
+        outputs: Outputs,
         *,
         executor: Executor,
         arbitration_inputs: ArbitrationInputs,
@@ -128,7 +130,7 @@ class RestartFacts(ManagerPart):
         watchdog_waits: WatchdogWaits,
     ) -> None:
         self._cluster = cluster
-        self._out = out
+        self._outputs = outputs
         self._executor = executor
         self._arbitration_inputs = arbitration_inputs
         self._losses = losses
@@ -136,9 +138,9 @@ class RestartFacts(ManagerPart):
         self._records = records
         self._feeder_link = feeder_link
         self._watchdog_waits = watchdog_waits
-        self._kept = b""  # the encoded facts as they were last saved
-        self._is_due = False  # the timer for a delayed save is running
-        self._activity_seen = 0
+        self._saved_facts = b""  # the encoded facts as they were last saved
+        self._is_save_scheduled = False  # the timer for a delayed save is running
+        self._last_activity_changes = 0
         self._has_resumed = False
         self._activities: tuple[entries.ActionRequest, ...] = ()
 
@@ -151,7 +153,7 @@ class RestartFacts(ManagerPart):
             case ev.Applied(entry=entries.ArbiterGrant()) if self._arbitration_inputs.arbitration.needed_token:
                 self.save()
             case ev.TimerFired():
-                self._is_due = False
+                self._is_save_scheduled = False
                 self._activities = self._executor.activities()
                 self.save()
         return ()
@@ -162,24 +164,24 @@ class RestartFacts(ManagerPart):
 
         Facts from another boot are ignored.
         """
-        self._kept = event.facts
+        self._saved_facts = event.facts
         if not event.facts:
             return
         try:
             facts = decode_msgpack(event.facts, _Facts)
         except msgspec.MsgspecError as error:
-            self._out.report("warning", "facts-unreadable", text=str(error))
+            self._outputs.report("warning", "facts-unreadable", text=str(error))
             return
         if facts.boot_id != event.boot_id:
             return
         replica = self._cluster.log
         replica.seen_all = facts.seen_all
         replica.last_dc = facts.last_dc
-        replica.counts = facts.counts
+        replica.voting_settings_by_node = facts.counts
         replica.is_outcast = facts.is_outcast
         self._effective_token.restore(facts.token_ms, now)
-        for name, absent in sorted(facts.absent.items()):
-            self._restore_absent(name, absent)
+        for name, absent_node in sorted(facts.absent.items()):
+            self._restore_absent(name, absent_node)
         self._losses.restore(facts.losses)
         for name, until in facts.changing:
             self._arbitration_inputs.engine_restarts.expect_engine_change(name, until)
@@ -192,17 +194,17 @@ class RestartFacts(ManagerPart):
         self._records.served_in = facts.served_in
         self._watchdog_waits.view, self._watchdog_waits.left_at = facts.view, dict(facts.left_at)
 
-    def _restore_absent(self, name: str, absent: _Absent) -> None:
+    def _restore_absent(self, name: str, absent_node: _AbsentNode) -> None:
         state = self._cluster.state
         record = state.record(name)
-        record.presence, record.boot_id = absent.presence, absent.boot_id
-        record.losses, record.word = absent.losses, absent.word
+        record.presence, record.boot_id = absent_node.presence, absent_node.boot_id
+        record.losses, record.failover_decision = absent_node.losses, absent_node.decision
         record.id = dict(self._cluster.log.identity.nodes).get(name, record.id)
-        # Without a `node_state` element, the scheduler would treat the node as never seen and have it fenced.
+        # Without a `format_node_state` element, the scheduler would treat the node as never seen and have it fenced.
         write_node_state(state, name)
-        if absent.lost_at is not None:
-            self._arbitration_inputs.arbitration.lost_at[name, absent.boot_id] = absent.lost_at
-        if absent.unmoved:
+        if absent_node.lost_at is not None:
+            self._arbitration_inputs.arbitration.lost_at[name, absent_node.boot_id] = absent_node.lost_at
+        if absent_node.is_unpromised:
             self._records.restore_unpromised(name)
 
     def resume(self) -> None:
@@ -213,11 +215,11 @@ class RestartFacts(ManagerPart):
             return
         self._has_resumed = True
         cib, node = self._cluster.state.cib, self._cluster.node
-        self._executor.resume(active_on(cib, node) if is_replaced(cib, node) else {}, last_call(cib))
+        self._executor.resume(active_on(cib, node) if is_reloading(cib, node) else {}, highest_call_id(cib))
 
     def save(self) -> None:
         """Save the facts if they have changed."""
-        self._out.emit(*self._changed_facts())
+        self._outputs.emit(*self._changed_facts())
 
     def save_before_start(self) -> list[fx.Effect]:
         """Return the effect that saves the facts immediately, before a service starts.
@@ -230,8 +232,8 @@ class RestartFacts(ManagerPart):
 
     def _changed_facts(self) -> list[fx.Effect]:
         """Return the effect that saves the facts, or nothing if they are unchanged."""
-        facts, previous = self._encode_facts(self._activities), self._kept
-        self._kept = facts
+        facts, previous = self._encode_facts(self._activities), self._saved_facts
+        self._saved_facts = facts
         return [] if facts == previous else [fx.SaveFacts(data=facts)]
 
     def save_at_exit(self, *, is_expected: bool, spared: Collection[str] | None = None) -> fx.SaveFacts:
@@ -244,10 +246,10 @@ class RestartFacts(ManagerPart):
         `spared` names the services that keep running, when all others will have been stopped. If it is None, all keep
         running.
         """
-        remaining = tuple(
+        remaining_activities = tuple(
             activity for activity in self._executor.activities() if spared is None or activity.resource in spared
         )
-        return fx.SaveFacts(data=self._encode_facts(remaining, is_exiting=True, is_expected=is_expected))
+        return fx.SaveFacts(data=self._encode_facts(remaining_activities, is_exiting=True, is_expected=is_expected))
 
     def _encode_facts(
         self, activities: tuple[entries.ActionRequest, ...], *, is_exiting: bool = False, is_expected: bool = False
@@ -259,9 +261,14 @@ class RestartFacts(ManagerPart):
             arbitration_inputs.arbitration.continuity.exclusive_until,
         )
         unpromised = {name for name, record in cluster.promises.records.items() if not record.promise.off_ms}
-        absent = {
-            name: _Absent(
-                record.presence, record.boot_id, record.losses, record.word, lost_at.get(boot), name in unpromised
+        absent_nodes = {
+            name: _AbsentNode(
+                record.presence,
+                record.boot_id,
+                record.losses,
+                record.failover_decision,
+                lost_at.get(boot),
+                name in unpromised,
             )
             for name, record in sorted(cluster.state.nodes.items())
             if not is_present(record.presence) and record.presence is not Presence.UNSEEN
@@ -271,12 +278,12 @@ class RestartFacts(ManagerPart):
             _Facts(
                 boot_id=cluster.boot_id,
                 seen_all=replica.seen_all and not is_exiting,
-                absent={} if is_exiting else absent,
+                absent={} if is_exiting else absent_nodes,
                 ring=arbitration_inputs.ring,
                 quorate=cluster.situation.rights.quorate,
                 last_dc=cluster.situation.dc or replica.last_dc,
                 activities=activities,
-                counts=() if is_exiting else replica.counts,
+                counts=() if is_exiting else replica.voting_settings_by_node,
                 is_outcast=replica.is_outcast and not is_exiting,
                 token_ms=self._effective_token.token_ms,
                 losses=self._losses.history,
@@ -296,10 +303,10 @@ class RestartFacts(ManagerPart):
         """Schedule a save if the running services have changed. A restarted manager must know them even if it finds no
         cluster to join.
         """
-        if self._is_due or self._executor.activity_changes == self._activity_seen:
+        if self._is_save_scheduled or self._executor.activity_changes == self._last_activity_changes:
             return
-        self._activity_seen = self._executor.activity_changes
+        self._last_activity_changes = self._executor.activity_changes
         if self._executor.activities() == self._activities:
             return
-        self._is_due = True
-        self._out.emit(fx.SetTimer(name=FACTS_TIMER, at=now + FACTS_DELAY_NS))
+        self._is_save_scheduled = True
+        self._outputs.emit(fx.SetTimer(name=FACTS_TIMER, at=now + FACTS_DELAY_NS))

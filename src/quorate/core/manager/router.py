@@ -25,7 +25,7 @@ from .clients import Requests
 from .departure import Departure
 from .feeder_terms import FeederLink
 from .link_facts import LinkFacts
-from .log_input import LogInput, OwnerNotes
+from .log_input import LogInput, OwnerRecorder
 from .losses import Losses
 from .no_view import NoView
 from .node_elements import Members
@@ -56,7 +56,7 @@ PARTS: Mapping[str, type[ManagerPart]] = {  # the keys are attribute names of `M
     "executor": Executor,
     "hosts": RemoteHosts,  # after the executor, which reports at the start what was connected
     "absent": OfflineRemotePoller,
-    "owner_notes": OwnerNotes,
+    "owner_notes": OwnerRecorder,
     "fencer": Fencer,  # before the controller, which requests fencings from it in the same situation
     "controller": Controller,
     "alerts": Alerts,

@@ -52,7 +52,7 @@ class Safety(Upkeep):
 
     def __init__(self, cluster: KnownCluster) -> None:
         super().__init__(cluster)
-        self._refused: tuple[object, tuple[str, ...]] = (None, ())  # a cache: its key, and the blocked services
+        self._blocked_cache: tuple[object, tuple[str, ...]] = (None, ())  # a cache: its key, and the blocked services
 
     def _corrections(self) -> list[Output]:
         cluster = self._cluster
@@ -72,9 +72,9 @@ class Safety(Upkeep):
         if cluster.options.two_nodes_without_defence == ACCEPTED:
             return say("manager.two-accepted") if count == 2 else say("manager.nodes-accepted", count=count)
         cache_key = cluster.policy_key()
-        if self._refused[0] != cache_key:
-            self._refused = (cache_key, refused_resources(cluster.state.cib.root, cluster.wall))
-        names = self._refused[1]
+        if self._blocked_cache[0] != cache_key:
+            self._blocked_cache = (cache_key, refused_resources(cluster.state.cib.root, cluster.wall))
+        names = self._blocked_cache[1]
         if not names:
             return None
         services = format_with_commas(names, SHOWN_MAX)

@@ -18,7 +18,7 @@ import msgspec
 from quorate.core.arbitration.machine import Arbitration
 from quorate.core.quorum.conditions import Presence, is_present, settled_by
 from quorate.model.arbiters import Verdict
-from quorate.model.cib.private import known_attribute
+from quorate.model.cib.private import get_any_attribute
 from quorate.model.sentences import Sentence, say
 
 from .cluster import KnownCluster
@@ -37,11 +37,11 @@ _MESSAGE_CODES = {
 }
 KINDS = tuple(_MESSAGE_CODES)
 # the kinds which show that the cluster software runs there but cannot join
-_CANNOT_JOIN = ("key", "engine", "packets")
+_CANNOT_JOIN_KINDS = ("key", "engine", "packets")
 _KEY_DIAGNOSES = ("wrong-key", "key-epoch")  # the engine's diagnosis codes for a cluster key that does not match
 
 
-class Sign(msgspec.Struct, frozen=True, kw_only=True):
+class SignOfLife(msgspec.Struct, frozen=True, kw_only=True):
     """A sign that `node`, which is outside the cluster, is alive."""
 
     kind: str  # one of `KINDS`
@@ -65,32 +65,35 @@ def kind_of(code: str) -> str:
     return "key" if code in _KEY_DIAGNOSES else "engine" if code == "other-engine" else "packets"
 
 
-def encode_signs(signs: Iterable[Sign]) -> str | None:
+def encode_signs(signs: Iterable[SignOfLife]) -> str | None:
     """Return the signs as the value of the node attribute, or None if there are none. Only the first sign of each kind
     is kept for a node.
     """
-    unique = {
+    unique_signs = {
         (sign.node, KINDS.index(sign.kind)): sign for sign in sorted(signs, key=lambda sign: sign.link, reverse=True)
     }
-    return " ".join(f"{sign.kind}|{sign.node}|{sign.link}|{sign.address}" for _, sign in sorted(unique.items())) or None
+    return (
+        " ".join(f"{sign.kind}|{sign.node}|{sign.link}|{sign.address}" for _, sign in sorted(unique_signs.items()))
+        or None
+    )
 
 
-def decode_signs(text: str) -> Iterator[Sign]:
+def decode_signs(text: str) -> Iterator[SignOfLife]:
     """Yield the signs in an attribute value. Items that a newer release may add are skipped."""
     for item in text.split():
         kind, *rest = item.split("|")
         if kind in KINDS and len(rest) == 3:
-            yield Sign(kind=kind, node=rest[0], link=rest[1], address=rest[2])
+            yield SignOfLife(kind=kind, node=rest[0], link=rest[1], address=rest[2])
 
 
-class Signs:
+class SignsOfLife:
     """Looks up the signs of life that the members and the arbiters have reported."""
 
     def __init__(self, cluster: KnownCluster, arbitration: Arbitration) -> None:
         self._cluster = cluster
         self._arbitration = arbitration
 
-    def best_sign(self, name: str) -> Sign | None:
+    def best_sign(self, name: str) -> SignOfLife | None:
         """Return the sign that best explains why a node is not in the cluster, or None if it is a member or shows no
         sign of life.
 
@@ -100,7 +103,7 @@ class Signs:
         presence = self._cluster.state.presence(name)
         if name not in self._cluster.state.nodes or (is_present(presence) and presence is not Presence.GRACED):
             return None
-        kinds: Collection[str] = KINDS if settled_by(presence) is None else _CANNOT_JOIN
+        kinds: Collection[str] = KINDS if settled_by(presence) is None else _CANNOT_JOIN_KINDS
         candidates = (sign for sign in self._all_signs() if sign.node == name and sign.kind in kinds)
         return min(candidates, key=lambda sign: KINDS.index(sign.kind), default=None)
 
@@ -113,11 +116,18 @@ class Signs:
         presence = self._cluster.state.presence(name)
         return presence in (Presence.LOST, Presence.LAPSED) and any(sign.node == name for sign in self._all_signs())
 
-    def _all_signs(self) -> Iterator[Sign]:
+    def _all_signs(self) -> Iterator[SignOfLife]:
         """Yield the signs that this node and the online members have published, and those from arbiters' grants."""
         situation, cib = self._cluster.situation, self._cluster.state.cib
         for member in dict.fromkeys((self._cluster.node, *situation.online)):
-            yield from decode_signs(known_attribute(cib, member, ATTRIBUTE) or "")
-        for line in self._arbitration.states:
-            if line.is_voter and line.heard is not None and line.heard.verdict is Verdict.HELD and line.heard.holder:
-                yield Sign(kind="holds", node=line.heard.holder, link=line.arbiter.name)
+            yield from decode_signs(get_any_attribute(cib, member, ATTRIBUTE) or "")
+        for arbiter_state in self._arbitration.states:
+            if (
+                arbiter_state.is_voter
+                and arbiter_state.effective_verdict is not None
+                and arbiter_state.effective_verdict.verdict is Verdict.HELD
+                and arbiter_state.effective_verdict.holder
+            ):
+                yield SignOfLife(
+                    kind="holds", node=arbiter_state.effective_verdict.holder, link=arbiter_state.arbiter.name
+                )

@@ -16,7 +16,7 @@ from quorate.core.effects import Output
 from quorate.core.parts import ClusterMoment, ManagerPart
 from quorate.core.quorum.conditions import Presence, is_present
 from quorate.core.quorum.rights import QuorumFacts, rights
-from quorate.model.cib import reading_at
+from quorate.model.cib import parsed_options_at
 from quorate.model.ids import SECOND
 
 from .arbitration_inputs import ArbitrationInputs
@@ -56,7 +56,7 @@ def current_situation(
             rights=no_rights,
         )
     accounted_for = is_accounted_for(electorate, presences)
-    granted = rights(
+    granted_rights = rights(
         electorate,
         QuorumFacts(
             presences=presences,
@@ -65,15 +65,15 @@ def current_situation(
             writable=replica.writable,
             policy=policy,
             vetoed=replica.view.vetoed,
-            standing=arbitration_inputs.arbiter_verdicts(now),
-            disputed=bool(replica.differing_counts),
+            arbiter_answers=arbitration_inputs.arbiter_verdicts(now),
+            disputed=bool(replica.differing_voting_settings),
             seeks_engine=seeks_engine and not accounted_for,
             # With self-fencing the node cannot wait for the engine change, because the others rely on its promise.
             awaits_engine=awaits_engine and not cluster.configuration.self_fences,
         ),
     )
-    expiries = watchdog_waits.expiries(granted, now)
-    unproven = watchdog_waits.unproven_nodes(expiries)
+    expiries = watchdog_waits.expiries(granted_rights, now)
+    unproven_nodes = watchdog_waits.unproven_nodes(expiries)
     return ev.Situation(
         view=replica.view,
         synced=True,
@@ -84,16 +84,16 @@ def current_situation(
         absent=tuple(
             name for name, presence in presences.items() if not is_present(presence) and name in electorate.names
         ),
-        rights=granted,
+        rights=granted_rights,
         boot_ids=tuple(cluster.state.boot_ids.items()),
         incarnation=cluster.situation.incarnation,
-        exclusive=granted.quorate and not electorate.shares_quorum and granted.policy != "ignore",
+        exclusive=granted_rights.quorate and not electorate.shares_quorum and granted_rights.policy != "ignore",
         postponed=arbitration_inputs.postponed_nodes(now),
         lapses=tuple((expiry.node, expiry.wait_ms) for expiry in expiries),
         lapsed_at=tuple((expiry.node, expiry.at) for expiry in expiries),
-        unproven=unproven,
-        presumed_off=watchdog_waits.presumed_off(expiries, unproven),
-        watchdogs=watchdog_waits.reset_by_watchdog(),
+        unproven=unproven_nodes,
+        presumed_off=watchdog_waits.presumed_off(expiries, unproven_nodes),
+        watchdogs=watchdog_waits.watchdog_fenceable_nodes(),
     )
 
 
@@ -106,20 +106,20 @@ class OptionDates(ManagerPart):
     EVENTS = (ev.Handled,)
     TIMERS = (OPTION_CHANGE_TIMER,)
 
-    def __init__(self, cluster: KnownCluster, out: Outputs) -> None:
+    def __init__(self, cluster: KnownCluster, outputs: Outputs) -> None:
         self._cluster = cluster
-        self._out = out
-        self._turn_at: int | None = None  # the date for which the timer is set, in wall-clock seconds
+        self._outputs = outputs
+        self._next_change_at: int | None = None  # the date for which the timer is set, in wall-clock seconds
 
     def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
         if isinstance(event, ev.TimerFired):
-            self._turn_at = None  # the wall clock may not have reached the date; then the timer is set again
+            self._next_change_at = None  # the wall clock may not have reached the date; then the timer is set again
             return ()
-        next_change = reading_at(moment.state.cib, self._cluster.local).next_change
-        if next_change != self._turn_at:
-            self._turn_at = next_change
+        next_change = parsed_options_at(moment.state.cib, self._cluster.local_time).next_change
+        if next_change != self._next_change_at:
+            self._next_change_at = next_change
             if next_change is not None:
-                self._out.emit(
+                self._outputs.emit(
                     fx.SetTimer(name=OPTION_CHANGE_TIMER, at=moment.now + max(1, next_change - moment.wall) * SECOND)
                 )
         return ()

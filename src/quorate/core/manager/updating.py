@@ -26,7 +26,7 @@ from quorate.model.ids import SECOND
 from quorate.model.messages.update import UpdateChange
 from quorate.model.sentences import Said, Sentence, say
 from quorate.model.state.optional_parts import format_parts
-from quorate.model.update import PAUSED_STEPS, RESULT_ATTRIBUTE, STEP, UpdateRun, Updates, UpdateStep
+from quorate.model.update import CHANGE_ID_PREFIX, PAUSED_STEPS, RESULT_ATTRIBUTE, UpdateRun, Updates, UpdateStep
 from quorate.model.words import in_words
 
 from .cluster import KnownCluster
@@ -53,15 +53,15 @@ class Updating(ManagerPart):
     def __init__(self, cluster: KnownCluster, controller: Controller) -> None:
         self._cluster = cluster
         self._controller = controller
-        self._seen: tuple[object, ...] = ()  # the inputs of the last check
+        self._last_inputs: tuple[object, ...] = ()  # the inputs of the last check
         self._is_due = False  # check again even if the inputs are unchanged
         self._step: tuple[object, ...] = ()  # identifies the current step, to time it
         self._step_since = 0
         # the serial of the state that the last written step succeeds, and when that step was written
-        self._written = (-1, 0)
+        self._last_write = (-1, 0)
         self._number = 0
         # identifies the last reported step; None before the first check
-        self._told: tuple[object, ...] | None = None
+        self._reported_step: tuple[object, ...] | None = None
 
     @property
     def updates(self) -> Updates | None:
@@ -105,8 +105,8 @@ class Updating(ManagerPart):
             return self._change(request.request, None)
         if updates is None or older_members:
             return say("update.too-old", nodes=older_members or (self._cluster.node,))
-        after = requests.apply_request(updates, request, self._facts(is_idle=True), user)
-        return self._change(request.request, after) if isinstance(after, Updates) else after
+        result = requests.apply_request(updates, request, self._facts(is_idle=True), user)
+        return self._change(request.request, result) if isinstance(result, Updates) else result
 
     def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
         match event:
@@ -114,7 +114,7 @@ class Updating(ManagerPart):
                 return self._check(moment.now)
             case ev.Applied(entry=entries.AttributeUpdate(name=name)) if name == RESULT_ATTRIBUTE:
                 self._is_due = True
-            case ev.Committed(entry=entries.Change(request=request)) if request.startswith(STEP):
+            case ev.Committed(entry=entries.Change(request=request)) if request.startswith(CHANGE_ID_PREFIX):
                 self._is_due = True
             case ev.TimerFired():
                 self._is_due = True
@@ -124,15 +124,15 @@ class Updating(ManagerPart):
         """If anything relevant has changed, report a new step, and on the DC take the next one."""
         cluster, situation = self._cluster, self._cluster.situation
         inputs = (cluster.state.cib.configuration_changes, situation)
-        if inputs == self._seen and not self._is_due:
+        if inputs == self._last_inputs and not self._is_due:
             return []
-        self._seen, self._is_due = inputs, False
+        self._last_inputs, self._is_due = inputs, False
         updates = self.updates
         if updates is None or not situation.synced:
             return []
         is_dc = situation.dc == cluster.node
         if not updates.serial and not (is_dc and self._is_reboot_wanted()):
-            self._told = ()
+            self._reported_step = ()
             return []
         if self._outdated_members():
             return self._drop_history(updates, now)
@@ -157,23 +157,24 @@ class Updating(ManagerPart):
             and run.step in (*PAUSED_STEPS, UpdateStep.PLANNED, UpdateStep.WAITING)
             and now - self._step_since > SLOW_CHECK_NS
         )
-        out: list[Output] = [fx.SetTimer(name=TIMER, at=now + (SLOW_CHECK_NS if is_slow else CHECK_NS))]
-        after = steps.next_state(
+        outputs: list[Output] = [fx.SetTimer(name=TIMER, at=now + (SLOW_CHECK_NS if is_slow else CHECK_NS))]
+        next_state = steps.next_state(
             updates, self._facts(is_idle=self._controller.is_idle, waited_s=(now - self._step_since) // SECOND)
         )
-        return out if after is None else [*out, *self._write(updates, after, now)]
+        return outputs if next_state is None else [*outputs, *self._write(updates, next_state, now)]
 
-    def _write(self, updates: Updates, after: Updates | None, now: int) -> list[Output]:
+    def _write(self, updates: Updates, next_state: Updates | None, now: int) -> list[Output]:
         """Submit the next state to the log, unless a successor of the same state was submitted within `RETRY_NS`."""
-        serial, at = self._written
+        serial, at = self._last_write
         if serial == updates.serial and now < at + RETRY_NS:
             return []
-        self._written = (updates.serial, now)
+        self._last_write = (updates.serial, now)
         self._number += 1
         return [
             fx.Log(
                 entry=self._change(
-                    f"{STEP}{self._cluster.node}:{self._cluster.situation.incarnation}:{self._number}", after
+                    f"{CHANGE_ID_PREFIX}{self._cluster.node}:{self._cluster.situation.incarnation}:{self._number}",
+                    next_state,
                 )
             )
         ]
@@ -185,24 +186,29 @@ class Updating(ManagerPart):
         differ. The first online member with a new enough release writes the deletion.
         """
         cluster = self._cluster
-        first = next((name for name in cluster.situation.online if name not in self._outdated_members()), "")
-        if updates.run is not None or not updates.serial or first != cluster.node or not cluster.situation.rights.write:
+        writer = next((name for name in cluster.situation.online if name not in self._outdated_members()), "")
+        if (
+            updates.run is not None
+            or not updates.serial
+            or writer != cluster.node
+            or not cluster.situation.rights.write
+        ):
             return []
         return [fx.SetTimer(name=TIMER, at=now + RETRY_NS), *self._write(updates, None, now)]
 
-    def _change(self, request: str, after: Updates | None) -> entries.Change:
+    def _change(self, request: str, next_state: Updates | None) -> entries.Change:
         """Return the CIB change that stores `next_state` with the next serial. If `next_state` is None, the change
         deletes the property set.
         """
         cluster = self._cluster
-        if after is None:
+        if next_state is None:
             kind, xml = "delete", property_set_xml(None)
         else:
-            present = self.updates
-            numbered = msgspec.structs.replace(
-                after, serial=(present.serial if present is not None else 0) + 1, request=request
+            current_state = self.updates
+            numbered_state = msgspec.structs.replace(
+                next_state, serial=(current_state.serial if current_state is not None else 0) + 1, request=request
             )
-            kind, xml = "modify", b"<crm_config>" + property_set_xml(numbered) + b"</crm_config>"
+            kind, xml = "modify", b"<crm_config>" + property_set_xml(numbered_state) + b"</crm_config>"
         return entries.Change(
             request=request,
             origin=cluster.node,
@@ -230,19 +236,19 @@ class Updating(ManagerPart):
         cluster, situation = self._cluster, self._cluster.situation
         members = [name for name, _, _ in cluster.configuration.nodes]
         return collect_facts(
-            cluster.state, members, situation.online, cluster.local, is_idle=is_idle, waited_s=waited_s
+            cluster.state, members, situation.online, cluster.local_time, is_idle=is_idle, waited_s=waited_s
         )
 
     def _report_step(self, updates: Updates, *, is_dc: bool) -> list[Output]:
         """Report each step once. A new DC reports a stopped update again, because the previous DC may have failed
         before it did.
         """
-        run: UpdateRun | None = updates.run or next(reversed(updates.earlier), None)
-        if run is None or not run.is_agreed:
-            self._told = self._told or ()
+        run: UpdateRun | None = updates.run or next(reversed(updates.finished_runs), None)
+        if run is None or not run.is_approved:
+            self._reported_step = self._reported_step or ()
             return []
-        before, self._told = self._told, (run.key, is_dc and run.step is UpdateStep.STOPPED)
-        if before == self._told or (before is None and updates.run is None):
+        previous_step, self._reported_step = self._reported_step, (run.key, is_dc and run.step is UpdateStep.STOPPED)
+        if previous_step == self._reported_step or (previous_step is None and updates.run is None):
             return []
         severity, code = _REPORTS.get(run.step, ("notice", "update-step"))
         if run.step is UpdateStep.FETCHING:

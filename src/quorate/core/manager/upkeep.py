@@ -29,7 +29,7 @@ class Upkeep(ManagerPart):
 
     def __init__(self, cluster: KnownCluster) -> None:
         self._cluster = cluster
-        self._seen: tuple[object, ...] = ()  # the inputs of the last check
+        self._last_inputs: tuple[object, ...] = ()  # the inputs of the last check
         self._number = 0
 
     def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
@@ -37,9 +37,9 @@ class Upkeep(ManagerPart):
         if situation.dc != cluster.configuration.node or not situation.rights.write:
             return []
         inputs = (*cluster.policy_key(), situation.view, situation.online)
-        if inputs == self._seen:
+        if inputs == self._last_inputs:
             return []
-        self._seen = inputs
+        self._last_inputs = inputs
         return self._corrections()
 
     def _corrections(self) -> list[Output]:

@@ -54,12 +54,12 @@ class WatchdogWaits(ManagerPart):
 
     def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
         assert isinstance(event, group.ViewChanged)
-        former, view = self.view, event.view
+        previous_view, view = self.view, event.view
         self.view = view
-        if former is None:
+        if previous_view is None:
             return ()
-        is_new_ring = (former.id.counter, former.id.coordinator) != (view.id.counter, view.id.coordinator)
-        for node in {*former.nodes, *view.nodes} if is_new_ring else former.members:
+        is_new_ring = (previous_view.id.counter, previous_view.id.coordinator) != (view.id.counter, view.id.coordinator)
+        for node in {*previous_view.nodes, *view.nodes} if is_new_ring else previous_view.members:
             if node not in view.members:
                 self.left_at[node] = moment.now
         return ()
@@ -74,16 +74,16 @@ class WatchdogWaits(ManagerPart):
         ):
             return ()
         cluster, expiries = self._cluster, []
-        for lost in lost_nodes:
-            promise, lost_at = self._records.promise_of(lost.name), self._arbitration.lost_at.get(lost.boot)
+        for lost_node in lost_nodes:
+            promise, lost_at = self._records.promise_of(lost_node.name), self._arbitration.lost_at.get(lost_node.boot)
             is_enforced = promise.off_ms > 0 and (promise.has_watchdog or not cluster.options.stonith_enabled)
-            if not is_enforced or lost_at is None or not blocks_takeover(cluster.state.presence(lost.name)):
+            if not is_enforced or lost_at is None or not blocks_takeover(cluster.state.presence(lost_node.name)):
                 continue
-            if (renewed_until := self._renewed_until(lost.name, promise, lost_at)) is not None:
+            if (renewed_until := self._renewed_until(lost_node.name, promise, lost_at)) is not None:
                 duration_ms = wait_ms(promise.off_ms, cluster.timing.drift_ppm)
                 expiries.append(
                     Expiry(
-                        lost.name,
+                        lost_node.name,
                         duration_ms,
                         waits.promise_expiry_until(renewed_until, self._arbitration.granted_at, duration_ms),
                     )
@@ -102,11 +102,11 @@ class WatchdogWaits(ManagerPart):
         is_accepted = options.two_nodes_without_defence == ACCEPTED and relies_on_fencing(
             cluster.configuration, options.policy
         )
-        expiring = {expiry.node for expiry in expiries}
-        lost = (node.name for node in self._arbitration.facts.lost if node.name not in expiring)
+        expiring_nodes = {expiry.node for expiry in expiries}
+        lost_nodes = (node.name for node in self._arbitration.facts.lost if node.name not in expiring_nodes)
         return tuple(
             name
-            for name in lost
+            for name in lost_nodes
             if not is_accepted or (self._records.promise_of(name).off_ms and options.policy != "ignore")
         )
 
@@ -120,11 +120,13 @@ class WatchdogWaits(ManagerPart):
         cluster = self._cluster
         if not cluster.configuration.self_fences:
             return None
-        awaited = {*unproven, *(expiry.node for expiry in expiries)}
-        lost = (name for name, presence in cluster.state.presences.items() if blocks_takeover(presence))
-        return () if cluster.options.stonith_enabled else tuple(name for name in lost if name not in awaited)
+        awaited_nodes = {*unproven, *(expiry.node for expiry in expiries)}
+        lost_nodes = (name for name, presence in cluster.state.presences.items() if blocks_takeover(presence))
+        return (
+            () if cluster.options.stonith_enabled else tuple(name for name in lost_nodes if name not in awaited_nodes)
+        )
 
-    def reset_by_watchdog(self) -> tuple[str, ...]:
+    def watchdog_fenceable_nodes(self) -> tuple[str, ...]:
         """Return the nodes whose watchdog may count as a fence device, because it resets them whether or not they run services."""
         if not self._cluster.options.watchdog_wait_ms or not self._records.is_in_use:
             return ()
@@ -137,10 +139,17 @@ class WatchdogWaits(ManagerPart):
         Otherwise those nodes may be the only ones that know a node's latest promise.
         """
         cluster = self._cluster
-        online = {name: presence for name, presence in cluster.state.presences.items() if presence is Presence.ONLINE}
-        standing = self._arbitration.status(now)
+        online_presences = {
+            name: presence for name, presence in cluster.state.presences.items() if presence is Presence.ONLINE
+        }
+        arbiter_verdicts = self._arbitration.status(now)
         facts = QuorumFacts(
-            presences=online, seen_all=True, synced=True, writable=True, policy="stop", standing=standing
+            presences=online_presences,
+            seen_all=True,
+            synced=True,
+            writable=True,
+            policy="stop",
+            arbiter_answers=arbiter_verdicts,
         )
         return not cluster.electorate.shares_quorum and is_quorate(cluster.electorate, facts)[0]
 

@@ -45,8 +45,8 @@ class LinkEvidence(msgspec.Struct, frozen=True, kw_only=True):
     own_macs: frozenset[str] = frozenset()  # MAC addresses of other machines that claim our address
     # MAC addresses that claim the peer's address; None if the network cannot be queried directly
     peer_macs: frozenset[str] | None = None
-    cards: int = 1  # our NICs on that network (two links may share a switch); the peer may answer from as many
-    echo: bool | None = None  # whether the peer's address answers a ping
+    nic_count: int = 1  # our NICs on that network (two links may share a switch); the peer may answer from as many
+    answers_ping: bool | None = None  # whether the peer's address answers a ping
     # whether any other peer on the link is heard or answers; None if there is none
     others_answer: bool | None = None
 
@@ -56,19 +56,19 @@ def cause_of(evidence: LinkEvidence) -> LinkCause:
         return LinkCause.OWN_PORT
     if evidence.own_macs:
         return LinkCause.OWN_ADDRESS_TWICE
-    if evidence.peer_macs is not None and len(evidence.peer_macs) > evidence.cards:
+    if evidence.peer_macs is not None and len(evidence.peer_macs) > evidence.nic_count:
         return LinkCause.PEER_ADDRESS_TWICE
     if evidence.is_heard:
         return (
             LinkCause.ONE_WAY_BLOCKED
-            if evidence.echo
+            if evidence.answers_ping
             else LinkCause.ONE_WAY_LOSS
-            if evidence.echo is False
+            if evidence.answers_ping is False
             else LinkCause.UNKNOWN
         )
-    if evidence.echo or evidence.peer_macs:
+    if evidence.answers_ping or evidence.peer_macs:
         return LinkCause.BLOCKED
-    if evidence.echo is None and evidence.peer_macs is None:
+    if evidence.answers_ping is None and evidence.peer_macs is None:
         return LinkCause.UNKNOWN
     if evidence.others_answer is None:
         return LinkCause.NO_ANSWER

@@ -16,7 +16,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping
 
-from quorate.model.engine.wire import NO_KEY, Install, Section, StatePacket, ViewKey
+from quorate.model.engine.wire import NO_KEY, Install, StatePacket, ViewCut, ViewKey
 
 MARKS_PER_NODE = 4
 
@@ -37,8 +37,8 @@ def conclude_round(round_key: ViewKey, states: Mapping[int, StatePacket]) -> Ins
         if view != NO_KEY:
             sections.append(_section(view, cut, group))
     members = tuple((node, states[node].run, states[node].manager) for node in sorted(states))
-    packed = pack_marks(marks, {(n, run) for n, run, _ in members})
-    return Install(round_key, members, tuple(sections), packed, common_version(states))
+    packed_marks = pack_marks(marks, {(member, run) for member, run, _ in members})
+    return Install(round_key, members, tuple(sections), packed_marks, common_version(states))
 
 
 def common_version(states: Mapping[int, StatePacket]) -> int:
@@ -54,17 +54,19 @@ def is_in_largest_section(install: Install, views: Collection[ViewKey]) -> bool:
     """Return whether the members that come from one of `views` form the core of the new view, which the others join.
 
     `views` are a node's own view and those that it agreed to but never saw installed. The core is the largest section
-    or, in a tie, the one from the older view. Only its members keep their seniority (`since` in a `Beat`).
+    or, in a tie, the one from the older view. Only its members keep their seniority (`since` in a `Heartbeat`).
     """
-    largest = max(install.sections, key=lambda s: (len(s.sources), (-s.view[0], -s.view[1])), default=None)
+    largest = max(
+        install.sections, key=lambda section: (len(section.sources), (-section.view[0], -section.view[1])), default=None
+    )
     return largest is not None and largest.view in views
 
 
 def cut_of(group: Mapping[int, StatePacket]) -> int:
     """Return the highest number up to which the members of `group` together hold every block."""
     cut = max(state.received for state in group.values())
-    beyond = {entry[0] for state in group.values() for entry in state.beyond}
-    while cut + 1 in beyond:
+    later_blocks = {entry[0] for state in group.values() for entry in state.out_of_order_blocks}
+    while cut + 1 in later_blocks:
         cut += 1
     return cut
 
@@ -72,20 +74,20 @@ def cut_of(group: Mapping[int, StatePacket]) -> int:
 def merge_marks(marks: Marks, group: Mapping[int, StatePacket], cut: int) -> None:
     """Raise `marks` to cover every submission that the members of `group` have ordered up to `cut`."""
     for state in group.values():
-        for node, run, mark, changed_in in state.marks:
+        for node, run, mark, changed_in in state.submission_marks:
             _raise_mark(marks, node, run, mark, changed_in)
-        for number, sender, run, submission in state.beyond:
+        for number, sender, run, submission in state.out_of_order_blocks:
             if number <= cut and submission:
                 _raise_mark(marks, sender, run, submission, state.view[0])
 
 
-def pack_marks(marks: Marks, alive: set[tuple[int, int]]) -> tuple[tuple[int, int, int, int], ...]:
+def pack_marks(marks: Marks, live_runs: set[tuple[int, int]]) -> tuple[tuple[int, int, int, int], ...]:
     """Return the marks, sorted, with at most MARKS_PER_NODE runs per node. Live runs are preferred, then the most
     recently changed.
     """
     by_node: dict[int, list[tuple[bool, int, int, int]]] = {}
     for (node, run), (mark, changed_in) in marks.items():
-        by_node.setdefault(node, []).append(((node, run) in alive, changed_in, run, mark))
+        by_node.setdefault(node, []).append(((node, run) in live_runs, changed_in, run, mark))
     return tuple(
         (node, run, mark, changed_in)
         for node in sorted(by_node)
@@ -94,14 +96,16 @@ def pack_marks(marks: Marks, alive: set[tuple[int, int]]) -> tuple[tuple[int, in
 
 
 def _raise_mark(marks: Marks, node: int, run: int, mark: int, changed_in: int) -> None:
-    old_mark, old_touched = marks.get((node, run), (0, 0))
-    marks[node, run] = (max(mark, old_mark), max(changed_in, old_touched))
+    old_mark, old_changed_in = marks.get((node, run), (0, 0))
+    marks[node, run] = (max(mark, old_mark), max(changed_in, old_changed_in))
 
 
-def _section(view: ViewKey, cut: int, group: Mapping[int, StatePacket]) -> Section:
+def _section(view: ViewKey, cut: int, group: Mapping[int, StatePacket]) -> ViewCut:
     sources = tuple(
-        (node, state.received, tuple(entry[0] for entry in state.beyond if entry[0] <= cut))
+        (node, state.received, tuple(entry[0] for entry in state.out_of_order_blocks if entry[0] <= cut))
         for node, state in group.items()
     )
-    transitional = tuple(n for n, state in group.items() if state.manager and state.manager == state.manager_before)
-    return Section(view, cut, sources, transitional)
+    transitional = tuple(
+        member for member, state in group.items() if state.manager and state.manager == state.manager_before
+    )
+    return ViewCut(view, cut, sources, transitional)

@@ -15,7 +15,7 @@ from quorate.model import settings
 from quorate.model.engine import wire
 from quorate.model.ids import MILLISECOND, SECOND, NodeId
 from quorate.model.settings.agreed import Agreed
-from quorate.model.settings.options import SETTABLE
+from quorate.model.settings.options import SETTABLE_KEY_NAMES
 
 TOKEN_MS_MIN = 200
 TOKEN_MS_MAX = 30_000
@@ -46,7 +46,7 @@ class LinkConfiguration(msgspec.Struct, frozen=True, kw_only=True):
     mtu_bytes: int = 1400
     bytes_per_second: int = 0  # 0 means that sending is not paced
     # this node's end, in the driver's notation; if it changes, the link counts as a different link
-    own: str = ""
+    local_endpoint: str = msgspec.field(default="", name="own")
     # a settings change is in progress, and the new settings lack this link (see changeover.py)
     is_leaving: bool = False
 
@@ -67,7 +67,7 @@ class LinkConfiguration(msgspec.Struct, frozen=True, kw_only=True):
         refused by nodes that are not in it.
         """
         is_shared = self.kind in (LinkKind.MULTICAST, LinkKind.BROADCAST)
-        if is_shared and len(peers) > 1 and isinstance(packet, (wire.Beat, wire.Ordered, wire.Top)):
+        if is_shared and len(peers) > 1 and isinstance(packet, (wire.Heartbeat, wire.Ordered, wire.OrderProgress)):
             return tuple(peer for peer, _ in self.peers)
         return peers
 
@@ -101,7 +101,9 @@ class EngineConfiguration(msgspec.Struct, frozen=True, kw_only=True):
     queue_bytes: int = 32 * 1024 * 1024  # queue space offered to the manager
     queue_slow_bytes: int = 4096
     # oldest and newest supported protocol version
-    speaks: tuple[int, int] = (wire.VERSION_OLDEST, wire.VERSION_NEWEST)
+    protocol_versions: tuple[int, int] = msgspec.field(
+        default=(wire.VERSION_OLDEST, wire.VERSION_NEWEST), name="speaks"
+    )
     # the shortest token that any node uses, which sets the heartbeat rate; 0 means `shortest_ms`
     pace_ms: int = 0
     leaving: tuple[NodeId, ...] = ()  # the `nodes` that the new settings no longer contain
@@ -123,14 +125,14 @@ class EngineConfiguration(msgspec.Struct, frozen=True, kw_only=True):
         if len({link.number for link in self.links}) != len(self.links):
             raise ValueError("two links have the same number; give each link a number of its own")
         for link in self.links:
-            unknown = [peer for peer, _ in link.peers if peer not in ids or peer == self.node]
-            if unknown:
-                raise ValueError(f"link {link.name} names peers {unknown} that are not other configured nodes")
+            unknown_peers = [peer for peer, _ in link.peers if peer not in ids or peer == self.node]
+            if unknown_peers:
+                raise ValueError(f"link {link.name} names peers {unknown_peers} that are not other configured nodes")
 
     @property
     def essentials(self) -> tuple[object, ...]:
         """The settings that all nodes must switch together. Changing any of them needs a changeover."""
-        return self.nodes, self.links, *(getattr(self.agreed, name) for name in SETTABLE)
+        return self.nodes, self.links, *(getattr(self.agreed, name) for name in SETTABLE_KEY_NAMES)
 
     @property
     def cluster(self) -> str:
@@ -176,17 +178,17 @@ class EngineConfiguration(msgspec.Struct, frozen=True, kw_only=True):
         return (self.pace_ms or self.shortest_ms) * MILLISECOND
 
     @property
-    def beat_ns(self) -> int:
+    def heartbeat_interval_ns(self) -> int:
         """The heartbeat interval."""
         return self.pace_ns // 10
 
     @property
-    def large_every(self) -> int:
+    def padded_heartbeat_period(self) -> int:
         """Heartbeats whose number is a multiple of this are padded to a full packet, about one every five seconds."""
         return max(4, 50 * SECOND // self.token_ns)
 
     @property
-    def beat_fast_ns(self) -> int:
+    def fast_heartbeat_interval_ns(self) -> int:
         """The heartbeat interval while the engine has had no view since it started."""
         return self.pace_ns // 40
 
@@ -215,23 +217,23 @@ class EngineConfiguration(msgspec.Struct, frozen=True, kw_only=True):
         return self.token_ns // 50
 
     @property
-    def proving_ns(self) -> int:
+    def link_probation_ns(self) -> int:
         """How long heartbeats must arrive before a link that was down counts as up again. It doubles for a flapping
         link.
         """
         return self.token_ns
 
     @property
-    def proving_ns_max(self) -> int:
+    def link_probation_ns_max(self) -> int:
         return max(32 * SECOND, self.token_ns)
 
     @property
-    def answer_ns(self) -> int:
+    def answer_timeout_ns(self) -> int:
         """A member that does not answer a proposal within this time is left out of the next one."""
         return self.token_ns // 2
 
     @property
-    def patience_ns(self) -> int:
+    def proposer_timeout_ns(self) -> int:
         """How long a node waits for the node that should propose a view. It then ignores that node for the same time."""
         return 2 * self.token_ns
 
@@ -271,27 +273,27 @@ def configuration_of(agreed: Agreed, node: NodeId) -> EngineConfiguration:
     )
 
 
-def next_configuration(present: EngineConfiguration, agreed: Agreed) -> EngineConfiguration:
+def next_configuration(current: EngineConfiguration, agreed: Agreed) -> EngineConfiguration:
     """Return the configuration that follows `current` under the agreed settings, keeping the limits of `current`.
 
     Return `current` itself if nothing that matters to the engine differs. Raises as `configuration_of`.
     """
-    if agreed.cluster != present.cluster:
+    if agreed.cluster != current.cluster:
         raise NotForThisNode(
-            f"the cluster is {present.cluster} to this node's engine and {agreed.cluster} in these settings; a cluster gets another "
+            f"the cluster is {current.cluster} to this node's engine and {agreed.cluster} in these settings; a cluster gets another "
             "name only while all its nodes are stopped"
         )
-    derived = configuration_of(agreed, present.node)
+    derived = configuration_of(agreed, current.node)
     updated = msgspec.structs.replace(
-        present,
+        current,
         nodes=derived.nodes,
         links=derived.links,
         fragment_large_bytes=derived.fragment_large_bytes,
         pace_ms=0,
         leaving=(),
     )
-    is_same = updated == present and (derived.epoch, derived.essentials) == (present.epoch, present.essentials)
-    return present if is_same else msgspec.structs.replace(updated, agreed=agreed)
+    is_same = updated == current and (derived.epoch, derived.essentials) == (current.epoch, current.essentials)
+    return current if is_same else msgspec.structs.replace(updated, agreed=agreed)
 
 
 def _is_attached(link: settings.Link, name: str) -> bool:
@@ -303,17 +305,21 @@ def _is_attached(link: settings.Link, name: str) -> bool:
 
 def _link_configuration(agreed: Agreed, link: settings.Link, own_name: str) -> LinkConfiguration:
     is_serial = isinstance(link, settings.SerialLink)
-    ends = link.devices if isinstance(link, settings.SerialLink) else link.addresses
+    endpoints = link.devices if isinstance(link, settings.SerialLink) else link.addresses
     link_fields = msgspec.structs.astuple(link)[1:]  # all but the name: port, group, speed
-    own = " ".join([ends[own_name], *(str(value) for value in link_fields if isinstance(value, int | str))])
+    local_endpoint = " ".join(
+        [endpoints[own_name], *(str(value) for value in link_fields if isinstance(value, int | str))]
+    )
     return LinkConfiguration(
         name=link.name,
         number=link.number,
         kind=LinkKind(link.kind),
         peers=tuple(
-            (NodeId(node.id), ends[node.name]) for node in agreed.nodes if node.name != own_name and node.name in ends
+            (NodeId(node.id), endpoints[node.name])
+            for node in agreed.nodes
+            if node.name != own_name and node.name in endpoints
         ),
-        own=own,
+        local_endpoint=local_endpoint,
         mtu_bytes=_SERIAL_MTU if is_serial else 1400,
         bytes_per_second=int(link.baud / 10 * _SERIAL_BYTES_PER_SECOND) if isinstance(link, settings.SerialLink) else 0,
     )

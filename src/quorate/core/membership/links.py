@@ -15,7 +15,7 @@ engine.
   any link to it is up.
 * When the settings change, links and peers are added and removed in place (`adopt`). Those that remain keep their
   state.
-* After this node has stalled, no timeouts are checked until the queued packets have been processed (`judge_after`).
+* After this node has stalled, no timeouts are checked until the queued packets have been processed (`check_timeouts_after`).
 * With `token_min_ms`, a peer is also lost when all its links are silent for `wait_ns`. That is the longest timeout that
   any link in the cluster needs (steadiness.py), as announced in the peers' beats. All nodes therefore lose a peer at
   the same moment, as they do with the token. Silence from before the end of a local stall does not count towards it
@@ -25,7 +25,7 @@ engine.
   enough on the other links. This does not apply while the timeout is the whole token, because a flapping carrier must
   not cause a healthy peer to be lost each time.
 * A link may pass packets in one direction only. Packets for a peer are sent on links where the *peer* hears this node
-  (`send_links`). A peer that is heard but receives no messages is treated as lost (`give_up`).
+  (`send_links`). A peer that is heard but receives no messages is treated as lost (`declare_peer_lost`).
 """
 
 from __future__ import annotations
@@ -37,15 +37,15 @@ from quorate.model.engine import wire
 from quorate.model.ids import MILLISECOND, NodeId
 
 from .path_mtu import PathMtu
-from .steadiness import CALM_AFTER_INSTABILITY_NS, CALM_NS, Steadiness
+from .steadiness import CALM_AFTER_INSTABILITY_NS, CALM_NS, AdaptiveTimeout
 
-BEATS_TO_PROVE = 3
+PROBATION_BEATS = 3
 SUSPECT_BEATS = 3  # a link that is silent for this many heartbeat intervals is suspect
 # a link that was up for this many token timeouts is stable, so its loss restarts the flap count
 STEADY_TOKENS = 60
 NO_CARRIER_BEATS = 2
-REMOVED = "not in the settings any more"
-RENAMED = "it has another name"
+CAUSE_REMOVED = "not in the settings any more"
+CAUSE_RENAMED = "it has another name"
 
 
 class LinkChange(msgspec.Struct, frozen=True):
@@ -65,23 +65,31 @@ class PeerLink(msgspec.Struct):
     up: bool = False
     is_suspect: bool = False  # silent for a few beats, so other links are preferred
     heard_at: int = 0
-    proving_since: int = 0  # the start of the probation; -1 if the link needs none
+    probation_since: int = msgspec.field(
+        default=0, name="proving_since"
+    )  # the start of the probation; -1 if the link needs none
     beats: int = 0  # the heartbeats counted during the probation
     flaps: int = 0  # the number of losses in quick succession
     flaps_before: int = 0  # `flaps` without the last loss, which may turn out to be the peer's fault
     up_since: int = 0
-    heard_there: bool = False  # the peer reports that it hears us on this link
+    is_heard_by_peer: bool = msgspec.field(
+        default=False, name="heard_there"
+    )  # the peer reports that it hears us on this link
     one_way_since: int = 0
     received: int = 0  # packets received
     lost: int = 0  # heartbeats that were lost
     beat_number: int = 0
     large_lost: int = 0  # consecutive large beats that were lost while all others arrived
-    loses_large_there: bool = False  # the peer misses large beats on this link, perhaps ours
+    peer_loses_large_beats: bool = msgspec.field(
+        default=False, name="loses_large_there"
+    )  # the peer misses large beats on this link, perhaps ours
     mtu: PathMtu = msgspec.field(default_factory=PathMtu)  # of the path from here to the peer
-    stamp: int = 0  # the peer's timestamp in its last beat, echoed to measure the round-trip time
-    stamp_at: int = 0
+    peer_timestamp: int = msgspec.field(
+        default=0, name="stamp"
+    )  # the peer's timestamp in its last beat, echoed to measure the round-trip time
+    peer_timestamp_at: int = msgspec.field(default=0, name="stamp_at")
     rtt_us: int | None = None
-    steadiness: Steadiness | None = None  # set while the link is up, if the token adapts
+    steadiness: AdaptiveTimeout | None = None  # set while the link is up, if the token adapts
 
 
 class Peer(msgspec.Struct):
@@ -91,11 +99,11 @@ class Peer(msgspec.Struct):
     links: dict[str, PeerLink]
     run: int = 0
     # oldest and newest protocol version, from the beats of its current run
-    speaks: tuple[int, int] | None = None
+    protocol_versions: tuple[int, int] | None = None
     epoch: int = 0  # the epoch of the settings that it uses, from the beats of its current run
     token_ms: int = 0  # the silence after which it declares this node lost; 0 if not announced recently
-    farewell: int = 0  # the run that sent a good-bye
-    heard: bool = False
+    goodbye_run: int = 0  # the run that sent a good-bye
+    is_heard: bool = False
 
 
 class FailureDetector:
@@ -106,7 +114,7 @@ class FailureDetector:
         self.peers: dict[NodeId, Peer] = {}
         self.heard_peers: tuple[NodeId, ...] = ()
         self.version = 0
-        self.judge_after = 0
+        self.check_timeouts_after = 0
         self.awake_since = 0
         self._no_carrier_since: dict[str, int] = {}  # links whose local NIC has no carrier
         self.adopt(configuration)
@@ -130,26 +138,28 @@ class FailureDetector:
             for link in peer.links.values():
                 if link.up:
                     self._update_steadiness_tracking(link, link.heard_at)
-        self.heard_peers = tuple(node for node, peer in peers.items() if peer.heard)
+        self.heard_peers = tuple(node for node, peer in peers.items() if peer.is_heard)
         self.version += 1
         return changes
 
     @staticmethod
     def _replace_links(peer: Peer, links: list[tuple[LinkConfiguration, str]]) -> list[LinkChange]:
         changes: list[LinkChange] = []
-        former = {peer_link.link.number: peer_link for peer_link in peer.links.values()}
+        previous_links = {peer_link.link.number: peer_link for peer_link in peer.links.values()}
         peer.links = {}
         for link, address in links:
-            peer_link = former.pop(link.number, None)
+            peer_link = previous_links.pop(link.number, None)
             if peer_link is None:
-                peer_link = PeerLink(link, address, proving_since=-1)
+                peer_link = PeerLink(link, address, probation_since=-1)
             elif peer_link.up and peer_link.link.name != link.name:
-                changes.append(LinkChange(peer.node, peer_link.link.name, False, RENAMED))
-                changes.append(LinkChange(peer.node, link.name, True, RENAMED))
+                changes.append(LinkChange(peer.node, peer_link.link.name, False, CAUSE_RENAMED))
+                changes.append(LinkChange(peer.node, link.name, True, CAUSE_RENAMED))
             peer_link.link, peer_link.address = link, address
             peer.links[link.name] = peer_link
         changes += [
-            LinkChange(peer.node, peer_link.link.name, False, REMOVED) for peer_link in former.values() if peer_link.up
+            LinkChange(peer.node, peer_link.link.name, False, CAUSE_REMOVED)
+            for peer_link in previous_links.values()
+            if peer_link.up
         ]
         return changes
 
@@ -159,16 +169,16 @@ class FailureDetector:
         Return None if the packet must be ignored, because its run has sent a good-bye or its link is not configured.
         """
         peer = self.peers.get(node)
-        if peer is None or link_name not in peer.links or run == peer.farewell:
+        if peer is None or link_name not in peer.links or run == peer.goodbye_run:
             return None
         changes: list[LinkChange] = []
         if run != peer.run:
             changes += self._take_all_links_down(peer, "the peer restarted", now)
-            peer.run, peer.speaks, peer.epoch, peer.token_ms = run, None, 0, 0
-            for other in peer.links.values():
-                other.beats, other.beat_number, other.stamp = 0, 0, 0
-                other.flaps = other.flaps_before
-                other.proving_since = -1
+            peer.run, peer.protocol_versions, peer.epoch, peer.token_ms = run, None, 0, 0
+            for peer_link in peer.links.values():
+                peer_link.beats, peer_link.beat_number, peer_link.peer_timestamp = 0, 0, 0
+                peer_link.flaps = peer_link.flaps_before
+                peer_link.probation_since = -1
         link = peer.links[link_name]
         link.received += 1
         link.flaps_before = link.flaps
@@ -190,37 +200,37 @@ class FailureDetector:
         """Count a beat on a link that is down, and return whether the link has passed its probation."""
         if link.beats and now - link.heard_at > self._configuration.token_ns // 2:
             link.beats = 0
-            if link.proving_since != -1:
-                link.proving_since = now
-        if link.beats == 0 and link.proving_since != -1:
-            link.proving_since = now
+            if link.probation_since != -1:
+                link.probation_since = now
+        if link.beats == 0 and link.probation_since != -1:
+            link.probation_since = now
         link.beats += 1
-        if link.beats < BEATS_TO_PROVE:
+        if link.beats < PROBATION_BEATS:
             return False
-        return link.proving_since == -1 or now - link.proving_since >= self.proving_ns(link)
+        return link.probation_since == -1 or now - link.probation_since >= self.probation_ns(link)
 
-    def proving_ns(self, link: PeerLink) -> int:
+    def probation_ns(self, link: PeerLink) -> int:
         """Return the length of the link's probation, which doubles with each flap."""
-        doubled = self._configuration.proving_ns << min(max(link.flaps - 1, 0), 10)
-        return min(doubled, self._configuration.proving_ns_max)
+        doubled_ns = self._configuration.link_probation_ns << min(max(link.flaps - 1, 0), 10)
+        return min(doubled_ns, self._configuration.link_probation_ns_max)
 
     def remaining_probation_ns(self, link: PeerLink, now: int) -> int:
         """Return how much longer a link that is heard again must stay steady. Return 0 if it is up, silent, or needs no
         probation.
         """
-        is_heard = link.beats >= BEATS_TO_PROVE and now - link.heard_at <= self._configuration.token_ns // 2
-        if link.up or not is_heard or link.proving_since == -1:
+        is_heard = link.beats >= PROBATION_BEATS and now - link.heard_at <= self._configuration.token_ns // 2
+        if link.up or not is_heard or link.probation_since == -1:
             return 0
-        return max(0, link.proving_since + self.proving_ns(link) - now)
+        return max(0, link.probation_since + self.probation_ns(link) - now)
 
     def on_goodbye(self, node: NodeId, now: int) -> list[LinkChange]:
         peer = self.peers[node]
-        peer.farewell = peer.run
+        peer.goodbye_run = peer.run
         return self._take_all_links_down(peer, "the peer said good-bye", now)
 
     def check_timeouts(self, now: int) -> list[LinkChange]:
         """Take down the links that have been silent for too long, and return the changes."""
-        if now < self.judge_after:
+        if now < self.check_timeouts_after:
             return []
         changes: list[LinkChange] = []
         wait = self.wait_ns
@@ -236,11 +246,11 @@ class FailureDetector:
                 cause = f"silent for {silence // MILLISECOND} ms, as are all links to the peer"
                 changes += [self._record_loss(peer, link, cause, now) for link in peer.links.values() if link.up]
             self._update_heard(peer)
-            if peer.token_ms and not peer.heard and not self._was_heard_lately(peer, now):
+            if peer.token_ms and not peer.is_heard and not self._was_heard_lately(peer, now):
                 peer.token_ms = 0
         return changes
 
-    def give_up(self, node: NodeId, now: int) -> list[LinkChange]:
+    def declare_peer_lost(self, node: NodeId, now: int) -> list[LinkChange]:
         """Take down all links to a peer that is heard but receives no messages. The links go on probation, as after a
         loss.
         """
@@ -254,8 +264,8 @@ class FailureDetector:
         return changes
 
     def _record_loss(self, peer: Peer, link: PeerLink, cause: str, now: int) -> LinkChange:
-        steady = now - link.up_since >= STEADY_TOKENS * self._configuration.token_ns
-        link.flaps_before = 0 if steady else link.flaps
+        was_stable = now - link.up_since >= STEADY_TOKENS * self._configuration.token_ns
+        link.flaps_before = 0 if was_stable else link.flaps
         link.flaps = link.flaps_before + 1
         self._take_down(link, now)
         return LinkChange(peer.node, link.link.name, False, cause)
@@ -277,22 +287,22 @@ class FailureDetector:
         token = self._configuration.token_ns
         if not self._configuration.token_min_ms:
             return token
-        announced = [peer.token_ms * MILLISECOND or token for peer in self.peers.values() if peer.heard]
-        return min(token, max([self.own_wait_ns, *announced]))
+        announced_timeouts = [peer.token_ms * MILLISECOND or token for peer in self.peers.values() if peer.is_heard]
+        return min(token, max([self.own_wait_ns, *announced_timeouts]))
 
     def _update_steadiness_tracking(self, link: PeerLink, now: int) -> None:
         if not self._configuration.token_min_ms:
             link.steadiness = None
         elif link.steadiness is None:
-            calm = CALM_AFTER_INSTABILITY_NS if link.flaps else CALM_NS
-            link.steadiness = Steadiness(self._configuration.token_ns, now, calm)
+            calm_ns = CALM_AFTER_INSTABILITY_NS if link.flaps else CALM_NS
+            link.steadiness = AdaptiveTimeout(self._configuration.token_ns, now, calm_ns)
 
     def _is_silent(self, peer: Peer, wait: int, now: int) -> bool:
         """Return whether the adaptive timeout has expired, so that the peer is lost before a whole token has passed."""
         if not self._configuration.token_min_ms:
             return False
-        due = self._silent_at(peer, wait)
-        return due is not None and now >= due
+        deadline = self._silent_at(peer, wait)
+        return deadline is not None and now >= deadline
 
     def _silent_at(self, peer: Peer, wait: int) -> int | None:
         """Return the time at which the peer is lost if nothing more is heard, or None if it is not heard at all."""
@@ -313,7 +323,7 @@ class FailureDetector:
         since = self._no_carrier_since.get(link.link.name)
         if since is None or len(self.peers) > 1 or link.heard_at > since:
             return None
-        return since + NO_CARRIER_BEATS * self._configuration.beat_ns
+        return since + NO_CARRIER_BEATS * self._configuration.heartbeat_interval_ns
 
     def on_carrier_changed(self, link_name: str, has_carrier: bool, now: int) -> None:
         if has_carrier:
@@ -329,12 +339,12 @@ class FailureDetector:
         last_heard_times = [link.heard_at for peer in self.peers.values() for link in peer.links.values() if link.up]
         if not last_heard_times:
             return None
-        due = min(last_heard_times) + self._configuration.token_ns
+        earliest = min(last_heard_times) + self._configuration.token_ns
         if self._configuration.token_min_ms:
-            due = min(due, self._next_silent())
-        return max(due, self.judge_after)
+            earliest = min(earliest, self._next_silence_deadline())
+        return max(earliest, self.check_timeouts_after)
 
-    def _next_silent(self) -> int:
+    def _next_silence_deadline(self) -> int:
         """Return the earliest time at which `_is_silent` may become true. At least one link must be up."""
         wait = self.wait_ns
         return min(due for peer in self.peers.values() if (due := self._silent_at(peer, wait)) is not None)
@@ -348,15 +358,15 @@ class FailureDetector:
                     link.heard_at = now
 
     def hears(self, node: NodeId) -> bool:
-        return self.peers[node].heard
+        return self.peers[node].is_heard
 
     def version_for(self, node: NodeId) -> int:
         """Return the protocol version for packets to a peer that belong to no view: the oldest version that both nodes
         support.
         """
-        speaks = self.peers[node].speaks
-        oldest = self._configuration.speaks[0]
-        return max(oldest, speaks[0]) if speaks else oldest
+        peer_versions = self.peers[node].protocol_versions
+        oldest = self._configuration.protocol_versions[0]
+        return max(oldest, peer_versions[0]) if peer_versions else oldest
 
     def datagram_bytes(self, node: NodeId, link_name: str) -> int:
         """Return the size of the parts into which packets for a peer must be split on a link.
@@ -367,8 +377,8 @@ class FailureDetector:
         path = peer.links.get(link_name)
         if (
             path is None
-            or peer.speaks is None
-            or min(peer.speaks[1], self._configuration.speaks[1]) < wire.LARGE_BLOCKS_SINCE
+            or peer.protocol_versions is None
+            or min(peer.protocol_versions[1], self._configuration.protocol_versions[1]) < wire.LARGE_BLOCKS_SINCE
         ):
             return 0
         return path.mtu.datagram_bytes
@@ -388,7 +398,7 @@ class FailureDetector:
         best = min(links, key=lambda name: _rank(links[name]))
         if _rank(links[best])[:2] == (False, False):
             return (best,)
-        if not self.peers[node].heard:
+        if not self.peers[node].is_heard:
             return (best,)
         return (best, *(name for name, link in links.items() if name != best and not link.up))
 
@@ -397,7 +407,7 @@ class FailureDetector:
         return any(self.peers[node].links[name].link.is_slow for name in self.send_links(node))
 
     def heard_on(self, link_name: str) -> tuple[NodeId, ...]:
-        return tuple(n for n, p in self.peers.items() if link_name in p.links and p.links[link_name].up)
+        return tuple(node for node, peer in self.peers.items() if link_name in peer.links and peer.links[link_name].up)
 
     def _take_all_links_down(self, peer: Peer, cause: str, now: int) -> list[LinkChange]:
         """Take down all links to a peer for a reason that lies with the peer. This does not count as a flap of the
@@ -415,18 +425,18 @@ class FailureDetector:
     def _take_down(link: PeerLink, now: int) -> None:
         link.up = False
         link.steadiness = None
-        link.heard_there = False
+        link.is_heard_by_peer = False
         link.beats = 0
-        link.proving_since = now
+        link.probation_since = now
 
     def _update_heard(self, peer: Peer) -> None:
         is_heard = any(link.up for link in peer.links.values())
-        if is_heard != peer.heard:
-            peer.heard = is_heard
+        if is_heard != peer.is_heard:
+            peer.is_heard = is_heard
             self.version += 1
-            self.heard_peers = tuple(node for node, other in self.peers.items() if other.heard)
+            self.heard_peers = tuple(node for node, other in self.peers.items() if other.is_heard)
 
 
 def _rank(link: PeerLink) -> tuple[bool, bool, bool, bool]:
     """Return a sort key by which the best link for sending comes first."""
-    return (not link.up, link.is_suspect or not link.heard_there, link.link.is_slow, link.mtu.limit_bytes > 0)
+    return (not link.up, link.is_suspect or not link.is_heard_by_peer, link.link.is_slow, link.mtu.limit_bytes > 0)

@@ -17,15 +17,15 @@ from collections.abc import Iterable, Mapping
 import msgspec
 
 from quorate.core.membership.links import FailureDetector
-from quorate.model.engine.wire import FLAG_REFORM, FLAGS_OF_NODE, NO_KEY, Beat, RelayedRow, ViewKey
+from quorate.model.engine.wire import FLAG_REFORM, NO_KEY, NODE_FLAGS_MASK, Heartbeat, RelayedRow, ViewKey
 from quorate.model.ids import NodeId
 
 
 class _PeerReport(msgspec.Struct):
     """A peer's last beat, the peer's own connectivity taken from it, and its arrival time."""
 
-    hearing: Hearing
-    beat: Beat
+    connectivity: Connectivity
+    beat: Heartbeat
     at: int
 
 
@@ -34,58 +34,60 @@ class Neighbourhood:
     members.
     """
 
-    def __init__(self, me: NodeId, detector: FailureDetector, token_ns: int) -> None:
-        self._me = me
+    def __init__(self, own_id: NodeId, detector: FailureDetector, token_ns: int) -> None:
+        self._own_id = own_id
         self._detector = detector
         self._token_ns = token_ns
-        self._direct: dict[int, _PeerReport] = {}
+        self._direct_reports: dict[int, _PeerReport] = {}
         # like `_direct_reports`, but also with the peers that were lost less than a token ago
         self._reporters: dict[int, _PeerReport] = {}
         self._shunned: dict[int, int] = {}  # by node: the time until which it is shunned
         self._set_aside: set[int] = set()  # a subset of the shunned nodes; used only for membership tests
         self._cache_key: object = None
-        self._cached_members: tuple[int, ...] = (me,)
+        self._cached_members: tuple[int, ...] = (own_id,)
         self.version = 0
 
     def adopt(self, token_ns: int) -> None:
         """Adjust to new settings. The failure detector must already have adopted them."""
         self._token_ns = token_ns
-        for peer in [peer for peer in self._direct if peer not in self._detector.peers]:
-            del self._direct[NodeId(peer)]
+        for peer in [peer for peer in self._direct_reports if peer not in self._detector.peers]:
+            del self._direct_reports[NodeId(peer)]
         self.version += 1
 
     @property
     def _node_count(self) -> int:
         return len(self._detector.peers) + 1
 
-    def on_beat(self, peer: NodeId, beat: Beat, now: int) -> bool:
+    def on_beat(self, peer: NodeId, beat: Heartbeat, now: int) -> bool:
         """Record a peer's beat, and return whether the peer's report about itself has changed."""
         previous = self._reporters.get(peer)
         if previous is None or not _has_same_own_state(previous.beat, beat):
-            hearing = Hearing(frozenset(beat.hears), beat.view, bool(beat.flags & FLAG_REFORM), beat.since)
+            connectivity = Connectivity(frozenset(beat.hears), beat.view, bool(beat.flags & FLAG_REFORM), beat.since)
         else:
-            hearing = previous.hearing
-        direct = self._direct.get(peer)
-        changed = (
-            direct is None or direct.hearing is not hearing or (direct.beat.flags ^ beat.flags) & FLAGS_OF_NODE != 0
+            connectivity = previous.connectivity
+        direct_report = self._direct_reports.get(peer)
+        has_changed = (
+            direct_report is None
+            or direct_report.connectivity is not connectivity
+            or (direct_report.beat.flags ^ beat.flags) & NODE_FLAGS_MASK != 0
         )
         # If this node hears all others, relayed reports do not matter.
         hears_all = len(self._detector.heard_peers) + 1 >= self._node_count
-        if changed or not (hears_all or (previous is not None and _has_same_relayed_reports(previous.beat, beat))):
+        if has_changed or not (hears_all or (previous is not None and _has_same_relayed_reports(previous.beat, beat))):
             self.version += 1
-        self._direct[peer] = self._reporters[peer] = _PeerReport(hearing, beat, now)
-        return changed
+        self._direct_reports[peer] = self._reporters[peer] = _PeerReport(connectivity, beat, now)
+        return has_changed
 
     def forget(self, peer: NodeId) -> None:
-        if self._direct.pop(peer, None) is not None:
+        if self._direct_reports.pop(peer, None) is not None:
             self.version += 1
 
     def view_of(self, peer: NodeId) -> ViewKey:
-        report = self._direct.get(peer)
-        return report.hearing.view if report else NO_KEY
+        report = self._direct_reports.get(peer)
+        return report.connectivity.view if report else NO_KEY
 
     def flags_of(self, peer: NodeId) -> int:
-        report = self._direct.get(peer)
+        report = self._direct_reports.get(peer)
         return report.beat.flags if report else 0
 
     def shun(self, peer: int, until: int) -> None:
@@ -105,10 +107,10 @@ class Neighbourhood:
         `peers` are the nodes that another resumed node is waiting for, so two nodes that wait for each other return
         together.
         """
-        waiting = [peer for peer in peers if peer in self._set_aside]
-        for peer in waiting:
+        readmitted_peers = [peer for peer in peers if peer in self._set_aside]
+        for peer in readmitted_peers:
             self._unshun(peer)
-        return bool(waiting)
+        return bool(readmitted_peers)
 
     def _unshun(self, peer: int) -> None:
         del self._shunned[peer]
@@ -128,47 +130,49 @@ class Neighbourhood:
         state = (self.version, self._detector.version, my_view, is_rejoining)
         if state != self._cache_key:
             self._cache_key = state
-            hearings = self._hearings(Hearing(frozenset(self._detector.heard_peers), my_view, is_rejoining, my_since))
-            self._cached_members = wanted_members(self._me, hearings, self._node_count)
+            connectivities = self._connectivities(
+                Connectivity(frozenset(self._detector.heard_peers), my_view, is_rejoining, my_since)
+            )
+            self._cached_members = wanted_members(self._own_id, connectivities, self._node_count)
         return self._cached_members
 
-    def _hearings(self, mine: Hearing) -> dict[int, Hearing]:
+    def _connectivities(self, own_connectivity: Connectivity) -> dict[int, Connectivity]:
         heard_peers = self._detector.heard_peers
-        hearings = {int(self._me): mine}
+        connectivities = {int(self._own_id): own_connectivity}
         if len(heard_peers) + 1 < self._node_count:
-            hearings.update(self._relayed_hearings(frozenset(heard_peers) | {self._me}))
+            connectivities.update(self._relayed_connectivities(frozenset(heard_peers) | {self._own_id}))
         for peer in heard_peers:
-            report = self._direct.get(peer)
+            report = self._direct_reports.get(peer)
             if report is not None and peer not in self._shunned:
-                hearings[peer] = report.hearing
-        return hearings
+                connectivities[peer] = report.connectivity
+        return connectivities
 
-    def _relayed_hearings(self, known: frozenset[int]) -> dict[int, Hearing]:
+    def _relayed_connectivities(self, known_nodes: frozenset[int]) -> dict[int, Connectivity]:
         """Return the latest relayed report about each node that is not in `known_nodes`."""
-        reported: dict[int, Hearing] = {}
+        relayed: dict[int, Connectivity] = {}
         for peer, reporter in sorted(self._reporters.items(), key=lambda item: (item[1].at, item[0])):
             beat = reporter.beat
-            everyone = reporter.hearing.hears | {peer}
-            if not known >= everyone:
-                for node, since in beat.all_alike():
-                    if node not in known:
-                        reported[node] = Hearing(everyone - {node}, beat.view, since=since)
+            reporter_group = reporter.connectivity.hears | {peer}
+            if not known_nodes >= reporter_group:
+                for node, since in beat.matching_peers_with_since():
+                    if node not in known_nodes:
+                        relayed[node] = Connectivity(reporter_group - {node}, beat.view, since=since)
             for row in beat.rows:
-                if row.node not in known:
-                    reported[row.node] = Hearing(frozenset(row.hears), row.view, row.is_rejoining, row.since)
-        return dict(sorted(reported.items()))
+                if row.node not in known_nodes:
+                    relayed[row.node] = Connectivity(frozenset(row.hears), row.view, row.is_rejoining, row.since)
+        return dict(sorted(relayed.items()))
 
     def is_agreed(self, members: tuple[int, ...]) -> bool:
         """Return whether each member reports that it hears exactly the other members, so that there is nothing more to
         wait for.
         """
-        everyone = frozenset(members)
-        if frozenset(self._detector.heard_peers) | {self._me} != everyone:
+        member_set = frozenset(members)
+        if frozenset(self._detector.heard_peers) | {self._own_id} != member_set:
             return False
         return all(
-            node in self._direct and self._direct[node].hearing.hears | {node} == everyone
+            node in self._direct_reports and self._direct_reports[node].connectivity.hears | {node} == member_set
             for node in members
-            if node != self._me
+            if node != self._own_id
         )
 
     def reports_to_relay(self, my_view: ViewKey) -> tuple[tuple[tuple[int, int], ...], tuple[RelayedRow, ...]]:
@@ -177,25 +181,35 @@ class Neighbourhood:
         The first item has (peer, `since`) for each peer whose view and connectivity equal this node's. The second has a
         full row for each other peer.
         """
-        everyone = frozenset(self._detector.heard_peers) | {self._me}
-        alike = []
+        own_group = frozenset(self._detector.heard_peers) | {self._own_id}
+        matching_peers = []
         rows = []
         for peer in self._detector.heard_peers:
-            report = self._direct.get(peer)
+            report = self._direct_reports.get(peer)
             if report is None:
                 continue
-            hearing = report.hearing
-            if hearing.view == my_view and hearing.hears | {peer} == everyone and not hearing.is_rejoining:
-                alike.append((int(peer), hearing.since))
+            connectivity = report.connectivity
+            if (
+                connectivity.view == my_view
+                and connectivity.hears | {peer} == own_group
+                and not connectivity.is_rejoining
+            ):
+                matching_peers.append((int(peer), connectivity.since))
             else:
                 rows.append(
-                    RelayedRow(peer, hearing.view, tuple(sorted(hearing.hears)), hearing.since, hearing.is_rejoining)
+                    RelayedRow(
+                        peer,
+                        connectivity.view,
+                        tuple(sorted(connectivity.hears)),
+                        connectivity.since,
+                        connectivity.is_rejoining,
+                    )
                 )
-        return tuple(alike), tuple(rows)
+        return tuple(matching_peers), tuple(rows)
 
 
-def _has_same_own_state(former: Beat, beat: Beat) -> bool:
-    return (former.hears, former.view, former.flags & FLAG_REFORM, former.since) == (
+def _has_same_own_state(previous: Heartbeat, beat: Heartbeat) -> bool:
+    return (previous.hears, previous.view, previous.flags & FLAG_REFORM, previous.since) == (
         beat.hears,
         beat.view,
         beat.flags & FLAG_REFORM,
@@ -203,8 +217,12 @@ def _has_same_own_state(former: Beat, beat: Beat) -> bool:
     )
 
 
-def _has_same_relayed_reports(former: Beat, beat: Beat) -> bool:
-    return (former.alike, former.rows, former.alike_since) == (beat.alike, beat.rows, beat.alike_since)
+def _has_same_relayed_reports(previous: Heartbeat, beat: Heartbeat) -> bool:
+    return (previous.matching_peers, previous.rows, previous.matching_since) == (
+        beat.matching_peers,
+        beat.rows,
+        beat.matching_since,
+    )
 
 
 # Member selection. The members of a view must all hear each other in both directions, so they form a clique. The code
@@ -224,7 +242,7 @@ NEWCOMER = 1 << 63  # the `since` of a node without a view; later than any view 
 _Rank = tuple[int, int, tuple[int, ...], tuple[int, ...]]
 
 
-class Hearing(msgspec.Struct, frozen=True):
+class Connectivity(msgspec.Struct, frozen=True):
     """One node's report of its connectivity."""
 
     hears: frozenset[int]  # the nodes that it hears, excluding itself
@@ -234,43 +252,43 @@ class Hearing(msgspec.Struct, frozen=True):
     since: int = 0
 
 
-def wanted_members(me: int, hearings: Mapping[int, Hearing], configured: int) -> tuple[int, ...]:
+def wanted_members(own_id: int, connectivities: Mapping[int, Connectivity], node_count: int) -> tuple[int, ...]:
     """Return the sorted members of the clique that contains the node `own_id`.
 
     `connectivities` must include `own_id`. `node_count` is the total number of configured nodes.
     """
-    nodes = tuple(sorted(hearings))
-    search = _CliqueSearch(nodes, hearings, configured)
+    nodes = tuple(sorted(connectivities))
+    search = _CliqueSearch(nodes, connectivities, node_count)
     remaining = (1 << len(nodes)) - 1
-    mine = 1 << nodes.index(me)
+    own_bit = 1 << nodes.index(own_id)
     while True:
-        best = search.best_clique(remaining)
-        if best & mine:
-            return search.members(best)
-        remaining &= ~best
+        clique = search.best_clique(remaining)
+        if clique & own_bit:
+            return search.members(clique)
+        remaining &= ~clique
 
 
 class _CliqueSearch:
     """Searches for the best clique. A set of nodes is an integer bit mask, with the lowest node ID in the lowest bit."""
 
-    def __init__(self, nodes: tuple[int, ...], hearings: Mapping[int, Hearing], configured: int) -> None:
+    def __init__(self, nodes: tuple[int, ...], connectivities: Mapping[int, Connectivity], node_count: int) -> None:
         self._nodes = nodes
-        self._configured = configured
+        self._node_count = node_count
         bits = {node: 1 << index for index, node in enumerate(nodes)}
         hears = dict.fromkeys(nodes, 0)
         heard_by = dict.fromkeys(nodes, 0)
         for node in nodes:
-            for other in hearings[node].hears:
+            for other in connectivities[node].hears:
                 if other in bits and other != node:
                     hears[node] |= bits[other]
                     heard_by[other] |= bits[node]
         self._neighbours = [hears[node] & heard_by[node] for node in nodes]
-        self._rejoining = sum(bits[node] for node in nodes if hearings[node].is_rejoining)
+        self._rejoining = sum(bits[node] for node in nodes if connectivities[node].is_rejoining)
         self._views: dict[ViewKey, int] = {}
         for node in nodes:
-            if (view := hearings[node].view) != NO_KEY:
+            if (view := connectivities[node].view) != NO_KEY:
                 self._views[view] = self._views.get(view, 0) | bits[node]
-        self._ages = [hearings[node].since or NEWCOMER for node in nodes]
+        self._ages = [connectivities[node].since or NEWCOMER for node in nodes]
         self._best = self._steps = 0
         self._best_score = -1
         self._best_rank: _Rank | None = None
@@ -287,8 +305,8 @@ class _CliqueSearch:
         """Return the primary score, which nearly always decides: the number of incumbents if they are a majority, then
         the size.
         """
-        awake = self._incumbents(clique & ~self._rejoining)
-        majority = awake if 2 * awake > self._configured else 0
+        incumbents = self._incumbents(clique & ~self._rejoining)
+        majority = incumbents if 2 * incumbents > self._node_count else 0
         return majority << 16 | clique.bit_count()
 
     def _rank(self, clique: int) -> _Rank:
@@ -300,29 +318,29 @@ class _CliqueSearch:
     def _incumbents(self, clique: int) -> int:
         return max([(clique & view).bit_count() for view in self._views.values()], default=0)
 
-    def _search(self, clique: int, open_: int, closed: int) -> None:
+    def _search(self, clique: int, candidates: int, excluded: int) -> None:
         """Run the Bron-Kerbosch algorithm with a pivot, in an order that depends only on the node IDs.
 
         Branches that cannot beat the best clique so far are pruned.
         """
         self._steps += 1
-        if self._steps > STEPS_MAX or self._score(clique | open_) < self._best_score:
+        if self._steps > STEPS_MAX or self._score(clique | candidates) < self._best_score:
             return
-        if not open_:
-            if not closed:
+        if not candidates:
+            if not excluded:
                 self._keep_if_best(clique)
             return
         count = -1
         pivot = 0
-        for index in _bit_indices(open_ | closed):
-            near = (self._neighbours[index] & open_).bit_count()
-            if near > count:
-                count, pivot = near, index
-        for index in _bit_indices(open_ & ~self._neighbours[pivot]):
-            near = self._neighbours[index]
-            self._search(clique | 1 << index, open_ & near, closed & near)
-            open_ &= ~(1 << index)
-            closed |= 1 << index
+        for index in _bit_indices(candidates | excluded):
+            neighbours = (self._neighbours[index] & candidates).bit_count()
+            if neighbours > count:
+                count, pivot = neighbours, index
+        for index in _bit_indices(candidates & ~self._neighbours[pivot]):
+            neighbours = self._neighbours[index]
+            self._search(clique | 1 << index, candidates & neighbours, excluded & neighbours)
+            candidates &= ~(1 << index)
+            excluded |= 1 << index
 
     def _keep_if_best(self, clique: int) -> None:
         score = self._score(clique)

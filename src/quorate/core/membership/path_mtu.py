@@ -48,12 +48,12 @@ class PathMtu(msgspec.Struct):
     def on_answer(self, size: int, full_bytes: int) -> None:
         """Count the answer to a probe of the latest search. `full_bytes` is the size of a full packet on the link."""
         self.answers[size] = self.answers.get(size, 0) + 1
-        largest = max(self.answers)
-        if largest >= full_bytes:
+        largest_size = max(self.answers)
+        if largest_size >= full_bytes:
             self.limit_bytes, self.is_confirmed, self.rounds_left = 0, False, 0
             return
-        count = self.answers[largest]
-        if count >= ANSWERS_TO_LOWER or 0 < self.limit_bytes < largest:
-            self.limit_bytes = largest
+        count = self.answers[largest_size]
+        if count >= ANSWERS_TO_LOWER or 0 < self.limit_bytes < largest_size:
+            self.limit_bytes = largest_size
         if count >= ANSWERS_TO_CONFIRM:
             self.is_confirmed, self.rounds_left = True, 0

@@ -13,12 +13,12 @@ import msgspec
 
 from quorate.model.ids import SECOND
 
-MARGIN = 4
+GAP_FACTOR = 4
 CALM_NS = 30 * SECOND
 CALM_AFTER_INSTABILITY_NS = 600 * SECOND
 
 
-class Steadiness(msgspec.Struct):
+class AdaptiveTimeout(msgspec.Struct):
     """How long a link that is up may be silent, adapted to the gaps between its packets."""
 
     wait_ns: int  # the current timeout
@@ -29,7 +29,7 @@ class Steadiness(msgspec.Struct):
         """Adapt the timeout to a packet that arrived `gap` ns after the previous one, keeping it between `shortest` and
         `longest`.
         """
-        required = MARGIN * gap
+        required = GAP_FACTOR * gap
         if required > self.wait_ns:
             while required > self.wait_ns < longest:
                 self.wait_ns *= 2

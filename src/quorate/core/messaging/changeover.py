@@ -33,7 +33,7 @@ class Changeover:
     """Tracks a change of settings. `current` is the configuration to use now, and `target` is the newest one."""
 
     def __init__(self, configuration: EngineConfiguration) -> None:
-        self.target = self.present = configuration
+        self.target = self.current = configuration
         self._former: EngineConfiguration | None = None
         # removed nodes, kept without links until no view contains them
         self._departing: tuple[NodeConfiguration, ...] = ()
@@ -53,7 +53,7 @@ class Changeover:
         return former is not None and _ids(former.nodes) != _ids(self.target.nodes)
 
     def begin(self, target: EngineConfiguration, now: int) -> None:
-        former = self.present
+        former = self.current
         is_new = target.essentials != former.essentials
         self.target = target
         self._former = former if is_new else None
@@ -61,7 +61,7 @@ class Changeover:
         self._began_at = now
         self._ready_since = None
         self._is_delay_reported = False
-        self._recompute_present()
+        self._recompute_current()
 
     def update_pace(self, tokens_ms: Iterable[int]) -> bool:
         """Record the tokens that the peers use, and return whether `current` has changed."""
@@ -69,9 +69,9 @@ class Changeover:
         if peer_tokens == self._peer_tokens_ms:
             return False
         self._peer_tokens_ms = peer_tokens
-        return self._recompute_present()
+        return self._recompute_current()
 
-    def proceed(self, late: Collection[NodeId], in_use: Collection[int], now: int) -> bool:
+    def advance(self, late_peers: Collection[NodeId], nodes_in_use: Collection[int], now: int) -> bool:
         """Advance the changeover. Return True if a step has finished, in which case the caller must adopt `current`
         again.
 
@@ -79,20 +79,20 @@ class Changeover:
         view and of any view that may follow it.
         """
         if self._former is not None:
-            if late:
+            if late_peers:
                 self._ready_since = None
                 return False
             if self._ready_since is None:
                 self._ready_since = now
             if now - self._ready_since < min(self.target.token_ns, self._former.token_ns):
                 return False
-            self._departing = tuple(node for node in self.present.nodes if node.id in self.present.leaving)
+            self._departing = tuple(node for node in self.current.nodes if node.id in self.current.leaving)
             self._former = None
-            self._recompute_present()
+            self._recompute_current()
             return True
-        if self._departing and not any(node.id in in_use for node in self._departing):
+        if self._departing and not any(node.id in nodes_in_use for node in self._departing):
             self._departing = ()
-            return self._recompute_present()
+            return self._recompute_current()
         return False
 
     def should_report_delay(self, now: int) -> bool:
@@ -102,7 +102,7 @@ class Changeover:
         self._is_delay_reported = True
         return True
 
-    def _recompute_present(self) -> bool:
+    def _recompute_current(self) -> bool:
         """Recompute `current`, and return whether it has changed."""
         tokens = [self.target.shortest_ms, *self._peer_tokens_ms]
         if self._former is not None:
@@ -116,8 +116,8 @@ class Changeover:
             )
         pace = min(tokens)
         configuration = msgspec.structs.replace(configuration, pace_ms=pace if pace < configuration.shortest_ms else 0)
-        has_changed = configuration != self.present
-        self.present = configuration
+        has_changed = configuration != self.current
+        self.current = configuration
         return has_changed
 
 
@@ -125,17 +125,17 @@ def merge_configurations(former: EngineConfiguration, target: EngineConfiguratio
     """Return a configuration with the nodes and links of both arguments, and the longer token. Links are matched by
     number.
     """
-    staying = _ids(target.nodes)
-    leaving = tuple(node for node in former.nodes if node.id not in staying)
+    staying_ids = _ids(target.nodes)
+    leaving_nodes = tuple(node for node in former.nodes if node.id not in staying_ids)
     numbers = {link.number for link in target.links}
     names = {link.name for link in target.links}
-    before = {link.number: link for link in former.links}
+    former_links = {link.number: link for link in former.links}
     return msgspec.structs.replace(
         target,
-        nodes=target.nodes + leaving,
-        leaving=tuple(node.id for node in leaving),
+        nodes=target.nodes + leaving_nodes,
+        leaving=tuple(node.id for node in leaving_nodes),
         links=(
-            *(_with_peers_of(before.get(link.number), link) for link in target.links),
+            *(_with_peers_of(former_links.get(link.number), link) for link in target.links),
             *(_as_leaving(link, names) for link in former.links if link.number not in numbers),
         ),
         agreed=target.agreed.with_times_of(former.agreed),
@@ -147,8 +147,8 @@ def _ids(nodes: Iterable[NodeConfiguration]) -> frozenset[NodeId]:
 
 
 def _with_peers_of(former: LinkConfiguration | None, link: LinkConfiguration) -> LinkConfiguration:
-    known = {peer for peer, _ in link.peers}
-    extra_peers = tuple(pair for pair in former.peers if pair[0] not in known) if former is not None else ()
+    known_peers = {peer for peer, _ in link.peers}
+    extra_peers = tuple(pair for pair in former.peers if pair[0] not in known_peers) if former is not None else ()
     return msgspec.structs.replace(link, peers=link.peers + extra_peers) if extra_peers else link
 
 

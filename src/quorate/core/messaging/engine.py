@@ -42,7 +42,7 @@ from quorate.core.messaging.interface import (
 from quorate.core.messaging.ordered_delivery import OrderedDelivery
 from quorate.core.messaging.outbox import Outbox
 from quorate.core.messaging.renewals import HeartbeatRenewals
-from quorate.core.messaging.rounds import TOGETHER_NS, ViewChanges
+from quorate.core.messaging.rounds import STAY_TOGETHER_NS, ViewChanges
 from quorate.model.engine import group, wire
 from quorate.model.ids import MILLISECOND, SECOND, NodeId
 from quorate.model.settings.agreed import Agreed, AgreedError
@@ -50,11 +50,11 @@ from quorate.model.settings.agreed import Agreed, AgreedError
 ENGINE_NAME = "heartbeat"
 GOODBYE_COPIES = 3
 ECHOES_MAX = 4  # the most peers whose timestamps one heartbeat echoes
-LARGE_LOST = 3  # this many large beats lost in a row are not ordinary packet loss
+LARGE_BEATS_LOST_LIMIT = 3  # this many large beats lost in a row are not ordinary packet loss
 FIELD_CHARACTERS_MAX = 200
 SETTINGS_RESEND_NS = SECOND  # between two transmissions of the settings to a peer that has older ones
 SETTINGS_GRACE_NS = 10 * SECOND  # packets refused because of differing settings are reported only after this long
-DIFFERENT_SETTINGS = frozenset({"unknown-node", "address-mismatch"})
+SETTINGS_MISMATCH_CODES = frozenset({"unknown-node", "address-mismatch"})
 
 
 class HeartbeatEngine:
@@ -68,12 +68,14 @@ class HeartbeatEngine:
         self._changeover = Changeover(configuration)
         self._agreed: Agreed | None = None  # the settings that the manager supplied last
         self._settings_sent_at: dict[NodeId, int] = {}  # by peer
-        self._me = configuration.node
+        self._own_id = configuration.node
         self.detector = FailureDetector(configuration)
         self._outbox = Outbox(configuration, self.detector)
         self._neighbourhood = Neighbourhood(configuration.node, self.detector, configuration.token_ns)
         self._delivery = OrderedDelivery(configuration, self.detector, self._outbox)
-        self._changes = ViewChanges(configuration, self.detector, self._neighbourhood, self._delivery, self._outbox)
+        self._view_changes = ViewChanges(
+            configuration, self.detector, self._neighbourhood, self._delivery, self._outbox
+        )
         self._probes = mtu_probes.MtuProbes(configuration, self.detector, self._outbox)
         self.renewals = HeartbeatRenewals(self._delivery)
         self._started = False
@@ -81,9 +83,9 @@ class HeartbeatEngine:
         self._last_now = 0
         self._beat_numbers: dict[int, int] = {}  # by link number
         self._beat_at: dict[int, int] = {}  # when the last heartbeat was sent, by link number
-        self._beat_wanted = False
-        self._beats_at = 0
-        self._consider_wanted = False
+        self._needs_extra_beat = False
+        self._last_beats_at = 0
+        self._needs_view_check = False
         self._announced_view = wire.NO_KEY
         self._reported_wait_ns = 0
         self._diagnosed_at: dict[tuple[str, NodeId | None, str | None], int] = {}
@@ -114,9 +116,9 @@ class HeartbeatEngine:
                 self._detect_stall(now)
             self._dispatch(event, now)
         if self._started and not self._stopped:
-            if self._consider_wanted:
-                self._consider_wanted = False
-                self._changes.check_view_change(now)
+            if self._needs_view_check:
+                self._needs_view_check = False
+                self._view_changes.check_view_change(now)
             self._delivery.flush(now)
             self._send_extra_beats(now)
             for peer in self._outbox.take_lossy_peers():
@@ -131,10 +133,10 @@ class HeartbeatEngine:
         """
         if self._delivery.key != self._announced_view:
             self._announced_view = self._delivery.key
-        elif not self._beat_wanted:
+        elif not self._needs_extra_beat:
             return
-        elif now < self._beats_at + self.configuration.extra_beat_gap_ns:
-            self._outbox.set_timer("news", self._beats_at + self.configuration.extra_beat_gap_ns)
+        elif now < self._last_beats_at + self.configuration.extra_beat_gap_ns:
+            self._outbox.set_timer("news", self._last_beats_at + self.configuration.extra_beat_gap_ns)
             return
         self._send_beats(now)
 
@@ -176,7 +178,7 @@ class HeartbeatEngine:
         self._last_now = now
         run = event.incarnation & wire.RUN_MASK
         self._delivery.start(run)
-        self._changes.start(run, event.counter_floor, now)
+        self._view_changes.start(run, event.counter_floor, now)
         self._outbox.report("started", token_ms=self.configuration.token_ms, run=run)
         self._tick(now)
 
@@ -192,28 +194,28 @@ class HeartbeatEngine:
         gap = now - self._last_now
         self._last_now = now
         configuration = self.configuration
-        if gap <= 2 * configuration.beat_ns:
+        if gap <= 2 * configuration.heartbeat_interval_ns:
             return
         self.detector.awake_since = now
-        self.detector.judge_after = now + configuration.beat_ns
+        self.detector.check_timeouts_after = now + configuration.heartbeat_interval_ns
         if gap <= configuration.pace_ns // 2:
             return
-        self._changes.on_stall(gap, now)
+        self._view_changes.on_stall(gap, now)
         if gap > configuration.pace_ns:
             self.detector.restart_timeouts(now)
-            self._beat_wanted = True
+            self._needs_extra_beat = True
             self._outbox.report("paused", gap_ms=gap // MILLISECOND)
             self._report_diagnosis("paused", None, None, {"gap_ms": str(gap // MILLISECOND)})
 
     def _on_timer(self, name: str, now: int) -> None:
-        self._outbox.timer_fired(name)
+        self._outbox.on_timer_fired(name)
         if name == "beat":
             self._tick(now)
         elif name == "detect":
             self._check_timeouts(now)
             self._arm_detection(now)
         elif name == "round":
-            self._changes.on_round_timer(now)
+            self._view_changes.on_round_timer(now)
         elif name == "resend":
             self._delivery.on_resend_timer(now)
         elif name == mtu_probes.TIMER:
@@ -221,7 +223,11 @@ class HeartbeatEngine:
 
     @property
     def _beat_interval(self) -> int:
-        return self.configuration.beat_fast_ns if self._delivery.view is None else self.configuration.beat_ns
+        return (
+            self.configuration.fast_heartbeat_interval_ns
+            if self._delivery.view is None
+            else self.configuration.heartbeat_interval_ns
+        )
 
     def _tick(self, now: int) -> None:
         self._advance_changeover(now)
@@ -231,10 +237,10 @@ class HeartbeatEngine:
         self._arm_detection(now)
         self._diagnose_links(now)
         for peer in self._delivery.check_unresponsive(now):
-            self._on_link_changes(self.detector.give_up(peer, now), now)
+            self._on_link_changes(self.detector.declare_peer_lost(peer, now), now)
         self._report_timeout()
         self._delivery.is_narrow = self._is_narrow()
-        self._changes.check_view_change(now)
+        self._view_changes.check_view_change(now)
 
     def _check_timeouts(self, now: int) -> None:
         changes = self.detector.check_timeouts(now)
@@ -261,14 +267,14 @@ class HeartbeatEngine:
         if view is None:
             return False
         if self._delivery.is_coordinator:
-            return any(self.detector.is_slow(node) for node in view.nodes if node != self._me)
+            return any(self.detector.is_slow(node) for node in view.nodes if node != self._own_id)
         coordinator = NodeId(view.key[1])
-        narrow_there = bool(self._neighbourhood.flags_of(coordinator) & wire.FLAG_NARROW)
-        return narrow_there or self.detector.is_slow(coordinator)
+        is_coordinator_narrow = bool(self._neighbourhood.flags_of(coordinator) & wire.FLAG_SLOW_LINKS)
+        return is_coordinator_narrow or self.detector.is_slow(coordinator)
 
     def _send_beats(self, now: int) -> None:
-        self._beat_wanted = False
-        self._beats_at = now
+        self._needs_extra_beat = False
+        self._last_beats_at = now
         for link in self.configuration.links:
             self._send_beat(link, tuple(peer for peer, _ in link.peers), now)
 
@@ -278,48 +284,52 @@ class HeartbeatEngine:
         number = self._beat_numbers[link.number] = self._beat_numbers.get(link.number, 0) + 1
         self._beat_at[link.number] = now
         delivery = self._delivery
-        alike, rows = self._neighbourhood.reports_to_relay(delivery.key)
+        matching_peers, rows = self._neighbourhood.reports_to_relay(delivery.key)
         sequencer = delivery.sequencer
-        hears, hears_here = self.detector.heard_peers, self.detector.heard_on(link.name)
-        ages = [since - delivery.since for _, since in alike]
-        beat = wire.Beat(
+        heard_peers, heard_on_link = self.detector.heard_peers, self.detector.heard_on(link.name)
+        ages = [since - delivery.since for _, since in matching_peers]
+        beat = wire.Heartbeat(
             number=number,
-            stamp=now // 1000,
+            timestamp_us=now // 1000,
             view=delivery.key,
-            counter=self._changes.counter,
-            flags=self._flags() | self._link_flags(link, hears_here),
-            hears=hears,
-            hears_here=None if hears_here == hears else hears_here,
-            alike=None if len(alike) == len(hears) else tuple(node for node, _ in alike),
+            counter=self._view_changes.counter,
+            flags=self._flags() | self._link_flags(link, heard_on_link),
+            hears=heard_peers,
+            hears_here=None if heard_on_link == heard_peers else heard_on_link,
+            matching_peers=None
+            if len(matching_peers) == len(heard_peers)
+            else tuple(node for node, _ in matching_peers),
             rows=rows,
             echoes=self._echoes(link, now),
             received=delivery.log.received,
             top=sequencer.top if sequencer else 0,
             stable=sequencer.stable if sequencer else 0,
             since=delivery.since,
-            alike_since=tuple(ages) if any(ages) else (),
-            speaks=self.configuration.speaks,
+            matching_since=tuple(ages) if any(ages) else (),
+            version_range=self.configuration.protocol_versions,
             epoch=self._changeover.target.epoch,
             token_ms=-(-self.detector.own_wait_ns // MILLISECOND),
         )
-        if beat.number % self.configuration.large_every == 0 and not link.is_slow:
+        if beat.number % self.configuration.padded_heartbeat_period == 0 and not link.is_slow:
             # the length prefix of a long padding takes one more byte
-            room = link.mtu_bytes - wire.sealed_bytes(beat) - 1
+            room = link.mtu_bytes - wire.datagram_size(beat) - 1
             beat = msgspec.structs.replace(beat, padding=bytes(max(0, room)))
         self._outbox.send(link.name, peers, beat, Priority.BEAT)
 
     def _link_flags(self, link: LinkConfiguration, heard_peers: tuple[NodeId, ...]) -> int:
-        missed = max((self.detector.peers[peer].links[link.name].large_lost for peer in heard_peers), default=0)
+        large_beats_lost = max(
+            (self.detector.peers[peer].links[link.name].large_lost for peer in heard_peers), default=0
+        )
         return link.method << wire.METHOD_SHIFT | (
-            wire.FLAG_LARGE_LOST if missed >= mtu_probes.LARGE_BEATS_TO_SUSPECT else 0
+            wire.FLAG_LARGE_LOST if large_beats_lost >= mtu_probes.LARGE_BEATS_TO_SUSPECT else 0
         )
 
     def _flags(self) -> int:
         delivery = self._delivery
         return (
             (wire.FLAG_STARTING if delivery.view is None else 0)
-            | (wire.FLAG_REFORM if self._changes.wants_reform else 0)
-            | (wire.FLAG_NARROW if delivery.is_narrow else 0)
+            | (wire.FLAG_REFORM if self._view_changes.wants_reform else 0)
+            | (wire.FLAG_SLOW_LINKS if delivery.is_narrow else 0)
             | (wire.FLAG_FROZEN if delivery.frozen else 0)
         )
 
@@ -331,20 +341,20 @@ class HeartbeatEngine:
         """
         fresh_since = now - self.configuration.token_ns // 5
         nodes = tuple(self.detector.peers)
-        first = self._beat_numbers[link.number] * ECHOES_MAX
-        selected = {nodes[(first + turn) % len(nodes)]: None for turn in range(ECHOES_MAX)}
+        first_index = self._beat_numbers[link.number] * ECHOES_MAX
+        selected_nodes = {nodes[(first_index + offset) % len(nodes)]: None for offset in range(ECHOES_MAX)}
         echoes = []
-        for node in selected:
+        for node in selected_nodes:
             links = self.detector.peers[node].links
             source_link = links.get(link.name)
-            if source_link is not None and source_link.stamp_at < fresh_since:
-                source_link = max(links.values(), key=lambda other: other.stamp_at)
+            if source_link is not None and source_link.peer_timestamp_at < fresh_since:
+                source_link = max(links.values(), key=lambda other: other.peer_timestamp_at)
             if (
                 source_link is not None
-                and source_link.stamp
-                and source_link.stamp_at >= now - self.configuration.token_ns
+                and source_link.peer_timestamp
+                and source_link.peer_timestamp_at >= now - self.configuration.token_ns
             ):
-                echoes.append((int(node), source_link.stamp, (now - source_link.stamp_at) // 1000))
+                echoes.append((int(node), source_link.peer_timestamp, (now - source_link.peer_timestamp_at) // 1000))
         return tuple(echoes)
 
     def _on_packet(self, event: PacketReceived, now: int) -> None:
@@ -356,11 +366,11 @@ class HeartbeatEngine:
         run = event.incarnation & wire.RUN_MASK
         if peer_state.run != run:
             self._neighbourhood.forget(peer)
-        is_beat = isinstance(packet, wire.Beat)
+        is_beat = isinstance(packet, wire.Heartbeat)
         changes = self.detector.on_packet(peer, event.link, run, is_beat, now)
         if changes is None:
             return
-        if isinstance(packet, wire.Beat):
+        if isinstance(packet, wire.Heartbeat):
             self._on_beat(peer, event.link, packet, bool(changes), now)
         if changes:
             self._on_link_changes(changes, now)
@@ -368,37 +378,37 @@ class HeartbeatEngine:
             case wire.Ordered():
                 self._delivery.on_ordered(packet, now)
             case wire.Submitted():
-                self._changes.on_confirmed(peer, packet.view)
+                self._view_changes.on_confirmed(peer, packet.view)
                 self._delivery.on_submitted(peer, packet, now)
             case wire.Ack():
-                self._changes.on_confirmed(peer, packet.view)
+                self._view_changes.on_confirmed(peer, packet.view)
                 self._delivery.on_ack(peer, packet, now)
-            case wire.Top():
+            case wire.OrderProgress():
                 self._delivery.on_top_packet(packet)
             case wire.Propose():
-                self._changes.on_propose(peer, packet, now)
+                self._view_changes.on_propose(peer, packet, now)
             case wire.StatePacket():
-                self._changes.on_state(peer, packet, now)
+                self._view_changes.on_state(peer, packet, now)
             case wire.Install():
-                self._changes.on_install(peer, packet, now)
+                self._view_changes.on_install(peer, packet, now)
             case wire.Refuse():
-                self._changes.on_refuse(peer, packet, now)
+                self._view_changes.on_refuse(peer, packet, now)
             case wire.Fetch():
                 self._delivery.on_fetch(peer, packet)
-            case wire.Filled():
-                self._changes.on_filled(packet, now)
+            case wire.FetchReply():
+                self._view_changes.on_filled(packet, now)
             case wire.GoodBye():
                 self._on_link_changes(self.detector.on_goodbye(peer, now), now)
             case wire.SettingsPacket():
                 self._on_settings(packet)
             case wire.ChallengeAnswer():
                 self._on_probe_answer(peer, peer_state.links[event.link], packet)
-            case wire.Beat() | wire.Challenge():
+            case wire.Heartbeat() | wire.Challenge():
                 pass
             case _:
                 assert_never(packet)
 
-    def _on_beat(self, peer: NodeId, link_name: str, beat: wire.Beat, has_link_changed: bool, now: int) -> None:
+    def _on_beat(self, peer: NodeId, link_name: str, beat: wire.Heartbeat, has_link_changed: bool, now: int) -> None:
         link = self.detector.peers[peer].links[link_name]
         self._track_large_beat_loss(peer, link, beat.number)
         if link.beat_number and beat.number > link.beat_number + 1:
@@ -406,42 +416,46 @@ class HeartbeatEngine:
         if beat.number <= link.beat_number:
             return  # overtaken by a later beat, so its content is out of date
         link.beat_number = beat.number
-        link.stamp, link.stamp_at = beat.stamp, now
-        link.heard_there = beat.hears_on_this_link(self._me)
-        link.loses_large_there = bool(beat.flags & wire.FLAG_LARGE_LOST)
+        link.peer_timestamp, link.peer_timestamp_at = beat.timestamp_us, now
+        link.is_heard_by_peer = beat.hears_on_this_link(self._own_id)
+        link.peer_loses_large_beats = bool(beat.flags & wire.FLAG_LARGE_LOST)
         peer_state = self.detector.peers[peer]
-        peer_state.speaks, peer_state.epoch, peer_state.token_ms = beat.speaks, beat.epoch, beat.token_ms
+        peer_state.protocol_versions, peer_state.epoch, peer_state.token_ms = (
+            beat.version_range,
+            beat.epoch,
+            beat.token_ms,
+        )
         if beat.token_ms and beat.epoch < self._changeover.target.epoch:
             self._send_settings(peer, now)
         method = beat.flags >> wire.METHOD_SHIFT & 7
         if method != link.link.method and 0 < method <= len(wire.METHODS) and self._changeover.is_over:
             fields = {"theirs": wire.METHODS[method - 1], "ours": link.link.kind.value}
             self._diagnose("method-differs", peer, link_name, fields, now)
-        for node, stamp, held_us in beat.echoes:
-            if node == self._me:
-                link.rtt_us = max(0, now // 1000 - stamp - held_us)
-                self.renewals.on_echo(peer, beat, stamp * 1000, now)
-        self._changes.observe_counter(beat.counter)
-        self._changes.on_confirmed(peer, beat.view)
+        for node, timestamp_us, held_us in beat.echoes:
+            if node == self._own_id:
+                link.rtt_us = max(0, now // 1000 - timestamp_us - held_us)
+                self.renewals.on_echo(peer, beat, timestamp_us * 1000, now)
+        self._view_changes.observe_counter(beat.counter)
+        self._view_changes.on_confirmed(peer, beat.view)
         self._delivery.on_beat(peer, beat, now)
-        changed = self._neighbourhood.on_beat(peer, beat, now)
+        has_report_changed = self._neighbourhood.on_beat(peer, beat, now)
         if (
             beat.flags & wire.FLAG_STARTING
-            and now - self._beat_at.get(link.link.number, 0) >= self.configuration.beat_fast_ns // 2
+            and now - self._beat_at.get(link.link.number, 0) >= self.configuration.fast_heartbeat_interval_ns // 2
         ):
             self._send_beat(link.link, (peer,), now)
-        self._consider_wanted |= changed and not has_link_changed
+        self._needs_view_check |= has_report_changed and not has_link_changed
 
     def _track_large_beat_loss(self, peer: NodeId, link: PeerLink, number: int) -> None:
         """Count consecutive lost large beats, to detect a path that loses only large packets.
 
         A missing or late small beat resets the count, because it indicates ordinary packet loss.
         """
-        missing = number - link.beat_number - 1
-        if missing == 1 and (number - 1) % self.configuration.large_every == 0:
+        missing_count = number - link.beat_number - 1
+        if missing_count == 1 and (number - 1) % self.configuration.padded_heartbeat_period == 0:
             link.large_lost += 1
-        elif missing or number % self.configuration.large_every == 0:
-            if not missing and link.large_lost >= LARGE_LOST:
+        elif missing_count or number % self.configuration.padded_heartbeat_period == 0:
+            if not missing_count and link.large_lost >= LARGE_BEATS_LOST_LIMIT:
                 self._report_mtu_restored("large-lost", peer, link)
             link.large_lost = 0
 
@@ -471,8 +485,8 @@ class HeartbeatEngine:
                 )
             if not self.detector.hears(change.peer):
                 self._neighbourhood.forget(change.peer)
-                self._changes.on_peer_lost(change.peer)
-        self._beat_wanted = self._consider_wanted = True
+                self._view_changes.on_peer_lost(change.peer)
+        self._needs_extra_beat = self._needs_view_check = True
 
     def _on_request(self, request: group.EngineRequest, now: int) -> None:
         match request:
@@ -505,7 +519,7 @@ class HeartbeatEngine:
         }
         return group.EngineStatus(
             engine=ENGINE_NAME,
-            node=self._me,
+            node=self._own_id,
             token_ms=self.configuration.token_ms,
             view=reported_view,
             links=links,
@@ -570,48 +584,50 @@ class HeartbeatEngine:
             # hand.
             return
         if agreed.epoch > self._changeover.target.epoch:
-            self._outbox.to_manager(group.SettingsHeard(agreed=agreed))
+            self._outbox.to_manager(group.NewerSettingsSeen(agreed=agreed))
 
     def _advance_changeover(self, now: int) -> None:
         """Advance a change of settings. This is called with each beat."""
         changeover = self._changeover
         peers = self.detector.peers.values()
         has_pace_changed = changeover.update_pace(peer.token_ms for peer in peers if peer.token_ms)
-        late = () if changeover.is_over else tuple(peer.node for peer in peers if self._is_delaying_changeover(peer))
-        if changeover.proceed(late, self._changes.nodes_in_use(), now) or has_pace_changed:
+        late_peers = (
+            () if changeover.is_over else tuple(peer.node for peer in peers if self._is_delaying_changeover(peer))
+        )
+        if changeover.advance(late_peers, self._view_changes.nodes_in_use(), now) or has_pace_changed:
             self._adopt_configuration(now)
         if changeover.should_report_delay(now):
             self._outbox.report(
-                "settings-late", epoch=changeover.target.epoch, nodes=" ".join(str(node) for node in late)
+                "settings-late", epoch=changeover.target.epoch, nodes=" ".join(str(node) for node in late_peers)
             )
 
     def _is_delaying_changeover(self, peer: Peer) -> bool:
         """Return whether the peer is heard but would be lost if this node dropped the old settings now."""
         target = self._changeover.target
-        if not peer.heard or peer.node in self.configuration.leaving:
+        if not peer.is_heard or peer.node in self.configuration.leaving:
             return False
         if peer.epoch < target.epoch:
             return True
         numbers = [link.number for link in target.links if any(node == peer.node for node, _ in link.peers)]
         peer_links = [peer_link for peer_link in peer.links.values() if peer_link.link.number in numbers]
-        return bool(peer_links) and not any(peer_link.up and peer_link.heard_there for peer_link in peer_links)
+        return bool(peer_links) and not any(peer_link.up and peer_link.is_heard_by_peer for peer_link in peer_links)
 
     def _adopt_configuration(self, now: int) -> None:
         """Switch all parts to the changeover's current configuration."""
-        former, present = self.configuration, self._changeover.present
-        self.configuration = present
-        changes = self.detector.adopt(present)
-        self._neighbourhood.adopt(present.token_ns)
-        self._delivery.adopt(present)
-        self._changes.adopt(present)
-        self._outbox.adopt(present)
-        self._probes.adopt(present)
+        former, current = self.configuration, self._changeover.current
+        self.configuration = current
+        changes = self.detector.adopt(current)
+        self._neighbourhood.adopt(current.token_ns)
+        self._delivery.adopt(current)
+        self._view_changes.adopt(current)
+        self._outbox.adopt(current)
+        self._probes.adopt(current)
         if self._changeover.changes_nodes:
-            self._changes.stay_together(now + TOGETHER_NS)
+            self._view_changes.stay_together(now + STAY_TOGETHER_NS)
         elif {node.id for node in former.nodes} != {
-            node.id for node in present.nodes
-        } or former.leaving != present.leaving:
-            self._changes.stay_together(now + present.token_ns)
+            node.id for node in current.nodes
+        } or former.leaving != current.leaving:
+            self._view_changes.stay_together(now + current.token_ns)
         if changes:
             self._on_link_changes(changes, now)
 
@@ -622,14 +638,14 @@ class HeartbeatEngine:
                 if (remaining_ns := self.detector.remaining_probation_ns(link, now)) > limit:
                     fields = {"times": str(link.flaps), "seconds": str(-(-remaining_ns // SECOND))}
                     self._diagnose("proving", node, name, fields, now)
-                if link.up and link.large_lost >= LARGE_LOST:
+                if link.up and link.large_lost >= LARGE_BEATS_LOST_LIMIT:
                     self._diagnose("large-lost", node, name, {"bytes": str(link.link.mtu_bytes)}, now)
                 if link.up and link.mtu.is_confirmed:
                     parts_fit = self.detector.datagram_bytes(node, name) == link.mtu.limit_bytes
                     fields = {"limit": str(link.mtu.limit_bytes)} if parts_fit else {"bytes": str(link.link.mtu_bytes)}
                     self._diagnose("small-mtu", node, name, fields, now)
                 self._probes.check_path(link, now)
-                if not link.up or link.heard_there:
+                if not link.up or link.is_heard_by_peer:
                     link.one_way_since = now
                 elif now - link.one_way_since >= limit:
                     self._diagnose("one-way", node, name, {"direction": "we hear the peer, it does not hear us"}, now)
@@ -646,7 +662,7 @@ class HeartbeatEngine:
             return
         header_fields = dict(event.fields)
         version, sender_oldest = int(header_fields["version"]), int(header_fields["oldest"])
-        oldest, newest = self.configuration.speaks
+        oldest, newest = self.configuration.protocol_versions
         fields = {
             "theirs": f"{sender_oldest} and later" if sender_oldest > newest else f"{version}",
             "ours": f"{oldest} to {newest}" if oldest < newest else f"{newest}",
@@ -659,26 +675,26 @@ class HeartbeatEngine:
         every node.
         """
         key = (event.code, event.peer, event.link)
-        since, last = self._refusal_times.get(key, (now, now))
-        if now - last > SETTINGS_GRACE_NS:
-            since = now
-        self._refusal_times[key] = (since, now)
-        return now - since >= SETTINGS_GRACE_NS
+        first_at, last_at = self._refusal_times.get(key, (now, now))
+        if now - last_at > SETTINGS_GRACE_NS:
+            first_at = now
+        self._refusal_times[key] = (first_at, now)
+        return now - first_at >= SETTINGS_GRACE_NS
 
     def _diagnose(self, code: str, peer: NodeId | None, link: str | None, fields: dict[str, str], now: int) -> None:
         """Report a diagnosis, at most once in ten seconds for each code, peer and link."""
         key = (code, peer, link)
         at = self._diagnosed_at.get(key)
-        if at is not None and now - at < group.DIAGNOSIS_GAP_NS:
+        if at is not None and now - at < group.DIAGNOSIS_INTERVAL_NS:
             return
         self._diagnosed_at[key] = now
         self._report_diagnosis(code, peer, link, fields)
 
     def _report_diagnosis(self, code: str, peer: NodeId | None, link: str | None, fields: dict[str, str]) -> None:
-        truncated = {name: value[:FIELD_CHARACTERS_MAX] for name, value in fields.items()}
-        self._outbox.report("diagnosis", **{**truncated, "what": code, "node": peer, "by": link})
+        truncated_fields = {name: value[:FIELD_CHARACTERS_MAX] for name, value in fields.items()}
+        self._outbox.report("diagnosis", **{**truncated_fields, "what": code, "node": peer, "by": link})
         if self._delivery.manager:
-            self._outbox.to_manager(group.Diagnosis(code=code, peer=peer, link=link, fields=truncated))
+            self._outbox.to_manager(group.Diagnosis(code=code, peer=peer, link=link, fields=truncated_fields))
 
 
 def _may_be_settings_mismatch(problem: LinkProblem) -> bool:
@@ -686,4 +702,4 @@ def _may_be_settings_mismatch(problem: LinkProblem) -> bool:
 
     "garbage" from a known peer may have come over a link that this node does not have yet.
     """
-    return problem.code in DIFFERENT_SETTINGS or (problem.code == "garbage" and problem.peer is not None)
+    return problem.code in SETTINGS_MISMATCH_CODES or (problem.code == "garbage" and problem.peer is not None)

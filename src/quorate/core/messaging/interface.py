@@ -137,11 +137,11 @@ class StoreCounter(msgspec.Struct, frozen=True):
 
 
 # The effects that send no packet.
-Local = Union[SetTimer, CancelTimer, ToManager, StoreCounter, EngineReport]
-Effect = Union[SendPacket, Local]
+LocalEffect = Union[SetTimer, CancelTimer, ToManager, StoreCounter, EngineReport]
+Effect = Union[SendPacket, LocalEffect]
 
 
-def batch_effects(effects: Iterable[Effect]) -> Iterator[list[SendPacket] | Local]:
+def batch_effects(effects: Iterable[Effect]) -> Iterator[list[SendPacket] | LocalEffect]:
     """Yield the effects in order, grouping consecutive packets for the same link and peers into lists that can be sent
     together.
     """

@@ -23,7 +23,7 @@ from quorate.model.ids import SECOND, NodeId
 TIMER = "mtu"
 SEARCH_AGAIN_NS = 5 * SECOND
 LARGE_BEATS_TO_SUSPECT = 2  # this many large heartbeats missing in a row make a path suspect
-_SIZES = 1 << 16  # a probe's nonce holds the number of its search and its size
+_NONCE_SIZE_RANGE = 1 << 16  # a probe's nonce holds the number of its search and its size
 
 
 class MtuProbes:
@@ -46,7 +46,7 @@ class MtuProbes:
         """Search a path that has a limit or loses large heartbeats, unless it was searched recently. This is called
         with each heartbeat.
         """
-        is_doubtful = path.mtu.limit_bytes or path.loses_large_there or path.large_lost >= LARGE_BEATS_TO_SUSPECT
+        is_doubtful = path.mtu.limit_bytes or path.peer_loses_large_beats or path.large_lost >= LARGE_BEATS_TO_SUSPECT
         if is_doubtful and (not path.mtu.search or now - path.mtu.searched_at >= SEARCH_AGAIN_NS):
             self._begin_search(path, now)
 
@@ -72,15 +72,15 @@ class MtuProbes:
 
     @staticmethod
     def on_answer(path: PeerLink, answer: wire.ChallengeAnswer) -> None:
-        search, size = divmod(-answer.nonce, _SIZES)
+        search, size = divmod(-answer.nonce, _NONCE_SIZE_RANGE)
         if search == path.mtu.search:
             path.mtu.on_answer(size, path.link.mtu_bytes)
 
 
 def _build_probe(search: int, size: int) -> wire.MtuProbe:
     """Return a probe whose sealed datagram has `size` bytes."""
-    nonce = -(search * _SIZES + size)
-    excess = wire.sealed_bytes(wire.MtuProbe(nonce, bytes(size))) - size
+    nonce = -(search * _NONCE_SIZE_RANGE + size)
+    excess = wire.datagram_size(wire.MtuProbe(nonce, bytes(size))) - size
     probe = wire.MtuProbe(nonce, bytes(size - excess))
-    shortfall = size - wire.sealed_bytes(probe)  # the length prefix of a short padding takes one byte less
+    shortfall = size - wire.datagram_size(probe)  # the length prefix of a short padding takes one byte less
     return wire.MtuProbe(nonce, bytes(size - excess + shortfall))

@@ -69,15 +69,15 @@ class OrderLog:
             del self.blocks[number]
         self.stable = max(self.stable, stable)
 
-    def beyond(self) -> list[int]:
+    def numbers_beyond_gap(self) -> list[int]:
         """Return the sorted numbers of the blocks that are held beyond the first gap."""
         return sorted(number for number in self.blocks if number > self.received)
 
-    def missing(self, up_to: int) -> tuple[tuple[int, int], ...]:
+    def missing_ranges(self, up_to: int) -> tuple[tuple[int, int], ...]:
         """Return the first RANGES_MAX inclusive ranges of missing numbers up to `up_to`."""
         ranges: list[tuple[int, int]] = []
         start = self.received + 1
-        for number in [*(n for n in self.beyond() if n <= up_to), up_to + 1]:
+        for number in [*(n for n in self.numbers_beyond_gap() if n <= up_to), up_to + 1]:
             if number > start:
                 ranges.append((start, number - 1))
                 if len(ranges) == RANGES_MAX:
@@ -105,8 +105,8 @@ class Sequencer:
         self.acked = {member: 0 for member in sorted(members)}
         self.acked_at = {member: 0 for member in self.acked}
         self._streams = {member: _Stream() for member in self.acked}
-        self._turn = deque(self.acked)
-        self._since_bulk = 0  # blocks numbered since the last bulk block
+        self._round_robin = deque(self.acked)
+        self._blocks_since_bulk = 0  # blocks numbered since the last bulk block
         self._window = window
         self._window_bytes = window_bytes
         self._submit_window = submit_window
@@ -147,14 +147,14 @@ class Sequencer:
         return block
 
     def _next_sender(self) -> int | None:
-        is_due = self._since_bulk >= BULK_AFTER
-        for wants_bulk in (is_due, not is_due):
-            for _ in range(len(self._turn)):
-                sender = self._turn[0]
-                self._turn.rotate(-1)
+        is_bulk_due = self._blocks_since_bulk >= BULK_AFTER
+        for wants_bulk in (is_bulk_due, not is_bulk_due):
+            for _ in range(len(self._round_robin)):
+                sender = self._round_robin[0]
+                self._round_robin.rotate(-1)
                 queue = self._streams[sender].queue
                 if queue and queue[0][1] == wants_bulk:
-                    self._since_bulk = 0 if wants_bulk else self._since_bulk + 1
+                    self._blocks_since_bulk = 0 if wants_bulk else self._blocks_since_bulk + 1
                     return sender
         return None
 
@@ -208,7 +208,7 @@ class SubmissionQueue:
         self._controls: deque[tuple[int, int]] = deque()
         self.outstanding: deque[tuple[int, wire.Block, bool]] = deque()
         self.outstanding_bytes = 0
-        self._stream = 0
+        self._last_stream_number = 0
         self.queued_bytes = 0
 
     def add(self, token: int, payload: bytes, bulk: bool) -> None:
@@ -236,7 +236,7 @@ class SubmissionQueue:
         self._offset = 0
         return tokens
 
-    def begin_view(self, mark: int) -> list[int]:
+    def begin_view(self, high_water_mark: int) -> list[int]:
         """Requeue all undelivered submissions for a new view, and return the tokens of those that are lost.
 
         A submission is lost if its number is at most `high_water_mark`, which is merged from the states of all members,
@@ -247,19 +247,19 @@ class SubmissionQueue:
         self.outstanding.clear()
         self.outstanding_bytes = 0
         self._controls.clear()
-        self._stream = 0
+        self._last_stream_number = 0
         self._offset = 0
-        lost = []
-        kept: deque[_Submission] = deque()
+        lost_tokens = []
+        requeued: deque[_Submission] = deque()
         for submission in self._waiting:
-            if submission.number <= mark or submission.token is None:
+            if submission.number <= high_water_mark or submission.token is None:
                 self.queued_bytes -= len(submission.payload)
                 if submission.token is not None:
-                    lost.append(submission.token)
+                    lost_tokens.append(submission.token)
             else:
-                kept.append(submission)
-        self._waiting = kept
-        return lost
+                requeued.append(submission)
+        self._waiting = requeued
+        return lost_tokens
 
     def next_block(
         self, fragment_bytes: int, must_be_full: bool, large_bytes: int = 0
@@ -277,10 +277,10 @@ class SubmissionQueue:
             return None
         first = self._waiting[0]
         if self._offset or len(first.payload) > (large_bytes or fragment_bytes):
-            return self._fragment(first, large_bytes or fragment_bytes)
-        return self._batch(fragment_bytes, must_be_full)
+            return self._take_fragment(first, large_bytes or fragment_bytes)
+        return self._take_batch(fragment_bytes, must_be_full)
 
-    def _fragment(self, submission: _Submission, fragment_bytes: int) -> tuple[int, wire.Block, bool]:
+    def _take_fragment(self, submission: _Submission, fragment_bytes: int) -> tuple[int, wire.Block, bool]:
         end = self._offset + fragment_bytes
         part = submission.payload[self._offset : end]
         if end >= len(submission.payload):
@@ -293,18 +293,18 @@ class SubmissionQueue:
         assert offset or kind != wire.KIND_LAST, "a message of one part is a batch"
         return self._add_outstanding(wire.Block(self._node, submission.number, kind, (part,)), submission.bulk)
 
-    def _batch(self, fragment_bytes: int, must_be_full: bool) -> tuple[int, wire.Block, bool] | None:
+    def _take_batch(self, fragment_bytes: int, must_be_full: bool) -> tuple[int, wire.Block, bool] | None:
         first = self._waiting[0]
         size = count = 0
-        full = len(first.payload) >= fragment_bytes
+        is_full = len(first.payload) >= fragment_bytes
         for submission in self._waiting:
-            grown = size + len(submission.payload) + ITEM_OVERHEAD_BYTES
-            if count and (grown > fragment_bytes or submission.bulk != first.bulk):
-                full = True
+            new_size = size + len(submission.payload) + ITEM_OVERHEAD_BYTES
+            if count and (new_size > fragment_bytes or submission.bulk != first.bulk):
+                is_full = True
                 break
-            size = grown
+            size = new_size
             count += 1
-        if must_be_full and not full:
+        if must_be_full and not is_full:
             return None
         batch = [self._waiting.popleft() for _ in range(count)]
         self._sent.extend(batch)
@@ -312,8 +312,8 @@ class SubmissionQueue:
         return self._add_outstanding(wire.Block(self._node, first.number, wire.KIND_MESSAGES, items), first.bulk)
 
     def _add_outstanding(self, block: wire.Block, bulk: bool) -> tuple[int, wire.Block, bool]:
-        self._stream += 1
-        entry = (self._stream, block, bulk)
+        self._last_stream_number += 1
+        entry = (self._last_stream_number, block, bulk)
         self.outstanding.append(entry)
         self.outstanding_bytes += block.payload_bytes
         return entry
@@ -330,7 +330,7 @@ class SubmissionQueue:
         self.queued_bytes -= len(submission.payload)
         return submission.token
 
-    def pending(self) -> Iterator[int]:
+    def pending_tokens(self) -> Iterator[int]:
         return (s.token for s in (*self._sent, *self._waiting) if s.token is not None)
 
     @property

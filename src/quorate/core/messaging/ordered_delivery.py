@@ -45,7 +45,7 @@ NARROW_WINDOW_BLOCKS = 16  # more blocks on a slow line would delay a view chang
 NARROW_SUBMIT_BLOCKS = 8
 REPAIR_BLOCKS = 48  # the most blocks that are resent for one request
 BEYOND_MAX = 256  # the most blocks beyond a gap that a state packet lists
-AGREED_MAX = 16
+ANSWERED_ROUNDS_MAX = 16
 CLEAN_TOKENS = 10  # for this many token timeouts after a loss, large messages are split into small blocks
 UNRESPONSIVE_TOKENS = 2  # a member that acknowledges nothing for this long, despite retransmissions, is unreachable
 UNRESPONSIVE_SLOW_TOKENS = 10  # the same if a slow line carries the messages
@@ -84,7 +84,7 @@ class OrderedDelivery:
         self._run = 0
         self.view: GroupView | None = None
         self.log = OrderLog(wire.NO_KEY)
-        self._previous: OrderLog | None = None
+        self._previous_log: OrderLog | None = None
         self.sequencer: Sequencer | None = None
         self._marks: Marks = {}
         # for each sender, the number of the submission that is being reassembled, and its fragments so far
@@ -103,13 +103,13 @@ class OrderedDelivery:
         self._fetch_attempt = 0
         self._acked = 0
         self._ack_wanted = False
-        self._asked_gap_at = -1  # the value of `log.received` when missing blocks were last requested
+        self._last_requested_gap = -1  # the value of `log.received` when missing blocks were last requested
         self._lost_at: int | None = None  # when one of our blocks last had to be resent
-        self._resend_gap = configuration.resend_ns
-        self._resend_seen = (0, 0)
+        self._resend_interval_ns = configuration.resend_ns
+        self._progress_at_last_resend = (0, 0)
         self._reported_room: int | None = None
         self._accepted_since_report = 0
-        self._stuck: dict[
+        self._stalled: dict[
             int, tuple[tuple[int, bool], int]
         ] = {}  # by member: its progress, whether a slow line is in use, and since when both are unchanged
         self.counters = {"delivered": 0, "views": 0, "lost": 0, "resent": 0, "repaired": 0}
@@ -133,7 +133,7 @@ class OrderedDelivery:
         return self.sequencer is not None
 
     @property
-    def _others(self) -> tuple[NodeId, ...]:
+    def _other_nodes(self) -> tuple[NodeId, ...]:
         return tuple(node for node in self.view.nodes if node != self._me) if self.view else ()
 
     @property
@@ -194,11 +194,11 @@ class OrderedDelivery:
         configuration = self._configuration
         bound = configuration.queue_slow_bytes if self.is_narrow else configuration.queue_bytes
         room = max(0, bound - self._queue.queued_bytes)
-        reported = self._reported_room
+        reported_room = self._reported_room
         if (
-            reported is None
-            or (room == 0) != (reported == 0)
-            or abs(room - reported) * 4 >= bound
+            reported_room is None
+            or (room == 0) != (reported_room == 0)
+            or abs(room - reported_room) * 4 >= bound
             or self._accepted_since_report * 8 >= bound
         ):
             self._reported_room = room
@@ -214,7 +214,7 @@ class OrderedDelivery:
         """Return this node's state as its reply to a proposal. Call it only while frozen, so that the state stays true."""
         log = self.log
         if round_key not in self._answered_rounds:
-            self._answered_rounds = [*self._answered_rounds[-AGREED_MAX:], round_key]
+            self._answered_rounds = [*self._answered_rounds[-ANSWERED_ROUNDS_MAX:], round_key]
         marks = dict(self._marks)
         for number in range(log.delivered + 1, log.received + 1):
             block = log.blocks[number]
@@ -227,14 +227,22 @@ class OrderedDelivery:
                 self._run_of(log.blocks[number].sender),
                 _last_submission(log.blocks[number]),
             )
-            for number in log.beyond()[:BEYOND_MAX]
+            for number in log.numbers_beyond_gap()[:BEYOND_MAX]
         )
-        before = self.view.managers.get(self._me, 0) if self.view else 0
-        alive = set(self.view.runs.items()) if self.view else set()
-        newest = self._configuration.speaks[1]
-        own_marks = pack_marks(marks, alive)
+        agreed_manager = self.view.managers.get(self._me, 0) if self.view else 0
+        live_runs = set(self.view.runs.items()) if self.view else set()
+        newest_version = self._configuration.protocol_versions[1]
+        own_marks = pack_marks(marks, live_runs)
         return wire.StatePacket(
-            round_key, self._run, self.key, log.received, beyond, own_marks, self.manager, before, newest
+            round_key,
+            self._run,
+            self.key,
+            log.received,
+            beyond,
+            own_marks,
+            self.manager,
+            agreed_manager,
+            newest_version,
         )
 
     def _run_of(self, node: int) -> int:
@@ -253,7 +261,7 @@ class OrderedDelivery:
         return self.is_filled
 
     @property
-    def _section(self) -> wire.Section | None:
+    def _section(self) -> wire.ViewCut | None:
         """The part of the pending `Install` that describes how this node's current view ends, or None."""
         if self.pending is None or self.view is None:
             return None
@@ -274,7 +282,7 @@ class OrderedDelivery:
             return
         ranges_by_source: dict[int, list[tuple[int, int]]] = {}
         requested_count = 0
-        for low, high in self.log.missing(section.cut):
+        for low, high in self.log.missing_ranges(section.cut):
             for number in range(low, min(high, low + REPAIR_BLOCKS - requested_count) + 1):
                 sources = [n for n, received, beyond in section.sources if received >= number or number in beyond]
                 source = sources[self._fetch_attempt % len(sources)]
@@ -305,20 +313,20 @@ class OrderedDelivery:
             self.since = install.round[0]
         self.renewers &= {node for node, _, _ in section.sources} if section is not None else set()
         self._answered_rounds.clear()
-        self._previous, self.log = self.log, OrderLog(install.round, install.version)
+        self._previous_log, self.log = self.log, OrderLog(install.round, install.version)
         self._assembly.clear()
         self._acked = 0
         self._ack_wanted = False
-        self._asked_gap_at = -1
-        self._resend_gap = self._configuration.resend_ns
-        self._stuck.clear()
+        self._last_requested_gap = -1
+        self._resend_interval_ns = self._configuration.resend_ns
+        self._stalled.clear()
         self.view = GroupView(
             install.round,
             {node: run for node, run, _ in install.members},
             {node: manager for node, _, manager in install.members if manager},
             install.version,
         )
-        self._marks = {(node, run): (mark, touched) for node, run, mark, touched in install.marks}
+        self._marks = {(node, run): (mark, touched) for node, run, mark, touched in install.submission_marks}
         self.sequencer = None
         if install.round[1] == self._me:
             self.sequencer = Sequencer(
@@ -340,11 +348,11 @@ class OrderedDelivery:
         the `Install` reflects.
         """
         assert self.view is not None
-        agreed = self.view.managers.get(self._me, 0)
-        if agreed == self.manager:
+        agreed_manager = self.view.managers.get(self._me, 0)
+        if agreed_manager == self.manager:
             return
-        if agreed:
-            self._queue.add_control(wire.KIND_LEAVE, agreed)
+        if agreed_manager:
+            self._queue.add_control(wire.KIND_LEAVE, agreed_manager)
         if self.manager:
             self._queue.add_control(wire.KIND_JOIN, self.manager)
 
@@ -358,14 +366,14 @@ class OrderedDelivery:
         if not self.is_member or view is None:
             return
         members = tuple(NodeId(node) for node in sorted(view.managers))
-        together = {*transitional, self._me}
+        transitional_nodes = {*transitional, self._me}
         self._outbox.to_manager(
             group.ViewChanged(
                 view=group.View(
                     id=view.id,
                     nodes=view.nodes,
                     members=members,
-                    transitional=tuple(node for node in members if node in together),
+                    transitional=tuple(node for node in members if node in transitional_nodes),
                 )
             )
         )
@@ -389,7 +397,7 @@ class OrderedDelivery:
         self._deliver()
         self.log.free(stable)
 
-    def on_top_packet(self, packet: wire.Top) -> None:
+    def on_top_packet(self, packet: wire.OrderProgress) -> None:
         if self.frozen or packet.view != self.key:
             return
         self.on_top(packet.top, packet.stable)
@@ -403,7 +411,7 @@ class OrderedDelivery:
             self._lost_at = now
             self._send_blocks(peer, self.log, packet.missing)
 
-    def on_beat(self, peer: NodeId, beat: wire.Beat, now: int) -> None:
+    def on_beat(self, peer: NodeId, beat: wire.Heartbeat, now: int) -> None:
         if self.frozen or beat.view != self.key:
             return
         if self.sequencer is not None:
@@ -417,50 +425,50 @@ class OrderedDelivery:
         self.log.free(self.sequencer.stable)
 
     def on_fetch(self, peer: NodeId, packet: wire.Fetch) -> None:
-        for log in (self.log, self._previous):
+        for log in (self.log, self._previous_log):
             if log is not None and log.view == packet.view and log.view != wire.NO_KEY:
                 self._send_blocks(peer, log, packet.ranges)
 
-    def on_filled(self, packet: wire.Filled, now: int) -> bool:
+    def on_filled(self, packet: wire.FetchReply, now: int) -> bool:
         """Store blocks that were fetched to close a view. Return True if `complete` is now possible."""
         section = self._section
         if section is None or packet.view != section.view:
             return False
-        new = False
+        has_new_blocks = False
         for number, block in enumerate(packet.blocks, packet.first):
             if number <= section.cut:
-                new = self.log.add(number, block) or new
-        if new and not self.is_filled and not self.log.missing(section.cut)[0][0] < packet.first:
+                has_new_blocks = self.log.add(number, block) or has_new_blocks
+        if has_new_blocks and not self.is_filled and not self.log.missing_ranges(section.cut)[0][0] < packet.first:
             self._fetch_attempt = 0
             self._fetch(now)
         return self.is_filled
 
     def _send_blocks(self, peer: NodeId, log: OrderLog, ranges: Iterable[tuple[int, int]]) -> None:
-        """Resend blocks to one peer: as `Ordered` while the view is running, and as `Filled` if it is frozen or has
+        """Resend blocks to one peer: as `Ordered` while the view is running, and as `FetchReply` if it is frozen or has
         ended.
         """
-        sent = 0
-        live = log is self.log and not self.frozen and self.sequencer is not None
+        sent_count = 0
+        is_live = log is self.log and not self.frozen and self.sequencer is not None
         for low, high in ranges:
-            run: list[wire.Block] = []
-            for number in range(low, min(high, low + REPAIR_BLOCKS - sent - 1) + 1):
+            consecutive_blocks: list[wire.Block] = []
+            for number in range(low, min(high, low + REPAIR_BLOCKS - sent_count - 1) + 1):
                 block = log.blocks.get(number)
                 if block is None:
                     break
-                run.append(block)
-            sent += len(run)
-            for first, blocks in self._pack_blocks(low, run):
-                if live:
+                consecutive_blocks.append(block)
+            sent_count += len(consecutive_blocks)
+            for first, blocks in self._pack_blocks(low, consecutive_blocks):
+                if is_live:
                     assert self.sequencer is not None
-                    packet: wire.Ordered | wire.Filled = wire.Ordered(
+                    packet: wire.Ordered | wire.FetchReply = wire.Ordered(
                         log.view, first, self.sequencer.top, self.sequencer.stable, blocks
                     )
                 else:
-                    packet = wire.Filled(log.view, first, blocks)
+                    packet = wire.FetchReply(log.view, first, blocks)
                 self._outbox.resend(peer, packet, version=log.version)
-            if sent >= REPAIR_BLOCKS:
+            if sent_count >= REPAIR_BLOCKS:
                 break
-        self.counters["repaired"] += sent
+        self.counters["repaired"] += sent_count
 
     def _pack_blocks(self, first: int, blocks: list[wire.Block]) -> list[tuple[int, tuple[wire.Block, ...]]]:
         """Group consecutive blocks into packets of about one frame. Return the first number and the blocks of each
@@ -487,13 +495,13 @@ class OrderedDelivery:
             self._acknowledge(now)
         self._report_room()
         if self._outbox.timer("resend") is None and self._may_need_repair():
-            self._outbox.set_timer("resend", now + self._resend_gap)
+            self._outbox.set_timer("resend", now + self._resend_interval_ns)
 
     def _submit_blocks(self, now: int) -> bool:
         """Form blocks from the queue while the window allows, and pass them to the coordinator. Return whether any were
         formed.
         """
-        formed: list[tuple[int, wire.Block, bool]] = []
+        new_entries: list[tuple[int, wire.Block, bool]] = []
         queue, large_bytes = self._queue, self._large_bytes(now)
         window = NARROW_SUBMIT_BLOCKS if self.is_narrow else self._configuration.submit_window_blocks
         while len(queue.outstanding) < window and queue.outstanding_bytes < self._configuration.submit_window_bytes:
@@ -504,26 +512,26 @@ class OrderedDelivery:
             entry = queue.next_block(self._fragment_bytes, must_be_full, large_bytes)
             if entry is None:
                 break
-            formed.append(entry)
+            new_entries.append(entry)
             if self.sequencer is not None:
                 self.sequencer.submit(self._me, entry[0], (entry[1],), entry[2])
-        if formed and self.sequencer is None:
-            self._send_submitted(formed)
-        return bool(formed)
+        if new_entries and self.sequencer is None:
+            self._send_submitted(new_entries)
+        return bool(new_entries)
 
     def _send_submitted(self, entries: list[tuple[int, wire.Block, bool]], packets_max: int | None = None) -> None:
         """Send `entries`, which must be consecutive in the stream, to the coordinator.
 
         If `packets_max` is given, this is a retransmission of at most that many packets.
         """
-        sent = start = 0
-        while start < len(entries) and (packets_max is None or sent < packets_max):
+        sent_count = start = 0
+        while start < len(entries) and (packets_max is None or sent_count < packets_max):
             bulk = entries[start][2]
             end = start
             while end < len(entries) and entries[end][2] == bulk:
                 end += 1
             for first, blocks in self._pack_blocks(entries[start][0], [block for _, block, _ in entries[start:end]]):
-                if packets_max is not None and sent >= packets_max:
+                if packets_max is not None and sent_count >= packets_max:
                     break
                 packet = wire.Submitted(self.key, first, self.log.received, bulk, blocks)
                 priority = Priority.BULK if bulk else Priority.NORMAL
@@ -532,27 +540,27 @@ class OrderedDelivery:
                 else:
                     self._outbox.resend(NodeId(self.key[1]), packet, priority, self.version)
                 self._acked = self.log.received
-                sent += 1
+                sent_count += 1
             start = end
 
     def _order_blocks(self, now: int) -> bool:
         """On the coordinator, number the submitted blocks and multicast them. Return whether there were any."""
         if self.sequencer is None:
             return False
-        numbered: list[wire.Block] = []
+        numbered_blocks: list[wire.Block] = []
         first = self.sequencer.top + 1
         window = NARROW_WINDOW_BLOCKS if self.is_narrow else None
         while (block := self.sequencer.next_block(window)) is not None:
             self.log.add(self.sequencer.top, block)
-            numbered.append(block)
+            numbered_blocks.append(block)
             if len(self.sequencer.acked) == 1:
                 self.sequencer.acknowledge(self._me, self.log.received, now)
-        if not numbered:
+        if not numbered_blocks:
             return False
         self.sequencer.acknowledge(self._me, self.log.received, now)
-        others = self._others
+        others = self._other_nodes
         if others:
-            for number, blocks in self._pack_blocks(first, numbered):
+            for number, blocks in self._pack_blocks(first, numbered_blocks):
                 packet = wire.Ordered(self.key, number, number + len(blocks) - 1, self.sequencer.stable, blocks)
                 self._outbox.send_data(others, packet, version=self.version)
         return True
@@ -598,16 +606,16 @@ class OrderedDelivery:
     def _deliver_control(self, sender: int, kind: int, incarnation: int) -> None:
         view = self.view
         assert view is not None
-        before = dict(view.managers)
-        if kind == wire.KIND_JOIN and before.get(sender) != incarnation:
+        previous_managers = dict(view.managers)
+        if kind == wire.KIND_JOIN and previous_managers.get(sender) != incarnation:
             view.managers[sender] = incarnation
-        elif kind == wire.KIND_LEAVE and before.get(sender) == incarnation:
+        elif kind == wire.KIND_LEAVE and previous_managers.get(sender) == incarnation:
             del view.managers[sender]
         else:
             return
         view.minor += 1
-        together = [node for node, manager in view.managers.items() if before.get(node) == manager]
-        self._report_view(together if self._me in together else ())
+        unchanged_nodes = [node for node, manager in view.managers.items() if previous_managers.get(node) == manager]
+        self._report_view(unchanged_nodes if self._me in unchanged_nodes else ())
 
     def _acknowledge(self, now: int) -> None:
         """On a member, send an acknowledgement every few blocks, on request, and at once when a gap appears."""
@@ -615,9 +623,9 @@ class OrderedDelivery:
             return
         log = self.log
         missing: tuple[tuple[int, int], ...] = ()
-        if log.top > log.received and self._asked_gap_at != log.received:
-            self._asked_gap_at = log.received
-            missing = log.missing(log.top)
+        if log.top > log.received and self._last_requested_gap != log.received:
+            self._last_requested_gap = log.received
+            missing = log.missing_ranges(log.top)
         if missing or self._ack_wanted or log.received - self._acked >= ACK_EVERY_BLOCKS:
             self._send_ack(missing)
 
@@ -645,7 +653,7 @@ class OrderedDelivery:
     def on_resend_timer(self, now: int) -> None:
         if self.pending is not None:
             self._fetch(now)
-            self._resend_gap = self._configuration.retry_ns
+            self._resend_interval_ns = self._configuration.retry_ns
             return
         if self.view is None or self.frozen:
             return
@@ -660,23 +668,25 @@ class OrderedDelivery:
         """
         assert self.sequencer is not None
         sequencer = self.sequencer
-        silent = tuple(
+        silent_members = tuple(
             NodeId(node)
             for node in sequencer.lagging_members()
             if now - sequencer.acked_at[node] >= self._configuration.resend_ns
         )
-        if silent:
-            self._outbox.send_data(silent, wire.Top(self.key, sequencer.top, sequencer.stable), version=self.version)
+        if silent_members:
+            self._outbox.send_data(
+                silent_members, wire.OrderProgress(self.key, sequencer.top, sequencer.stable), version=self.version
+            )
         self._back_off((sequencer.stable, sequencer.top))
 
     def _repair_as_member(self, now: int) -> None:
         head = self._queue.outstanding[0][0] if self._queue.outstanding else 0
-        stuck = self._resend_seen == (head, self.log.received)
+        is_stalled = self._progress_at_last_resend == (head, self.log.received)
         self._back_off((head, self.log.received))
-        if not stuck:
+        if not is_stalled:
             return
         if self.log.top > self.log.received:
-            self._send_ack(self.log.missing(self.log.top))
+            self._send_ack(self.log.missing_ranges(self.log.top))
         if self._queue.outstanding:
             self.counters["resent"] += 1
             self._lost_at = now
@@ -704,20 +714,22 @@ class OrderedDelivery:
         elif self._queue.outstanding:
             progress = {self.key[1]: self._queue.outstanding[0][0]}
             timeout_ns *= BUSY_COORDINATOR_FACTOR if self.log.top > self.log.stable else 1
-        former, self._stuck = self._stuck, {}
+        previous, self._stalled = self._stalled, {}
         for member, number in progress.items():
             position = (number, self.is_narrow)
-            since = former[member][1] if member in former and former[member][0] == position else now
-            self._stuck[member] = (position, since)
-        return tuple(NodeId(member) for member, (_, since) in self._stuck.items() if now - since >= timeout_ns)
+            since = previous[member][1] if member in previous and previous[member][0] == position else now
+            self._stalled[member] = (position, since)
+        return tuple(NodeId(member) for member, (_, since) in self._stalled.items() if now - since >= timeout_ns)
 
     def _back_off(self, progress: tuple[int, int]) -> None:
         """Double the retransmission interval if `progress` is unchanged since the last call; otherwise reset it."""
         configuration = self._configuration
-        least = configuration.beat_ns if self.is_narrow else configuration.resend_ns
-        most = 5 * configuration.beat_ns if self.is_narrow else configuration.beat_ns
-        self._resend_gap = min(2 * self._resend_gap, most) if progress == self._resend_seen else least
-        self._resend_seen = progress
+        minimum_ns = configuration.heartbeat_interval_ns if self.is_narrow else configuration.resend_ns
+        maximum_ns = 5 * configuration.heartbeat_interval_ns if self.is_narrow else configuration.heartbeat_interval_ns
+        self._resend_interval_ns = (
+            min(2 * self._resend_interval_ns, maximum_ns) if progress == self._progress_at_last_resend else minimum_ns
+        )
+        self._progress_at_last_resend = progress
 
     def status_counters(self) -> dict[str, int]:
         """Return the counters for the engine's status."""

@@ -70,7 +70,7 @@ class _PacedLink:
             if priority is None:
                 break
             effect = self.waiting[priority].popleft()
-            cost = wire.sealed_bytes(effect.packet) * len(effect.peers) * SECOND // self.link.bytes_per_second
+            cost = wire.datagram_size(effect.packet) * len(effect.peers) * SECOND // self.link.bytes_per_second
             self.free_at = max(self.free_at, now) + cost
             ready.append(effect)
         return ready
@@ -79,7 +79,7 @@ class _PacedLink:
     def is_waiting(self) -> bool:
         return any(self.waiting)
 
-    def next_at(self) -> int:
+    def next_send_at(self) -> int:
         return self.free_at - BURST_BYTES * SECOND // self.link.bytes_per_second
 
 
@@ -98,11 +98,11 @@ class Outbox:
 
     def adopt(self, configuration: EngineConfiguration) -> None:
         """Switch to a new configuration. Links that remain keep their queued packets."""
-        former = self._paced
+        previous_paced = self._paced
         self._paced = {}
         for link in configuration.links:
             if link.bytes_per_second > 0:
-                paced = self._paced[link.name] = former.get(link.name) or _PacedLink(link)
+                paced = self._paced[link.name] = previous_paced.get(link.name) or _PacedLink(link)
                 paced.link = link
 
     def take(self, now: int) -> list[Effect]:
@@ -111,7 +111,7 @@ class Outbox:
             if paced.is_waiting:
                 self._effects += paced.take(now)
                 if paced.is_waiting:
-                    self.set_timer("pace:" + paced.link.name, max(paced.next_at(), now + 1))
+                    self.set_timer("pace:" + paced.link.name, max(paced.next_send_at(), now + 1))
         effects, self._effects = self._effects, []
         return effects
 
@@ -142,9 +142,9 @@ class Outbox:
     def _fit_to_paths(self, effect: SendPacket) -> list[SendPacket]:
         """Give each peer behind a small MTU a separate copy of the effect, with the size of its parts."""
         sizes = {peer: size for peer in effect.peers if (size := self._detector.datagram_bytes(peer, effect.link))}
-        if not sizes or wire.measures_mtu(effect.packet):
+        if not sizes or wire.is_mtu_test(effect.packet):
             return [effect]
-        packet_bytes = wire.sealed_bytes(effect.packet)
+        packet_bytes = wire.datagram_size(effect.packet)
         copies = [
             replace(effect, peers=(peer,), datagram_bytes=size) for peer, size in sizes.items() if size < packet_bytes
         ]
@@ -168,7 +168,7 @@ class Outbox:
         one.
         """
         by_link: dict[str, list[NodeId]] = {}
-        packet_bytes = wire.sealed_bytes(packet)
+        packet_bytes = wire.datagram_size(packet)
         for peer in peers:
             if packet_bytes > DATAGRAM_BYTES_MIN:
                 self._count_repeat(peer, zlib.crc32(wire.encode(packet)))
@@ -197,7 +197,7 @@ class Outbox:
     def resend(
         self,
         peer: NodeId,
-        packet: wire.Submitted | wire.Ordered | wire.Filled,
+        packet: wire.Submitted | wire.Ordered | wire.FetchReply,
         priority: Priority = Priority.NORMAL,
         version: int | None = None,
     ) -> None:
@@ -205,7 +205,7 @@ class Outbox:
 
         The best link alone is not enough, because it may pass heartbeats and still lose large packets.
         """
-        if wire.sealed_bytes(packet) > DATAGRAM_BYTES_MIN:
+        if wire.datagram_size(packet) > DATAGRAM_BYTES_MIN:
             self._count_repeat(peer, (packet.view, packet.first))
         if self._detector.is_slow(peer):
             self.send_data((peer,), packet, priority, version)
@@ -232,7 +232,7 @@ class Outbox:
         if self._timers.pop(name, None) is not None:
             self._effects.append(CancelTimer(name))
 
-    def timer_fired(self, name: str) -> None:
+    def on_timer_fired(self, name: str) -> None:
         self._timers.pop(name, None)
 
     def timer(self, name: str) -> int | None:

@@ -25,7 +25,7 @@ class HeartbeatRenewals:
         self._echoed_at: dict[int, int] = {}
         self._manager_at = 0  # when an echo last arrived while this node's manager was a member of the view
 
-    def on_echo(self, peer: int, beat: wire.Beat, sent_at: int, now: int) -> None:
+    def on_echo(self, peer: int, beat: wire.Heartbeat, sent_at: int, now: int) -> None:
         """Count an echo, unless the peer is in another view or has agreed to leave this one.
 
         While this node has no manager, only peers that have stayed with it since it last had one count. Any other peer

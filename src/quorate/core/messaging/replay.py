@@ -77,7 +77,7 @@ class _Candidate(msgspec.Struct):
 
     nonce: int
     made_at: int
-    asked_at: int
+    sent_at: int = msgspec.field(name="asked_at")
 
 
 class _Peer(msgspec.Struct):
@@ -155,8 +155,8 @@ class Gatekeeper:
                 del state.candidates[next(iter(state.candidates))]
             state.candidates[incarnation] = _Candidate(nonce, now, now)
             answers.append(wire.Challenge(nonce))
-        elif now - candidate.asked_at >= CHALLENGE_GAP_NS:
-            candidate.asked_at = now
+        elif now - candidate.sent_at >= CHALLENGE_GAP_NS:
+            candidate.sent_at = now
             answers.append(wire.Challenge(candidate.nonce))
         return PacketVerdict(answers=tuple(answers), code="replay" if incarnation in state.retired else None)
 

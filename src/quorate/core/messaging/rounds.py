@@ -12,8 +12,8 @@ and installs the new view.
   directions.
 * A change is delayed by `hold_ns` so that further changes can join it, unless all remaining nodes report that they hear
   exactly each other.
-* A member that does not answer within `answer_ns` is left out of the next round, and so is a candidate that does not
-  propose within `patience_ns`. Both are shunned (excluded) only temporarily. If several candidates in a row fail to
+* A member that does not answer within `answer_timeout_ns` is left out of the next round, and so is a candidate that does not
+  propose within `proposer_timeout_ns`. Both are shunned (excluded) only temporarily. If several candidates in a row fail to
   propose, they are shunned together. Otherwise a node that none of them can reach would wait for the first again as
   soon as it had given up on the last.
 * While the configured set of nodes is changing, no view is proposed or accepted that lacks a former member that is
@@ -38,7 +38,7 @@ from quorate.model.ids import SECOND, NodeId
 
 COUNTERS_RESERVED = 1000  # how many view counter values each disk write reserves
 # after this time, a node that has not adopted a change to the list of nodes no longer blocks view changes
-TOGETHER_NS = 30 * SECOND
+STAY_TOGETHER_NS = 30 * SECOND
 
 
 class Candidacy(msgspec.Struct):
@@ -83,30 +83,30 @@ class ViewChanges:
         self._run = 0  # identifies this incarnation of the engine
         self._started_at = 0
         self.counter = 0  # the highest view counter seen so far
-        self._stored = 0
+        self._stored_counter = 0
         # the counter was stored in advance, and no effect has waited for that write yet
-        self._stored_early = False
+        self._is_stored_early = False
         self.promised = wire.NO_KEY  # the latest round that this node has proposed or answered
         self._candidacy: Candidacy | None = None
         self._announcement: Announcement | None = None
-        self._wanted: tuple[int, ...] = ()
-        self._wanted_since = 0
+        self._desired_members: tuple[int, ...] = ()
+        self._desired_since = 0
         self._waiting_since = 0
-        self._not_before = 0
-        self._hurry = False  # propose without waiting for `hold_ns`
+        self._next_proposal_at = 0
+        self._skip_hold = False  # propose without waiting for `hold_ns`
         self._paused_until = 0
         self._together_until = 0
         # the round that was promised before a pause; its packets that waited in the sockets are obsolete
-        self._void_round = wire.NO_KEY
+        self._obsolete_round = wire.NO_KEY
         self.wants_reform = False  # this node asks for a new round even if the members are unchanged
-        self._disagree_since: dict[int, int] = {}
+        self._out_of_step_since: dict[int, int] = {}
         # candidates that have failed to propose since the last view; used only for membership tests
-        self._idle: set[int] = set()
+        self._idle_candidates: set[int] = set()
 
     def start(self, run: int, counter_floor: int, now: int) -> None:
         self._run = run
         self._started_at = now
-        self.counter = self._stored = counter_floor
+        self.counter = self._stored_counter = counter_floor
         self._reserve_counter(COUNTERS_RESERVED // 2)
 
     def adopt(self, configuration: EngineConfiguration) -> None:
@@ -130,35 +130,39 @@ class ViewChanges:
         self._reserve_counter(COUNTERS_RESERVED // 2)
         self._neighbourhood.expire_entries(now)
         members = self._neighbourhood.choose_members(self._delivery.key, self.wants_reform, self._delivery.since)
-        if members != self._wanted:
-            self._wanted = members
-            self._wanted_since = self._waiting_since = now
+        if members != self._desired_members:
+            self._desired_members = members
+            self._desired_since = self._waiting_since = now
         if not self._is_change_due(now):
             self._waiting_since = now
-            self._hurry = False
+            self._skip_hold = False
             return
         if members[0] == self._me:
-            self._lead(now)
-        elif now - self._waiting_since >= self._configuration.patience_ns:
+            self._lead_round(now)
+        elif now - self._waiting_since >= self._configuration.proposer_timeout_ns:
             self._outbox.report("does-not-propose", node=members[0], wanted=members)
             if self._is_ahead(NodeId(members[0])):
-                self._neighbourhood.shun(members[0], now + self._configuration.patience_ns)
+                self._neighbourhood.shun(members[0], now + self._configuration.proposer_timeout_ns)
             else:
-                self._idle.add(members[0])
-                for node in self._idle:
-                    self._neighbourhood.shun(node, now + self._configuration.patience_ns + self._configuration.hold_ns)
-            self._hurry = True
+                self._idle_candidates.add(members[0])
+                for node in self._idle_candidates:
+                    self._neighbourhood.shun(
+                        node, now + self._configuration.proposer_timeout_ns + self._configuration.hold_ns
+                    )
+            self._skip_hold = True
             self._waiting_since = now
 
-    def _members(self) -> tuple[tuple[int, int], ...]:
+    def _desired_runs(self) -> tuple[tuple[int, int], ...]:
         """Return (node ID, run) for each desired member."""
-        return tuple((n, self._run if n == self._me else self._detector.peers[NodeId(n)].run) for n in self._wanted)
+        return tuple(
+            (n, self._run if n == self._me else self._detector.peers[NodeId(n)].run) for n in self._desired_members
+        )
 
     def _is_change_due(self, now: int) -> bool:
         delivery = self._delivery
         if delivery.view is None or delivery.frozen:
             return True
-        if tuple(sorted(delivery.view.runs.items())) != self._members():
+        if tuple(sorted(delivery.view.runs.items())) != self._desired_runs():
             return True
         if delivery.is_coordinator:
             others = [node for node in delivery.view.nodes if node != self._me]
@@ -170,52 +174,52 @@ class ViewChanges:
         takes.
         """
         flags = self._neighbourhood.flags_of(node)
-        same = self._neighbourhood.view_of(node) == self._delivery.key
-        if same and not flags & (wire.FLAG_FROZEN | wire.FLAG_REFORM):
-            self._disagree_since.pop(node, None)
+        is_same_view = self._neighbourhood.view_of(node) == self._delivery.key
+        if is_same_view and not flags & (wire.FLAG_FROZEN | wire.FLAG_REFORM):
+            self._out_of_step_since.pop(node, None)
             return False
-        since = self._disagree_since.setdefault(node, now)
-        return (same and bool(flags & wire.FLAG_REFORM)) or now - since >= self._configuration.answer_ns
+        since = self._out_of_step_since.setdefault(node, now)
+        return (is_same_view and bool(flags & wire.FLAG_REFORM)) or now - since >= self._configuration.answer_timeout_ns
 
-    def _lead(self, now: int) -> None:
+    def _lead_round(self, now: int) -> None:
         candidacy = self._candidacy
-        if candidacy is not None and candidacy.members == self._members():
-            if now - candidacy.started_at >= self._configuration.answer_ns:
-                self._leave_out_silent(candidacy, now)
+        if candidacy is not None and candidacy.members == self._desired_runs():
+            if now - candidacy.started_at >= self._configuration.answer_timeout_ns:
+                self._exclude_silent_members(candidacy, now)
             return
         if self._delivery.pending is not None and self.promised[1] == self._me:
-            if now - self._wanted_since < self._configuration.answer_ns:
+            if now - self._desired_since < self._configuration.answer_timeout_ns:
                 return  # this node's own Install lacks blocks, which are being fetched
-        due = self._proposal_due(now)
-        if due is None:
+        due_at = self._proposal_due_at(now)
+        if due_at is None:
             return
-        if due > now:
-            self._outbox.set_timer("round", due)
+        if due_at > now:
+            self._outbox.set_timer("round", due_at)
             return
         self._propose(now)
 
-    def _proposal_due(self, now: int) -> int | None:
+    def _proposal_due_at(self, now: int) -> int | None:
         """Return the time at which to propose the desired members.
 
         None means not until something else changes. The check is repeated with each heartbeat.
         """
         configuration = self._configuration
         view = self._delivery.view
-        if self._wrongly_dropped(self._wanted, now):
+        if self._wrongly_dropped_members(self._desired_members, now):
             return None
-        agreed = self._neighbourhood.is_agreed(self._wanted)
-        hold_until = self._wanted_since + configuration.hold_ns
-        if view is None and len(self._wanted) < len(configuration.nodes):
+        is_agreed = self._neighbourhood.is_agreed(self._desired_members)
+        hold_until = self._desired_since + configuration.hold_ns
+        if view is None and len(self._desired_members) < len(configuration.nodes):
             others_in_view = any(
-                self._neighbourhood.view_of(NodeId(n)) != wire.NO_KEY for n in self._wanted if n != self._me
+                self._neighbourhood.view_of(NodeId(n)) != wire.NO_KEY for n in self._desired_members if n != self._me
             )
             if not others_in_view:
                 hold_until = max(hold_until, self._started_at + configuration.token_ns)
-                agreed = False
-        due = now if agreed or self._hurry else hold_until
-        return max(due, self._not_before)
+                is_agreed = False
+        due_at = now if is_agreed or self._skip_hold else hold_until
+        return max(due_at, self._next_proposal_at)
 
-    def _wrongly_dropped(self, members: tuple[int, ...], now: int) -> tuple[int, ...]:
+    def _wrongly_dropped_members(self, members: tuple[int, ...], now: int) -> tuple[int, ...]:
         """Return the former members that this node still hears, that `members` lacks, and that must not be dropped.
 
         Dropping them is forbidden only after this node was paused, while the configured nodes change, and when
@@ -244,16 +248,16 @@ class ViewChanges:
         peer = self._detector.peers.get(node)
         return peer is not None and bool(peer.token_ms) and peer.epoch > self._configuration.epoch
 
-    def _leave_out_silent(self, candidacy: Candidacy, now: int) -> None:
+    def _exclude_silent_members(self, candidacy: Candidacy, now: int) -> None:
         for node in candidacy.missing_members():
             self._outbox.report("does-not-answer", node=node, round=candidacy.round)
-            self._neighbourhood.shun(node, now + self._configuration.patience_ns)
+            self._neighbourhood.shun(node, now + self._configuration.proposer_timeout_ns)
         self._candidacy = None
-        self._hurry = True
+        self._skip_hold = True
         self._outbox.set_timer("round", now + 1)
 
     def _propose(self, now: int) -> None:
-        members = self._members()
+        members = self._desired_runs()
         self.counter = max(self.counter, self.promised[0], self._delivery.key[0]) + 1
         self._reserve_counter()
         self.promised = (self.counter, self._me)
@@ -262,13 +266,13 @@ class ViewChanges:
         candidacy.states[self._me] = self._delivery.state_packet(self.promised)
         self._candidacy = candidacy
         self._announcement = None
-        self._hurry = False
-        self._outbox.report("proposing", round=self.promised, members=self._wanted)
+        self._skip_hold = False
+        self._outbox.report("proposing", round=self.promised, members=self._desired_members)
         if candidacy.missing_members():
             self._outbox.send_control(candidacy.missing_members(), wire.Propose(self.promised, members))
             self._outbox.set_timer("round", now + self._configuration.retry_ns)
         else:
-            self._conclude(candidacy, now)
+            self._conclude_round(candidacy, now)
 
     def on_state(self, peer: NodeId, packet: wire.StatePacket, now: int) -> None:
         candidacy = self._candidacy
@@ -276,13 +280,13 @@ class ViewChanges:
             return
         candidacy.states[peer] = packet
         if not candidacy.missing_members():
-            self._conclude(candidacy, now)
+            self._conclude_round(candidacy, now)
 
-    def _conclude(self, candidacy: Candidacy, now: int) -> None:
+    def _conclude_round(self, candidacy: Candidacy, now: int) -> None:
         install = conclude_round(candidacy.round, candidacy.states)
         others = [NodeId(node) for node, _ in candidacy.members if node != self._me]
         self._candidacy = None
-        self._wanted_since = now
+        self._desired_since = now
         if others:
             self._announcement = Announcement(install, others)
             self._outbox.send_control(tuple(others), install)
@@ -294,21 +298,21 @@ class ViewChanges:
         self.observe_counter(packet.counter)
         if self._candidacy is None or packet.round != self._candidacy.round:
             return
-        proposed = {node for node, _ in self._candidacy.members}
-        dropped = [node for node in packet.unheard if node not in proposed]
-        if dropped and not self._neighbourhood.readmit(dropped):
+        proposed_nodes = {node for node, _ in self._candidacy.members}
+        dropped_nodes = [node for node in packet.unheard if node not in proposed_nodes]
+        if dropped_nodes and not self._neighbourhood.readmit(dropped_nodes):
             self._neighbourhood.set_aside(peer, now + self._configuration.token_ns)
         self._candidacy = None
-        self._hurry = True
-        wait = self._configuration.hold_ns if packet.unheard else self._configuration.retry_ns
-        self._not_before = now + wait
-        self._outbox.set_timer("round", now + wait)
+        self._skip_hold = True
+        wait_ns = self._configuration.hold_ns if packet.unheard else self._configuration.retry_ns
+        self._next_proposal_at = now + wait_ns
+        self._outbox.set_timer("round", now + wait_ns)
 
     def on_round_timer(self, now: int) -> None:
         """Resend the proposal or the `Install` to the members that have not answered."""
         if self._candidacy is not None:
-            silent = self._candidacy.missing_members()
-            self._outbox.send_control(silent, wire.Propose(self._candidacy.round, self._candidacy.members))
+            silent_members = self._candidacy.missing_members()
+            self._outbox.send_control(silent_members, wire.Propose(self._candidacy.round, self._candidacy.members))
             self._outbox.set_timer("round", now + self._configuration.retry_ns)
         elif self._announcement is not None:
             self._outbox.send_control(tuple(self._announcement.unconfirmed), self._announcement.install)
@@ -335,8 +339,10 @@ class ViewChanges:
         if packet.round == self._delivery.key:
             self._delivery.confirm()
             return
-        unheard = self._unheard(packet.members) + self._wrongly_dropped(tuple(node for node, _ in packet.members), now)
-        is_past = packet.round < max(self.promised, self._delivery.key) or packet.round <= self._void_round
+        unheard = self._unheard_members(packet.members) + self._wrongly_dropped_members(
+            tuple(node for node, _ in packet.members), now
+        )
+        is_past = packet.round < max(self.promised, self._delivery.key) or packet.round <= self._obsolete_round
         if is_past or unheard or packet.round[1] != peer:
             counter = max(self.promised, self._delivery.key)[0]
             self._outbox.send_control((peer,), wire.Refuse(packet.round, counter, unheard))
@@ -349,7 +355,7 @@ class ViewChanges:
         if self._delivery.pending is None:
             self._outbox.send_control((peer,), self._delivery.state_packet(packet.round))
 
-    def _unheard(self, members: tuple[tuple[int, int], ...]) -> tuple[int, ...]:
+    def _unheard_members(self, members: tuple[tuple[int, int], ...]) -> tuple[int, ...]:
         """Return the proposed members that this node does not hear, or knows under a different run (engine
         incarnation).
 
@@ -362,7 +368,7 @@ class ViewChanges:
                     unheard.append(node)
                 continue
             peer = self._detector.peers.get(NodeId(node))
-            if peer is None or not peer.heard or peer.run != run:
+            if peer is None or not peer.is_heard or peer.run != run:
                 unheard.append(node)
         if (self._me, self._run) not in members and self._me not in unheard:
             unheard.append(self._me)
@@ -372,28 +378,28 @@ class ViewChanges:
         if packet.round == self._delivery.key:
             self._delivery.confirm()
             return
-        if packet.round != self.promised or packet.round[1] != peer or packet.round <= self._void_round:
+        if packet.round != self.promised or packet.round[1] != peer or packet.round <= self._obsolete_round:
             self._outbox.report("stale-install", round=packet.round, promised=self.promised)
             return
         if self._delivery.prepare(packet, now):
             self._install_view(now)
 
-    def on_filled(self, packet: wire.Filled, now: int) -> None:
+    def on_filled(self, packet: wire.FetchReply, now: int) -> None:
         if self._delivery.on_filled(packet, now):
             self._install_view(now)
 
     def _install_view(self, now: int) -> None:
-        former = self._delivery.view
+        previous_view = self._delivery.view
         self.counter = max(self.counter, self.promised[0])
         self._reserve_counter()
         self._delivery.complete(now)
         view = self._delivery.view
         assert view is not None
         self.wants_reform = False
-        self._disagree_since.clear()
-        self._idle.clear()
+        self._out_of_step_since.clear()
+        self._idle_candidates.clear()
         self._waiting_since = now
-        if former is None or all(node in view.runs for node in former.runs):
+        if previous_view is None or all(node in view.runs for node in previous_view.runs):
             self._paused_until = 0
         self._delivery.confirm()
         self._outbox.report("view", view=view.id, nodes=view.nodes, protocol=view.version)
@@ -404,24 +410,24 @@ class ViewChanges:
         With a `margin`, the counter is stored early and in the background, so that heartbeats never wait for the disk
         and views rarely do.
         """
-        is_new = self.counter + margin > self._stored
+        is_new = self.counter + margin > self._stored_counter
         if is_new:
-            self._stored = self.counter + COUNTERS_RESERVED
-        if is_new or (self._stored_early and not margin):
-            self._stored_early = margin > 0
-            self._outbox.store_counter(self._stored, is_used=not margin)
+            self._stored_counter = self.counter + COUNTERS_RESERVED
+        if is_new or (self._is_stored_early and not margin):
+            self._is_stored_early = margin > 0
+            self._outbox.store_counter(self._stored_counter, is_used=not margin)
 
-    def on_stall(self, gap: int, now: int) -> None:
+    def on_stall(self, gap_ns: int, now: int) -> None:
         """Handle a stall in which this node did nothing for `gap_ns`, which is more than half the token timeout (the
         failure detection timeout).
 
         Other nodes may have declared it lost. If the stall exceeds the whole token timeout, they certainly have.
         """
-        self._paused_until = now + self._configuration.proving_ns_max + self._configuration.pause_window_ns
-        if gap > self._configuration.token_ns:
+        self._paused_until = now + self._configuration.link_probation_ns_max + self._configuration.pause_window_ns
+        if gap_ns > self._configuration.token_ns:
             self._candidacy = None
             self._announcement = None
-            self._void_round = self.promised
+            self._obsolete_round = self.promised
             self._delivery.freeze()
             self.wants_reform = True
-            self._wanted_since = self._waiting_since = now
+            self._desired_since = self._waiting_since = now

@@ -71,8 +71,7 @@ class Timing(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def shortest_failover_ms(self) -> int:
-        """The lowest value of `failover-time` that the token timeout and a watchdog allow, rounded up to whole seconds.
-        """
+        """The lowest value of `failover-time` that the token timeout and a watchdog allow, rounded up to whole seconds."""
         return -(-failover_ms(self.shortest_off_ms, self.token_ms, self.drift_ppm) // 1_000) * 1_000
 
 
@@ -112,7 +111,7 @@ def desired_promise(cib: Cib, options: ClusterOptions, timing: Timing, node: str
         off_ms, reason = _clean_stop_off_ms(cib, timing), "clean-stop"
     if off_ms < timing.shortest_off_ms:
         off_ms, reason = timing.shortest_off_ms, "too-short"
-    return _promise(off_ms, reason, options, timing)
+    return _make_promise(off_ms, reason, options, timing)
 
 
 def promise_before_quorum_loss(cib: Cib, options: ClusterOptions, timing: Timing, node: str) -> Promise:
@@ -121,13 +120,13 @@ def promise_before_quorum_loss(cib: Cib, options: ClusterOptions, timing: Timing
     No service can fail over from such a node anyway, and the next shutdown costs it its quorum. It should then stop its
     services instead of being reset.
     """
-    usual = desired_promise(cib, options, timing, node)
-    if not usual.off_ms or (usual.resets_when_idle and not _is_in_maintenance(cib, options, node)):
-        return usual
-    if usual.resets_when_idle:
+    usual_promise = desired_promise(cib, options, timing, node)
+    if not usual_promise.off_ms or (usual_promise.resets_when_idle and not _is_in_maintenance(cib, options, node)):
+        return usual_promise
+    if usual_promise.resets_when_idle:
         return Promise(reason="maintenance")
     return msgspec.structs.replace(
-        usual, off_ms=max(usual.off_ms, _clean_stop_off_ms(cib, timing)), reason="others-shut-down"
+        usual_promise, off_ms=max(usual_promise.off_ms, _clean_stop_off_ms(cib, timing)), reason="others-shut-down"
     )
 
 
@@ -153,10 +152,10 @@ def assumed_promise(
     )
     if _fences_by_watchdog(options, timing):
         off_ms = min(off_ms, off_ms_within(options.watchdog_wait_ms, timing.drift_ppm))
-    return _promise(max(off_ms, timing.shortest_off_ms), "assumed", options, timing)
+    return _make_promise(max(off_ms, timing.shortest_off_ms), "assumed", options, timing)
 
 
-def _promise(off_ms: int, reason: str, options: ClusterOptions, timing: Timing) -> Promise:
+def _make_promise(off_ms: int, reason: str, options: ClusterOptions, timing: Timing) -> Promise:
     return Promise(
         off_ms=off_ms,
         has_watchdog=timing.watchdog_ms > 0,

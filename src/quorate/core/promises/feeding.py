@@ -29,6 +29,7 @@ WATCHDOG_MS = 5_000  # the watchdog timeout in the shortest promise that a node 
 
 class Verdict(enum.Enum):
     """What the feeder must do now."""
+
     FEED = "feed"
     STARVE = "starve"  # stop feeding the watchdog, so that it resets the node in time
     SELF_FENCE = "self-fence"
@@ -55,14 +56,18 @@ def _majority_since(rule: VoteRule, answered_at: Mapping[int, int]) -> int:
     grants = [
         (min(at, answered_at.get(holder, 0)), votes, 0) for at, votes, holder in rule.grants
     ]  # the grant's holder may have been cut off since
-    expected = sum(votes for _, votes in rule.votes)
-    total = node_votes = 0
+    expected_votes = sum(votes for _, votes in rule.votes)
+    total_votes = node_votes = 0
     has_tie_breaker = False
     for at, votes, node in sorted([*voters, *grants], reverse=True):
-        total += votes
+        total_votes += votes
         node_votes += votes if node else 0
         has_tie_breaker = has_tie_breaker or 0 != node == rule.tie_breaker
-        if total >= rule.needed or 0 < rule.blocking <= node_votes or (has_tie_breaker and 2 * node_votes >= expected):
+        if (
+            total_votes >= rule.needed
+            or 0 < rule.blocking <= node_votes
+            or (has_tie_breaker and 2 * node_votes >= expected_votes)
+        ):
             return at
     return 0
 
@@ -87,13 +92,13 @@ class Enforcer:
     services are running.
     """
 
-    def __init__(self, former: FeederState | None = None) -> None:
-        self.renewed_at = former.renewed_at if former is not None else 0
-        self.report = former.report if former is not None else FeederReport()
+    def __init__(self, previous_state: FeederState | None = None) -> None:
+        self.renewed_at = previous_state.renewed_at if previous_state is not None else 0
+        self.report = previous_state.report if previous_state is not None else FeederReport()
         self._terms: FeederTerms | None = None
         self._was_serving = False
 
-    def choose(self, terms: FeederTerms, renewals: Renewals, now: int) -> Promise:
+    def choose_promise(self, terms: FeederTerms, renewals: Renewals, now: int) -> Promise:
         """Record the latest terms and renewals, and return the promise to enforce.
 
         A node that runs services and whose renewal is already late does not adopt a stronger promise than it owes,
@@ -185,5 +190,5 @@ def start_refusal(terms: FeederTerms, renewals: Renewals, feeder: FeederState | 
         return say("promise.not-armed")
     if terms.view is not None and terms.view != renewals.view:
         return say("promise.view-over")
-    feeds_ms = report.enforced.off_ms - report.reset_ms
-    return None if now <= last_renewal(terms, renewals, now) + feeds_ms * MILLISECOND else say("promise.not-renewed")
+    feeding_ms = report.enforced.off_ms - report.reset_ms
+    return None if now <= last_renewal(terms, renewals, now) + feeding_ms * MILLISECOND else say("promise.not-renewed")

@@ -25,9 +25,9 @@ from quorate.model.cib import Cib
 from quorate.model.cib.nvpairs import pair_value
 from quorate.model.sentences import Said, say
 from quorate.model.settings import ConfiguredNode, Quorum
-from quorate.model.settings.agreed import NAME, SET, Agreed, agreed_settings
+from quorate.model.settings.agreed import SETTINGS_PAIR_NAME, SETTINGS_SET_ID, Agreed, agreed_settings
 
-from .last_man import current
+from .last_man import current_electorate
 from .rights import Electorate
 
 
@@ -71,10 +71,10 @@ def electorate_in(cib: Cib, local: Electorate) -> Electorate:
     cached = cib.derived.get("electorate")
     if cached is None or cached[0] != cib.configuration_changes:
         agreed = agreed_settings(cib)
-        cached = (cib.configuration_changes, None if agreed is None else current(electorate_of(agreed), cib))
+        cached = (cib.configuration_changes, None if agreed is None else current_electorate(electorate_of(agreed), cib))
         cib.derived["electorate"] = cached
     electorate = cached[1]
-    return electorate if isinstance(electorate, Electorate) else current(local, cib)
+    return electorate if isinstance(electorate, Electorate) else current_electorate(local, cib)
 
 
 def arbiters_of(agreed: Agreed) -> tuple[Arbiter, ...]:
@@ -91,12 +91,12 @@ def incoming_arbiters(agreed: Agreed) -> tuple[Arbiter, ...]:
     former = agreed.former
     if former is None:
         return ()
-    new = [
+    new_arbiters = [
         arbiter
         for arbiter in agreed.arbiters
         if arbiter.weight and not any(arbiter.is_equivalent(other) for other in former.arbiters)
     ]
-    return tuple(msgspec.structs.replace(arbiter, name=arbiter.name + COMING) for arbiter in new)
+    return tuple(msgspec.structs.replace(arbiter, name=arbiter.name + COMING) for arbiter in new_arbiters)
 
 
 def leaving_arbiters(agreed: Agreed) -> frozenset[str]:
@@ -111,24 +111,26 @@ def leaving_arbiters(agreed: Agreed) -> frozenset[str]:
     )
 
 
-def begin_change(present: Agreed, following: Agreed) -> Agreed:
+def begin_change(current_settings: Agreed, next_settings: Agreed) -> Agreed:
     """Return the first step of a change from `current_settings` to `next_settings`. Nodes that have never joined are
     marked as awaited.
     """
-    known = {node.name for node in present.nodes} - set(present.awaited)
+    joined_nodes = {node.name for node in current_settings.nodes} - set(current_settings.awaited)
     return msgspec.structs.replace(
-        following,
-        epoch=present.epoch + 1,
-        identity=present.identity,
-        former=present,
-        awaited=tuple(node.name for node in following.nodes if node.name not in known),
+        next_settings,
+        epoch=current_settings.epoch + 1,
+        identity=current_settings.identity,
+        former=current_settings,
+        awaited=tuple(node.name for node in next_settings.nodes if node.name not in joined_nodes),
     )
 
 
-def begin_arrival(present: Agreed, names: Collection[str]) -> Agreed:
+def begin_arrival(current_settings: Agreed, names: Collection[str]) -> Agreed:
     """Return the first step of the change that gives votes to the awaited nodes `names`, which have now joined."""
-    awaited = tuple(name for name in present.awaited if name not in names)
-    return msgspec.structs.replace(present, epoch=present.epoch + 1, former=present, awaited=awaited)
+    awaited = tuple(name for name in current_settings.awaited if name not in names)
+    return msgspec.structs.replace(
+        current_settings, epoch=current_settings.epoch + 1, former=current_settings, awaited=awaited
+    )
 
 
 def is_arrival(step: Agreed) -> bool:
@@ -150,28 +152,30 @@ def revert_change(step: Agreed) -> Agreed:
     return msgspec.structs.replace(step.former, epoch=step.epoch + 1)
 
 
-def change_refusal(present: Agreed | None, following: Agreed) -> Said:
+def change_refusal(current_settings: Agreed | None, next_settings: Agreed) -> Said:
     """Return the reason why `next_settings` cannot follow `current_settings`, or "" if they can."""
-    if present is None:
-        is_first = following.epoch == 1 and following.former is None and bool(following.identity)
+    if current_settings is None:
+        is_first = next_settings.epoch == 1 and next_settings.former is None and bool(next_settings.identity)
         return "" if is_first else say("refusals.settings-too-early")
-    if following.identity != present.identity:
+    if next_settings.identity != current_settings.identity:
         return say("refusals.settings-foreign")
-    if present.former is not None:
+    if current_settings.former is not None:
         return (
             ""
-            if following in (complete_change(present), revert_change(present))
+            if next_settings in (complete_change(current_settings), revert_change(current_settings))
             else say("refusals.settings-under-way")
         )
-    if following.epoch != present.epoch + 1 or following.former != present:
-        return say("refusals.settings-old", epoch=present.epoch)
+    if next_settings.epoch != current_settings.epoch + 1 or next_settings.former != current_settings:
+        return say("refusals.settings-old", epoch=current_settings.epoch)
     return ""
 
 
 def settings_xml(text: str) -> bytes:
-    holder = etree.Element("cluster_property_set", {"id": SET})
-    etree.SubElement(holder, "nvpair", {"id": f"{SET}-agreed", "name": NAME, "value": text})
-    return etree.tostring(holder)
+    property_set = etree.Element("cluster_property_set", {"id": SETTINGS_SET_ID})
+    etree.SubElement(
+        property_set, "nvpair", {"id": f"{SETTINGS_SET_ID}-agreed", "name": SETTINGS_PAIR_NAME, "value": text}
+    )
+    return etree.tostring(property_set)
 
 
 def settings_change(agreed: Agreed, *, request: str, node: str, at: int, client: str, user: str = "") -> entries.Change:
@@ -191,9 +195,9 @@ def settings_change(agreed: Agreed, *, request: str, node: str, at: int, client:
 
 def proposed_settings(xml: bytes | None) -> Agreed | None:
     """Return the settings in the XML of a CIB change, or None if it has none. Raises AgreedError."""
-    if not xml or SET.encode() not in xml:
+    if not xml or SETTINGS_SET_ID.encode() not in xml:
         return None
     root = etree.fromstring(xml)
-    sets = [element for element in root.iter("cluster_property_set") if element.get("id") == SET]
-    text = pair_value(sets, NAME)
+    sets = [element for element in root.iter("cluster_property_set") if element.get("id") == SETTINGS_SET_ID]
+    text = pair_value(sets, SETTINGS_PAIR_NAME)
     return Agreed.parse(text) if text else None

@@ -21,15 +21,17 @@ from quorate.model.sentences import Sentence, say
 from quorate.model.settings.agreed import Agreed, AgreedError, differences
 from quorate.model.shared_settings import SHARED_DEFAULTS
 
-Counts = tuple[tuple[str, str], ...]  # sorted pairs of node and its `voting_settings`
+VotingSettingsByNode = tuple[tuple[str, str], ...]  # sorted pairs of node and its `voting_settings`
 
 
 def voting_settings(file: Agreed) -> str:
     """Return the settings of a file that affect permissions, as one line that is the same for equal values."""
-    return msgspec.structs.replace(file.bare, links=(), engine="", token_ms=0, watchdog_ms=0, **SHARED_DEFAULTS).text
+    return msgspec.structs.replace(
+        file.without_bookkeeping, links=(), engine="", token_ms=0, watchdog_ms=0, **SHARED_DEFAULTS
+    ).text
 
 
-def collect_counts(hellos: Mapping[str, Hello]) -> Counts:
+def collect_voting_settings(hellos: Mapping[str, Hello]) -> VotingSettingsByNode:
     """Return the voting settings of each current member, and those that the members have received earlier from other
     nodes.
 
@@ -47,26 +49,28 @@ def collect_counts(hellos: Mapping[str, Hello]) -> Counts:
     )
 
 
-def conflicting_counts(counts: Counts, members: Iterable[str], presences: Mapping[str, Presence]) -> Counts:
+def conflicting_voting_settings(
+    settings_by_node: VotingSettingsByNode, members: Iterable[str], presences: Mapping[str, Presence]
+) -> VotingSettingsByNode:
     """Return the voting settings of all nodes that may be active if they differ, or () if they agree. Nodes that are
     off are ignored.
     """
-    present = set(members)
-    acting = tuple(
+    member_names = set(members)
+    active_settings = tuple(
         pair
-        for pair in counts
-        if pair[0] in present or not has_stopped_writing(presences.get(pair[0], Presence.UNSEEN))
+        for pair in settings_by_node
+        if pair[0] in member_names or not has_stopped_writing(presences.get(pair[0], Presence.UNSEEN))
     )
-    return acting if len({text for _, text in acting}) > 1 else ()
+    return active_settings if len({text for _, text in active_settings}) > 1 else ()
 
 
-def describe_conflict(counts: Counts, node: str) -> tuple[str, tuple[Sentence, ...]]:
+def describe_conflict(settings_by_node: VotingSettingsByNode, node: str) -> tuple[str, tuple[Sentence, ...]]:
     """Return the first node whose voting settings differ from those of `node`, with a short message for each
     difference.
     """
-    own = next((text for name, text in counts if name == node), "")
-    other, theirs = next(((name, text) for name, text in counts if text != own), ("", ""))
+    own_text = next((text for name, text in settings_by_node if name == node), "")
+    other_node, other_text = next(((name, text) for name, text in settings_by_node if text != own_text), ("", ""))
     try:
-        return other, differences(Agreed.parse(own), Agreed.parse(theirs))
+        return other_node, differences(Agreed.parse(own_text), Agreed.parse(other_text))
     except AgreedError:
-        return other, (say("settings.unknown"),)
+        return other_node, (say("settings.unknown"),)

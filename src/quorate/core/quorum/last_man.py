@@ -26,7 +26,7 @@ import msgspec
 
 from quorate.model import entries
 from quorate.model.cib import Cib
-from quorate.model.cib.nvpairs import own_set_value
+from quorate.model.cib.nvpairs import internal_property_value
 from quorate.model.values import parse_digits
 
 if TYPE_CHECKING:
@@ -60,10 +60,10 @@ def parse(text: str) -> Voters | None:
 
 def text_in(cib: Cib) -> str:
     """Return the list of voters from its own property set, ignoring other sets. It is empty if all nodes vote."""
-    return own_set_value(cib, SET, NAME)
+    return internal_property_value(cib, SET, NAME)
 
 
-def current(electorate: Electorate, cib: Cib) -> Electorate:
+def current_electorate(electorate: Electorate, cib: Cib) -> Electorate:
     """Return `electorate` with the voters that the CIB currently names."""
     voters = parse(text_in(cib)) if electorate.last_man_standing else None
     if voters is None:
@@ -73,7 +73,7 @@ def current(electorate: Electorate, cib: Cib) -> Electorate:
 
 
 def next_voters(
-    electorate: Electorate, cib: Cib, present: Sequence[str], away_ns: Mapping[str, int], window_ns: int
+    electorate: Electorate, cib: Cib, present_nodes: Sequence[str], outage_ns: Mapping[str, int], window_ns: int
 ) -> Voters | None:
     """Return the next version of the voters, or None if no change is needed. `outage_ns` is how long each absent node has
     been offline.
@@ -84,7 +84,7 @@ def next_voters(
     names = tuple(
         name
         for name in electorate.votes
-        if name in present or (name in voters.names and away_ns.get(name, 0) < window_ns)
+        if name in present_nodes or (name in voters.names and outage_ns.get(name, 0) < window_ns)
     )
     if set(names) == set(voters.names):
         return None

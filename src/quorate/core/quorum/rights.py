@@ -40,7 +40,6 @@ from quorate.core.events import Rights
 from quorate.core.quorum.conditions import Presence, blocks_takeover
 
 
-
 class ArbiterAnswers(msgspec.Struct, frozen=True, kw_only=True):
     """The answers that the arbiters have given to this partition, as far as they affect permissions.
 
@@ -148,9 +147,13 @@ class Electorate(msgspec.Struct, frozen=True, kw_only=True):
         This is never certain if nodes may leave the electorate. During a change it must hold for both electorates,
         because the other nodes may not know of the change.
         """
-        others = self.expected - self.count(names)
-        ties = 2 * others == self.expected and self.tie_breaker is not None and self.tie_breaker not in names
-        is_exclusive = others + self.arbiter_votes < self.needed and not ties and not self.last_man_standing
+        other_votes = self.expected - self.count(names)
+        others_win_tie = (
+            2 * other_votes == self.expected and self.tie_breaker is not None and self.tie_breaker not in names
+        )
+        is_exclusive = (
+            other_votes + self.arbiter_votes < self.needed and not others_win_tie and not self.last_man_standing
+        )
         return is_exclusive and (self.former is None or self.former.denies_others_quorum(names))
 
     @property
@@ -185,19 +188,21 @@ class QuorumFacts(msgspec.Struct, frozen=True, kw_only=True):
     seeks_engine: bool = False
     # all nodes are changing engine and this node's has not stopped yet, so the others may be ahead
     awaits_engine: bool = False
-    standing: ArbiterAnswers = NO_ARBITER_ANSWERS
+    arbiter_answers: ArbiterAnswers = NO_ARBITER_ANSWERS
 
 
 def present_votes(electorate: Electorate, presences: Mapping[str, Presence]) -> int:
     """Return the votes of the synchronized members and of the graced nodes."""
-    present = (Presence.ONLINE, Presence.GRACED)
-    return electorate.count(tuple(name for name in electorate.votes if presences.get(name, Presence.UNSEEN) in present))
+    counted_statuses = (Presence.ONLINE, Presence.GRACED)
+    return electorate.count(
+        tuple(name for name in electorate.votes if presences.get(name, Presence.UNSEEN) in counted_statuses)
+    )
 
 
 def breaks_tie(electorate: Electorate, presences: Mapping[str, Presence]) -> bool:
     """Return whether the partition has exactly half of the votes, including the tie-breaking node."""
-    breaker = electorate.tie_breaker
-    if breaker is None or presences.get(breaker, Presence.UNSEEN) not in (Presence.ONLINE, Presence.GRACED):
+    tie_breaker = electorate.tie_breaker
+    if tie_breaker is None or presences.get(tie_breaker, Presence.UNSEEN) not in (Presence.ONLINE, Presence.GRACED):
         return False
     return 2 * present_votes(electorate, presences) == electorate.expected
 
@@ -206,35 +211,37 @@ def is_quorate(electorate: Electorate, facts: QuorumFacts) -> tuple[bool, str]:
     """Return whether this partition has quorum, and the reason code if it does not."""
     if facts.vetoed:
         return False, "vetoed"
-    granted = facts.standing.granted - (facts.standing.leaving if electorate.former is not None else 0)
-    votes = present_votes(electorate, facts.presences) + granted
+    granted_votes = facts.arbiter_answers.granted - (
+        facts.arbiter_answers.leaving if electorate.former is not None else 0
+    )
+    votes = present_votes(electorate, facts.presences) + granted_votes
     if votes < electorate.needed and not breaks_tie(electorate, facts.presences):
         return False, "votes"
     if electorate.former is not None and not is_quorate(electorate.former, _facts_for_former_electorate(facts))[0]:
         return False, "votes"
-    if electorate.wait_for_all and not facts.seen_all and not granted:
+    if electorate.wait_for_all and not facts.seen_all and not granted_votes:
         return False, "wait-for-all"
-    if facts.seeks_engine and not granted:
+    if facts.seeks_engine and not granted_votes:
         return False, "engine"
     return True, ""
 
 
 def _facts_for_former_electorate(facts: QuorumFacts) -> QuorumFacts:
     """Return the facts without the votes of arbiters that only the new settings have."""
-    answers = facts.standing
+    answers = facts.arbiter_answers
     if not answers.coming:
         return facts
     return msgspec.structs.replace(
-        facts, standing=msgspec.structs.replace(answers, granted=answers.granted - answers.coming, coming=0)
+        facts, arbiter_answers=msgspec.structs.replace(answers, granted=answers.granted - answers.coming, coming=0)
     )
 
 
-def _is_deliberating(electorate: Electorate, facts: QuorumFacts, contested: bool) -> bool:
+def _is_waiting_for_arbiter(electorate: Electorate, facts: QuorumFacts, contested: bool) -> bool:
     """Return whether an outstanding answer from an arbiter may still decide for this partition within the grace period.
 
     `contested` means that some absent node is not known to be stopped.
     """
-    answers = facts.standing
+    answers = facts.arbiter_answers
     if not answers.grace or (contested and answers.objections):
         return False
     quorate, reason = is_quorate(electorate, facts)
@@ -249,34 +256,38 @@ def rights(electorate: Electorate, facts: QuorumFacts) -> Rights:
     policy = facts.policy if facts.policy in POLICIES else "stop"
     if not facts.synced:
         return msgspec.structs.replace(NO_RIGHTS, policy=policy, why=(("all", "not-synced"),))
-    unsettled = sorted(name for name in electorate.names if blocks_takeover(facts.presences.get(name, Presence.UNSEEN)))
-    answers = facts.standing
-    quorate, reason = is_quorate(electorate, facts)
-    ignored = policy == "ignore" and not electorate.arbiter_votes and (facts.seen_all or not electorate.wait_for_all)
-    ignored = ignored and not facts.seeks_engine
-    deliberating = _is_deliberating(electorate, facts, bool(unsettled)) or (
-        facts.awaits_engine and not (quorate or ignored)
+    unsettled_nodes = sorted(
+        name for name in electorate.names if blocks_takeover(facts.presences.get(name, Presence.UNSEEN))
     )
-    objected = bool(unsettled and answers.objections)
-    if objected or (unsettled and answers.unheard):
-        quorate = ignored = False
+    answers = facts.arbiter_answers
+    quorate, reason = is_quorate(electorate, facts)
+    is_quorum_ignored = (
+        policy == "ignore" and not electorate.arbiter_votes and (facts.seen_all or not electorate.wait_for_all)
+    )
+    is_quorum_ignored = is_quorum_ignored and not facts.seeks_engine
+    is_waiting = _is_waiting_for_arbiter(electorate, facts, bool(unsettled_nodes)) or (
+        facts.awaits_engine and not (quorate or is_quorum_ignored)
+    )
+    is_vetoed = bool(unsettled_nodes and answers.objections)
+    if is_vetoed or (unsettled_nodes and answers.unheard):
+        quorate = is_quorum_ignored = False
         reason = ",".join(answers.objections) or "unheard:" + ",".join(answers.unheard)
-    missing: list[tuple[str, str]] = []
-    keep = not objected and (quorate or deliberating or policy in ("ignore", "freeze"))
+    denials: list[tuple[str, str]] = []
+    keep = not is_vetoed and (quorate or is_waiting or policy in ("ignore", "freeze"))
     if facts.disputed:
-        quorate = ignored = False
-        deliberating, reason = keep, "files"
-    fence = quorate or ignored
-    write = (quorate or ignored) and facts.writable
-    take_over = fence and not unsettled
+        quorate = is_quorum_ignored = False
+        is_waiting, reason = keep, "files"
+    fence = quorate or is_quorum_ignored
+    write = (quorate or is_quorum_ignored) and facts.writable
+    take_over = fence and not unsettled_nodes
     if not keep:
-        missing.append(("keep", reason))
+        denials.append(("keep", reason))
     if not fence:
-        missing.append(("fence", reason))
+        denials.append(("fence", reason))
     if not write:
-        missing.append(("write", reason or "epoch-not-durable"))
+        denials.append(("write", reason or "epoch-not-durable"))
     if not take_over:
-        missing.append(("take-over", reason if not fence else "unsettled:" + ",".join(unsettled)))
+        denials.append(("take-over", reason if not fence else "unsettled:" + ",".join(unsettled_nodes)))
     return Rights(
         keep=keep,
         fence=fence,
@@ -284,8 +295,8 @@ def rights(electorate: Electorate, facts: QuorumFacts) -> Rights:
         take_over=take_over,
         quorate=quorate,
         policy=policy,
-        why=tuple(missing),
-        deliberating=deliberating,
+        why=tuple(denials),
+        deliberating=is_waiting,
     )
 
 
@@ -301,14 +312,14 @@ LEAVES_SERVICES = "demote"  # without quorum, this policy stops only promoted re
 def partitions_may_overlap(electorate: Electorate, policy: str) -> bool:
     """Return whether, after some split, one partition may take over while the other keeps its services."""
     return any(
-        _may_take_over(electorate, policy, taking) and _keeps_services(electorate, policy, left)
-        for taking, left in _splits(electorate)
+        _may_take_over(electorate, policy, taking_partition) and _keeps_services(electorate, policy, other_partition)
+        for taking_partition, other_partition in _splits(electorate)
     )
 
 
 def can_any_partition_take_over(electorate: Electorate, policy: str) -> bool:
     """Return whether, after some split, one partition may take over the services of the other."""
-    return any(_may_take_over(electorate, policy, taking) for taking, _ in _splits(electorate))
+    return any(_may_take_over(electorate, policy, taking_partition) for taking_partition, _ in _splits(electorate))
 
 
 def _splits(electorate: Electorate) -> list[tuple[tuple[str, ...], tuple[str, ...]]]:
@@ -322,8 +333,8 @@ def _splits(electorate: Electorate) -> list[tuple[tuple[str, ...], tuple[str, ..
 
 
 def _may_take_over(electorate: Electorate, policy: str, partition: tuple[str, ...]) -> bool:
-    granted = ArbiterAnswers(granted=electorate.arbiter_votes) if electorate.arbiter_votes else NO_ARBITER_ANSWERS
-    return rights(electorate, _partition_facts(electorate, policy, partition, granted)).fence
+    answers = ArbiterAnswers(granted=electorate.arbiter_votes) if electorate.arbiter_votes else NO_ARBITER_ANSWERS
+    return rights(electorate, _partition_facts(electorate, policy, partition, answers)).fence
 
 
 def _keeps_services(electorate: Electorate, policy: str, partition: tuple[str, ...]) -> bool:
@@ -337,4 +348,6 @@ def _partition_facts(
     electorate: Electorate, policy: str, partition: tuple[str, ...], answers: ArbiterAnswers
 ) -> QuorumFacts:
     presences = {name: Presence.ONLINE if name in partition else Presence.LOST for name in electorate.votes}
-    return QuorumFacts(presences=presences, seen_all=True, synced=True, writable=True, policy=policy, standing=answers)
+    return QuorumFacts(
+        presences=presences, seen_all=True, synced=True, writable=True, policy=policy, arbiter_answers=answers
+    )

@@ -17,8 +17,8 @@ STOP_MS_DEFAULT = 20_000  # Pacemaker's default for an operation without a timeo
 def operations_of(cib: Cib, primitive: Element) -> Iterator[Element]:
     """Yield the `op` elements of a primitive, then those of its template."""
     template = cib.find_id(name) if (name := primitive.get("template")) else None
-    for holder in (primitive, template):
-        for operations in holder.iterchildren("operations") if holder is not None else ():
+    for element in (primitive, template):
+        for operations in element.iterchildren("operations") if element is not None else ():
             reference = operations.get("id-ref")
             source = cib.find_id(reference) if reference else operations
             yield from source.iterchildren("op") if source is not None else ()
@@ -29,11 +29,11 @@ def stop_ms(cib: Cib, resource: str) -> int:
     primitive = cib.find_id(resource.partition(":")[0])
     defaults = cib.section("op_defaults")
     sets = ordered_sets(defaults, "meta_attributes") if defaults is not None else []
-    default = parse_interval_ms(pair_value(sets, "timeout"), STOP_MS_DEFAULT) or STOP_MS_DEFAULT
+    default_ms = parse_interval_ms(pair_value(sets, "timeout"), STOP_MS_DEFAULT) or STOP_MS_DEFAULT
     for operation in operations_of(cib, primitive) if primitive is not None else ():
         if operation.get("name") == "stop" and (texts := _timeouts(operation)):
-            return max(parse_interval_ms(text, default) or default for text in texts)
-    return default
+            return max(parse_interval_ms(text, default_ms) or default_ms for text in texts)
+    return default_ms
 
 
 def _timeouts(operation: Element) -> list[str]:
@@ -62,16 +62,18 @@ def stop_limit_ms(cib: Cib) -> int:
     Earlier software releases, whose nodes do not promise a self-fencing deadline, give a node this time for all of its
     stops.
     """
-    longest = 0
+    longest_ms = 0
     resources = cib.section("resources")
     for operation in resources.iter("op") if resources is not None else ():
         if operation.get("name") in ("stop", "demote"):
-            longest = max([longest, *(parse_interval_ms(text, STOP_MS_DEFAULT) or 0 for text in _timeouts(operation))])
+            longest_ms = max(
+                [longest_ms, *(parse_interval_ms(text, STOP_MS_DEFAULT) or 0 for text in _timeouts(operation))]
+            )
     defaults = cib.section("op_defaults")
     for pair in defaults.iter("nvpair") if defaults is not None else ():
         if pair.get("name") == "timeout":
-            longest = max(longest, parse_interval_ms(pair.get("value"), STOP_MS_DEFAULT) or 0)
-    return max(longest, STOP_MS_DEFAULT)
+            longest_ms = max(longest_ms, parse_interval_ms(pair.get("value"), STOP_MS_DEFAULT) or 0)
+    return max(longest_ms, STOP_MS_DEFAULT)
 
 
 def clean_stop_ms(cib: Cib) -> int:

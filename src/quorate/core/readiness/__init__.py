@@ -2,7 +2,7 @@
 each node.
 
 This is the readiness check of a failover drill, hence the `drill.` message codes. The module does no I/O. The node
-where the service runs is the *reference*, because the service is known to work there. A `Lack` is one problem found on
+where the service runs is the *reference*, because the service is known to work there. A `ReadinessProblem` is one problem found on
 a node.
 
 Most facts must be equal, and a difference is a problem of the other node. Some facts, such as a missing library, are
@@ -21,9 +21,9 @@ import msgspec
 
 from quorate.model.readiness import Fact, Readiness
 from quorate.model.sentences import Sentence, say
-from quorate.model.state.drills import Lack
+from quorate.model.state.drills import ReadinessProblem
 
-from .special import SPECIAL, ComparedService, is_created_at_runtime
+from .special import SPECIAL_CHECKS, ComparedService, is_created_at_runtime
 
 Severity = Literal["error", "warning"]
 Facts = dict[tuple[str, str], Fact]  # by (kind, name)
@@ -89,7 +89,7 @@ def follow_up_questions(answers: Mapping[str, Readiness]) -> dict[str, dict[str,
     """
     requests: dict[str, dict[str, dict[tuple[str, str], None]]] = {}
 
-    def ask(node: str, service: str, *fact: str) -> None:
+    def request_fact(node: str, service: str, *fact: str) -> None:
         node_requests = requests.setdefault(node, {})
         if sum(map(len, node_requests.values())) < FOLLOW_UP_FACTS_MAX:
             node_requests.setdefault(service, {})[fact[0], fact[1]] = None
@@ -102,17 +102,26 @@ def follow_up_questions(answers: Mapping[str, Readiness]) -> dict[str, dict[str,
         for node, answer in answers.items():
             if node == reference or service not in answer.services:
                 continue
-            own = _facts(answers, node, service)
+            node_facts = _facts(answers, node, service)
             for (kind, name), fact in reference_facts.items():
-                if kind in FOLLOW_UP_KINDS and fact.value and (kind, name) not in own:
-                    ask(node, service, kind, name)
-                elif kind == "content" and (other := own.get((kind, name))) is not None and other.value != fact.value:
-                    ask(node, service, "path", name)
-                    ask(reference, service, "path", name)
-    return {node: {service: tuple(facts) for service, facts in asked.items()} for node, asked in requests.items()}
+                if kind in FOLLOW_UP_KINDS and fact.value and (kind, name) not in node_facts:
+                    request_fact(node, service, kind, name)
+                elif (
+                    kind == "content"
+                    and (node_fact := node_facts.get((kind, name))) is not None
+                    and node_fact.value != fact.value
+                ):
+                    request_fact(node, service, "path", name)
+                    request_fact(reference, service, "path", name)
+    return {
+        node: {service: tuple(facts) for service, facts in facts_by_service.items()}
+        for node, facts_by_service in requests.items()
+    }
 
 
-def find_problems(answers: Mapping[str, Readiness], details: Mapping[str, Readiness], now: int) -> tuple[Lack, ...]:
+def find_problems(
+    answers: Mapping[str, Readiness], details: Mapping[str, Readiness], now: int
+) -> tuple[ReadinessProblem, ...]:
     """Return the problems that would keep the nodes from running the services, the most severe first.
 
     `details` has the answers to `follow_up_questions`. A problem that affects several services is reported once.
@@ -126,12 +135,12 @@ def find_problems(answers: Mapping[str, Readiness], details: Mapping[str, Readin
         for node in sorted(answers):
             if service not in answers[node].services:
                 continue
-            own = _facts(answers, node, service) | _facts(details, node, service)
+            node_facts = _facts(answers, node, service) | _facts(details, node, service)
             pair = ComparedService(
                 node=node,
                 reference=reference,
-                own=own,
-                theirs=reference_facts,
+                facts=node_facts,
+                facts_on_reference=reference_facts,
                 now=now,
                 is_active=answers[node].services[service].is_active,
                 packages=answers[node].packages,
@@ -141,7 +150,7 @@ def find_problems(answers: Mapping[str, Readiness], details: Mapping[str, Readin
                 if service not in services:
                     services.append(service)
     problems = [
-        Lack(node=node, services=tuple(services), severity=severity, said=message)
+        ReadinessProblem(node=node, services=tuple(services), severity=severity, said=message)
         for (node, message), (services, severity) in by_message.items()
     ]
     return tuple(sorted(problems, key=lambda problem: (problem.severity, problem.node)))
@@ -159,38 +168,40 @@ def _facts(answers: Mapping[str, Readiness], node: str, service: str) -> Facts:
 
 def _compare_service(pair: ComparedService) -> Iterator[tuple[Severity, Sentence]]:
     if pair.node != pair.reference:
-        for (kind, name), fact in pair.theirs.items():
+        for (kind, name), fact in pair.facts_on_reference.items():
             rule = _EQUALITY_RULES.get(kind)
             if rule is not None and fact.value:
-                yield from _compare_fact(pair, rule, fact, pair.own.get((kind, name)))
-        for (kind, name), fact in pair.own.items():
-            if kind in _DEFECT_RULES and fact.value != getattr(pair.theirs.get((kind, name)), "value", ""):
+                yield from _compare_fact(pair, rule, fact, pair.facts.get((kind, name)))
+        for (kind, name), fact in pair.facts.items():
+            if kind in _DEFECT_RULES and fact.value != getattr(pair.facts_on_reference.get((kind, name)), "value", ""):
                 code, severity = _DEFECT_RULES[kind]
-                if not _is_covered(pair, fact):
-                    yield severity, say(code, name=name, value=fact.value, by=fact.by)
-    for rule_of in SPECIAL:
-        yield from rule_of(pair)
+                if not _needs_no_message(pair, fact):
+                    yield severity, say(code, name=name, value=fact.value, by=fact.referenced_by)
+    for check in SPECIAL_CHECKS:
+        yield from check(pair)
 
 
 def _compare_fact(
-    pair: ComparedService, rule: _Rule, fact: Fact, own: Fact | None
+    pair: ComparedService, rule: _Rule, fact: Fact, node_fact: Fact | None
 ) -> Iterator[tuple[Severity, Sentence]]:
     """Yield a problem if the node's fact differs from the reference's. A fact that the node has not reported is
     unknown, not missing.
     """
-    code = "" if own is None or own.value == fact.value else rule.differs if own.value else rule.missing
-    if own is not None and code:
-        value = own.value
+    code = (
+        "" if node_fact is None or node_fact.value == fact.value else rule.differs if node_fact.value else rule.missing
+    )
+    if node_fact is not None and code:
+        value = node_fact.value
         yield (
             rule.severity,
-            say(code, name=fact.name, value=value, other=fact.value, reference=pair.reference, by=fact.by),
+            say(code, name=fact.name, value=value, other=fact.value, reference=pair.reference, by=fact.referenced_by),
         )
 
 
-def _is_covered(pair: ComparedService, fact: Fact) -> bool:
+def _needs_no_message(pair: ComparedService, fact: Fact) -> bool:
     """Return whether a missing directory needs no message, because another message reports it or it is created at run
     time.
     """
     return fact.kind == "made" and (
-        is_created_at_runtime(fact.name, "folder") or pair.theirs.get(("path", fact.name)) is not None
+        is_created_at_runtime(fact.name, "folder") or pair.facts_on_reference.get(("path", fact.name)) is not None
     )

@@ -28,53 +28,62 @@ class ComparedService(msgspec.Struct, frozen=True, kw_only=True):
 
     node: str
     reference: str
-    own: Mapping[tuple[str, str], Fact]  # the facts of `node`, by (kind, name)
-    theirs: Mapping[tuple[str, str], Fact]  # the facts of `reference`, by (kind, name)
+    facts: Mapping[tuple[str, str], Fact]  # the facts of `node`, by (kind, name)
+    facts_on_reference: Mapping[tuple[str, str], Fact]  # the facts of `reference`, by (kind, name)
     now: int
     is_active: bool  # the service runs on `node`
     packages: Mapping[str, str] = {}  # all packages installed on `node`; empty if unknown
 
     def value(self, kind: str, name: str) -> str:
-        fact = self.own.get((kind, name))
+        fact = self.facts.get((kind, name))
         return "" if fact is None else fact.value
 
     def reference_facts(self, kind: str) -> Iterator[Fact]:
         """Return the reference node's non-empty facts of one kind."""
-        return (fact for (fact_kind, _), fact in self.theirs.items() if fact_kind == kind and fact.value)
+        return (fact for (fact_kind, _), fact in self.facts_on_reference.items() if fact_kind == kind and fact.value)
 
-    def own_facts(self, kind: str) -> Iterator[Fact]:
-        return (fact for (fact_kind, _), fact in self.own.items() if fact_kind == kind and fact.value)
+    def node_facts(self, kind: str) -> Iterator[Fact]:
+        return (fact for (fact_kind, _), fact in self.facts.items() if fact_kind == kind and fact.value)
 
     @property
-    def is_same(self) -> bool:
+    def is_reference(self) -> bool:
         return self.node == self.reference
 
 
-def _named_by(fact: Fact) -> Said:
-    return say("drill.named-by", by=fact.by) if fact.by and fact.by != fact.name else ""
+def _format_named_by(fact: Fact) -> Said:
+    return (
+        say("drill.named-by", by=fact.referenced_by) if fact.referenced_by and fact.referenced_by != fact.name else ""
+    )
 
 
 def _check_paths(pair: ComparedService) -> Problems:
     """Report paths that differ. A missing directory is reported instead of its contents, and a missing package instead
     of its files.
     """
-    missing: list[str] = []
+    missing_paths: list[str] = []
     for fact in sorted(pair.reference_facts("path"), key=lambda path_fact: path_fact.name):
-        own = pair.value("path", fact.name)
-        if is_created_at_runtime(fact.name, fact.value) or own == fact.value or ("path", fact.name) not in pair.own:
+        node_value = pair.value("path", fact.name)
+        if (
+            is_created_at_runtime(fact.name, fact.value)
+            or node_value == fact.value
+            or ("path", fact.name) not in pair.facts
+        ):
             continue
-        if own:
-            yield "error", say("drill.other-kind", path=fact.name, kind=own, other=fact.value, reference=pair.reference)
+        if node_value:
+            yield (
+                "error",
+                say("drill.other-kind", path=fact.name, kind=node_value, other=fact.value, reference=pair.reference),
+            )
             continue
-        package = pair.theirs.get(("from", fact.name))
+        package = pair.facts_on_reference.get(("from", fact.name))
         is_package_missing = package is not None and bool(pair.packages) and package.value not in pair.packages
-        if is_package_missing or any(fact.name.startswith(above + "/") for above in missing):
+        if is_package_missing or any(fact.name.startswith(parent + "/") for parent in missing_paths):
             continue
-        missing.append(fact.name)
-        yield "error", say("drill.no-path", path=fact.name, by=_named_by(fact), reference=pair.reference)
+        missing_paths.append(fact.name)
+        yield "error", say("drill.no-path", path=fact.name, by=_format_named_by(fact), reference=pair.reference)
     # the service keeps running on the reference, but would not start there again
-    for fact in pair.own_facts("path"):
-        reference_fact = pair.theirs.get(("path", fact.name))
+    for fact in pair.node_facts("path"):
+        reference_fact = pair.facts_on_reference.get(("path", fact.name))
         if (
             reference_fact is not None
             and not reference_fact.value
@@ -86,8 +95,8 @@ def _check_paths(pair: ComparedService) -> Problems:
 
 def check_patterns(pair: ComparedService) -> Problems:
     """Report files that match a pattern only on this node and so are read only here, as with `include conf.d/*.conf`."""
-    for fact in pair.own_facts("pattern"):
-        reference_paths = pair.theirs.get(("pattern", fact.name), fact).value.splitlines()
+    for fact in pair.node_facts("pattern"):
+        reference_paths = pair.facts_on_reference.get(("pattern", fact.name), fact).value.splitlines()
         for path in fact.value.splitlines():
             if path not in reference_paths and not is_created_at_runtime(path, "file"):
                 yield "warning", say("drill.one-more", path=path, pattern=fact.name, reference=pair.reference)
@@ -96,41 +105,41 @@ def check_patterns(pair: ComparedService) -> Problems:
 def _check_permissions(pair: ComparedService) -> Problems:
     for kind, code in (("mode", "drill.mode"), ("owner", "drill.owner")):
         for fact in pair.reference_facts(kind):
-            own = pair.value(kind, fact.name)
-            path_fact = pair.theirs.get(("path", fact.name))
+            node_value = pair.value(kind, fact.name)
+            path_fact = pair.facts_on_reference.get(("path", fact.name))
             if (
-                own
-                and own != fact.value
+                node_value
+                and node_value != fact.value
                 and not is_created_at_runtime(fact.name, path_fact.value if path_fact is not None else "file")
             ):
-                yield "error", say(code, path=fact.name, value=own, other=fact.value, reference=pair.reference)
+                yield "error", say(code, path=fact.name, value=node_value, other=fact.value, reference=pair.reference)
 
 
 def _check_contents(pair: ComparedService) -> Problems:
     for fact in pair.reference_facts("content"):
-        own = pair.value("content", fact.name)
-        if own and own != fact.value:
-            line = _first_difference(pair.value("lines", fact.name), pair.theirs.get(("lines", fact.name)))
+        node_value = pair.value("content", fact.name)
+        if node_value and node_value != fact.value:
+            line = _first_difference(pair.value("lines", fact.name), pair.facts_on_reference.get(("lines", fact.name)))
             location = say("drill.from-line", line=line) if line else ""
             yield "warning", say("drill.content", path=fact.name, where=location, reference=pair.reference)
 
 
-def _first_difference(own: str, other: Fact | None) -> int:
+def _first_difference(node_lines: str, reference_fact: Fact | None) -> int:
     """Return the number of the first line of the node's file that differs from the reference's, or 0 if that is
     unknown.
 
     Each file is given as a list of "line number:digest" entries.
     """
-    if not own or other is None:
+    if not node_lines or reference_fact is None:
         return 0
-    mine, theirs = (
-        [entry.partition(":") for entry in own.split()],
-        [entry.partition(":")[2] for entry in other.value.split()],
+    node_entries, reference_digests = (
+        [entry.partition(":") for entry in node_lines.split()],
+        [entry.partition(":")[2] for entry in reference_fact.value.split()],
     )
-    for position, (number, _, digest) in enumerate(mine):
-        if position >= len(theirs) or theirs[position] != digest:
+    for position, (number, _, digest) in enumerate(node_entries):
+        if position >= len(reference_digests) or reference_digests[position] != digest:
             return int(number)
-    return int(mine[-1][0]) + 1
+    return int(node_entries[-1][0]) + 1
 
 
 def check_packages(pair: ComparedService) -> Problems:
@@ -139,18 +148,24 @@ def check_packages(pair: ComparedService) -> Problems:
     Versions of packages that contain the service's own files are reported individually, and those of their many
     dependencies in one message.
     """
-    direct = {fact.value for fact in pair.reference_facts("from")}
+    direct_packages = {fact.value for fact in pair.reference_facts("from")}
     dependencies = []
     for fact in pair.reference_facts("package") if pair.packages else ():
-        own = pair.packages.get(fact.name, "")
-        if not own:
+        installed_version = pair.packages.get(fact.name, "")
+        if not installed_version:
             yield "error", say("drill.no-package", name=fact.name, version=fact.value, reference=pair.reference)
-        elif own != fact.value and fact.name in direct:
+        elif installed_version != fact.value and fact.name in direct_packages:
             yield (
                 "warning",
-                say("drill.other-version", name=fact.name, version=own, other=fact.value, reference=pair.reference),
+                say(
+                    "drill.other-version",
+                    name=fact.name,
+                    version=installed_version,
+                    other=fact.value,
+                    reference=pair.reference,
+                ),
             )
-        elif own != fact.value:
+        elif installed_version != fact.value:
             dependencies.append(fact.name)
     if dependencies:
         yield "warning", say("drill.other-versions", names=tuple(sorted(dependencies)), reference=pair.reference)
@@ -163,43 +178,46 @@ def _check_accounts(pair: ComparedService) -> Problems:
     shared_disks = [fact.name for fact in pair.reference_facts("on-disk")]
     for kind, code in (("user-number", "drill.user-number"), ("group-number", "drill.group-number")):
         for fact in pair.reference_facts(kind) if shared_disks else ():
-            own = pair.value(kind, fact.name)
-            if own and own != fact.value:
+            node_value = pair.value(kind, fact.name)
+            if node_value and node_value != fact.value:
                 yield (
                     "error",
                     say(
                         code,
                         name=fact.name,
-                        number=own,
+                        number=node_value,
                         other=fact.value,
                         reference=pair.reference,
                         disk=shared_disks[0],
                     ),
                 )
     for fact in pair.reference_facts("shell"):
-        own = pair.value("shell", fact.name)
-        if own.endswith(_NO_SHELLS) and not fact.value.endswith(_NO_SHELLS):
-            yield "error", say("drill.no-shell", name=fact.name, shell=own, other=fact.value, reference=pair.reference)
+        node_value = pair.value("shell", fact.name)
+        if node_value.endswith(_NO_SHELLS) and not fact.value.endswith(_NO_SHELLS):
+            yield (
+                "error",
+                say("drill.no-shell", name=fact.name, shell=node_value, other=fact.value, reference=pair.reference),
+            )
     for fact in pair.reference_facts("groups-of"):
         own_groups = pair.value("groups-of", fact.name)
-        absent = tuple(sorted(set(fact.value.split()) - set(own_groups.split()))) if own_groups else ()
-        if absent:
-            yield "error", say("drill.not-in-group", name=fact.name, groups=absent, reference=pair.reference)
+        missing_groups = tuple(sorted(set(fact.value.split()) - set(own_groups.split()))) if own_groups else ()
+        if missing_groups:
+            yield "error", say("drill.not-in-group", name=fact.name, groups=missing_groups, reference=pair.reference)
 
 
 def _check_ports(pair: ComparedService) -> Problems:
     """Report ports that the service listens on at the reference node and that are already in use here."""
     if pair.is_active:
         return
-    taken = {fact.name: fact.value for fact in pair.own_facts("taken")}
+    used_ports = {fact.name: fact.value for fact in pair.node_facts("taken")}
     reported_ports = set()
     for fact in pair.reference_facts("serves"):
         protocol, address, port = fact.name.split(" ")
-        for name, program in taken.items():
-            other_protocol, other, other_port = name.split(" ")
+        for name, program in used_ports.items():
+            other_protocol, other_address, other_port = name.split(" ")
             if (
                 (protocol, port) == (other_protocol, other_port)
-                and (address == other or address in _WILDCARD_ADDRESSES or other in _WILDCARD_ADDRESSES)
+                and (address == other_address or address in _WILDCARD_ADDRESSES or other_address in _WILDCARD_ADDRESSES)
                 and port not in reported_ports
             ):
                 reported_ports.add(port)
@@ -215,52 +233,60 @@ def _check_confinement_and_firewall(pair: ComparedService) -> Problems:
 
     A firewall difference is reported by the first rule that only one of the two nodes has.
     """
-    for fact in pair.own_facts("confined"):
-        reference_fact = pair.theirs.get(("confined", fact.name))
+    for fact in pair.node_facts("confined"):
+        reference_fact = pair.facts_on_reference.get(("confined", fact.name))
         if fact.value == "enforce" and reference_fact is not None and reference_fact.value != "enforce":
             yield "warning", say("drill.confined", name=fact.name, reference=pair.reference)
-    reference_fact, own = pair.theirs.get(("firewall", "input")), pair.own.get(("firewall", "input"))
-    if reference_fact is not None and own is not None and own.value != reference_fact.value:
+    reference_fact, node_fact = (
+        pair.facts_on_reference.get(("firewall", "input")),
+        pair.facts.get(("firewall", "input")),
+    )
+    if reference_fact is not None and node_fact is not None and node_fact.value != reference_fact.value:
         own_rules, reference_rules = (
             [rule for rule in firewall.value.splitlines() if not rule.endswith(_ACCEPT_POLICY)]
-            for firewall in (own, reference_fact)
+            for firewall in (node_fact, reference_fact)
         )
-        extra = next((rule for rule in own_rules if rule not in reference_rules), "")
-        missing = next((rule for rule in reference_rules if rule not in own_rules), "")
-        if extra or missing:
-            code = "drill.firewall-has" if extra else "drill.firewall-lacks"
-            yield "warning", say(code, rule=extra or missing, reference=pair.reference)
+        extra_rule = next((rule for rule in own_rules if rule not in reference_rules), "")
+        missing_rule = next((rule for rule in reference_rules if rule not in own_rules), "")
+        if extra_rule or missing_rule:
+            code = "drill.firewall-has" if extra_rule else "drill.firewall-lacks"
+            yield "warning", say(code, rule=extra_rule or missing_rule, reference=pair.reference)
 
 
 def _check_certificates(pair: ComparedService) -> Problems:
     """Report invalid or expiring certificates on any node, including the reference. Clients would otherwise be the
     first to notice.
     """
-    for fact in pair.own_facts("certificate"):
+    for fact in pair.node_facts("certificate"):
         if not fact.value.isdigit():
             yield "error", say("drill.certificate-damaged", path=fact.name)
         elif int(fact.value) <= pair.now:
             yield "error", say("drill.certificate-ended", path=fact.name, day=_format_day(fact.value))
         elif int(fact.value) <= pair.now + EXPIRY_WARNING_SECONDS:
             yield "warning", say("drill.certificate-ends", path=fact.name, day=_format_day(fact.value))
-    for fact in pair.own_facts("certificate-from"):
+    for fact in pair.node_facts("certificate-from"):
         if fact.value.isdigit() and int(fact.value) > pair.now:
             yield "error", say("drill.certificate-early", path=fact.name, day=_format_day(fact.value))
     for fact in pair.reference_facts("certificate-for"):
-        own = pair.own.get(("certificate-for", fact.name), fact).value.split()
-        if absent := tuple(
-            name for name in fact.value.split() if name not in own and f"*.{name.partition('.')[2]}" not in own
+        node_names = pair.facts.get(("certificate-for", fact.name), fact).value.split()
+        if missing_names := tuple(
+            name
+            for name in fact.value.split()
+            if name not in node_names and f"*.{name.partition('.')[2]}" not in node_names
         ):
-            yield "warning", say("drill.certificate-names", path=fact.name, names=absent, reference=pair.reference)
+            yield (
+                "warning",
+                say("drill.certificate-names", path=fact.name, names=missing_names, reference=pair.reference),
+            )
 
 
 def _check_common_defects(pair: ComparedService) -> Problems:
     """Report defects of a node even if the reference has them too, because the most common defects affect both."""
-    for fact in pair.own_facts("in-fstab"):
+    for fact in pair.node_facts("in-fstab"):
         yield "error", say("drill.in-fstab", name=fact.name)
-    for fact in pair.own_facts("account-ended"):
+    for fact in pair.node_facts("account-ended"):
         yield "error", say("drill.account-ended", name=fact.name)
-    for fact in pair.own_facts("at-boot"):
+    for fact in pair.node_facts("at-boot"):
         yield "warning", say("drill.at-boot", name=fact.name)
 
 
@@ -272,8 +298,8 @@ _DISK_SPACE_CODES: Mapping[str, str] = {
 
 
 def check_disk_space(pair: ComparedService) -> Problems:
-    for fact in pair.own_facts("room"):
-        reference_fact = pair.theirs.get(("room", fact.name))
+    for fact in pair.node_facts("room"):
+        reference_fact = pair.facts_on_reference.get(("room", fact.name))
         if (
             fact.value != "read-only" or reference_fact is None or reference_fact.value != fact.value
         ):  # if it is read-only on the reference too, the service runs without writing to it
@@ -286,14 +312,14 @@ def _check_agent_and_tests(pair: ComparedService) -> Problems:
     A validation that fails in the same way on the reference is ignored, because the service runs there. The service's
     own test is trusted on every node.
     """
-    for (kind, name), fact in pair.own.items():
+    for (kind, name), fact in pair.facts.items():
         if kind == "agent" and not fact.value:
             yield "error", say("drill.no-agent", name=name)
-    for fact in pair.own_facts("test-says"):
+    for fact in pair.node_facts("test-says"):
         if fact.value != "0":
             yield "error", say("drill.test-fails", command=fact.name, text=_format_reason(fact.value))
-    for fact in pair.own_facts("agent-says"):
-        reference_fact = pair.theirs.get(("agent-says", fact.name))
+    for fact in pair.node_facts("agent-says"):
+        reference_fact = pair.facts_on_reference.get(("agent-says", fact.name))
         if fact.value != "0" and (
             reference_fact is None or reference_fact.value.split(" ")[0] != fact.value.split(" ")[0]
         ):
@@ -320,11 +346,11 @@ _COMPARISONS = (
 
 
 def _compare_with_reference(pair: ComparedService) -> Problems:
-    for rule in () if pair.is_same else _COMPARISONS:
-        yield from rule(pair)
+    for check in () if pair.is_reference else _COMPARISONS:
+        yield from check(pair)
 
 
-SPECIAL: tuple[Callable[[ComparedService], Problems], ...] = (
+SPECIAL_CHECKS: tuple[Callable[[ComparedService], Problems], ...] = (
     _compare_with_reference,
     _check_common_defects,
     _check_certificates,

@@ -68,7 +68,7 @@ class StatePickler(pickle.Pickler):
         if isinstance(value, type):
             return (type, (CLASS_TAGS[value],)) if value in CLASS_TAGS else NotImplemented
         if isinstance(value, Cib):
-            self.documents.append(self.text(value))
+            self.documents.append(self.serialize_document(value))
             return CibReference, (len(self.documents) - 1,)
         if isinstance(value, MethodType):
             if value.__func__ not in METHOD_TAGS:
@@ -81,7 +81,7 @@ class StatePickler(pickle.Pickler):
             return type(value), (value.value,)
         return NotImplemented
 
-    def text(self, cib: Cib) -> CibText:
+    def serialize_document(self, cib: Cib) -> CibText:
         return serialize_cib(cib, cib.configuration_changes)
 
 

@@ -45,10 +45,10 @@ _MESSAGE_FIELDS = frozenset({"said", "said_cause", "said_reason"})
 _NESTED_FIELDS = frozenset({"payload", "facts", "journal", "records"})  # fields that contain another encoded value
 _COMPRESSED_FIELDS = frozenset({"state", "status"})
 _DECOMPRESSED_BYTES_MAX = 256 * 1024 * 1024
-_LINEAGES = b"<!-- quorate-lineages"  # starts the comment that may follow a stored CIB document
+_LINEAGES_TRAILER = b"<!-- quorate-lineages"  # starts the comment that may follow a stored CIB document
 _DIGEST_LENGTHS = (32, 64)
 _KINDS_WITHOUT_SECRETS = frozenset(
-    map(kind_of, (ev.TimerFired, ev.WallClock, ev.Saved, ev.ClientGone, ev.StopAsked, ev.ArbiterAnswered))
+    map(kind_of, (ev.TimerFired, ev.WallClock, ev.Saved, ev.ClientGone, ev.StopRequested, ev.ArbiterAnswered))
 )
 
 
@@ -57,10 +57,10 @@ class Masks(Protocol):
     values different ones.
     """
 
-    def hides(self, name: str) -> bool: ...
-    def instead(self, name: str, value: str) -> str: ...
-    def text(self, text: str) -> str: ...
-    def xml(self, data: bytes) -> bytes: ...
+    def is_secret(self, name: str) -> bool: ...
+    def mask_secret(self, name: str, value: str) -> str: ...
+    def mask_text(self, text: str) -> str: ...
+    def mask_xml(self, data: bytes) -> bytes: ...
 
 
 class Unmaskable(SaidError):
@@ -80,29 +80,29 @@ class _Masker:
         after = self.mask_value(before)
         return bytes(data) if after == before else msgspec.msgpack.encode(after)
 
-    def mask_value(self, mask_value: Any, name: str = "") -> Any:
-        if isinstance(mask_value, str):
-            if name in _TEXT_FIELDS or name in _MESSAGE_FIELDS or "://" in mask_value:
-                return self._masks.text(mask_value)
-            return self.digests.get(mask_value, mask_value) if len(mask_value) in _DIGEST_LENGTHS else mask_value
-        if isinstance(mask_value, bytes):
-            return self._mask_bytes(mask_value, name)
-        if isinstance(mask_value, dict) and name in _MESSAGE_FIELDS:
-            return {key: self.mask_value(item, name) for key, item in mask_value.items()}
-        if isinstance(mask_value, dict):
-            return self._mask_mapping(mask_value) if name in _MAPPING_FIELDS else self._mask_fields(mask_value)
-        return [self.mask_value(item, name) for item in mask_value] if isinstance(mask_value, list) else mask_value
+    def mask_value(self, value: Any, name: str = "") -> Any:
+        if isinstance(value, str):
+            if name in _TEXT_FIELDS or name in _MESSAGE_FIELDS or "://" in value:
+                return self._masks.mask_text(value)
+            return self.digests.get(value, value) if len(value) in _DIGEST_LENGTHS else value
+        if isinstance(value, bytes):
+            return self._mask_bytes(value, name)
+        if isinstance(value, dict) and name in _MESSAGE_FIELDS:
+            return {key: self.mask_value(item, name) for key, item in value.items()}
+        if isinstance(value, dict):
+            return self._mask_mapping(value) if name in _MAPPING_FIELDS else self._mask_fields(value)
+        return [self.mask_value(item, name) for item in value] if isinstance(value, list) else value
 
     def _mask_fields(self, value: dict[Any, Any]) -> dict[Any, Any]:
         pair_name, pair_value = value.get("name"), value.get("value")
-        hidden = {key: self.mask_value(item, str(key)) for key, item in value.items()}
+        masked = {key: self.mask_value(item, str(key)) for key, item in value.items()}
         if (
             isinstance(pair_name, str)
             and isinstance(pair_value, str)
             and (replacement := self._mask_parameter(pair_name, pair_value)) != pair_value
         ):
-            hidden["value"] = replacement
-        return hidden
+            masked["value"] = replacement
+        return masked
 
     def _mask_mapping(self, value: dict[Any, Any]) -> dict[Any, Any]:
         return {
@@ -111,9 +111,9 @@ class _Masker:
         }
 
     def _mask_parameter(self, name: str, value: str) -> str:
-        if self._masks.hides(name):
-            return self._masks.instead(name, value)
-        return self._masks.text(value) if "=" in value or " " in value or "://" in value else value
+        if self._masks.is_secret(name):
+            return self._masks.mask_secret(name, value)
+        return self._masks.mask_text(value) if "=" in value or " " in value or "://" in value else value
 
     def _mask_bytes(self, value: bytes, name: str) -> bytes:
         if value.startswith(b"<"):
@@ -122,14 +122,14 @@ class _Masker:
             return self.mask_encoded(value)
         if name in _COMPRESSED_FIELDS and value:
             unpacked = _decompress(value)
-            hidden = self.mask_document(unpacked) if unpacked.startswith(b"<") else self.mask_encoded(unpacked)
-            return value if hidden == unpacked else zlib.compress(hidden, 1)
+            masked = self.mask_document(unpacked) if unpacked.startswith(b"<") else self.mask_encoded(unpacked)
+            return value if masked == unpacked else zlib.compress(masked, 1)
         return value
 
     def mask_document(self, data: bytes) -> bytes:
-        end = data.rfind(_LINEAGES)
+        end = data.rfind(_LINEAGES_TRAILER)
         document, trailer = (data[:end], data[end:]) if end > 0 else (data, b"")
-        return self._masks.xml(document) + trailer
+        return self._masks.mask_xml(document) + trailer
 
 
 def _decompress(data: bytes) -> bytes:
@@ -148,22 +148,25 @@ def _masked_checkpoint(manager: Manager, masker: _Masker) -> bytes:
 
     class Pickler(checkpoint.StatePickler):
         def reducer_override(self, value: Any) -> Any:
-            changed = _reduce_masked(value, masker)
-            return super().reducer_override(value) if changed is None else changed
+            reduction = _reduce_masked(value, masker)
+            return super().reducer_override(value) if reduction is None else reduction
 
-        def text(self, cib: Cib) -> checkpoint.CibText:
+        def serialize_document(self, cib: Cib) -> checkpoint.CibText:
             return checkpoint.serialize_cib(_masked_cib(cib, masker), cib.configuration_changes)
 
     data = checkpoint.dump_checkpoint(Pickler, manager)
-    for former, new in masker.digests.items():  # both have the same length, so the pickle stays valid
-        data = data.replace(former.encode(), new.encode())
+    for (
+        original_digest,
+        masked_digest,
+    ) in masker.digests.items():  # both have the same length, so the pickle stays valid
+        data = data.replace(original_digest.encode(), masked_digest.encode())
     return data
 
 
 def _reduce_masked(value: object, masker: _Masker) -> Any:
     """Return the pickle reduction of an object with its secrets masked, or None to pickle it unchanged."""
     if isinstance(value, RestartFacts):
-        return _reduce_with(value, _kept=masker.mask_encoded(value._kept) if value._kept else b"")
+        return _reduce_with(value, _kept=masker.mask_encoded(value._saved_facts) if value._saved_facts else b"")
     if isinstance(value, Envelopes) and value._parts:
         return _reduce_with(value, _parts={})  # drop partly received messages
     if not isinstance(value, msgspec.Struct):
@@ -178,8 +181,8 @@ def _reduce_masked(value: object, masker: _Masker) -> Any:
 
 def _reduce_with(value: object, **changed: object) -> Any:
     """Return the default pickle reduction of an object, with the `changed` attributes replaced."""
-    plain: tuple[Any, ...] = object.__reduce_ex__(value, 2)  # type: ignore[assignment]
-    return (*plain[:2], {**vars(value), **changed})
+    reduction: tuple[Any, ...] = object.__reduce_ex__(value, 2)  # type: ignore[assignment]
+    return (*reduction[:2], {**vars(value), **changed})
 
 
 def _masked_cib(cib: Cib, masker: _Masker) -> Cib:
@@ -209,18 +212,18 @@ def _mask_recording(
         original if replacement is None else replacement
         for original, replacement in zip(recorded, _mask_split_messages(recorded, masker), strict=True)
     ]
-    is_touched = has_retired or any(after is not before for after, before in zip(events, recorded, strict=True))
-    is_touched |= any(
+    has_changes = has_retired or any(after is not before for after, before in zip(events, recorded, strict=True))
+    has_changes |= any(
         event.kind not in _KINDS_WITHOUT_SECRETS and masker.mask_encoded(event.event) != bytes(event.event)
         for event in events
     )
     cib = _masked_cib(manager.state.cib, masker)
-    _learn_configuration(manager.state.cib, cib, masker)
-    first = _masked_checkpoint(manager, masker)
-    if not is_touched and first == checkpoint.take_checkpoint(restore(start)):
+    _record_configuration_digests(manager.state.cib, cib, masker)
+    masked_start = _masked_checkpoint(manager, masker)
+    if not has_changes and masked_start == checkpoint.take_checkpoint(restore(start)):
         return None
-    hidden = restore(first)
-    return first, list(_replay_side_by_side(manager, hidden, recorded, events, masker))
+    masked_manager = restore(masked_start)
+    return masked_start, list(_replay_side_by_side(manager, masked_manager, recorded, events, masker))
 
 
 def _replay_side_by_side(
@@ -246,17 +249,17 @@ def _replay_side_by_side(
         masked_effects = masked_manager.handle(
             event_of(RecordedEvent(recorded_event.at, recorded_event.kind, event, 0)), recorded_event.at
         )
-        is_alike = digest(effects) == original.effects and [type(effect) for effect in effects] == [
+        is_matching = digest(effects) == original.effects and [type(effect) for effect in effects] == [
             type(effect) for effect in masked_effects
         ]
-        yield RecordedEvent(recorded_event.at, recorded_event.kind, event, digest(masked_effects) ^ (not is_alike))
-        _learn_messages(effects, masked_effects, masker)
+        yield RecordedEvent(recorded_event.at, recorded_event.kind, event, digest(masked_effects) ^ (not is_matching))
+        _record_message_digests(effects, masked_effects, masker)
         if manager.state.cib.configuration_changes != changes:
             changes = manager.state.cib.configuration_changes
-            _learn_configuration(manager.state.cib, masked_manager.state.cib, masker)
+            _record_configuration_digests(manager.state.cib, masked_manager.state.cib, masker)
 
 
-def _learn_configuration(original: Cib, masked_cib: Cib, masker: _Masker) -> None:
+def _record_configuration_digests(original: Cib, masked_cib: Cib, masker: _Masker) -> None:
     """Record which digests replace those of the original configuration."""
     original_digest, masked_digest = original.config_digest(), masked_cib.config_digest()
     masker.digests[original_digest] = masked_digest
@@ -267,7 +270,7 @@ def _md5(text: str) -> str:
     return hashlib.md5(text.encode(), usedforsecurity=False).hexdigest()
 
 
-def _learn_messages(effects: Sequence[fx.Effect], masked_effects: Sequence[fx.Effect], masker: _Masker) -> None:
+def _record_message_digests(effects: Sequence[fx.Effect], masked_effects: Sequence[fx.Effect], masker: _Masker) -> None:
     """Record the digests in which the two managers' messages to other nodes differ. The messages are otherwise equal."""
     for effect, masked_effect in zip(effects, masked_effects, strict=False):
         if not isinstance(effect, fx.ToEngine) or not isinstance(masked_effect, fx.ToEngine):
@@ -309,15 +312,15 @@ def _mask_split_messages(recorded: Sequence[RecordedEvent], masker: _Masker) -> 
                 parts_by_message.setdefault(key, []).append((index, event.event, envelope, envelope.message))
     for parts in parts_by_message.values():
         count = parts[0][3].count
-        is_whole = [part.number for *_, part in parts] == list(range(count))
+        is_complete = [part.number for *_, part in parts] == list(range(count))
         joined = b"".join(part.data for *_, part in parts)
-        data = masker.mask_encoded(joined) if is_whole else b""
+        data = masker.mask_encoded(joined) if is_complete else b""
         if data == joined:
             continue
-        step = -(-len(data) // count)
+        part_bytes = -(-len(data) // count)
         for number, (index, delivered, envelope, part) in enumerate(parts):
-            piece = msgspec.structs.replace(part, data=data[number * step : (number + 1) * step])
-            payload = entries.encode(envelope.view, piece)
+            masked_part = msgspec.structs.replace(part, data=data[number * part_bytes : (number + 1) * part_bytes])
+            payload = entries.encode(envelope.view, masked_part)
             event = ev.FromEngine(event=msgspec.structs.replace(delivered, payload=payload))
             replacements[index] = msgspec.structs.replace(
                 recorded[index], event=msgspec.Raw(msgspec.msgpack.encode(event))

@@ -61,13 +61,13 @@ _LITERAL_OPCODES = frozenset(
         "BINBYTES8",
     }
 )
-_EMPTY: Mapping[str, Callable[[], object]] = {
+_EMPTY_CONTAINERS: Mapping[str, Callable[[], object]] = {
     "EMPTY_LIST": list,
     "EMPTY_DICT": dict,
     "EMPTY_SET": set,
     "EMPTY_TUPLE": tuple,
 }
-_TUPLES = {"TUPLE1": 1, "TUPLE2": 2, "TUPLE3": 3}
+_TUPLE_LENGTHS = {"TUPLE1": 1, "TUPLE2": 2, "TUPLE3": 3}
 
 
 class CheckpointError(SaidError):
@@ -143,10 +143,10 @@ class PickleReader:
             stack.append(argument)
         elif name in _CONSTANTS:
             stack.append(_CONSTANTS[name])
-        elif name in _EMPTY:
-            stack.append(_EMPTY[name]())
-        elif name in _TUPLES:
-            stack.append(tuple([self._pop_value() for _ in range(_TUPLES[name])][::-1]))
+        elif name in _EMPTY_CONTAINERS:
+            stack.append(_EMPTY_CONTAINERS[name]())
+        elif name in _TUPLE_LENGTHS:
+            stack.append(tuple([self._pop_value() for _ in range(_TUPLE_LENGTHS[name])][::-1]))
         elif name in _OPCODE_HANDLERS:
             _OPCODE_HANDLERS[name](self, argument)
         else:
@@ -216,12 +216,12 @@ class PickleReader:
 
     def _set_items(self, pairs: list[Any]) -> None:
         mapping = self._stack[-1]
-        put = OrderedDict.__setitem__ if isinstance(mapping, OrderedDict) else dict.__setitem__
+        set_item = OrderedDict.__setitem__ if isinstance(mapping, OrderedDict) else dict.__setitem__
         for index in range(0, len(pairs), 2):
             if self._is_left_out((mapping, pairs[index], pairs[index + 1])):
                 self._incomplete[id(mapping)] = mapping
             else:
-                put(mapping, pairs[index], pairs[index + 1])
+                set_item(mapping, pairs[index], pairs[index + 1])
 
     def _on_stack_global(self, _: None) -> None:
         name, module = self._pop_value(), self._pop_value()
@@ -327,7 +327,9 @@ class PickleReader:
 
 # Each `_on_*` method handles the opcode of that name.
 _OPCODE_HANDLERS: Mapping[str, Callable[[PickleReader, Any], None]] = {
-    name.removeprefix("_on_").upper(): action for name, action in vars(PickleReader).items() if name.startswith("_on_")
+    name.removeprefix("_on_").upper(): handler
+    for name, handler in vars(PickleReader).items()
+    if name.startswith("_on_")
 }
 
 
@@ -343,9 +345,9 @@ def _field_order(reference: _Class, count: int) -> tuple[str, ...]:
 
 def _untagged_class(module: str, name: str) -> type:
     """Return a container type or a class that is already loaded. Nothing is imported, because an import runs code."""
-    plain = _CONTAINERS.get((module, name))
-    if plain is not None:
-        return plain
+    container_type = _CONTAINERS.get((module, name))
+    if container_type is not None:
+        return container_type
     cls = vars(sys.modules[module]).get(name) if module.startswith(ALLOWED_PACKAGES) and module in sys.modules else None
     if not isinstance(cls, type) or cls.__module__ != module or issubclass(cls, BaseException):
         raise CheckpointError(say("recordings.unknown-class", name=f"{module[:80]}.{name[:80]}"))

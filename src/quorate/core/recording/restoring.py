@@ -34,7 +34,7 @@ def _add_missing_attributes(manager: Manager, objects: list[object]) -> None:
     """Give a restored manager the attributes that it lacks. `objects` lists all objects that were read from its
     checkpoint.
     """
-    missing = [
+    missing_attributes = [
         (owner, name, compute)
         for owner in objects
         for name, compute in ADDED.get(CLASS_TAGS.get(type(owner), ""), {}).items()
@@ -43,14 +43,14 @@ def _add_missing_attributes(manager: Manager, objects: list[object]) -> None:
     # (restored, fresh), by `id(fresh)`. Keeping `fresh` alive keeps its id unique.
     pairs: dict[int, tuple[object, object]] = {}
     _pair_parts(manager, _fresh_manager(manager), pairs)
-    for old, new in list(pairs.values()):
-        for name, value in vars(new).items():
-            if name not in vars(old):
-                object.__setattr__(old, name, _rewire(value, pairs, set()))
-        for path in [name for name in vars(old) if "." in name]:  # See `migrations.RENAMED`.
+    for restored, fresh in list(pairs.values()):
+        for name, value in vars(fresh).items():
+            if name not in vars(restored):
+                object.__setattr__(restored, name, _rewire(value, pairs, set()))
+        for path in [name for name in vars(restored) if "." in name]:  # See `migrations.RENAMED`.
             part, _, name = path.partition(".")
-            object.__setattr__(vars(old)[part], name, vars(old).pop(path))
-    for owner, name, compute in missing:
+            object.__setattr__(vars(restored)[part], name, vars(restored).pop(path))
+    for owner, name, compute in missing_attributes:
         object.__setattr__(owner, name, compute(owner, manager))
 
 
@@ -81,16 +81,16 @@ def _pair_parts(restored: object, fresh: object, pairs: dict[int, tuple[object, 
         _pair_parts(vars(restored).get(name), value, pairs)
 
 
-def _rewire(value: Any, pairs: dict[int, tuple[object, object]], seen: set[int]) -> Any:
+def _rewire(value: Any, pairs: dict[int, tuple[object, object]], visited_ids: set[int]) -> Any:
     """Return `value`, with its references to fresh parts replaced by references to the restored ones."""
     if id(value) in pairs:
         return pairs[id(value)][0]
     if isinstance(value, MethodType):
-        return MethodType(value.__func__, _rewire(value.__self__, pairs, seen))
-    if _is_part(value) and id(value) not in seen:
-        seen.add(id(value))
+        return MethodType(value.__func__, _rewire(value.__self__, pairs, visited_ids))
+    if _is_part(value) and id(value) not in visited_ids:
+        visited_ids.add(id(value))
         for name, attribute in list(vars(value).items()):
-            object.__setattr__(value, name, _rewire(attribute, pairs, seen))
+            object.__setattr__(value, name, _rewire(attribute, pairs, visited_ids))
     return value
 
 
@@ -123,13 +123,13 @@ def restore(data: bytes) -> Manager:
     except (msgspec.MsgspecError, CibError, ValueError) as error:
         raise CheckpointError(say("recordings.no-configuration", error=str(error))) from None
 
-    def document(number: object) -> object:
+    def document_at(number: object) -> object:
         if not isinstance(number, int) or not 0 <= number < len(documents):
             raise CheckpointError(say("recordings.no-document"))
         return documents[number]
 
     reader = PickleReader(
-        checkpoint.manager, {BoundMethod: _bind_method, CibReference: document, ByNodeName: ByNodeName}
+        checkpoint.manager, {BoundMethod: _bind_method, CibReference: document_at, ByNodeName: ByNodeName}
     )
     manager = reader.read()
     if not isinstance(manager, Manager):

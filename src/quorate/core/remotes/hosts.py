@@ -50,16 +50,16 @@ MARGIN_MS = 500  # An action returns its result this long before its timeout.
 _NOT_RUNNING, _ERROR, _UNIMPLEMENTED = 7, 1, 3
 _SHUTDOWN_REQUEST_PREFIX = "remote:"  # Begins the request id with which a remote node asks to be drained.
 
-Out = Union[fx.Effect, ev.AgentExited]
+HostOutput = Union[fx.Effect, ev.AgentExited]
 
 
 class Phase(enum.Enum):
     """The state of a connection."""
 
-    CALLED = "called"  # Connecting, for an action that is waiting.
+    CONNECTING = "called"  # Connecting, for an action that is waiting.
     UP = "up"
-    LOST = "lost"  # It was up, and is being reconnected.
-    GONE = "gone"  # Given up: the cluster must stop the resource.
+    RECONNECTING = "lost"  # It was up, and is being reconnected.
+    FAILED = "gone"  # Given up: the cluster must stop the resource.
 
 
 class RemoteConnection(msgspec.Struct, kw_only=True):
@@ -68,21 +68,31 @@ class RemoteConnection(msgspec.Struct, kw_only=True):
     name: str
     request: entries.ActionRequest  # The action that started the connection, with its parameters.
     phase: Phase
-    until: int  # The deadline in ns at which connecting is given up.
-    how: remote.How  # Whether the session is a start, a migration or a resumption.
+    deadline: int = msgspec.field(name="until")  # The deadline in ns at which connecting is given up.
+    session_kind: remote.SessionStart = msgspec.field(
+        name="how"
+    )  # Whether the session is a start, a migration or a resumption.
     call: int = 0  # The number of the latest connection attempt. Events of earlier ones are ignored.
     is_calling: bool = False  # A connection attempt is in flight.
     cause: str = "it was not called yet"  # Why the last attempt failed.
-    here: remote.Here | None = None  # The remote node's greeting.
-    wished_at: int = -SECOND  # When the node last asked to be drained, in ns.
-    is_moving: bool = False  # The cluster is migrating the connection, so a stop follows on this node.
-    known_run: str = ""  # The run id of `quorate remote` in the last session.
+    greeting: remote.RemoteHello | None = msgspec.field(default=None, name="here")  # The remote node's greeting.
+    shutdown_requested_at: int = msgspec.field(
+        default=-SECOND, name="wished_at"
+    )  # When the node last asked to be drained, in ns.
+    is_migrating: bool = msgspec.field(
+        default=False, name="is_moving"
+    )  # The cluster is migrating the connection, so a stop follows on this node.
+    last_run_id: str = msgspec.field(
+        default="", name="known_run"
+    )  # The run id of `quorate remote` in the last session.
     # The pending actions of the connection resource, by key. The value says whether it is a recurring monitor.
-    runs: dict[str, bool] = msgspec.field(default_factory=dict)
+    pending_actions: dict[str, bool] = msgspec.field(name="runs", default_factory=dict)
     # The entries for the remote node that have no result in the log yet, by transition key.
-    open: dict[str, entries.ActionRequest | entries.ActionCancel] = msgspec.field(default_factory=dict)
+    open_entries: dict[str, entries.ActionRequest | entries.ActionCancel] = msgspec.field(
+        name="open", default_factory=dict
+    )
     # History cleanups to forward once the connection is back.
-    unsent: list[entries.HistoryCleared] = msgspec.field(default_factory=list)
+    unsent_cleanups: list[entries.HistoryCleared] = msgspec.field(name="unsent", default_factory=list)
 
 
 class RemoteHosts(ManagerPart):
@@ -112,51 +122,51 @@ class RemoteHosts(ManagerPart):
         self,
         node: str,
         epoch: Callable[[], int],
-        new_call: Callable[[], int],
+        allocate_call_id: Callable[[], int],
         activities: Callable[[], Sequence[entries.ActionRequest]] = tuple,
         predict_recovery: Callable[[entries.ActionRequest], Recovery] = lambda monitor: "restart",
     ) -> None:
         self.node = node
         self._epoch = epoch
-        self._new_call = new_call
+        self._allocate_call_id = allocate_call_id
         self._activities = activities
         self._predict_recovery = predict_recovery
         self._remotes: dict[str, RemoteConnection] = {}
-        self._out: list[Out] = []
+        self._outputs: list[HostOutput] = []
         # The permissions that were last sent to the remote nodes.
         self._allowed = remote.Allowed(token=0, keep=False, take_over=False)
-        self._logged: dict[
+        self._pending_results: dict[
             entries.ActionResult, str
-        # For each submitted result that is not applied yet: the remote node that sent it, or "" if this node made it.
+            # For each submitted result that is not applied yet: the remote node that sent it, or "" if this node made it.
         ] = {}
-        self._refused: list[entries.Entry] = []  # Entries that the log had no room for.
-        self._calls = 0  # The number of the latest connection attempt.
-        self._number = 0  # A counter for request ids and transition keys.
+        self._refused_entries: list[entries.Entry] = []  # Entries that the log had no room for.
+        self._last_call = 0  # The number of the latest connection attempt.
+        self._id_counter = 0  # A counter for request ids and transition keys.
         self._incarnation = 0
-        self._wall = (0, 0)  # The latest wall-clock reading in seconds, and the BOOTTIME at which it was taken.
+        self._wall_clock = (0, 0)  # The latest wall-clock reading in seconds, and the BOOTTIME at which it was taken.
 
-    def running(self) -> tuple[str, ...]:
+    def running_action_keys(self) -> tuple[str, ...]:
         """Return the transition keys of actions that were sent to remote nodes through this node and have no result in
         the log.
         """
-        return tuple(sorted(key for connection in self._remotes.values() for key in connection.open))
+        return tuple(sorted(key for connection in self._remotes.values() for key in connection.open_entries))
 
     def connected_nodes(self) -> tuple[str, ...]:
         """Return the names of the remote nodes whose connection is up."""
         return tuple(name for name, connection in self._remotes.items() if connection.phase is Phase.UP)
 
-    def serves(self, name: str) -> bool:
+    def is_hosting(self, name: str) -> bool:
         """Return whether this node has a connection to the remote node, or is making one."""
         return name in self._remotes
 
-    def handle(self, event: ev.Routed, moment: Moment) -> list[Out]:
+    def handle(self, event: ev.Routed, moment: Moment) -> list[HostOutput]:
         now = moment.now
         match event:
             case ev.Started() | ev.WallClock():
-                self._wall = (event.wall, now)
+                self._wall_clock = (event.wall, now)
                 if isinstance(event, ev.Started):
                     self._incarnation = event.incarnation
-                    return self.recall(self._activities(), now)
+                    return self.restore_connections(self._activities(), now)
             case ev.RemoteHeard():
                 connection = self._remotes.get(event.node)
                 if connection is not None and connection.call == event.call:
@@ -177,28 +187,28 @@ class RemoteHosts(ManagerPart):
             case ev.Situation():
                 self._on_situation(event)
                 for connection in self._remotes.values():
-                    if connection.phase is Phase.LOST and not connection.is_calling:
+                    if connection.phase is Phase.RECONNECTING and not connection.is_calling:
                         self._attempt_connection(connection, now)
             case _:
                 pass  # The event is meant for other parts of the manager.
         return self._take_output()
 
-    def recall(self, activities: Sequence[entries.ActionRequest], now: int) -> list[Out]:
+    def restore_connections(self, activities: Sequence[entries.ActionRequest], now: int) -> list[HostOutput]:
         """Reconnect the connections that the previous manager of this boot was running."""
         for request in activities:
             if is_connection(request) and request.node == self.node:
                 connection = RemoteConnection(
                     name=request.resource,
                     request=request,
-                    phase=Phase.LOST,
-                    until=now + RECONNECT_GRACE_NS,
-                    how=remote.How.RESUME,
+                    phase=Phase.RECONNECTING,
+                    deadline=now + RECONNECT_GRACE_NS,
+                    session_kind=remote.SessionStart.RESUME,
                 )
                 self._remotes[connection.name] = connection
                 self._attempt_connection(connection, now)
         return self._take_output()
 
-    def run(self, effect: fx.RunAgent, now: int) -> list[Out]:
+    def run(self, effect: fx.RunAgent, now: int) -> list[HostOutput]:
         """Execute an operation of a connection resource, in place of an agent. Exactly one `AgentExited` follows."""
         connection = self._remotes.get(effect.resource)
         match effect.operation:
@@ -208,16 +218,16 @@ class RemoteHosts(ManagerPart):
                 if connection is not None:
                     self._fail_open_actions(connection, now, say("reasons.link-stopped"))
                     self._send(connection, remote.End())
-                    self._out.append(fx.HangUp(node=connection.name))
+                    self._outputs.append(fx.HangUp(node=connection.name))
                     self._drop_connection(connection)
                 self._finish_action(effect.key, 0)
             case "monitor":
                 self._monitor(effect, connection)
             case "migrate_to":
-                if connection is None or connection.phase is Phase.GONE:
+                if connection is None or connection.phase is Phase.FAILED:
                     self._finish_action(effect.key, _ERROR, f"{effect.resource} is not connected")
                 else:
-                    connection.is_moving = True
+                    connection.is_migrating = True
                     self._monitor(effect, connection)
             case "reload" | "reload-agent":
                 self._finish_action(effect.key, 0)  # No reloadable parameter affects the connection itself.
@@ -225,11 +235,11 @@ class RemoteHosts(ManagerPart):
                 self._finish_action(effect.key, _UNIMPLEMENTED)
         return self._take_output()
 
-    def kill(self, key: str) -> list[Out] | None:
+    def kill(self, key: str) -> list[HostOutput] | None:
         """Report a running operation of a connection as killed. Return None if `key` belongs to no connection."""
         for connection in self._remotes.values():
-            if key in connection.runs:
-                del connection.runs[key]
+            if key in connection.pending_actions:
+                del connection.pending_actions[key]
                 return [ev.AgentExited(key=key, rc=_ERROR, killed=True)]
         return None
 
@@ -240,16 +250,16 @@ class RemoteHosts(ManagerPart):
         if connection is not None:
             self._fail_open_actions(connection, now, say("reasons.link-anew"))
             self._drop_connection(connection)
-        how = remote.How.MOVE if effect.operation == "migrate_from" else remote.How.START
-        until = now + max(MARGIN_MS, effect.timeout_ms - MARGIN_MS) * MILLISECOND
+        session_kind = remote.SessionStart.MOVE if effect.operation == "migrate_from" else remote.SessionStart.START
+        deadline = now + max(MARGIN_MS, effect.timeout_ms - MARGIN_MS) * MILLISECOND
         connection = RemoteConnection(
             name=effect.resource,
             request=_request_from_effect(effect, self.node),
-            phase=Phase.CALLED,
-            until=until,
-            how=how,
+            phase=Phase.CONNECTING,
+            deadline=deadline,
+            session_kind=session_kind,
         )
-        connection.runs[effect.key] = False
+        connection.pending_actions[effect.key] = False
         self._remotes[connection.name] = connection
         self._attempt_connection(connection, now)
 
@@ -259,35 +269,35 @@ class RemoteHosts(ManagerPart):
             self._finish_action(effect.key, _NOT_RUNNING)
         elif connection.phase is Phase.UP:
             self._finish_action(effect.key, 0)
-        elif connection.phase is Phase.GONE:
+        elif connection.phase is Phase.FAILED:
             self._finish_action(effect.key, _ERROR if effect.interval_ms else _NOT_RUNNING, connection.cause)
         else:
-            connection.runs[effect.key] = effect.interval_ms > 0
+            connection.pending_actions[effect.key] = effect.interval_ms > 0
 
     def _finish_action(self, key: str, rc: int, reason: str = "", output: str = "", timed_out: bool = False) -> None:
-        self._out.append(ev.AgentExited(key=key, rc=rc, reason=reason, output=output, timed_out=timed_out))
+        self._outputs.append(ev.AgentExited(key=key, rc=rc, reason=reason, output=output, timed_out=timed_out))
 
     def _drop_connection(self, connection: RemoteConnection, rc: int = _ERROR) -> None:
         """Forget a connection. The actions that wait for it finish with `rc`."""
         del self._remotes[connection.name]
-        self._out.append(fx.CancelTimer(name=TIMER + connection.name))
-        for key in connection.runs:
+        self._outputs.append(fx.CancelTimer(name=TIMER + connection.name))
+        for key in connection.pending_actions:
             self._finish_action(key, rc, connection.cause if rc == _NOT_RUNNING else "the connection was stopped")
 
     def _attempt_connection(self, connection: RemoteConnection, now: int) -> None:
         if not self._epoch():  # A newly started manager must know the cluster's state before it serves a remote node.
-            connection.until = now + RECONNECT_GRACE_NS
+            connection.deadline = now + RECONNECT_GRACE_NS
             self._schedule_retry(connection, now)
             return
-        self._calls += 1
-        connection.call, connection.is_calling, connection.here = self._calls, True, None
+        self._last_call += 1
+        connection.call, connection.is_calling, connection.greeting = self._last_call, True, None
         server = (
             connection.request.parameters.get("server") or connection.request.parameters.get("addr") or connection.name
         )
         port_text = connection.request.parameters.get("port") or str(remote.PORT)
         if port := port_of(port_text):
             is_bundled = bundles.NODE in connection.request.meta
-            self._out.append(
+            self._outputs.append(
                 fx.CallRemote(
                     node=connection.name, call=connection.call, address=server, port=port, is_of_machine=is_bundled
                 )
@@ -297,17 +307,17 @@ class RemoteHosts(ManagerPart):
         self._schedule_retry(connection, now)
 
     def _schedule_retry(self, connection: RemoteConnection, now: int) -> None:
-        self._out.append(fx.SetTimer(name=TIMER + connection.name, at=min(now + RETRY_NS, connection.until)))
+        self._outputs.append(fx.SetTimer(name=TIMER + connection.name, at=min(now + RETRY_NS, connection.deadline)))
 
     def _on_timer(self, name: str, now: int) -> None:
         if name == RESUBMIT_TIMER + " ":
-            self._out += [fx.Log(entry=result) for result in self._refused]
-            self._refused.clear()
+            self._outputs += [fx.Log(entry=result) for result in self._refused_entries]
+            self._refused_entries.clear()
             return
         connection = self._remotes.get(name.removeprefix(TIMER))
-        if connection is None or connection.phase in (Phase.UP, Phase.GONE):
+        if connection is None or connection.phase in (Phase.UP, Phase.FAILED):
             return
-        if now >= connection.until:
+        if now >= connection.deadline:
             self._give_up(connection, now)
         elif connection.is_calling:
             self._schedule_retry(connection, now)
@@ -315,7 +325,7 @@ class RemoteHosts(ManagerPart):
             self._attempt_connection(connection, now)
 
     def _on_connection_lost(self, connection: RemoteConnection, cause: str, now: int) -> None:
-        connection.is_calling, connection.cause, connection.here = False, cause, None
+        connection.is_calling, connection.cause, connection.greeting = False, cause, None
         if connection.phase is Phase.UP:
             self._report(
                 "warning",
@@ -324,20 +334,24 @@ class RemoteHosts(ManagerPart):
                 cause=cause,
                 patience_s=str(RECONNECT_GRACE_NS // SECOND),
             )
-            connection.phase, connection.how, connection.until = Phase.LOST, remote.How.RESUME, now + RECONNECT_GRACE_NS
+            connection.phase, connection.session_kind, connection.deadline = (
+                Phase.RECONNECTING,
+                remote.SessionStart.RESUME,
+                now + RECONNECT_GRACE_NS,
+            )
             self._attempt_connection(connection, now)
 
     def _give_up(self, connection: RemoteConnection, now: int) -> None:
         """Stop connecting. Either the pending action of the connection resource fails, or a node that was connected is
         reported as lost.
         """
-        was_up, connection.phase = connection.phase is Phase.LOST, Phase.GONE
+        was_up, connection.phase = connection.phase is Phase.RECONNECTING, Phase.FAILED
         connection.call = 0
-        self._out.append(fx.HangUp(node=connection.name))
-        is_monitored = any(connection.runs.values())
-        for key in connection.runs:
+        self._outputs.append(fx.HangUp(node=connection.name))
+        is_monitored = any(connection.pending_actions.values())
+        for key in connection.pending_actions:
             self._finish_action(key, _ERROR, connection.cause, timed_out=not was_up)
-        connection.runs.clear()
+        connection.pending_actions.clear()
         cause = say("reasons.link-lost" if was_up else "reasons.no-link", node=connection.name, why=connection.cause)
         self._fail_open_actions(connection, now, cause)
         if not was_up:
@@ -354,53 +368,53 @@ class RemoteHosts(ManagerPart):
         """
         if connection.phase is Phase.UP:
             return
-        for request in list(connection.open.values()):
+        for request in list(connection.open_entries.values()):
             if isinstance(request, entries.ActionRequest) and not request.interval_ms:
                 self._log_result(self._unreachable_result(request, now, cause))
-        connection.open.clear()
+        connection.open_entries.clear()
 
     def _on_message(self, connection: RemoteConnection, message: remote.FromRemote, now: int) -> None:
         match message:
-            case remote.Here():
-                connection.here = message
+            case remote.RemoteHello():
+                connection.greeting = message
                 begin = remote.Begin(
                     version=min(remote.VERSION, message.version),
                     host=self.node,
                     token=self._epoch(),
-                    how=connection.how,
+                    start_kind=connection.session_kind,
                 )
-                self._out.append(fx.ToRemote(node=connection.name, message=begin))
-            case remote.Ready() if connection.here is not None:
-                self._on_session_ready(connection, connection.here, now)
-            case remote.CallerRefused(why=why):
-                self._out.append(fx.HangUp(node=connection.name))
+                self._outputs.append(fx.ToRemote(node=connection.name, message=begin))
+            case remote.Ready() if connection.greeting is not None:
+                self._on_session_ready(connection, connection.greeting, now)
+            case remote.CallerRefused(reason=why):
+                self._outputs.append(fx.HangUp(node=connection.name))
                 connection.is_calling, connection.cause = False, why
                 # Another node holds the connection, so it no longer runs here.
-                if connection.phase in (Phase.UP, Phase.LOST):
+                if connection.phase in (Phase.UP, Phase.RECONNECTING):
                     self._report("notice", "remote-moved", node=connection.name)
                     self._drop_connection(connection, _NOT_RUNNING)
-                    if not connection.is_moving:
+                    if not connection.is_migrating:
                         self._log_result(
                             self._unsolicited_result(
                                 connection, now, operation="monitor", rc=_NOT_RUNNING, expected=_NOT_RUNNING
                             )
                         )
             case remote.ActionOutcome(entry=result):
-                if result in self._logged or result.node != connection.name:
+                if result in self._pending_results or result.node != connection.name:
                     return
-                if sum(sender == connection.name for sender in self._logged.values()) >= RESULTS_MAX:
-                    self._out.append(fx.HangUp(node=connection.name))
+                if sum(sender == connection.name for sender in self._pending_results.values()) >= RESULTS_MAX:
+                    self._outputs.append(fx.HangUp(node=connection.name))
                     self._on_connection_lost(
                         connection, f"it has sent {RESULTS_MAX} results before the first of them was stored", now
                     )
                     return
                 self._log_result(result, sender=connection.name)
-            case remote.Leaving() if now - connection.wished_at >= SECOND:
-                connection.wished_at = now
-                self._number += 1
-                request = f"{_SHUTDOWN_REQUEST_PREFIX}{connection.name}:{self._incarnation}:{self._number}"
+            case remote.Leaving() if now - connection.shutdown_requested_at >= SECOND:
+                connection.shutdown_requested_at = now
+                self._id_counter += 1
+                request = f"{_SHUTDOWN_REQUEST_PREFIX}{connection.name}:{self._incarnation}:{self._id_counter}"
                 timestamp = str(self._wall_seconds(now))
-                self._out.append(
+                self._outputs.append(
                     fx.Log(
                         entry=entries.AttributeUpdate(
                             request=request, node=connection.name, name="shutdown", value=timestamp
@@ -410,37 +424,41 @@ class RemoteHosts(ManagerPart):
             case _:
                 pass  # A keepalive, or a message for the I/O driver.
 
-    def _on_session_ready(self, connection: RemoteConnection, here: remote.Here, now: int) -> None:
+    def _on_session_ready(self, connection: RemoteConnection, greeting: remote.RemoteHello, now: int) -> None:
         """Mark the connection as up, finish the actions that waited for it, and send the pending entries."""
-        previous_run, connection.known_run = connection.known_run, here.run
-        was_up, connection.phase, connection.is_calling = connection.phase is Phase.LOST, Phase.UP, False
-        self._out.append(fx.CancelTimer(name=TIMER + connection.name))
+        previous_run, connection.last_run_id = connection.last_run_id, greeting.run
+        was_up, connection.phase, connection.is_calling = connection.phase is Phase.RECONNECTING, Phase.UP, False
+        self._outputs.append(fx.CancelTimer(name=TIMER + connection.name))
         self._send(connection, self._allowed)
-        has_restarted = previous_run != here.run if was_up else connection.how is remote.How.MOVE and here.is_new
+        has_restarted = (
+            previous_run != greeting.run
+            if was_up
+            else connection.session_kind is remote.SessionStart.MOVE and greeting.is_new
+        )
         # A boot id in the output marks a new session in the log.
-        output = "" if was_up or has_restarted else here.boot_id
-        for key in connection.runs:
+        output = "" if was_up or has_restarted else greeting.boot_id
+        for key in connection.pending_actions:
             self._finish_action(key, 0, output=output)
-        connection.runs.clear()
+        connection.pending_actions.clear()
         if has_restarted:
-            self._on_restart(connection, here, now)
-        for entry in (*connection.open.values(), *connection.unsent):
+            self._on_restart(connection, greeting, now)
+        for entry in (*connection.open_entries.values(), *connection.unsent_cleanups):
             self._send(connection, remote.Committed(entry=entry))
-        connection.unsent.clear()
-        self._report("notice", "remote-connected", node=connection.name, release=here.release)
+        connection.unsent_cleanups.clear()
+        self._report("notice", "remote-connected", node=connection.name, release=greeting.release)
 
-    def _on_restart(self, connection: RemoteConnection, here: remote.Here, now: int) -> None:
+    def _on_restart(self, connection: RemoteConnection, greeting: remote.RemoteHello, now: int) -> None:
         """Handle a restart of `quorate remote` (perhaps with its machine) or of this manager.
 
         Actions that were in flight were lost with it, and are reported as failed. The node's resources are probed
         again.
         """
-        for request in list(connection.open.values()):
+        for request in list(connection.open_entries.values()):
             if isinstance(request, entries.ActionRequest):
                 reason = say("reasons.daemon-anew", node=connection.name)
-                self._log_result(self._result(request, now, rc=RC_REFUSED, status=ERROR, reason=reason))
-        connection.open.clear()
-        self._log_result(self._unsolicited_result(connection, now, operation="monitor", rc=0, output=here.boot_id))
+                self._log_result(self._make_result(request, now, rc=RC_REFUSED, status=ERROR, reason=reason))
+        connection.open_entries.clear()
+        self._log_result(self._unsolicited_result(connection, now, operation="monitor", rc=0, output=greeting.boot_id))
 
     def _on_committed(self, entry: entries.Entry, now: int) -> None:
         """Forward a committed log entry to the remote node that it is for, or log a result if it cannot be forwarded."""
@@ -449,13 +467,13 @@ class RemoteHosts(ManagerPart):
                 self._log_result(self._fence_device_result(entry, now))
             case entries.ActionRequest() | entries.ActionCancel() if entry.executor == self.node != entry.node:
                 connection = self._remotes.get(entry.node)
-                if connection is not None and connection.phase is not Phase.GONE:
-                    if entry.key not in connection.open:
-                        connection.open[entry.key] = self._add_recovery(entry)
-                        self._send(connection, remote.Committed(entry=connection.open[entry.key]))
+                if connection is not None and connection.phase is not Phase.FAILED:
+                    if entry.key not in connection.open_entries:
+                        connection.open_entries[entry.key] = self._add_recovery(entry)
+                        self._send(connection, remote.Committed(entry=connection.open_entries[entry.key]))
                 elif isinstance(entry, entries.ActionRequest) and entry.operation == "notify":
                     # A notification never fails.
-                    self._log_result(self._result(entry, now, rc=0, status=COMPLETE, reason=""))
+                    self._log_result(self._make_result(entry, now, rc=0, status=COMPLETE, reason=""))
                 elif isinstance(entry, entries.ActionRequest) and connection is not None:
                     self._log_result(
                         self._unreachable_result(entry, now, say("reasons.lost-link", node=self.node, other=entry.node))
@@ -464,14 +482,14 @@ class RemoteHosts(ManagerPart):
                     entry, entries.ActionRequest
                 ):  # The action never reached the remote node; another node may hold the connection.
                     reason = say("reasons.without-link", node=self.node, other=entry.node)
-                    self._log_result(self._result(entry, now, rc=RC_REFUSED, status=ERROR, reason=reason))
+                    self._log_result(self._make_result(entry, now, rc=RC_REFUSED, status=ERROR, reason=reason))
             case entries.HistoryCleared(fences=False):
                 for connection in self._remotes.values():
                     if entry.node in (None, connection.name):
                         if connection.phase is Phase.UP:
                             self._send(connection, remote.Committed(entry=entry))
-                        elif connection.phase is Phase.LOST:
-                            connection.unsent.append(entry)
+                        elif connection.phase is Phase.RECONNECTING:
+                            connection.unsent_cleanups.append(entry)
             case _:
                 pass
 
@@ -487,25 +505,25 @@ class RemoteHosts(ManagerPart):
 
     def _on_result_applied(self, result: entries.ActionResult, *, mine: bool) -> None:
         """Acknowledge a logged result to the remote node that sent it, and close its request."""
-        sender = self._logged.pop(result, "") if mine else ""
+        sender = self._pending_results.pop(result, "") if mine else ""
         connection = self._remotes.get(result.node)
         if connection is None:
             return
         if sender:
             self._send(connection, remote.Recorded(entry=result))
-        if result.key not in connection.open:
+        if result.key not in connection.open_entries:
             return
-        del connection.open[result.key]
+        del connection.open_entries[result.key]
         if (
             result.operation not in entries.LEAVES_MONITORS
         ):  # The operation has cancelled the resource's earlier recurring monitors.
-            for key, request in list(connection.open.items()):
+            for key, request in list(connection.open_entries.items()):
                 if (
                     isinstance(request, entries.ActionRequest)
                     and request.interval_ms
                     and request.resource == result.resource
                 ):
-                    del connection.open[key]
+                    del connection.open_entries[key]
 
     def _on_entry_lost(self, event: ev.EntryLost, now: int) -> None:
         """Resubmit a result or shutdown request that did not reach the log; after a delay if the log had no room."""
@@ -515,29 +533,29 @@ class RemoteHosts(ManagerPart):
             and entry.node in self._remotes
             and entry.request.startswith(_SHUTDOWN_REQUEST_PREFIX)
         )
-        if not is_shutdown_request and not (isinstance(entry, entries.ActionResult) and entry in self._logged):
+        if not is_shutdown_request and not (isinstance(entry, entries.ActionResult) and entry in self._pending_results):
             return
         if event.cause in NO_ROOM:
-            self._refused.append(entry)
-            self._out.append(fx.SetTimer(name=RESUBMIT_TIMER + " ", at=now + RESUBMIT_NS))
+            self._refused_entries.append(entry)
+            self._outputs.append(fx.SetTimer(name=RESUBMIT_TIMER + " ", at=now + RESUBMIT_NS))
         else:
-            self._out.append(fx.Log(entry=entry))
+            self._outputs.append(fx.Log(entry=entry))
 
     def _log_result(self, result: entries.ActionResult, sender: str = "") -> None:
-        self._logged[result] = sender
-        self._out.append(fx.Log(entry=result))
+        self._pending_results[result] = sender
+        self._outputs.append(fx.Log(entry=result))
 
     def _on_situation(self, situation: ev.Situation) -> None:
         """Send the permissions of this node's partition (to keep and to start resources) to the remote nodes, if they
         have changed.
         """
         rights = situation.rights
-        why = dict(rights.why)
+        reasons = dict(rights.why)
         allowed = remote.Allowed(
             token=self._epoch() if situation.synced else self._allowed.token,
             keep=rights.keep,
             take_over=rights.take_over,
-            why="" if rights.take_over else why.get("take-over") or why.get("all") or "",
+            why="" if rights.take_over else reasons.get("take-over") or reasons.get("all") or "",
         )
         if allowed != self._allowed:
             self._allowed = allowed
@@ -546,7 +564,7 @@ class RemoteHosts(ManagerPart):
 
     def _send(self, connection: RemoteConnection, message: remote.ToRemote) -> None:
         if connection.phase is Phase.UP:
-            self._out.append(fx.ToRemote(node=connection.name, message=message))
+            self._outputs.append(fx.ToRemote(node=connection.name, message=message))
 
     def _unsolicited_result(
         self,
@@ -560,13 +578,13 @@ class RemoteHosts(ManagerPart):
         output: str = "",
     ) -> entries.ActionResult:
         """Return a result that reports the state of the connection resource although no action asked for it."""
-        self._number += 1
-        key = f"0:{self._number}:{expected}:remote-{self.node}-{self._incarnation}"
+        self._id_counter += 1
+        key = f"0:{self._id_counter}:{expected}:remote-{self.node}-{self._incarnation}"
         request = msgspec.structs.replace(connection.request, key=key, operation=operation, interval_ms=0)
-        result = self._result(request, now, rc=rc, status=COMPLETE, reason=reason, output=output)
-        return msgspec.structs.replace(result, call_id=self._new_call())
+        result = self._make_result(request, now, rc=rc, status=COMPLETE, reason=reason, output=output)
+        return msgspec.structs.replace(result, call_id=self._allocate_call_id())
 
-    def _result(
+    def _make_result(
         self, request: entries.ActionRequest, now: int, *, rc: int, status: int, reason: Said, output: str = ""
     ) -> entries.ActionResult:
         wall = self._wall_seconds(now)
@@ -598,7 +616,7 @@ class RemoteHosts(ManagerPart):
         """
         is_probe = request.operation == "monitor" and not request.interval_ms
         rc, status = (RC_REFUSED, ERROR) if is_probe else (_ERROR, NOT_CONNECTED)
-        return self._result(request, now, rc=rc, status=status, reason=cause)
+        return self._make_result(request, now, rc=rc, status=status, reason=cause)
 
     def _fence_device_result(self, request: entries.ActionRequest, now: int) -> entries.ActionResult:
         """Return the result for an action of a fence device on a remote node.
@@ -607,20 +625,20 @@ class RemoteHosts(ManagerPart):
         reach it.
         """
         rc = {"monitor": _NOT_RUNNING, "stop": 0}.get(request.operation, _ERROR)
-        return self._result(
+        return self._make_result(
             request, now, rc=rc, status=COMPLETE, reason=say("reasons.remote-device") if rc == _ERROR else ""
         )
 
     def _wall_seconds(self, now: int) -> int:
-        wall, sampled_at = self._wall
+        wall, sampled_at = self._wall_clock
         return wall + (now - sampled_at) // SECOND if wall else 0
 
     def _report(self, severity: str, code: str, **fields: str) -> None:
-        self._out.append(fx.Report(severity=severity, code=code, fields=fields))
+        self._outputs.append(fx.Report(severity=severity, code=code, fields=fields))
 
-    def _take_output(self) -> list[Out]:
-        out, self._out = self._out, []
-        return out
+    def _take_output(self) -> list[HostOutput]:
+        outputs, self._outputs = self._outputs, []
+        return outputs
 
 
 def port_of(text: str) -> int:

@@ -43,7 +43,7 @@ class LetRemoteStop(msgspec.Struct, frozen=True):
     """
 
 
-Out = Union[fx.Effect, SendToHost, LetRemoteStop]
+RemoteOutput = Union[fx.Effect, SendToHost, LetRemoteStop]
 
 
 class _Facts(msgspec.Struct, frozen=True, array_like=True):
@@ -63,9 +63,11 @@ class RemoteNode:
     to `on_message`. All other events go to `handle`.
     """
 
-    def __init__(self, name: str, boot_id: str, run: str, release: str = "") -> None:
+    def __init__(self, name: str, boot_id: str, run_id: str, release: str = "") -> None:
         self.name = name
-        self._here = remote.Here(version=remote.VERSION, node=name, boot_id=boot_id, run=run, release=release)
+        self._greeting = remote.RemoteHello(
+            version=remote.VERSION, node=name, boot_id=boot_id, run=run_id, release=release
+        )
         self.host = ""  # The session's host, or "" without a session.
         self.is_leaving = False
         self._executor = Executor(name, lambda resource: STOP_MS, predict_recovery=read_recovery, is_remote=True)
@@ -75,67 +77,67 @@ class RemoteNode:
         # Unacknowledged results that carry an event, keyed by the same result without it. A host of an earlier release
         # acknowledges them in that form.
         self._with_event: dict[entries.ActionResult, entries.ActionResult] = {}
-        self._activity_seen = 0  # The executor's change counter when the activities were last saved.
+        self._saved_activity_changes = 0  # The executor's change counter when the activities were last saved.
 
     @property
-    def greeting(self) -> remote.Here:
-        return msgspec.structs.replace(self._here, is_new=not self._token)
+    def greeting(self) -> remote.RemoteHello:
+        return msgspec.structs.replace(self._greeting, is_new=not self._token)
 
-    def handle(self, event: ev.Event, now: int) -> list[Out]:
+    def handle(self, event: ev.Event, now: int) -> list[RemoteOutput]:
         if isinstance(event, ev.Started):
             self._executor.handle(event, Moment(now))
             return [*self._restore_activities(event.facts), *self._apply_permissions(NO_SESSION, now)]
         return self._route_effects(self._executor.handle(event, Moment(now)))
 
-    def _restore_activities(self, data: bytes) -> list[Out]:
+    def _restore_activities(self, data: bytes) -> list[RemoteOutput]:
         if not data:
             return []
         try:
             facts = decode_msgpack(data, _Facts)
         except msgspec.MsgspecError as error:
             return [fx.Report(severity="warning", code="facts-unreadable", fields={"text": str(error)})]
-        if facts.boot_id == self._here.boot_id:
+        if facts.boot_id == self._greeting.boot_id:
             self._executor.restore_activities(facts.activities)
         return []
 
-    def on_begin(self, begin: remote.Begin, now: int) -> list[Out]:
+    def on_begin(self, begin: remote.Begin, now: int) -> list[RemoteOutput]:
         """Accept or refuse a caller as the host. A caller with an older cluster state is refused, because another host
         has superseded it.
         """
         if begin.token < self._token:
             why = f"{self.name} was served by this cluster in a later state than {begin.host} has; if the cluster was set up anew, restart"
-            return [SendToHost(remote.CallerRefused(why=f"{why} quorate-remote there"))]
-        if begin.how is remote.How.RESUME and self.host not in ("", begin.host):
+            return [SendToHost(remote.CallerRefused(reason=f"{why} quorate-remote there"))]
+        if begin.start_kind is remote.SessionStart.RESUME and self.host not in ("", begin.host):
             return [
                 SendToHost(
                     remote.CallerRefused(
-                        why=f"{self.name} is served by another node of the cluster, which came after {begin.host}"
+                        reason=f"{self.name} is served by another node of the cluster, which came after {begin.host}"
                     )
                 )
             ]
         self._token, self.host = begin.token, begin.host
-        out: list[Out] = [SendToHost(remote.Ready())]
-        if begin.how is remote.How.START:
+        outputs: list[RemoteOutput] = [SendToHost(remote.Ready())]
+        if begin.start_kind is remote.SessionStart.START:
             # Cancel the monitors. Only this node knows the parameters with which a service runs, and the next probe
             # reports them.
             self._unacknowledged = {
                 key: result for key, result in self._unacknowledged.items() if not result.interval_ms
             }
-            cleared = entries.HistoryCleared(
+            cleanup = entries.HistoryCleared(
                 request="", node=self.name, resource=None, operation="monitor", failcounts=False
             )
-            out += self._route_effects(self._executor.handle(_committed_event(cleared), Moment(now)))
-        out += [SendToHost(remote.ActionOutcome(entry=result)) for result in self._unacknowledged.values()]
+            outputs += self._route_effects(self._executor.handle(_committed_event(cleanup), Moment(now)))
+        outputs += [SendToHost(remote.ActionOutcome(entry=result)) for result in self._unacknowledged.values()]
         if self.is_leaving:
-            out.append(SendToHost(remote.Leaving()))
-        return out
+            outputs.append(SendToHost(remote.Leaving()))
+        return outputs
 
-    def on_session_lost(self, now: int) -> list[Out]:
+    def on_session_lost(self, now: int) -> list[RemoteOutput]:
         """Handle the end of the session, whatever its cause."""
         self.host = ""
         return self._apply_permissions(NO_SESSION, now)
 
-    def on_message(self, message: remote.ToRemote, now: int) -> list[Out]:
+    def on_message(self, message: remote.ToRemote, now: int) -> list[RemoteOutput]:
         """Handle a message from the session's host."""
         match message:
             case remote.Committed(entry=entry):
@@ -157,7 +159,7 @@ class RemoteNode:
             case _:
                 return []  # A message for the I/O driver, or a keepalive.
 
-    def leave(self) -> list[Out]:
+    def leave(self) -> list[RemoteOutput]:
         """Handle a request to stop `quorate remote`. If the cluster is not connected, it cannot move the services, so
         they keep running.
         """
@@ -170,7 +172,7 @@ class RemoteNode:
             return entry
         return msgspec.structs.replace(entry, executor=self.name)
 
-    def _apply_permissions(self, allowed: remote.Allowed, now: int) -> list[Out]:
+    def _apply_permissions(self, allowed: remote.Allowed, now: int) -> list[RemoteOutput]:
         self._token = max(self._token, allowed.token)
         rights = ev.Rights(
             keep=allowed.keep,
@@ -195,14 +197,14 @@ class RemoteNode:
         )
         return self._route_effects(self._executor.handle(situation, Moment(now)))
 
-    def _route_effects(self, effects: Sequence[fx.Effect]) -> list[Out]:
+    def _route_effects(self, effects: Sequence[fx.Effect]) -> list[RemoteOutput]:
         """Turn the executor's log entries into messages to the host, pass other effects on, and save the activities if
         they changed.
         """
-        out: list[Out] = []
+        outputs: list[RemoteOutput] = []
         for effect in effects:
             if not isinstance(effect, fx.Log):
-                out.append(effect)
+                outputs.append(effect)
                 continue
             result = effect.entry
             assert isinstance(result, entries.ActionResult)
@@ -211,12 +213,12 @@ class RemoteNode:
             if result.event:
                 self._with_event[_without_event(result)] = result
             if self.host:
-                out.append(SendToHost(remote.ActionOutcome(entry=result)))
-        if self._executor.activity_changes != self._activity_seen:
-            self._activity_seen = self._executor.activity_changes
-            facts = _Facts(self._here.boot_id, self._executor.activities())
-            out.append(fx.SaveFacts(data=msgspec.msgpack.encode(facts)))
-        return out
+                outputs.append(SendToHost(remote.ActionOutcome(entry=result)))
+        if self._executor.activity_changes != self._saved_activity_changes:
+            self._saved_activity_changes = self._executor.activity_changes
+            facts = _Facts(self._greeting.boot_id, self._executor.activities())
+            outputs.append(fx.SaveFacts(data=msgspec.msgpack.encode(facts)))
+        return outputs
 
 
 def _without_event(result: entries.ActionResult) -> entries.ActionResult:

@@ -23,8 +23,8 @@ from quorate.core import events as ev
 from quorate.core.parts import ClusterMoment, ManagerPart
 from quorate.model import entries
 from quorate.model.cib import Cib
-from quorate.model.cib.holdings import host_of, number_in
-from quorate.model.cib.nvpairs import written_parameters
+from quorate.model.cib.holdings import connection_host, number_in
+from quorate.model.cib.nvpairs import literal_parameters
 from quorate.model.cib.remotes import is_connection, is_connection_element
 from quorate.model.cib.status import get_attribute, has_failed
 from quorate.model.ids import SECOND
@@ -37,7 +37,7 @@ DC_POLL_NS, NON_DC_POLL_NS = (
     5 * SECOND,
     20 * SECOND,
 )  # Poll intervals. Other nodes poll too, because the DC may have no route to the remote node.
-PAUSE_NS_MIN, PAUSE_NS_MAX = 20 * SECOND, 3600 * SECOND  # Bounds of the backoff after a node has answered.
+BACKOFF_NS_MIN, BACKOFF_NS_MAX = 20 * SECOND, 3600 * SECOND  # Bounds of the backoff after a node has answered.
 _FIRST_CALL = 1 << 40  # Call numbers start here, above those of this node's real connections.
 
 
@@ -62,9 +62,9 @@ class OfflineRemotePoller(ManagerPart):
         self._hosts = hosts
         self._interval = 0  # Poll interval in ns; 0 on a node that may not start resources.
         self._is_waiting = False  # The poll timer is set.
-        self._calls = _FIRST_CALL  # The number of the latest call.
-        self._called: dict[str, tuple[int, OfflineRemote]] = {}  # The pending call and its number, by node name.
-        self._pauses: dict[str, int] = {}  # The next backoff in ns, by node name.
+        self._last_call = _FIRST_CALL  # The number of the latest call.
+        self._pending_calls: dict[str, tuple[int, OfflineRemote]] = {}  # The pending call and its number, by node name.
+        self._backoff_ns: dict[str, int] = {}  # The next backoff in ns, by node name.
         self._not_before: dict[str, int] = {}  # The earliest time of the next call, by node name.
 
     def handle(self, event: ev.Routed, moment: ClusterMoment) -> list[fx.Effect]:
@@ -80,10 +80,12 @@ class OfflineRemotePoller(ManagerPart):
             case ev.TimerFired(name=name) if name == TIMER:
                 self._is_waiting = False
                 return self._poll(now, moment.state.cib)
-            case ev.RemoteHeard(message=remote.Here()) if event.call == self._called.get(event.node, (0,))[0]:
-                return self._on_answer(self._called.pop(event.node)[1], now)
-            case ev.RemoteLost() if event.call == self._called.get(event.node, (0,))[0]:
-                del self._called[event.node]
+            case ev.RemoteHeard(message=remote.RemoteHello()) if (
+                event.call == self._pending_calls.get(event.node, (0,))[0]
+            ):
+                return self._on_answer(self._pending_calls.pop(event.node)[1], now)
+            case ev.RemoteLost() if event.call == self._pending_calls.get(event.node, (0,))[0]:
+                del self._pending_calls[event.node]
         return []
 
     def _schedule_poll(self, now: int) -> list[fx.Effect]:
@@ -95,37 +97,41 @@ class OfflineRemotePoller(ManagerPart):
     def _poll(self, now: int, cib: Cib) -> list[fx.Effect]:
         if not self._interval:
             return []
-        offline = list(offline_remotes(cib))
-        for name in [name for name in self._pauses if host_of(cib, name)]:
-            del self._pauses[name], self._not_before[name]
-        out: list[fx.Effect] = []
-        for target in offline:
-            if self._hosts.serves(target.name) or now < self._not_before.get(target.name, 0):
+        targets = list(offline_remotes(cib))
+        for name in [name for name in self._backoff_ns if connection_host(cib, name)]:
+            del self._backoff_ns[name], self._not_before[name]
+        effects: list[fx.Effect] = []
+        for target in targets:
+            if self._hosts.is_hosting(target.name) or now < self._not_before.get(target.name, 0):
                 continue
-            self._calls += 1
-            self._called[target.name] = (self._calls, target)
-            out.append(fx.CallRemote(node=target.name, call=self._calls, address=target.address, port=target.port))
-        return [*out, *self._schedule_poll(now)] if offline else out
+            self._last_call += 1
+            self._pending_calls[target.name] = (self._last_call, target)
+            effects.append(
+                fx.CallRemote(node=target.name, call=self._last_call, address=target.address, port=target.port)
+            )
+        return [*effects, *self._schedule_poll(now)] if targets else effects
 
     def _on_answer(self, target: OfflineRemote, now: int) -> list[fx.Effect]:
         """Hang up, and clear the failures and the shutdown request so that the scheduler connects the node."""
         name = target.name
-        if self._hosts.serves(name):  # A real connection was started in the meantime and now owns the socket.
+        if self._hosts.is_hosting(name):  # A real connection was started in the meantime and now owns the socket.
             return []
-        pause = self._pauses.get(name, PAUSE_NS_MIN)
-        self._pauses[name] = min(2 * pause, PAUSE_NS_MAX)
-        self._not_before[name] = now + pause
-        out: list[fx.Effect] = [
+        backoff_ns = self._backoff_ns.get(name, BACKOFF_NS_MIN)
+        self._backoff_ns[name] = min(2 * backoff_ns, BACKOFF_NS_MAX)
+        self._not_before[name] = now + backoff_ns
+        effects: list[fx.Effect] = [
             # The remote node would warn about a caller that sends nothing.
             fx.ToRemote(node=name, message=remote.Poke()),
             fx.HangUp(node=name),
             fx.Report(severity="notice", code="remote-answers", fields={"node": name}),
         ]
         if target.has_failed:
-            out.append(fx.Log(entry=entries.HistoryCleared(request="", node=None, resource=name, failures_only=True)))
+            effects.append(
+                fx.Log(entry=entries.HistoryCleared(request="", node=None, resource=name, failures_only=True))
+            )
         if target.has_left:
-            out.append(fx.Log(entry=entries.AttributeUpdate(request="", node=name, name="shutdown", value=None)))
-        return out
+            effects.append(fx.Log(entry=entries.AttributeUpdate(request="", node=name, name="shutdown", value=None)))
+        return effects
 
 
 def offline_remotes(cib: Cib) -> Iterator[OfflineRemote]:
@@ -139,13 +145,13 @@ def offline_remotes(cib: Cib) -> Iterator[OfflineRemote]:
     for primitive in resources.iter("primitive") if resources is not None else ():
         template = templates.get(primitive.get("template"))
         name = primitive.get("id", "")
-        if not is_connection_element(primitive if template is None else template) or host_of(cib, name):
+        if not is_connection_element(primitive if template is None else template) or connection_host(cib, name):
             continue
-        has_left, failed = bool(get_attribute(cib, name, "shutdown")), _has_start_failed(cib, name)
-        parameters = written_parameters(primitive, template)
-        if (has_left or failed) and (port := port_of(parameters.get("port") or str(remote.PORT))):
+        has_left, has_start_failed = bool(get_attribute(cib, name, "shutdown")), _has_start_failed(cib, name)
+        parameters = literal_parameters(primitive, template)
+        if (has_left or has_start_failed) and (port := port_of(parameters.get("port") or str(remote.PORT))):
             address = parameters.get("server") or parameters.get("addr") or name
-            yield OfflineRemote(name=name, address=address, port=port, has_left=has_left, has_failed=failed)
+            yield OfflineRemote(name=name, address=address, port=port, has_left=has_left, has_failed=has_start_failed)
 
 
 def _has_start_failed(cib: Cib, connection: str) -> bool:

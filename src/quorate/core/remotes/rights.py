@@ -60,13 +60,13 @@ NAME_CHARACTERS_MAX = 512  # For an attribute's name or pattern.
 # The limit on one remote node's delayed attribute updates. Further ones are not delayed, so that room remains for those
 # of members.
 DELAYED_MAX = 50
-_REPORTED = (
+_QUORATE_PRIVATE_ATTRIBUTES = (
     left_running.ATTRIBUTE,
     optional_parts.ATTRIBUTE,
     RESULT_ATTRIBUTE,
 )  # The private attributes that quorate itself sets on a remote node.
 # The only prefixes with "#" that a remote node may set. All other such names belong to the cluster.
-_OPEN_BUILT_INS = ("#health", left_running.ATTRIBUTE, optional_parts.ATTRIBUTE)
+_ALLOWED_BUILT_INS = ("#health", left_running.ATTRIBUTE, optional_parts.ATTRIBUTE)
 # Prefixes of the attribute names that the cluster itself reads. They belong to no service, even if one is called `fail`
 # or `site`.
 _CLUSTER_NAMES = (
@@ -81,7 +81,7 @@ _CLUSTER_NAMES = (
 # Id prefixes of the cluster's own sets and of move and ban constraints. Ids are unique, so taking one would block that
 # change.
 _CLUSTER_IDS = ("quorate-", "cli-ban-", "cli-prefer-")
-KINDS = ("create", "modify", "delete")
+ALLOWED_CHANGE_KINDS = ("create", "modify", "delete")
 # The elements allowed in a change: no rules, and no references to what others have written.
 _ATTRIBUTE_CHANGE_TAGS = frozenset(
     (
@@ -128,8 +128,8 @@ def is_trusted(cib: Cib, node: str) -> bool:
     if resource is None:
         return False
     template = cib.find_id(resource.get("template", ""))
-    for holder in (resource, template, cib.section("rsc_defaults")):
-        value = pair_value(ordered_sets(holder, "meta_attributes"), TRUSTED) if holder is not None else None
+    for element in (resource, template, cib.section("rsc_defaults")):
+        value = pair_value(ordered_sets(element, "meta_attributes"), TRUSTED) if element is not None else None
         if value is not None:
             return boolean(value) is True
     return False
@@ -139,11 +139,11 @@ def _connection_resource(cib: Cib, node: str) -> Element | None:
     """Return the connection primitive of a remote node, or the primitive or bundle that provides a guest node."""
     resources = cib.section("resources")
     for primitive in resources.iter("primitive") if resources is not None else ():
-        holders = [
+        definitions = [
             element for element in (primitive, cib.find_id(primitive.get("template", ""))) if element is not None
         ]
-        pairs = (pair for holder in holders for pair in holder.iterfind("meta_attributes/nvpair"))
-        if primitive.get("id") == node and any(map(is_connection_element, holders)):
+        pairs = (pair for definition in definitions for pair in definition.iterfind("meta_attributes/nvpair"))
+        if primitive.get("id") == node and any(map(is_connection_element, definitions)):
             return primitive
         if any(pair.get("name") == GUEST and pair.get("value") == node for pair in pairs):
             return primitive
@@ -153,7 +153,7 @@ def _connection_resource(cib: Cib, node: str) -> Element | None:
 
 
 def refusal_reason(
-    cib: Cib, node: str, request: protocol.Request, waiting: Callable[[str], int] = lambda node: 0
+    cib: Cib, node: str, request: protocol.Request, pending_bytes: Callable[[str], int] = lambda node: 0
 ) -> Said:
     """Return why the request of an untrusted remote node is refused, or "" if it is allowed.
 
@@ -165,7 +165,7 @@ def refusal_reason(
         limit = (
             TRANSIENT_BYTES_MAX if request.node == node else TRANSIENT_BYTES_MAX // 2
         )  # Half for another node's attributes, so that it keeps room of its own.
-        return "" if _has_room(cib, request, waiting, limit) else say("refusals.remote-full", most=limit // 1024)
+        return "" if _has_room(cib, request, pending_bytes, limit) else say("refusals.remote-full", most=limit // 1024)
     resource = _connection_resource(cib, node)
     connection = node if resource is None else resource.get("id", node)
     return say("refusals.remote-own", node=node, resource=connection, option=TRUSTED)
@@ -183,7 +183,7 @@ def confine_request(
         is_own = request.node == node
         request = msgspec.structs.replace(
             request,
-            private=request.private and is_own and (has_own_privacy or request.name in _REPORTED),
+            private=request.private and is_own and (has_own_privacy or request.name in _QUORATE_PRIVATE_ATTRIBUTES),
             delay_ms=request.delay_ms if is_own and delayed_count < DELAYED_MAX else 0,
             wait=request.wait and request.delay_ms <= 0,
             set_id=request.set_id if is_own else None,
@@ -197,7 +197,7 @@ def confine_request(
 
 def _is_reserved(name: str) -> bool:
     """Return whether only the cluster may set an attribute. With `#uname` or `#kind`, rules would take the node for another one."""
-    return name.startswith("#") and not name.startswith(_OPEN_BUILT_INS)
+    return name.startswith("#") and not name.startswith(_ALLOWED_BUILT_INS)
 
 
 def _is_own_write(
@@ -245,11 +245,15 @@ def _service_attributes(cib: Cib, node: str, attributes: Collection[str]) -> lis
     The longest match wins: `web-db-status` belongs to `web-db` if there is such a resource, not to `web`.
     """
     resources = cib.section("resources")
-    known = {primitive.get("id", "") for primitive in resources.iter("primitive")} if resources is not None else set()
-    longest = max(map(len, known), default=0)
-    active = {resource.partition(":")[0] for resource in _resources_on(cib, node)}
+    resource_ids = (
+        {primitive.get("id", "") for primitive in resources.iter("primitive")} if resources is not None else set()
+    )
+    longest_id_length = max(map(len, resource_ids), default=0)
+    active_resources = {resource.partition(":")[0] for resource in _resources_on(cib, node)}
     return [
-        name for name in sorted(attributes) if active & {max(_owners(known, name[: longest + 8]), key=len, default="")}
+        name
+        for name in sorted(attributes)
+        if active_resources & {max(_owning_resources(resource_ids, name[: longest_id_length + 8]), key=len, default="")}
     ]
 
 
@@ -275,15 +279,15 @@ def _resources_on(cib: Cib, node: str) -> Iterator[str]:
         )
 
 
-def _owners(known: Collection[str], attribute: str) -> list[str]:
+def _owning_resources(resource_ids: Collection[str], attribute: str) -> list[str]:
     """Return the resources whose name is a prefix of the attribute's name."""
     if attribute.startswith(_CLUSTER_NAMES):
         return []
     name = attribute.removeprefix("master-").partition(":")[0] + "-" if attribute.startswith("master-") else attribute
-    return [name[:index] for index, character in enumerate(name) if character in "-_" and name[:index] in known]
+    return [name[:index] for index, character in enumerate(name) if character in "-_" and name[:index] in resource_ids]
 
 
-def _has_room(cib: Cib, request: protocol.AttributeSet, waiting: Callable[[str], int], limit: int) -> bool:
+def _has_room(cib: Cib, request: protocol.AttributeSet, pending_bytes: Callable[[str], int], limit: int) -> bool:
     """Return whether the node's transient attributes stay within `limit` bytes. Deleting or shortening an attribute is
     always possible.
     """
@@ -294,7 +298,8 @@ def _has_room(cib: Cib, request: protocol.AttributeSet, waiting: Callable[[str],
     )
     name_bytes = len(request.set_id or "") + 2 * len(request.name)  # Both also appear in the attribute's id.
     return (
-        request.value is None or stored_bytes + waiting(request.node or "") + name_bytes + len(request.value) <= limit
+        request.value is None
+        or stored_bytes + pending_bytes(request.node or "") + name_bytes + len(request.value) <= limit
     )
 
 
@@ -302,7 +307,12 @@ def _is_own_change(cib: Cib, node: str, request: protocol.CibChange) -> bool:
     """Return whether a CIB change only affects the node's own entry and its services' attributes, and stays within the
     limits.
     """
-    if request.kind not in KINDS or request.xpath is not None or request.forced or len(request.xml or b"") > BYTES_MAX:
+    if (
+        request.kind not in ALLOWED_CHANGE_KINDS
+        or request.xpath is not None
+        or request.forced
+        or len(request.xml or b"") > BYTES_MAX
+    ):
         return False
     try:
         elements = list(parse_fragment(request.xml or b"").iter(etree.Element))
@@ -316,12 +326,12 @@ def _is_own_change(cib: Cib, node: str, request: protocol.CibChange) -> bool:
     if any(element.tag != "node" and element.get("id", "").startswith(_CLUSTER_IDS) for element in elements):
         return False
     paths = [f"nodes/node[@uname={xpath_literal(node)}]"]
-    services = _service_attributes(
+    service_attribute_names = _service_attributes(
         cib, node, {element.get("name", "") for element in elements if element.tag == "nvpair"}
     )
-    if len(services) > SERVICE_NAMES_MAX:
+    if len(service_attribute_names) > SERVICE_NAMES_MAX:
         return False
-    for name in services:
+    for name in service_attribute_names:
         paths.append(f"nodes/node/instance_attributes/nvpair[@name={xpath_literal(name)}]")
         if name.endswith("_REPL_INFO"):  # mysql and redis keep this one among the cluster options.
             paths.append(f"crm_config/cluster_property_set/nvpair[@name={xpath_literal(name)}]")
@@ -334,44 +344,48 @@ def _is_own_change(cib: Cib, node: str, request: protocol.CibChange) -> bool:
         user=node,
         within=rules,
     )
-    after = cib.copy()
-    outcome = apply(after, operation, with_patch=False)
-    if any(report.code == acl.CODE for report in outcome.reports) or not _keeps_node_identity(cib, after, node):
+    changed_cib = cib.copy()
+    outcome = apply(changed_cib, operation, with_patch=False)
+    if any(report.code == acl.CODE for report in outcome.reports) or not _keeps_node_identity(cib, changed_cib, node):
         return False
-    if _takes_foreign_id(cib, after, node):
+    if _takes_foreign_id(cib, changed_cib, node):
         return False
-    size = _permanent_size(after)
+    size = _permanent_size(changed_cib)
     return size <= PERMANENT_BYTES_MAX or size <= _permanent_size(cib)
 
 
 def _takes_foreign_id(before: Cib, after: Cib, node: str) -> bool:
     """Return whether a new id is one that commands would derive from another object, such as `nodes-1-standby` or `web-meta_attributes`.
     Ids are unique, so the change that needs it would be refused."""
-    known = {element.get("id", "") for element in before.configuration.iter(etree.Element) if element.tag != "node"}
-    stems = known | {f"nodes-{element.get('id')}" for element in after.configuration.iterfind("nodes/node")}
+    existing_ids = {
+        element.get("id", "") for element in before.configuration.iter(etree.Element) if element.tag != "node"
+    }
+    stems = existing_ids | {f"nodes-{element.get('id')}" for element in after.configuration.iterfind("nodes/node")}
     for element in (
         *after.configuration.iterfind("nodes/node//*[@id]"),
         *after.configuration.iterfind("crm_config//*[@id]"),
     ):
-        if (new := element.get("id", "")) in known:
+        if (new_id := element.get("id", "")) in existing_ids:
             continue
-        holder = next(element.iterancestors("node"), None)
-        is_own = holder is not None and holder.get("uname") == node
+        node_element = next(element.iterancestors("node"), None)
+        is_own = node_element is not None and node_element.get("uname") == node
         if (
             not is_own
             and element.tag == "nvpair"
-            and not _alphanumerics(new).endswith(_alphanumerics(element.get("name", "")))
+            and not _alphanumerics(new_id).endswith(_alphanumerics(element.get("name", "")))
         ):
             return True
-        allowed = {
+        allowed_stems = {
             "",
             next(element.iterancestors()).get("id"),
-            *([f"nodes-{holder.get('id')}"] if holder is not None else []),
+            *([f"nodes-{node_element.get('id')}"] if node_element is not None else []),
         }
-        prefixes = (new[:end] for end, character in enumerate(f"{new}-"[:NAME_CHARACTERS_MAX]) if character == "-")
+        prefixes = (
+            new_id[:end] for end, character in enumerate(f"{new_id}-"[:NAME_CHARACTERS_MAX]) if character == "-"
+        )
         stem = max(stems.intersection(prefixes), key=len, default="")
-        is_foreign_set = not is_own and element.tag != "nvpair" and stem not in ("", new)
-        if is_foreign_set or not (stem in allowed or (is_own and stem == node)):
+        is_foreign_set = not is_own and element.tag != "nvpair" and stem not in ("", new_id)
+        if is_foreign_set or not (stem in allowed_stems or (is_own and stem == node)):
             return True
     return False
 
@@ -386,8 +400,8 @@ def _keeps_node_identity(before: Cib, after: Cib, node: str) -> bool:
 
     A node that declared itself a member would be given fence devices to run, with their passwords.
     """
-    known = [{"id": node, "uname": node, "type": "remote"}, *_node_entries(before, node)]
-    return all(entry in known for entry in _node_entries(after, node))
+    allowed_entries = [{"id": node, "uname": node, "type": "remote"}, *_node_entries(before, node)]
+    return all(entry in allowed_entries for entry in _node_entries(after, node))
 
 
 def _node_entries(cib: Cib, node: str) -> list[dict[str, str]]:
@@ -444,6 +458,6 @@ def visible_cib(cib: Cib) -> Iterator[Cib]:
     """Yield the CIB as a remote node may see it. Inside the context, the hidden parts are missing from `cib` too, as
     with `acl.readable_view`.
     """
-    with without_unreadable(cib.root, acl.Permissions(cib, _READ_RULES)) as top:
-        assert top is not None
-        yield Cib(top)
+    with without_unreadable(cib.root, acl.Permissions(cib, _READ_RULES)) as root:
+        assert root is not None
+        yield Cib(root)

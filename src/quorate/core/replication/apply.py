@@ -27,19 +27,25 @@ from quorate.model.cib.clearing import clear_history
 from quorate.model.cib.document import VERSION_MAX
 from quorate.model.cib.holdings import (
     forget_first_probes,
-    is_doubtful_stop,
     is_first_probe,
-    mark_doubtful,
+    is_stop_of_never_started,
     mark_first_probe,
     mark_holding,
+    mark_never_started,
     possibly_active,
 )
-from quorate.model.cib.migrations import assume_arrived, doubt_arrivals, is_outdated, note_departure, note_result
+from quorate.model.cib.migrations import (
+    assume_arrived,
+    is_outdated,
+    mark_migration_target,
+    probe_unconfirmed_arrivals,
+    update_migration_marks,
+)
 from quorate.model.cib.private import (
-    becomes_private,
+    can_become_private,
     delete_private,
+    get_any_attribute,
     is_private,
-    known_attribute,
     set_attribute,
     set_private,
 )
@@ -47,13 +53,13 @@ from quorate.model.cib.remotes import mark_disconnected, remote_names
 from quorate.model.entries import Position
 from quorate.model.sentences import Said, say
 from quorate.model.settings.agreed import is_configured_node
-from quorate.model.state.fencings import LAPSE as LAPSE
+from quorate.model.state.fencings import SELF_FENCING_DEVICE as SELF_FENCING_DEVICE
 from quorate.model.values import expand_score
 from quorate.model.words import in_words
 
 from . import unseen
 from .guard import apply_guarded, may_delete_status, protected_nodes, restore_histories, save_histories
-from .notices import forget_node, lose_node, on_action_finished, on_action_requested, update_live_instances
+from .notices import forget_node, on_action_finished, on_action_requested, on_node_lost, update_live_instances
 from .remotes import is_connect_result, is_disconnect_result, record_connect, record_disconnect
 from .state import FenceState, ReplicatedState, entry_for_rules, fence_result_for_rules
 
@@ -79,7 +85,7 @@ class Rules(msgspec.Struct, frozen=True, kw_only=True):
     lineage_reached: bool  # this view can commit configuration changes
     # The newest version of the log's rules that all members know. Behaviour that a later release added is enabled only
     # from its version on.
-    later: int = entries.RULES
+    version: int = entries.RULES
 
 
 def apply_entry(state: ReplicatedState, entry: entries.Entry, rules: Rules) -> Applied:
@@ -110,7 +116,7 @@ def _dispatch(state: ReplicatedState, entry: entries.Entry, rules: Rules) -> App
         case entries.ActionCancel():
             return Applied()
         case entries.ActionResult():
-            return _apply_action_result(state, entry_for_rules(rules.later, entry), rules)
+            return _apply_action_result(state, entry_for_rules(rules.version, entry), rules)
         case entries.HistoryCleared(fences=True):
             for key in [key for key, fence in state.fences.items() if not fence.is_open]:
                 if entry.node in (None, state.fences[key].request.target):
@@ -118,22 +124,22 @@ def _dispatch(state: ReplicatedState, entry: entries.Entry, rules: Rules) -> App
             state.remember_fate(entry.request, OK, "")
             return Applied()
         case entries.HistoryCleared():
-            for part in _spare_holding_nodes(state, entry):
-                _bump_if_changed(state, clear_history(state.cib, part))
-            doubt_arrivals(state.cib)
+            for cleanup in _split_cleanup_for_holding_nodes(state, entry):
+                _bump_if_changed(state, clear_history(state.cib, cleanup))
+            probe_unconfirmed_arrivals(state.cib)
             _forget_monitors(state, entry)
             state.remember_fate(entry.request, OK, "")
             return Applied()
         case entries.FenceRequest():
-            return _apply_fence_request(state, entry_for_rules(rules.later, entry))
+            return _apply_fence_request(state, entry_for_rules(rules.version, entry))
         case entries.FenceResult():
-            return _apply_fence_result(state, fence_result_for_rules(rules.later, entry), rules)
+            return _apply_fence_result(state, fence_result_for_rules(rules.version, entry), rules)
         case entries.ManagerLapsed():
             return _apply_manager_lapsed(state, entry)
         case entries.PeerLapsed():
             return _apply_peer_lapsed(state, entry)
         case entries.ArbiterGrant():
-            for name in entry.unsettles if rules.later >= entries.PROMISES else ():
+            for name in entry.unsettles if rules.version >= entries.PROMISES else ():
                 mark_lost_again(state, name)
             return Applied()  # not stored: each node's arbitration times the grant by its own clock
         case entries.PromiseStated() | entries.PromisesStored() | entries.LineageOpened():
@@ -216,9 +222,9 @@ _DAYS = ("Thu", "Fri", "Sat", "Sun", "Mon", "Tue", "Wed")
 _MONTHS = ("Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec")
 
 
-def _format_ctime(wall: int) -> str:
+def _format_ctime(timestamp: int) -> str:
     """Format wall-clock seconds like ctime(), in UTC. Every replica must write the same text, whatever its time zone."""
-    days, seconds = divmod(wall, 86_400)
+    days, seconds = divmod(timestamp, 86_400)
     # H. Hinnant's algorithm `civil_from_days`
     shifted = days + 719_468
     era, doe = divmod(shifted, 146_097)
@@ -247,14 +253,14 @@ def _apply_attribute(state: ReplicatedState, entry: entries.AttributeUpdate, rul
         return Applied(rc=recorded_outcome[0], message=recorded_outcome[1], changed=False)
     value = entry.value
     if value is not None and not entry.pattern:
-        value = next_value(known_attribute(cib, entry.node, entry.name, entry.set_type), entry.name, value)
+        value = next_value(get_any_attribute(cib, entry.node, entry.name, entry.set_type), entry.name, value)
     if entry.pattern:
         changed = status.delete_attributes(cib, entry.node, entry.name) | delete_private(cib, entry.node, entry.name)
-    elif rules.later >= entries.MEMBERS_PRIVACY:
+    elif rules.version >= entries.MEMBERS_PRIVACY:
         changed = set_attribute(
-            cib, entry.node, entry.name, value, entry.set_type, entry.set_id, asks_private=entry.private
+            cib, entry.node, entry.name, value, entry.set_type, entry.set_id, private_requested=entry.private
         )
-    elif is_private(cib, entry.name) or (entry.private and becomes_private(cib, entry.name)):
+    elif is_private(cib, entry.name) or (entry.private and can_become_private(cib, entry.name)):
         changed = set_private(cib, entry.node, entry.name, value)
     else:
         changed = status.set_attribute(cib, entry.node, entry.name, value, entry.set_type, entry.set_id)
@@ -269,29 +275,29 @@ def _apply_action_request(state: ReplicatedState, entry: entries.ActionRequest, 
         return Applied(void=True, message=say("refusals.no-member", node=entry.executor))
     _close_monitors(state, entry, rules)
     state.pending[entry.key] = entry
-    on_action_requested(state.owed, entry)
-    doubtful = is_doubtful_stop(state.cib, entry.node, entry.resource, entry.operation)
-    is_first = rules.later >= entries.REFUTED_FENCINGS and is_first_probe(state.cib, entry)
-    marks = _marks_of(state, entry, rules)
+    on_action_requested(state.owed_notices, entry)
+    is_doubtful = is_stop_of_never_started(state.cib, entry.node, entry.resource, entry.operation)
+    is_first = rules.version >= entries.REFUTED_FENCINGS and is_first_probe(state.cib, entry)
+    marks = _history_marks(state, entry, rules)
     _bump_if_changed(state, status.record_pending(state.cib, entry))
     if is_first:
         mark_first_probe(state.cib, entry)
     unseen.apply_marks(state.cib, entry, marks)
-    note_departure(state.cib, entry.resource, entry.operation, entry.meta)
-    if doubtful:
-        mark_doubtful(state.cib, entry.node, entry.resource)
+    mark_migration_target(state.cib, entry.resource, entry.operation, entry.meta)
+    if is_doubtful:
+        mark_never_started(state.cib, entry.node, entry.resource)
     return Applied()
 
 
-def _marks_of(
+def _history_marks(
     state: ReplicatedState, entry: entries.ActionRequest | entries.ActionResult, rules: Rules
 ) -> unseen.Marks:
     """Return the marks for the history of a resource that was never seen running on the node (`unseen`), if the
     software of all members supports them.
     """
-    if rules.later < entries.UNSEEN_FAILURES:
+    if rules.version < entries.UNSEEN_FAILURES:
         return {}
-    return unseen.marks_of(state.cib, entry, counts_probes=rules.later >= entries.COUNTED_QUESTIONS)
+    return unseen.marks_of(state.cib, entry, counts_probes=rules.version >= entries.COUNTED_QUESTIONS)
 
 
 def _close_monitors(state: ReplicatedState, entry: entries.ActionRequest, rules: Rules) -> None:
@@ -304,20 +310,22 @@ def _close_monitors(state: ReplicatedState, entry: entries.ActionRequest, rules:
         _remove_monitors(state, entry.node, entry.resource, (entry.operation, entry.interval_ms))
     elif entry.operation not in entries.LEAVES_MONITORS:
         _remove_monitors(state, entry.node, entry.resource)
-        if rules.later >= entries.TRUE_HISTORIES:
+        if rules.version >= entries.TRUE_HISTORIES:
             status.drop_pending_monitors(state.cib, entry.node, entry.resource)
 
 
-def _spare_holding_nodes(state: ReplicatedState, entry: entries.HistoryCleared) -> list[entries.HistoryCleared]:
+def _split_cleanup_for_holding_nodes(
+    state: ReplicatedState, entry: entries.HistoryCleared
+) -> list[entries.HistoryCleared]:
     """Split a history cleanup so that it keeps the history of nodes that have left with running services (`HOLDING`).
 
     No probe could find those services again. The fail counts of such nodes may still be cleared.
     """
-    holding = {name for name, record in state.nodes.items() if record.presence is Presence.HOLDING}
-    if not holding or not entry.history or entry.node not in (None, *holding):
+    holding_nodes = {name for name, record in state.nodes.items() if record.presence is Presence.HOLDING}
+    if not holding_nodes or not entry.history or entry.node not in (None, *holding_nodes):
         return [entry]
     names = status.node_names(state.cib) if entry.node is None else [entry.node]
-    return [msgspec.structs.replace(entry, node=name, history=name not in holding) for name in names]
+    return [msgspec.structs.replace(entry, node=name, history=name not in holding_nodes) for name in names]
 
 
 def _forget_monitors(state: ReplicatedState, entry: entries.HistoryCleared) -> None:
@@ -350,34 +358,40 @@ def _apply_action_result(state: ReplicatedState, entry: entries.ActionResult, ru
     request = state.pending.pop(entry.key, None)
     if (
         request is None
-        and rules.later >= entries.OUTDATED_PROBES
+        and rules.version >= entries.OUTDATED_PROBES
         and not is_connect_result(entry)
         and is_outdated(state.cib, entry)
     ):
         return Applied()
     if request is not None:
-        on_action_finished(state.owed, state.pending.values(), request, entry)
-        update_live_instances(state.lives, state.owed, request, entry, introduces=rules.later >= entries.TRUE_HISTORIES)
+        on_action_finished(state.owed_notices, state.pending.values(), request, entry)
+        update_live_instances(
+            state.live_instances,
+            state.owed_notices,
+            request,
+            entry,
+            notifies_found_instances=rules.version >= entries.TRUE_HISTORIES,
+        )
     if entry.status == status.CANCELLED:
         _remove_monitors(state, entry.node, entry.resource, (entry.operation, entry.interval_ms))
     is_known = status.is_known_failure(state.cib, entry)
-    doubtful = is_doubtful_stop(state.cib, entry.node, entry.resource, entry.operation)
-    marks = _marks_of(state, entry, rules)
+    is_doubtful = is_stop_of_never_started(state.cib, entry.node, entry.resource, entry.operation)
+    marks = _history_marks(state, entry, rules)
     changed = status.record_result(state.cib, entry, rules.feature_set)
-    if doubtful:
-        mark_doubtful(state.cib, entry.node, entry.resource)
+    if is_doubtful:
+        mark_never_started(state.cib, entry.node, entry.resource)
     unseen.apply_marks(state.cib, entry, marks)
-    if rules.later >= entries.OUTDATED_PROBES and entry.operation == "migrate_to" and entry.rc != status.RC_REFUSED:
+    if rules.version >= entries.OUTDATED_PROBES and entry.operation == "migrate_to" and entry.rc != status.RC_REFUSED:
         _drop_probes(state, entry.migrate_target or "", entry.resource)
-    note_result(state.cib, entry)
+    update_migration_marks(state.cib, entry)
     # A repeated result must not count twice. Nor does a failure with `marks` count: it ends as soon as the agent
     # answers.
     if changed and not is_known and not marks:
         status.count_failure(state.cib, entry)
     if is_connect_result(entry):
-        record_connect(state, entry, tracks_unseen=rules.later >= entries.UNSEEN_FAILURES)
+        record_connect(state, entry, tracks_unseen=rules.version >= entries.UNSEEN_FAILURES)
     elif is_disconnect_result(entry):
-        record_disconnect(state, entry, keeps_shutdown_request=rules.later >= entries.AWAITED_REMOTES)
+        record_disconnect(state, entry, keeps_shutdown_request=rules.version >= entries.AWAITED_REMOTES)
     _bump_if_changed(state, changed)
     return Applied()
 
@@ -397,23 +411,23 @@ def _drop_probes(state: ReplicatedState, node: str, resource: str) -> None:
         del state.pending[key]
     if probes:
         _bump_if_changed(
-            state, status.void_pending(state.cib, node, set(status.pending_keys(state.cib, node)) - probes)
+            state, status.drop_pending_records(state.cib, node, set(status.pending_keys(state.cib, node)) - probes)
         )
 
 
-def drop_requests(state: ReplicatedState, executor: str, keep: Sequence[str]) -> None:
+def drop_requests(state: ReplicatedState, executor: str, kept_keys: Sequence[str]) -> None:
     """Remove the pending actions of `executor` except those in `kept_keys`.
 
     An action that its executor does not know was never committed there. It is void, and has to be derived again.
     """
     nodes = {executor}
     for request in sorted(state.pending.values(), key=lambda request: request.key):
-        if request.executor == executor and request.key not in keep:
+        if request.executor == executor and request.key not in kept_keys:
             nodes.add(request.node)
             del state.pending[request.key]
     for node in sorted(nodes):
-        running = [key for key, request in state.pending.items() if request.node == node]
-        _bump_if_changed(state, status.void_pending(state.cib, node, running))
+        running_keys = [key for key, request in state.pending.items() if request.node == node]
+        _bump_if_changed(state, status.drop_pending_records(state.cib, node, running_keys))
 
 
 def _apply_fence_request(state: ReplicatedState, entry: entries.FenceRequest) -> Applied:
@@ -458,7 +472,7 @@ def _apply_fence_result(state: ReplicatedState, entry: entries.FenceResult, rule
             at=entry.at,
             said=cause,
         )
-        fence = FenceState(request=entry_for_rules(rules.later, request))
+        fence = FenceState(request=entry_for_rules(rules.version, request))
         state.fences[entry.id] = fence
     fence.result = entry
     state.trim_fences()
@@ -466,7 +480,7 @@ def _apply_fence_result(state: ReplicatedState, entry: entries.FenceResult, rule
         record = state.record(entry.target)
         if record.boot_id not in ("", entry.boot_id):
             return Applied(message=say("refusals.booted-late", node=entry.target))
-        mark_stopped(state, entry.target, Presence.LAPSED if entry.device == LAPSE else Presence.DOWN)
+        mark_stopped(state, entry.target, Presence.LAPSED if entry.device == SELF_FENCING_DEVICE else Presence.DOWN)
         if entry.by_hand:  # a manual confirmation also completes the node's other open fencings
             for other in state.fences.values():
                 if other.is_open and other.request.target == entry.target and other.request.action != "on":
@@ -474,7 +488,7 @@ def _apply_fence_result(state: ReplicatedState, entry: entries.FenceResult, rule
     return Applied()
 
 
-def mark_stopped(state: ReplicatedState, name: str, presence: Presence, later: int = entries.RULES) -> None:
+def mark_stopped(state: ReplicatedState, name: str, presence: Presence, rules_version: int = entries.RULES) -> None:
     """Mark a node as known to run no resources: erase its history and attributes, and drop its pending actions.
 
     A clean shutdown proves that only for the resources that were stopped before it. If others may still run there, the
@@ -485,27 +499,29 @@ def mark_stopped(state: ReplicatedState, name: str, presence: Presence, later: i
     record = state.record(name)
     record.leaving = False
     # the remote nodes whose actions this node executed; they keep running
-    served = {r.node for r in state.pending.values() if r.executor == name != r.node}
-    for request in [r for r in state.pending.values() if name in (r.executor, r.node)]:
+    hosted_remotes = {action.node for action in state.pending.values() if action.executor == name != action.node}
+    for request in [action for action in state.pending.values() if name in (action.executor, action.node)]:
         state.pending.pop(request.key)
-    for node in sorted(served):
-        status.void_pending(state.cib, node, [key for key, request in state.pending.items() if request.node == node])
+    for node in sorted(hosted_remotes):
+        status.drop_pending_records(
+            state.cib, node, [key for key, request in state.pending.items() if request.node == node]
+        )
     if presence is Presence.LEFT:
-        if later >= entries.REFUTED_FENCINGS:
+        if rules_version >= entries.REFUTED_FENCINGS:
             forget_first_probes(state.cib, name)
         unseen.forget_served_elsewhere(state.cib, name)
-        if later >= entries.UNSEEN_FAILURES:
+        if rules_version >= entries.UNSEEN_FAILURES:
             mark_holding(state.cib, name, record.boot_id)  # this is undone below if the node holds no services
     if presence is Presence.LEFT and possibly_active(state.cib, name):
-        forget_node(state.owed, name)
+        forget_node(state.owed_notices, name)
         record.presence = Presence.HOLDING
         assume_arrived(state.cib, name)
         status.set_attribute(state.cib, name, "shutdown", None)
     else:
         record.presence = presence
-        lose_node(state.lives, state.owed, name)
+        on_node_lost(state.live_instances, state.owed_notices, name)
         status.erase_node(state.cib, name)
-        doubt_arrivals(state.cib)
+        probe_unconfirmed_arrivals(state.cib)
     write_node_state(state, name)
     bump_status(state)
 
@@ -516,7 +532,7 @@ def mark_lost_again(state: ReplicatedState, name: str) -> None:
     """
     record = state.nodes.get(name)
     if record is not None and has_stopped_writing(record.presence):
-        record.presence, record.word = Presence.LOST, ""
+        record.presence, record.failover_decision = Presence.LOST, ""
         record.losses += 1
         write_node_state(state, name)
         bump_status(state)
@@ -559,10 +575,10 @@ def _apply_failover_decision(state: ReplicatedState, entry: entries.TakeoverWord
         rc, message = UNSAFE, say("refusals.booted-look", node=node)
     elif entry.loss not in (0, record.losses):
         rc, message = UNSAFE, say("refusals.lost-again", node=node)
-    elif entry.once and record.word:
-        rc, message = UNSAFE, say("refusals.answered", node=node, word=record.word)
+    elif entry.once and record.failover_decision:
+        rc, message = UNSAFE, say("refusals.answered", node=node, word=record.failover_decision)
     else:
-        record.word = entry.word
+        record.failover_decision = entry.word
         rc, message = OK, ""
     state.remember_fate(entry.request, rc, message)
     return Applied(rc=rc, message=message)
@@ -593,7 +609,7 @@ _NODE_STATES: dict[Presence, tuple[bool, str, str, str]] = {
 
 
 def write_node_state(state: ReplicatedState, name: str) -> None:
-    """Write a node's `node_state` element according to its presence.
+    """Write a node's `format_node_state` element according to its presence.
 
     A node that was never seen has none, which triggers startup fencing.
     """

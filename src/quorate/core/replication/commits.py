@@ -56,7 +56,7 @@ class Commits:
         self.durable[name] = max(self.durable.get(name, 0), ack.durable)
 
     @property
-    def next(self) -> Slot | None:
+    def next_slot(self) -> Slot | None:
         """The next entry to commit, or None if all are committed."""
         return self._slots.get(self.committed + 1)
 
@@ -71,16 +71,16 @@ class Commits:
         self.committed = slot.index
         del self._slots[slot.index]
 
-    def all_have(self, names: Collection[str], index: int) -> bool:
+    def have_all_received(self, names: Collection[str], index: int) -> bool:
         """Return whether all the named members have acknowledged receiving the entry at `index`."""
         return all(self.received.get(name, 0) >= index for name in names)
 
-    def awaits(self, request: str) -> bool:
+    def has_uncommitted_entry(self, request: str) -> bool:
         """Return whether an entry of this request is applied but not committed yet."""
         return any(getattr(slot.entry, "request", "") == request for slot in self._slots.values())
 
     @property
-    def awaits_configuration(self) -> bool:
+    def has_uncommitted_configuration(self) -> bool:
         """Whether a configuration change is applied but not committed yet."""
         return any(slot.config for slot in self._slots.values())
 
@@ -99,27 +99,27 @@ class Acknowledgements:
 
     def __init__(self) -> None:
         self._sent = (0, 0)  # the (received, durable) indexes of the last acknowledgement
-        self._is_under_way = False  # an acknowledgement is in flight
+        self._is_in_flight = False  # an acknowledgement is in flight
         self._is_wanted = False
-        self._hurries = False  # the next one need not wait for the disk
+        self._is_urgent = False  # the next one need not wait for the disk
 
     def request(self, *, is_urgent: bool) -> None:
         """Record that an entry needs this member's acknowledgement. With `is_urgent`, it does not wait for the disk."""
         self._is_wanted = True
-        self._hurries = self._hurries or is_urgent
+        self._is_urgent = self._is_urgent or is_urgent
 
-    def hurry(self) -> None:
+    def skip_disk_wait(self) -> None:
         """Let the next acknowledgement report what was received without waiting for the disk, which is late."""
-        self._hurries = True
+        self._is_urgent = True
 
     def begin_if_due(self, received: int, durable: int) -> bool:
         """Return whether an acknowledgement with these indexes should be sent now. If so, it counts as in flight."""
-        if self._is_under_way or not self._is_wanted or (received <= self._sent[0] and durable <= self._sent[1]):
+        if self._is_in_flight or not self._is_wanted or (received <= self._sent[0] and durable <= self._sent[1]):
             return False
-        if durable <= self._sent[1] and not self._hurries:
+        if durable <= self._sent[1] and not self._is_urgent:
             return False  # the disk's answer or the timer leads to another call
-        self._is_under_way = True
-        self._hurries = False
+        self._is_in_flight = True
+        self._is_urgent = False
         self._sent = (received, durable)
         if received == durable:
             self._is_wanted = False
@@ -127,10 +127,10 @@ class Acknowledgements:
 
     def on_delivered(self) -> None:
         """Record that this member's own acknowledgement has been delivered."""
-        self._is_under_way = False
+        self._is_in_flight = False
 
     def on_lost(self) -> None:
         """Record that the engine could not send the acknowledgement, so that everything is acknowledged again."""
         self._sent = (0, 0)
-        self._is_under_way = False
-        self._is_wanted = self._hurries = True
+        self._is_in_flight = False
+        self._is_wanted = self._is_urgent = True

@@ -51,7 +51,7 @@ class EntryLog(Replica):
         if self.phase is Phase.STATE:
             self._buffer.append((sender, entry))
             if len(self._buffer) > BUFFER_ENTRIES_MAX:
-                self._leave("too many entries while waiting for the snapshot")
+                self._leave_and_rejoin("too many entries while waiting for the snapshot")
             return
         self._apply(sender, entry, mine=mine)
 
@@ -63,7 +63,9 @@ class EntryLog(Replica):
         self._commits.index += 1
         index = self.index
         plan = self._plan
-        shared_rules = rules.Rules(feature_set=plan.feature_set, lineage_reached=self.lineage_reached, later=plan.rules)
+        shared_rules = rules.Rules(
+            feature_set=plan.feature_set, lineage_reached=self.lineage_reached, version=plan.rules_version
+        )
         outcome = apply_with_membership(self.state, entry, shared_rules)
         if outcome.void:
             self._commits.add(Slot(index, entries.Noted(request="", rc=0, message=in_words(outcome.message))))
@@ -77,7 +79,7 @@ class EntryLog(Replica):
             if outcome.config and isinstance(entry, entries.Change):
                 self._saving.save_change(index, entry, self._now)
                 if self.state.position.index % DIGEST_EVERY == 0:
-                    self._check = (index, self.state.cib.config_digest())
+                    self._digest_check = (index, self.state.cib.config_digest())
                 self._note_settings_change(index)
             if isinstance(entry, entries.LineageOpened) and self._lineage_due:
                 self._begin_lineage(index=0)
@@ -109,12 +111,12 @@ class EntryLog(Replica):
         `wait_for_all` concerns only the start of a node. A cluster that had quorum, with no absent node in an unknown
         state, keeps it under its new settings.
         """
-        before, self._agreed = self._agreed, agreed_settings(self.state.cib)
-        if self._agreed == before:
+        previous_settings, self._agreed = self._agreed, agreed_settings(self.state.cib)
+        if self._agreed == previous_settings:
             return
         self._settings_at = index
         self.changes += 1
-        if before is not None and self._all_absent_settled():
+        if previous_settings is not None and self._all_absent_settled():
             self.seen_all = self.view_seen_all = True
 
     def _acknowledge(self) -> None:
@@ -123,8 +125,8 @@ class EntryLog(Replica):
             return
         received, durable = self.index, self._saving.disk.durable_index(self.index)
         if self._acks.begin_if_due(received, durable):
-            checked, digest = self._check
-            self._send(Ack(view=self.view.id, received=received, durable=durable, checked=checked, digest=digest))
+            checked_index, digest = self._digest_check
+            self._send(Ack(view=self.view.id, received=received, durable=durable, checked=checked_index, digest=digest))
 
     def _on_ack(self, sender: int, ack: Ack, *, mine: bool) -> None:
         """Record a member's acknowledgement, compare this replica's digest with the DC's, and commit what is possible."""
@@ -135,7 +137,12 @@ class EntryLog(Replica):
         if mine:
             self._acks.on_delivered()
             self._acknowledge()
-        if ack.checked and ack.checked == self._check[0] and name == self.dc and ack.digest != self._check[1]:
+        if (
+            ack.checked
+            and ack.checked == self._digest_check[0]
+            and name == self.dc
+            and ack.digest != self._digest_check[1]
+        ):
             self._on_replica_diverged(name)
             return
         self._commit_ready_entries()
@@ -152,11 +159,11 @@ class EntryLog(Replica):
         )
         self.state.position = Position(0, 0)
         self._saving.forget()
-        self._leave(f"this replica differs from {dc}'s")
+        self._leave_and_rejoin(f"this replica differs from {dc}'s")
 
     def _commit_ready_entries(self) -> None:
         """Commit the entries that may be committed, in order."""
-        while (slot := self._commits.next) is not None and self._may_commit(slot):
+        while (slot := self._commits.next_slot) is not None and self._may_commit(slot):
             self._commits.commit(slot)
             if isinstance(slot.entry, entries.Noted):
                 continue

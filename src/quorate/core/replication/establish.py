@@ -21,9 +21,9 @@ from quorate.core import effects as fx
 from quorate.core.quorum.conditions import Presence, settled_by
 from quorate.model import entries
 from quorate.model.cib import status
-from quorate.model.cib.handovers import hand_over, is_replaced
-from quorate.model.cib.holdings import forget_what_is_probed
-from quorate.model.cib.migrations import doubt_arrivals
+from quorate.model.cib.handovers import hand_over_history, is_reloading
+from quorate.model.cib.holdings import reset_history_for_probing
+from quorate.model.cib.migrations import probe_unconfirmed_arrivals
 from quorate.model.cib.options import option_texts
 from quorate.model.cib.private import publish_hidden_by_remotes
 from quorate.model.engine.group import View
@@ -33,9 +33,9 @@ from quorate.model.settings.agreed import agreed_settings, is_configured_node
 from quorate.model.words import in_words
 
 from .apply import bump_status, drop_requests, mark_lost_again, mark_stopped, write_node_state
-from .membership import enrol
-from .notices import lose_node
-from .refuted import refute
+from .membership import sync_nodes_with_settings
+from .notices import on_node_lost
+from .refuted import refute_fencing
 from .remotes import reprobe_node, reprobe_remotes_of
 from .state import ReplicatedState, entry_for_rules, fence_result_for_rules
 from .unseen import is_still_followed, set_followed
@@ -59,21 +59,26 @@ def foreign_members(hellos: Mapping[str, Hello]) -> tuple[str, ...]:
     The very first settings may have been lost before they were committed. A member that has only those is not foreign,
     and adopts the others' settings.
     """
-    groups: dict[str, list[Hello]] = {}
+    hellos_by_cluster: dict[str, list[Hello]] = {}
     for hello in hellos.values():
         if hello.identity and not (hello.dirty and hello.settings_epoch == 1):
-            groups.setdefault(hello.identity, []).append(hello)
-    if len(groups) < 2:
+            hellos_by_cluster.setdefault(hello.identity, []).append(hello)
+    if len(hellos_by_cluster) < 2:
         return ()
-    winning_identity = max(groups, key=lambda identity: _group_rank(groups[identity]))
+    winning_identity = max(hellos_by_cluster, key=lambda identity: _group_rank(hellos_by_cluster[identity]))
     return tuple(
-        sorted(hello.node for identity, group in groups.items() if identity != winning_identity for hello in group)
+        sorted(
+            hello.node
+            for identity, group in hellos_by_cluster.items()
+            if identity != winning_identity
+            for hello in group
+        )
     )
 
 
 def _group_rank(group: Sequence[Hello]) -> tuple[object, ...]:
     """Return the sort key by which the members of one cluster compete with those of another."""
-    return (sum(hello.synced for hello in group), len(group), max(rank(hello) for hello in group))
+    return (sum(hello.synced for hello in group), len(group), max(source_rank(hello) for hello in group))
 
 
 def outdated_members(hellos: Mapping[str, Hello]) -> tuple[str, ...]:
@@ -89,17 +94,17 @@ def outdated_members(hellos: Mapping[str, Hello]) -> tuple[str, ...]:
 
     The same applies to a release that supports remote nodes but not those of bundles (`core/scheduler/facts/bundles`).
     """
-    with_remotes = [hello for hello in hellos.values() if hello.admits]
-    admitted = {boot_id for hello in with_remotes for boot_id in hello.admits}
-    required_rules = max((hello.least_rules for hello in with_remotes), default=REMOTE_NODES)
-    old = {name: hello for name, hello in sorted(hellos.items()) if hello.rules < required_rules}
+    hellos_with_remotes = [hello for hello in hellos.values() if hello.admits]
+    admitted_boot_ids = {boot_id for hello in hellos_with_remotes for boot_id in hello.admits}
+    required_rules = max((hello.least_rules for hello in hellos_with_remotes), default=REMOTE_NODES)
+    old_release_hellos = {name: hello for name, hello in sorted(hellos.items()) if hello.rules < required_rules}
     excluded = tuple(
         name
-        for name, hello in old.items()
-        if hello.boot_id not in admitted
-        if any((other.position, other.synced) > (hello.position, hello.synced) for other in with_remotes)
+        for name, hello in old_release_hellos.items()
+        if hello.boot_id not in admitted_boot_ids
+        if any((other.position, other.synced) > (hello.position, hello.synced) for other in hellos_with_remotes)
     )
-    return excluded if len(excluded) == len(old) else ()
+    return excluded if len(excluded) == len(old_release_hellos) else ()
 
 
 class SyncPlan(msgspec.Struct, frozen=True, kw_only=True):
@@ -107,17 +112,21 @@ class SyncPlan(msgspec.Struct, frozen=True, kw_only=True):
 
     source: str  # the member whose state all start from
     epoch: int  # the new epoch, which every member must record on disk
-    needs: tuple[str, ...]  # the members that lack the source's state, and need a snapshot
-    own_history: tuple[str, ...]  # the members whose own `node_state` replaces the source's copy
+    needs_snapshot: tuple[str, ...] = msgspec.field(
+        name="needs"
+    )  # the members that lack the source's state, and need a snapshot
+    own_history: tuple[str, ...]  # the members whose own `format_node_state` replaces the source's copy
     # The members whose history is unknown, because their manager is new or was not synced. It is erased, and they are
     # probed.
-    fresh: tuple[str, ...]
+    unknown_history: tuple[str, ...] = msgspec.field(name="fresh")
     feature_set: str  # the lowest among the members
     previous_dc: str | None
-    rules: int = RULES  # the newest version of the log's rules that all members know
+    rules_version: int = msgspec.field(
+        default=RULES, name="rules"
+    )  # the newest version of the log's rules that all members know
 
 
-def rank(hello: Hello) -> tuple[object, ...]:
+def source_rank(hello: Hello) -> tuple[object, ...]:
     """Return the sort key for choosing the source. The member with the highest key provides the configuration.
 
     The log position, whose first part is the lineage (the last epoch in which the configuration could be changed),
@@ -130,7 +139,7 @@ def rank(hello: Hello) -> tuple[object, ...]:
     return (hello.position, hello.synced, hello.cib_version, -hello.node_id)
 
 
-def make_plan(hellos: Mapping[str, Hello], shut_out: Collection[Hello] = ()) -> SyncPlan:
+def make_plan(hellos: Mapping[str, Hello], excluded_hellos: Collection[Hello] = ()) -> SyncPlan:
     """Return the plan for a view. `hellos` is keyed by node name, and must not be empty.
 
     The voters are taken from the source, which has the best knowledge of them. A member's history is unknown if it did
@@ -140,72 +149,80 @@ def make_plan(hellos: Mapping[str, Hello], shut_out: Collection[Hello] = ()) -> 
     `excluded_hellos` has the hellos of the `outdated_members`. They do not know that they are excluded, and wait for
     the snapshot of the epoch that follows from all hellos. So this view gets a different epoch.
     """
-    ordered = sorted(hellos.values(), key=lambda hello: hello.node_id)
-    source = max(ordered, key=rank)
+    sorted_hellos = sorted(hellos.values(), key=lambda hello: hello.node_id)
+    source = max(sorted_hellos, key=source_rank)
     up_to_date = [
         hello
-        for hello in ordered
+        for hello in sorted_hellos
         if hello.synced and hello.state_digest == source.state_digest and hello.position == source.position
     ]
     up_to_date_names = {hello.node for hello in up_to_date} | {source.node}
-    needs = tuple(hello.node for hello in ordered if hello.node not in up_to_date_names)
-    own = tuple(hello.node for hello in ordered if hello.node in needs and hello.synced and hello.status is not None)
-    fresh = tuple(hello.node for hello in ordered if not hello.synced)
-    promised = max(hello.promised for hello in [*ordered, *shut_out]) + (MAJORITY_STEP if shut_out else 0)
+    needs_snapshot = tuple(hello.node for hello in sorted_hellos if hello.node not in up_to_date_names)
+    own_history = tuple(
+        hello.node
+        for hello in sorted_hellos
+        if hello.node in needs_snapshot and hello.synced and hello.status is not None
+    )
+    unknown_history = tuple(hello.node for hello in sorted_hellos if not hello.synced)
+    promised_epoch = max(hello.promised for hello in [*sorted_hellos, *excluded_hellos]) + (
+        MAJORITY_STEP if excluded_hellos else 0
+    )
     return SyncPlan(
         source=source.node,
-        epoch=(promised // MAJORITY_STEP + 1) * MAJORITY_STEP if _is_majority(ordered, source) else promised + 1,
-        needs=needs,
-        own_history=own,
-        fresh=fresh,
-        feature_set=min((hello.feature_set for hello in ordered), key=_feature_key),
-        previous_dc=_previous_dc(ordered, source),
-        rules=min(hello.rules for hello in ordered),
+        epoch=(promised_epoch // MAJORITY_STEP + 1) * MAJORITY_STEP
+        if _is_majority(sorted_hellos, source)
+        else promised_epoch + 1,
+        needs_snapshot=needs_snapshot,
+        own_history=own_history,
+        unknown_history=unknown_history,
+        feature_set=min((hello.feature_set for hello in sorted_hellos), key=_feature_key),
+        previous_dc=_previous_dc(sorted_hellos, source),
+        rules_version=min(hello.rules for hello in sorted_hellos),
     )
 
 
-def _is_majority(ordered: Sequence[Hello], source: Hello) -> bool:
+def _is_majority(hellos: Sequence[Hello], source: Hello) -> bool:
     """Return whether the members form a majority of every electorate (set of voters) that the source knows.
 
     If a member runs an earlier release that sends no electorates, all members count the votes as that release does.
     """
-    if all(hello.electorates for hello in ordered):
-        counted = [
-            (sum(votes.get(hello.node, 0) for hello in ordered), majority) for votes, majority in source.electorates
+    if all(hello.electorates for hello in hellos):
+        tallies = [
+            (sum(votes.get(hello.node, 0) for hello in hellos), majority) for votes, majority in source.electorates
         ]
-        return all(0 < majority <= voting for voting, majority in counted)
-    voting = sum(hello.votes for hello in ordered if not source.voters or hello.node in source.voters)
-    return 0 < source.majority <= voting
+        return all(0 < majority <= member_votes for member_votes, majority in tallies)
+    member_votes = sum(hello.votes for hello in hellos if not source.voters or hello.node in source.voters)
+    return 0 < source.majority <= member_votes
 
 
-def _previous_dc(ordered: Sequence[Hello], source: Hello) -> str | None:
+def _previous_dc(hellos: Sequence[Hello], source: Hello) -> str | None:
     """Return the DC that the source last knew, if that node is a member. All members adopt the source's log, so its
     choice counts.
     """
-    present = {hello.node for hello in ordered}
-    return source.dc if source.dc in present else None
+    member_names = {hello.node for hello in hellos}
+    return source.dc if source.dc in member_names else None
 
 
-def pick_dc(synced: Mapping[str, Hello], previous: str | None) -> str | None:
+def pick_dc(synced_hellos: Mapping[str, Hello], previous_dc: str | None) -> str | None:
     """Return the DC, or None while no member is synced.
 
     The previous DC stays if it is synced. Otherwise the member with the lowest feature set is chosen, and among those
     the one with the lowest id.
     """
-    if previous is not None and previous in synced:
-        return previous
-    if not synced:
+    if previous_dc is not None and previous_dc in synced_hellos:
+        return previous_dc
+    if not synced_hellos:
         return None
-    return min(synced.values(), key=lambda hello: (_feature_key(hello.feature_set), hello.node_id)).node
+    return min(synced_hellos.values(), key=lambda hello: (_feature_key(hello.feature_set), hello.node_id)).node
 
 
-def establish(
+def establish_view_state(
     state: ReplicatedState,
     plan: SyncPlan,
     view: View,
     hellos: Mapping[str, Hello],
-    known: Sequence[tuple[str, int]],
-    idle: Sequence[str] = (),
+    configured_nodes: Sequence[tuple[str, int]],
+    idle_nodes: Sequence[str] = (),
 ) -> None:
     """Turn the source's state into the starting state of the view.
 
@@ -213,36 +230,38 @@ def establish(
     precedence. `idle_nodes` names the nodes that are up with another cluster's state and run nothing.
     """
     agreed = agreed_settings(state.cib)
-    for name, node_id in known if agreed is None else ():
+    for name, node_id in configured_nodes if agreed is None else ():
         state.record(name).id = node_id
-    if plan.rules < entries.LOCALIZED_REASONS:
+    if plan.rules_version < entries.LOCALIZED_REASONS:
         for fence in state.fences.values():
-            fence.request = entry_for_rules(plan.rules, fence.request)
-            fence.result = fence_result_for_rules(plan.rules, fence.result) if fence.result is not None else None
+            fence.request = entry_for_rules(plan.rules_version, fence.request)
+            fence.result = (
+                fence_result_for_rules(plan.rules_version, fence.result) if fence.result is not None else None
+            )
     running_keys = (
         {(name, key) for name, hello in hellos.items() for key in hello.running}
-        if plan.rules >= entries.ORDERS_END
+        if plan.rules_version >= entries.ORDERS_END
         else ()
     )
     for name in sorted(hellos):
         _admit_member(state, plan, hellos[name], running_keys)
-    before = state.presences
-    if plan.rules >= entries.PROMISES and plan.needs and hellos[plan.source].may_be_overtaken:
+    previous_presences = state.presences
+    if plan.rules_version >= entries.PROMISES and plan.needs_snapshot and hellos[plan.source].may_be_overtaken:
         _mark_absent_lost_again(state, hellos, agreed.awaited if agreed is not None else ())
     for name in sorted(state.nodes):
         if name not in hellos:
-            _mark_absent(state, name, view, plan.rules)
-        if name in idle and state.presence(name) is not Presence.LEFT:
-            mark_stopped(state, name, Presence.LEFT, plan.rules)
-    enrol(state, agreed)
+            _mark_absent(state, name, view, plan.rules_version)
+        if name in idle_nodes and state.presence(name) is not Presence.LEFT:
+            mark_stopped(state, name, Presence.LEFT, plan.rules_version)
+    sync_nodes_with_settings(state, agreed)
     if any(
-        presence is Presence.LOST and before[name] is not presence
+        presence is Presence.LOST and previous_presences[name] is not presence
         for name, presence in state.presences.items()
-        if name in before
+        if name in previous_presences
     ):
         _mark_rebooted_lost(state)
-    doubt_arrivals(state.cib)
-    if plan.rules >= entries.MEMBERS_PRIVACY:
+    probe_unconfirmed_arrivals(state.cib)
+    if plan.rules_version >= entries.MEMBERS_PRIVACY:
         publish_hidden_by_remotes(state.cib)
     bump_status(state)
 
@@ -264,7 +283,7 @@ def stop_if_fenced(
     """Return the effects that take this node down if its current boot was declared off while it was absent, or else
     nothing.
 
-    The other nodes rely on that declaration. Call this before `establish`.
+    The other nodes rely on that declaration. Call this before `establish_view_state`.
 
     `state` is the source's state. If this node is the source, that state does not show the declaration, but the other
     members' hellos do. If two nodes each consider the other off, the source stays, so that one survives.
@@ -291,8 +310,8 @@ def _members_declaring_off(node: str, boot_id: str, hellos: Mapping[str, Hello],
     """Return the members that consider this boot of the node off. If the node is the source, leave out those that it
     considers off itself.
     """
-    own = hellos.get(node)
-    declared_off = set(own.fenced) if own is not None and node == source else set()
+    own_hello = hellos.get(node)
+    declared_off = set(own_hello.fenced) if own_hello is not None and node == source else set()
     return [
         name
         for name, hello in sorted(hellos.items())
@@ -307,19 +326,19 @@ def _admit_member(
 
     A member that was synced in another partition may have changed what runs on it.
     """
-    if plan.rules >= entries.FORMER_NAMES and not is_configured_node(state.cib, hello.node):
+    if plan.rules_version >= entries.FORMER_NAMES and not is_configured_node(state.cib, hello.node):
         # it will rejoin under its new name, and is probed then
         hello = msgspec.structs.replace(hello, status=None)
     record = state.record(hello.node)
-    rebooted = record.boot_id not in ("", hello.boot_id)
-    restarted = record.incarnation not in (0, hello.incarnation)
-    has_own_history = not restarted and hello.node in plan.own_history
-    is_followed = plan.rules >= entries.UNSEEN_FAILURES and is_still_followed(
+    has_rebooted = record.boot_id not in ("", hello.boot_id)
+    has_restarted = record.incarnation not in (0, hello.incarnation)
+    has_own_history = not has_restarted and hello.node in plan.own_history
+    is_followed = plan.rules_version >= entries.UNSEEN_FAILURES and is_still_followed(
         state.cib, record, hello, has_own_history=has_own_history
     )
-    if rebooted:
-        lose_node(state.lives, state.owed, hello.node)
-    if rebooted or restarted or hello.node in plan.fresh:
+    if has_rebooted:
+        on_node_lost(state.live_instances, state.owed_notices, hello.node)
+    if has_rebooted or has_restarted or hello.node in plan.unknown_history:
         # the status shows what it ran when it left the cluster, in this boot
         is_from_disk = hello.status is not None and not hello.synced
         if is_from_disk and hello.status is not None:
@@ -329,40 +348,42 @@ def _admit_member(
         elif (
             not hello.synced
             and not is_from_disk
-            and plan.rules >= entries.HANDOVERS
-            and is_replaced(state.cib, hello.node)
+            and plan.rules_version >= entries.HANDOVERS
+            and is_reloading(state.cib, hello.node)
         ):
-            hand_over(state.cib, hello.node, hello.active, arrivals=plan.rules >= entries.TRUE_HISTORIES)
+            hand_over_history(
+                state.cib, hello.node, hello.active, trust_migrations=plan.rules_version >= entries.TRUE_HISTORIES
+            )
         else:
-            forget_what_is_probed(state.cib, hello.node)
-        drop_requests(state, hello.node, keep=())
+            reset_history_for_probing(state.cib, hello.node)
+        drop_requests(state, hello.node, kept_keys=())
     elif hello.node in plan.own_history and hello.status is not None:
         status.replace_node_state(state.cib, hello.status)
-        drop_requests(state, hello.node, keep=hello.running)
-        if plan.rules >= entries.TRUE_HISTORIES:
+        drop_requests(state, hello.node, kept_keys=hello.running)
+        if plan.rules_version >= entries.TRUE_HISTORIES:
             reprobe_remotes_of(state, hello.node)  # its history shows which remote connections it had
-        if plan.rules >= entries.RETURNS_ALIVE and settled_by(record.presence) is not None:
+        if plan.rules_version >= entries.RETURNS_ALIVE and settled_by(record.presence) is not None:
             # Its clone instances count as stopped. Probe again, so that those that are found are announced to the other
             # instances.
             reprobe_node(state, hello.node)
     else:
-        drop_requests(state, hello.node, keep=hello.running)
-    if plan.rules >= entries.REFUTED_FENCINGS and record.presence is Presence.DOWN and not rebooted:
-        refute(state, hello.node, hello.boot_id)
-    _void_obsolete_fencings(state, hello, running_keys, plan.rules)
+        drop_requests(state, hello.node, kept_keys=hello.running)
+    if plan.rules_version >= entries.REFUTED_FENCINGS and record.presence is Presence.DOWN and not has_rebooted:
+        refute_fencing(state, hello.node, hello.boot_id)
+    _void_obsolete_fencings(state, hello, running_keys, plan.rules_version)
     record.id = hello.node_id
     record.boot_id = hello.boot_id
     record.incarnation = hello.incarnation
     record.feature_set = hello.feature_set
     record.leaving = False
-    record.word = ""
+    record.failover_decision = ""
     record.presence = Presence.JOINING
     write_node_state(state, hello.node)
     set_followed(state.cib, hello.node, is_followed)
 
 
 def _void_obsolete_fencings(
-    state: ReplicatedState, hello: Hello, running_keys: Collection[tuple[str, str]], rules: int
+    state: ReplicatedState, hello: Hello, running_keys: Collection[tuple[str, str]], rules_version: int
 ) -> None:
     """Void the open fencing requests that a member's hello makes obsolete.
 
@@ -395,7 +416,7 @@ def _void_obsolete_fencings(
                 at=request.at,
                 said=entries.localized_field(cause),
             )
-            fence.result = fence_result_for_rules(rules, result)
+            fence.result = fence_result_for_rules(rules_version, result)
 
 
 def _mark_rebooted_lost(state: ReplicatedState) -> None:
@@ -423,7 +444,7 @@ def _mark_rebooted_lost(state: ReplicatedState) -> None:
             write_node_state(state, name)
 
 
-def _mark_absent(state: ReplicatedState, name: str, view: View, rules: int) -> None:
+def _mark_absent(state: ReplicatedState, name: str, view: View, rules_version: int) -> None:
     """Update a known node that is not a member of this view.
 
     If it was present, it has now left cleanly, or is in its grace period (only its manager is gone), or is lost.
@@ -432,7 +453,7 @@ def _mark_absent(state: ReplicatedState, name: str, view: View, rules: int) -> N
     if record.presence not in (Presence.ONLINE, Presence.JOINING, Presence.GRACED):
         return
     if record.leaving:
-        mark_stopped(state, name, Presence.LEFT, rules)
+        mark_stopped(state, name, Presence.LEFT, rules_version)
         return
     presence = Presence.GRACED if record.id in view.nodes else Presence.LOST
     if presence is record.presence:

@@ -43,8 +43,10 @@ from quorate.model.settings import agreed
 from .state import LOCAL_ATTRIBUTES, ReplicatedState
 
 CLIENT = "quorate-core"  # the client name under which the cluster itself makes changes
-INTERNAL_SETS = frozenset({agreed.SET, last_man.SET, update_marks.SET})  # the ids of the internal property sets
-_SET = "cib-bootstrap-options"
+INTERNAL_SETS = frozenset(
+    {agreed.SETTINGS_SET_ID, last_man.SET, update_marks.UPDATE_SET_ID}
+)  # the ids of the internal property sets
+_BOOTSTRAP_OPTIONS_ID = "cib-bootstrap-options"
 
 
 def refusal_xml() -> bytes:
@@ -54,8 +56,10 @@ def refusal_xml() -> bytes:
 
 def refusal_element() -> etree._Element:
     """Return a property set that contains `two-nodes-without-defence=refused`."""
-    property_set = etree.Element("cluster_property_set", {"id": _SET})
-    etree.SubElement(property_set, "nvpair", {"id": f"{_SET}-{OPTION}", "name": OPTION, "value": REFUSED})
+    property_set = etree.Element("cluster_property_set", {"id": _BOOTSTRAP_OPTIONS_ID})
+    etree.SubElement(
+        property_set, "nvpair", {"id": f"{_BOOTSTRAP_OPTIONS_ID}-{OPTION}", "name": OPTION, "value": REFUSED}
+    )
     return property_set
 
 
@@ -66,20 +70,20 @@ def apply_guarded(cib: Cib, operation: Operation) -> CibResult:
             return apply(cib, operation, with_patch=False)
     if operation.client == CLIENT:
         return _apply_internal_change(cib, operation)
-    refused = REFUSED in option_texts(cib, OPTION)
+    was_refused = REFUSED in option_texts(cib, OPTION)
     saved_status = copy.deepcopy(cib.status) if replaces_status(operation) else None
-    local = {name: cib.root.get(name) for name in LOCAL_ATTRIBUTES}
+    local_attributes = {name: cib.root.get(name) for name in LOCAL_ATTRIBUTES}
     with hide_internal_sets(cib):
         outcome = apply(cib, operation, with_patch=False)
     if saved_status is not None and outcome.rc == 0:
         cib.status[:] = list(saved_status)
-        cib.touch()
-    for name, value in local.items():  # a patch or a modification of the whole document may contain them too
+        cib.invalidate_caches()
+    for name, value in local_attributes.items():  # a patch or a modification of the whole document may contain them too
         if value is not None:
             cib.root.set(name, value)
         elif name in cib.root.attrib:
             del cib.root.attrib[name]
-    if refused and not option_texts(cib, OPTION):
+    if was_refused and not option_texts(cib, OPTION):
         restore_refusal = msgspec.structs.replace(
             operation,
             kind="modify",
@@ -100,28 +104,28 @@ def hide_internal_sets(cib: Cib) -> Iterator[None]:
     Any set that a client adds under the id of an internal one is discarded afterwards.
     """
     internal_sets = [
-        (index, element) for index, element in enumerate(_options(cib)) if element.get("id") in INTERNAL_SETS
+        (index, element) for index, element in enumerate(_crm_config(cib)) if element.get("id") in INTERNAL_SETS
     ]
     with update_marks.with_update_marks(cib):
-        _remove(cib, [element for _, element in internal_sets])
+        _remove_sets(cib, [element for _, element in internal_sets])
         try:
             with without_private(cib):
                 yield
         finally:
-            options = _options(cib)
-            _remove(cib, [element for element in options if element.get("id") in INTERNAL_SETS])
+            options = _crm_config(cib)
+            _remove_sets(cib, [element for element in options if element.get("id") in INTERNAL_SETS])
             for index, element in internal_sets:  # at the same index: replicas must be identical byte for byte
                 options.insert(index, element)
                 cib.index_subtree(element)
 
 
-def _options(cib: Cib) -> etree._Element:
+def _crm_config(cib: Cib) -> etree._Element:
     """Return the `crm_config` section, and create it if it is missing."""
     section = cib.section("crm_config")
     return section if section is not None else etree.SubElement(cib.configuration, "crm_config")
 
 
-def _remove(cib: Cib, sets: list[etree._Element]) -> None:
+def _remove_sets(cib: Cib, sets: list[etree._Element]) -> None:
     for element in sets:
         cib.unindex_subtree(element)
         parent = element.getparent()
@@ -138,20 +142,22 @@ def _apply_internal_change(cib: Cib, operation: Operation) -> CibResult:
     if not is_valid_update_step(cib, operation):
         return CibResult(rc=ExitCode.OLD, said=say("update.overtaken"))
     try:
-        proposed = agreement.proposed_settings(operation.xml)
+        proposed_settings = agreement.proposed_settings(operation.xml)
     except agreed.AgreedError as error:
         return CibResult(rc=ExitCode.CONFIG, said=say("refusals.no-settings", error=str(error)))
-    if proposed is None:
+    if proposed_settings is None:
         return apply(cib, operation, with_patch=False)
-    current = agreed.agreed_settings(cib)
-    if problem := agreement.change_refusal(current, proposed):
+    current_settings = agreed.agreed_settings(cib)
+    if problem := agreement.change_refusal(current_settings, proposed_settings):
         return CibResult(rc=ExitCode.OLD, said=problem)
     outcome = apply(cib, operation, with_patch=False)
-    if current is not None and current.former is None and outcome.rc == 0:
-        for former, name in proposed.renames_since(current):
-            rename_node(cib, former, name)
-    if current is not None and current.former is not None and outcome.rc == 0:
-        for name in {node.name for node in current.former.nodes} - {node.name for node in proposed.nodes}:
+    if current_settings is not None and current_settings.former is None and outcome.rc == 0:
+        for former_name, name in proposed_settings.renames_since(current_settings):
+            rename_node(cib, former_name, name)
+    if current_settings is not None and current_settings.former is not None and outcome.rc == 0:
+        for name in {node.name for node in current_settings.former.nodes} - {
+            node.name for node in proposed_settings.nodes
+        }:
             _remove_node(cib, operation, name)
     return outcome
 
@@ -237,11 +243,11 @@ def save_histories(state: ReplicatedState) -> list[SavedHistory]:
     ]
 
 
-def restore_histories(state: ReplicatedState, before: list[SavedHistory]) -> None:
+def restore_histories(state: ReplicatedState, saved_histories: list[SavedHistory]) -> None:
     """Put back the saved histories that a change has deleted or emptied. On present nodes, mark those resources to be
     probed again.
     """
-    for saved in before:
+    for saved in saved_histories:
         current = status.find_history(state.cib, saved.node, saved.history.get("id", ""))
         if current is not None and len(current) >= min(1, len(saved.history)):
             continue

@@ -13,7 +13,7 @@ Entries count from the last hello on. A member that waits for the snapshot keeps
 saved copy of a configuration whose changes the cluster did not adopt. An outcast is a node whose state belongs to
 another cluster.
 
-This module decides when this node is synced, and when a view continues without a member. `establish.py` decides whose
+This module decides when this node is synced, and when a view continues without a member. `establish_view_state.py` decides whose
 state is adopted, `apply.py` what an entry does, and `core/quorum` the partition's permissions. `entry_log.py` applies
 and commits entries, `replica.py` decides whether the configuration may change and which node is DC, `outbox.py` queues
 what is to be sent, and `saving.py` writes to disk.
@@ -34,10 +34,10 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.effects import Output
 from quorate.core.quorum.conditions import Presence, is_present
-from quorate.core.quorum.file_comparison import collect_counts, voting_settings
+from quorate.core.quorum.file_comparison import collect_voting_settings, voting_settings
 from quorate.model import entries
 from quorate.model.cib import CibError, status
-from quorate.model.cib.remotes import least_rules, remote_names
+from quorate.model.cib.remotes import min_rules_version, remote_names
 from quorate.model.engine import group
 from quorate.model.entries import Ack, Hello, Message, Part, Proceed, Snapshot, Synced
 from quorate.model.ids import SECOND
@@ -46,10 +46,10 @@ from quorate.model.settings.agreed import agreed_settings
 from . import apply as rules
 from .commits import ACK_DELAY_NS, ACK_RETRY_NS, ACK_TIMER
 from .entry_log import EntryLog
-from .establish import SyncPlan, establish, foreign_members, make_plan, outdated_members, stop_if_fenced
+from .establish import SyncPlan, establish_view_state, foreign_members, make_plan, outdated_members, stop_if_fenced
 from .outbox import FLOW_TIMER
 from .replica import Phase
-from .saving import DISK_TIMER, keep_fork, version_of
+from .saving import DISK_TIMER, fork_effects, version_of
 from .state import ReplicatedState
 from .unseen import agree_on_marks
 
@@ -75,7 +75,7 @@ class Replication(EntryLog):
 
     def submit(self, entry: entries.Entry) -> list[Output]:
         """Submit an entry to the log: now, or as soon as this node is synced and the engine has room."""
-        if not self.is_synced or not self._outbox.is_free:
+        if not self.is_synced or not self._outbox.can_send_now:
             return self._outbox.enqueue(entry)
         self._send(entry)
         return self._take_outputs()
@@ -92,7 +92,7 @@ class Replication(EntryLog):
             case group.EngineGone():
                 self._on_engine_gone(event)
             case group.FlowControl():
-                self._outbox.room = event.room_bytes
+                self._outbox.room_bytes = event.room_bytes
                 self._send_waiting()
             case _:
                 pass  # other parts of the manager handle the remaining events
@@ -103,7 +103,7 @@ class Replication(EntryLog):
         was_record = self._saving.disk.end(event.key)
         if event.error:
             self._out.append(fx.Report(severity="critical", code="storage-failed", fields={"error": event.error}))
-            self._leave("the state cannot be stored: " + event.error)
+            self._leave_and_rejoin("the state cannot be stored: " + event.error)
             self._out.append(fx.StopNode(how="exit", cause="storage: " + event.error))
             return self._take_outputs()
         self._out += self._saving.disk.note_shortage(event.shortage)
@@ -123,7 +123,7 @@ class Replication(EntryLog):
             self._send_waiting()
         if name == ACK_TIMER:
             if self._saving.disk.has_records:  # after a fast disk write, later acknowledgements need not hurry
-                self._acks.hurry()
+                self._acks.skip_disk_wait()
             self._acknowledge()
             if self._saving.disk.has_records:
                 self._out.append(fx.SetTimer(name=ACK_TIMER, at=now + ACK_DELAY_NS))
@@ -131,10 +131,10 @@ class Replication(EntryLog):
             # The link is slow, but data is still arriving.
             self._out.append(fx.SetTimer(name=HELLO_TIMER, at=self._last_message_at + HELLO_DEADLINE_NS))
         elif name == HELLO_TIMER and self.phase is Phase.HELLO and self.view is not None:
-            missing = tuple(i for i in self.view.members if i not in {h.node_id for h in self._hellos.values()})
+            missing_ids = tuple(i for i in self.view.members if i not in {h.node_id for h in self._hellos.values()})
             hello_ids = [hello.node_id for hello in self._hellos.values()]
-            if missing and hello_ids and min(hello_ids) == self.identity.node_id:
-                self._send(Proceed(view=self.view.id, without=missing))
+            if missing_ids and hello_ids and min(hello_ids) == self.identity.node_id:
+                self._send(Proceed(view=self.view.id, without=missing_ids))
             self._out.append(fx.SetTimer(name=HELLO_TIMER, at=now + HELLO_DEADLINE_NS))
         return self._take_outputs()
 
@@ -143,9 +143,9 @@ class Replication(EntryLog):
         if self.phase is Phase.SYNCED:
             self._saving.update_holders(self.changes, self._now)
         self._saving.save_marks(self._now)
-        out = list(self._out)
+        outputs = list(self._out)
         self._out.clear()
-        return out
+        return outputs
 
     def _on_view_changed(self, view: group.View, now: int) -> None:
         """Abandon the previous view, and send this node's hello if it is a member of the new one."""
@@ -171,18 +171,18 @@ class Replication(EntryLog):
             settings_digest=self.identity.settings_digest,
             votes=self.electorate.votes.get(self.identity.node, 0),
             voters=self.electorate.voters or (),
-            synced=self.has_state and (not self.is_outcast or self.serves()),
+            synced=self.has_state and (not self.is_outcast or self.is_serving()),
             dirty=self._saving.dirty,
             ever_quorate=self.seen_all,
             dc=self.last_dc,
-            running=self._running(),
+            running=self._running_keys(),
             status=self._own_status() if self.has_state or self._left_with_services else None,
             fenced=self.state.fenced,
             majority=self.electorate.majority,
             rules=entries.RULES,
             admits=self._admitted_boot_ids() if remote_names(self.state.cib) else (),
-            least_rules=least_rules(self.state.cib),
-            active=() if self.has_state else self.active(),
+            least_rules=min_rules_version(self.state.cib),
+            active=() if self.has_state else self.active_resources(),
             promises=self.promises,
             may_be_overtaken=self.may_be_overtaken,
             continuity_ms=self.continuity_ms,
@@ -193,23 +193,27 @@ class Replication(EntryLog):
 
     def _hello_settings_fields(self) -> dict[str, Any]:
         """Return the fields of the hello that describe the cluster-wide settings."""
-        if not self.agrees:
+        if not self.uses_agreed_settings:
             return {}
         agreed = agreed_settings(self.state.cib)
-        settings = agreed or self.file
-        own = ((self.identity.node, voting_settings(settings)),) if settings is not None else ()
+        settings = agreed or self.file_settings
+        own_voting_settings = ((self.identity.node, voting_settings(settings)),) if settings is not None else ()
         if agreed is None:
-            others = (
-                tuple(pair for pair in self.counts if pair[0] != self.identity.node and pair[1] != own[0][1])
-                if own
+            other_voting_settings = (
+                tuple(
+                    pair
+                    for pair in self.voting_settings_by_node
+                    if pair[0] != self.identity.node and pair[1] != own_voting_settings[0][1]
+                )
+                if own_voting_settings
                 else ()
             )
-            return {"settings_epoch": 0, "counts": (*own, *others)}
+            return {"settings_epoch": 0, "counts": (*own_voting_settings, *other_voting_settings)}
         return {
-            "counts": own,
+            "counts": own_voting_settings,
             "settings_epoch": agreed.epoch,
             "identity": agreed.identity,
-            "file": b"" if (file := self.proposal()) is None else file.text.encode(),
+            "file": b"" if (file := self.proposed_settings()) is None else file.text.encode(),
             "electorates": self.electorate.voter_sets,
         }
 
@@ -238,12 +242,12 @@ class Replication(EntryLog):
 
     def _own_status(self) -> bytes | None:
         """Return this node's `node_state` element, compressed, or None if it has none."""
-        own = status.node_state_bytes(self.state.cib, self.identity.node)
-        return None if own is None else zlib.compress(own, 1)
+        node_state = status.node_state_bytes(self.state.cib, self.identity.node)
+        return None if node_state is None else zlib.compress(node_state, 1)
 
     def _on_engine_gone(self, event: group.EngineGone) -> None:
         self._abandon_view()
-        self.view = self._outbox.room = None
+        self.view = self._outbox.room_bytes = None
         self.phase = Phase.NO_VIEW
         self._out.append(fx.Report(severity="critical", code="engine-gone", fields={"cause": event.cause}))
 
@@ -258,7 +262,7 @@ class Replication(EntryLog):
             self._acks.on_lost()
             self._out.append(fx.SetTimer(name=ACK_TIMER, at=self._now + ACK_RETRY_NS))
         elif event.cause == "overflow":
-            self._leave("the engine's queue overflowed during synchronisation")
+            self._leave_and_rejoin("the engine's queue overflowed during synchronisation")
 
     def _on_delivered(self, event: group.Delivered, now: int) -> None:
         received = self._outbox.receive(event, None if self.view is None else self.view.id)
@@ -272,7 +276,7 @@ class Replication(EntryLog):
             self._on_message(event.sender, received.message, mine=event.token is not None, now=now)
 
     def _on_message(self, sender: int, message: Message, *, mine: bool, now: int) -> None:
-        if any(hello.node_id == sender for hello in self.outdated.values()):
+        if any(hello.node_id == sender for hello in self.outdated_hellos.values()):
             return  # the sender does not know that it is excluded
         match message:
             case Hello():
@@ -295,13 +299,13 @@ class Replication(EntryLog):
             return
         if self.phase is not Phase.HELLO or sender in self._excluded_ids:
             if sender == self.identity.node_id:
-                self._leave("the view started without this node: its hello came too late")
+                self._leave_and_rejoin("the view started without this node: its hello came too late")
             return
         is_agreed = hello.settings_epoch > 0 or agreed_settings(self.state.cib) is not None
         if hello.settings_digest != self.identity.settings_digest and not is_agreed:
             self._out.append(fx.Report(severity="error", code="settings-differ", fields={"node": hello.node}))
         self._hellos[hello.node] = hello
-        self._maybe_plan()
+        self._plan_if_hellos_complete()
 
     def _on_proceed(self, message: Proceed) -> None:
         """Continue without the members whose hello is overdue. If this node is one of them, leave and join again."""
@@ -310,11 +314,11 @@ class Replication(EntryLog):
         hello_ids = {hello.node_id for hello in self._hellos.values()}
         self._excluded_ids = frozenset(message.without) - hello_ids
         if self.identity.node_id in self._excluded_ids:
-            self._leave("the view started without this node: its hello came too late")
+            self._leave_and_rejoin("the view started without this node: its hello came too late")
             return
-        self._maybe_plan()
+        self._plan_if_hellos_complete()
 
-    def _maybe_plan(self) -> None:
+    def _plan_if_hellos_complete(self) -> None:
         """Once all hellos are in, plan the synchronization, and send or await the snapshot if one is needed."""
         assert self.view is not None
         accounted_ids = {hello.node_id for hello in self._hellos.values()} | self._excluded_ids
@@ -323,13 +327,13 @@ class Replication(EntryLog):
         self._out.append(fx.CancelTimer(name=HELLO_TIMER))
         if self._exclude_unfit_members():
             return
-        plan = self._plan = make_plan(self._hellos, self.outdated.values())
+        plan = self._plan = make_plan(self._hellos, self.outdated_hellos.values())
         self.epoch = plan.epoch
-        self.counts = collect_counts(self._hellos)
+        self.voting_settings_by_node = collect_voting_settings(self._hellos)
         self.view_seen_all = self._has_all_voters() or any(hello.ever_quorate for hello in self._hellos.values())
         self._agree_on_marks(plan)
-        me = self.identity.node
-        if me == plan.source and plan.needs:
+        own_name = self.identity.node
+        if own_name == plan.source and plan.needs_snapshot:
             self._send(
                 Snapshot(
                     view=self.view.id,
@@ -338,13 +342,13 @@ class Replication(EntryLog):
                     state=zlib.compress(self.state.encode(), 1),
                 )
             )
-        if me in plan.needs:
+        if own_name in plan.needs_snapshot:
             self.phase = Phase.STATE
         else:
             self._start_from(self.state)
 
     def _agree_on_marks(self, plan: SyncPlan) -> None:
-        agree_on_marks(self.state.cib, plan.rules, self._hellos.values(), plan.needs)
+        agree_on_marks(self.state.cib, plan.rules_version, self._hellos.values(), plan.needs_snapshot)
 
     def _exclude_unfit_members(self) -> bool:
         """Exclude the members with another cluster's state or an outdated release. Return whether this node itself has
@@ -363,10 +367,10 @@ class Replication(EntryLog):
             self.phase = Phase.NO_VIEW
             return True
         self._exclude(self.foreign_members)
-        self.outdated = {name: self._hellos[name] for name in outdated_members(self._hellos)}
-        for name in self.outdated:
+        self.outdated_hellos = {name: self._hellos[name] for name in outdated_members(self._hellos)}
+        for name in self.outdated_hellos:
             self._out.append(fx.Report(severity="critical", code="release-too-old", fields={"node": name}))
-        self._exclude(self.outdated)
+        self._exclude(self.outdated_hellos)
         return False
 
     def _exclude(self, members: Mapping[str, Hello]) -> None:
@@ -392,9 +396,9 @@ class Replication(EntryLog):
                     severity="critical", code="bad-snapshot", fields={"source": self._plan.source, "error": str(error)}
                 )
             )
-            self._leave("the snapshot is damaged")
+            self._leave_and_rejoin("the snapshot is damaged")
             return
-        self._out += keep_fork(self.state, state, dirty=self._saving.dirty, source=self._plan.source)
+        self._out += fork_effects(self.state, state, dirty=self._saving.dirty, source=self._plan.source)
         self.state.adopt(state)
         self._saving.dirty = False
         self._start_from(self.state)
@@ -404,15 +408,15 @@ class Replication(EntryLog):
         assert self.view is not None and self._plan is not None
         self.changes += 1
         self._out += stop_if_fenced(state, self.identity.node, self.identity.boot_id, self._hellos, self._plan.source)
-        idle = tuple(name for name, hello in sorted(self.foreign_members.items()) if not hello.synced)
-        establish(state, self._plan, self.view, self._decompressed_hellos(), self.identity.nodes, idle)
+        idle_nodes = tuple(name for name, hello in sorted(self.foreign_members.items()) if not hello.synced)
+        establish_view_state(state, self._plan, self.view, self._decompressed_hellos(), self.identity.nodes, idle_nodes)
         self.has_state = True
         self._agreed = agreed_settings(state.cib)
         self._saving.promised = self.epoch
         self._sync_key = self._saving.save_starting_state(self._now, entries_follow=bool(self._buffer))
         self.phase = Phase.SAVING
-        buffered, self._buffer = self._buffer, []
-        for sender, message in buffered:
+        buffered_messages, self._buffer = self._buffer, []
+        for sender, message in buffered_messages:
             if isinstance(message, Synced):
                 self._mark_synced(message.node)
             else:
@@ -476,5 +480,5 @@ class Replication(EntryLog):
         self._out += timer_effects
         if seconds:
             self._out.append(fx.Report(severity="critical", code="storage-hangs", fields={"after_s": str(seconds)}))
-            self._leave(f"the disk has not answered for {seconds} s")
+            self._leave_and_rejoin(f"the disk has not answered for {seconds} s")
             self._out.append(fx.StopNode(how="exit", cause=f"storage: no answer for {seconds} s"))

@@ -15,35 +15,35 @@ from quorate.core.quorum.conditions import Presence, has_stopped_writing, is_pre
 from quorate.model import entries
 from quorate.model.cib import status
 from quorate.model.sentences import Said, say
-from quorate.model.settings.agreed import SET, Agreed, AgreedError, agreed_settings
+from quorate.model.settings.agreed import SETTINGS_SET_ID, Agreed, AgreedError, agreed_settings
 
 from .apply import UNSAFE, Applied, Rules, apply_entry, write_node_state
 from .guard import CLIENT
-from .notices import lose_node
+from .notices import on_node_lost
 from .state import ReplicatedState
 
 
-def objection(state: ReplicatedState, step: Agreed) -> Said:
+def settings_step_refusal(state: ReplicatedState, step: Agreed) -> Said:
     """Return why the state of the nodes forbids this step of a settings change, or "" if it is allowed.
 
     A step that only records the first arrival of an added node is always allowed, because it changes nothing for an
     absent node. The new node may get its vote at once, and the former settings keep counting until the absent node is
     known to be stopped.
     """
-    current = agreed_settings(state.cib)
-    if current is None or is_arrival(step):
+    current_settings = agreed_settings(state.cib)
+    if current_settings is None or is_arrival(step):
         return ""
-    former = step.former or current.former or current
-    staying = {node.name for node in step.nodes}
-    for name in sorted({node.name for node in former.nodes} | staying):
+    former_settings = step.former or current_settings.former or current_settings
+    remaining_names = {node.name for node in step.nodes}
+    for name in sorted({node.name for node in former_settings.nodes} | remaining_names):
         presence = state.presence(name)
-        if name not in staying and is_present(presence):
+        if name not in remaining_names and is_present(presence):
             return say("refusals.node-runs", node=name)
-        if name not in staying and presence is Presence.HOLDING:
+        if name not in remaining_names and presence is Presence.HOLDING:
             return say("refusals.node-left-serving", node=name)
         if presence in (Presence.JOINING, Presence.GRACED):
             return say("refusals.node-joins", node=name)
-        is_new = name in step.awaited or name in former.awaited
+        is_new = name in step.awaited or name in former_settings.awaited
         if (
             not is_present(presence)
             and not has_stopped_writing(presence)
@@ -62,25 +62,25 @@ def apply_with_membership(state: ReplicatedState, entry: entries.Entry, rules: R
     if rules.lineage_reached and entry.request not in state.fates and (refusal := _refusal(state, entry)):
         state.remember_fate(entry.request, UNSAFE, refusal)
         return Applied(rc=UNSAFE, message=refusal)
-    before = agreed_settings(state.cib)
+    previous_settings = agreed_settings(state.cib)
     outcome = apply_entry(state, entry, rules)
-    if outcome.config and (agreed := agreed_settings(state.cib)) != before:
-        enrol(state, agreed)
+    if outcome.config and (agreed := agreed_settings(state.cib)) != previous_settings:
+        sync_nodes_with_settings(state, agreed)
     return outcome
 
 
 def _refusal(state: ReplicatedState, entry: entries.Change) -> Said:
     """Return why a configuration change is refused if it is a step of a settings change, or else ""."""
-    if entry.client != CLIENT or SET.encode() not in (entry.xml or b""):
+    if entry.client != CLIENT or SETTINGS_SET_ID.encode() not in (entry.xml or b""):
         return ""
     try:
         step = proposed_settings(entry.xml)
     except AgreedError:
         return ""  # `guard` refuses it
-    return objection(state, step) if step is not None else ""
+    return settings_step_refusal(state, step) if step is not None else ""
 
 
-def enrol(state: ReplicatedState, step: Agreed | None) -> None:
+def sync_nodes_with_settings(state: ReplicatedState, step: Agreed | None) -> None:
     """Bring the nodes in the state in line with the agreed settings.
 
     Added nodes that have never joined count as cleanly shut down, and nodes that are no longer configured are
@@ -109,7 +109,7 @@ def remove_node(state: ReplicatedState, name: str) -> None:
         del state.pending[key]
     for key in [key for key, fence in state.fences.items() if fence.request.target == name]:
         del state.fences[key]
-    lose_node(state.lives, state.owed, name)
+    on_node_lost(state.live_instances, state.owed_notices, name)
     state.nodes.pop(name, None)
     if (element := status.find_node_state(state.cib, name)) is not None:
         state.cib.status.remove(element)

@@ -30,14 +30,14 @@ class Notice(msgspec.Struct, frozen=True, array_like=True):
     """A notification that is still owed to instances of a clone."""
 
     request: ActionRequest  # the operation to notify them of
-    to: tuple[Instance, ...]  # the instances that have not been notified yet
+    recipients: tuple[Instance, ...] = msgspec.field(name="to")  # the instances that have not been notified yet
 
 
 # The owed notifications, by the instance that the operation was executed on.
-Owed = MutableMapping[Instance, Notice]
+OwedNotices = MutableMapping[Instance, Notice]
 
 
-def on_action_requested(owed: Owed, request: ActionRequest) -> None:
+def on_action_requested(owed: OwedNotices, request: ActionRequest) -> None:
     """Record the request for an operation. An instance that starts is owed the role changes that its transition did not
     know of.
     """
@@ -51,11 +51,11 @@ def on_action_requested(owed: Owed, request: ActionRequest) -> None:
             role_change.node in promoted
         )
         if is_unknown and subject != instance and base_id(role_change.resource) == base_id(request.resource):
-            owed[subject] = Notice(role_change, tuple(sorted({*notice.to, instance})))
+            owed[subject] = Notice(role_change, tuple(sorted({*notice.recipients, instance})))
 
 
 def on_action_finished(
-    owed: Owed, pending: Iterable[ActionRequest], request: ActionRequest, result: ActionResult
+    owed: OwedNotices, pending: Iterable[ActionRequest], request: ActionRequest, result: ActionResult
 ) -> None:
     """Record a finished operation. Either other instances must be notified of it, or it is itself a notification that
     has been delivered.
@@ -75,29 +75,31 @@ def on_action_finished(
         return
     instance = (request.node, request.resource)
     if operation == "stop":
-        _forget(owed, instance)
+        _remove_from_all_notices(owed, instance)
     owed.pop(instance, None)
-    if recipients := _audience(request) | _newcomers(owed, pending, request):
+    if recipients := _recipients_after_transition(request) | _newly_started_instances(owed, pending, request):
         owed[instance] = Notice(request, tuple(sorted(recipients)))
     if operation == "demote" and not _listed_instances(request, "promote"):
-        for other in sorted(
+        for promoted_instance in sorted(
             _listed_instances(request, "promoted")
             - _listed_instances(request, "demote")
             - _listed_instances(request, "stop")
             - {instance}
         ):
-            owed[other] = Notice(_synthetic_promote(request, other), tuple(sorted(recipients)))
+            owed[promoted_instance] = Notice(_synthetic_promote(request, promoted_instance), tuple(sorted(recipients)))
 
 
-def forget_node(owed: Owed, node: str) -> None:
+def forget_node(owed: OwedNotices, node: str) -> None:
     """Drop the notifications to and about the instances on a node where nothing runs any more."""
-    for instance in sorted({instance for notice in owed.values() for instance in notice.to if instance[0] == node}):
-        _forget(owed, instance)
+    for instance in sorted(
+        {instance for notice in owed.values() for instance in notice.recipients if instance[0] == node}
+    ):
+        _remove_from_all_notices(owed, instance)
     for instance in [instance for instance in owed if instance[0] == node]:
         del owed[instance]
 
 
-def is_about(notice: ActionRequest, request: ActionRequest) -> bool:
+def is_post_notification_for(notice: ActionRequest, request: ActionRequest) -> bool:
     """Return whether `notice` is a post-notification for the operation `request`."""
     operation = request.operation
     return (
@@ -113,30 +115,32 @@ def base_id(resource: str) -> str:
     return name if name and number.isdecimal() else resource
 
 
-def _mark_notified(owed: Owed, notice: ActionRequest, operation: str) -> None:
+def _mark_notified(owed: OwedNotices, notice: ActionRequest, operation: str) -> None:
     """Record that an instance has received a post-notification."""
     for subject, owed_notice in list(owed.items()):
-        if owed_notice.request.operation == operation and is_about(notice, owed_notice.request):
+        if owed_notice.request.operation == operation and is_post_notification_for(notice, owed_notice.request):
             _remove_recipient(owed, subject, (notice.node, notice.resource))
 
 
-def _forget(owed: Owed, instance: Instance) -> None:
+def _remove_from_all_notices(owed: OwedNotices, instance: Instance) -> None:
     """Remove an instance from all notices. It no longer runs, so it needs no notifications."""
     for subject in list(owed):
         _remove_recipient(owed, subject, instance)
 
 
-def _remove_recipient(owed: Owed, subject: Instance, instance: Instance) -> None:
+def _remove_recipient(owed: OwedNotices, subject: Instance, instance: Instance) -> None:
     """Remove a recipient from the notice about `subject`, and drop the notice if no recipient is left."""
     notice = owed[subject]
-    remaining = tuple(recipient for recipient in notice.to if recipient != instance)
+    remaining = tuple(recipient for recipient in notice.recipients if recipient != instance)
     if remaining:
         owed[subject] = Notice(notice.request, remaining)
     else:
         del owed[subject]
 
 
-def _newcomers(owed: Owed, pending: Iterable[ActionRequest], request: ActionRequest) -> set[Instance]:
+def _newly_started_instances(
+    owed: OwedNotices, pending: Iterable[ActionRequest], request: ActionRequest
+) -> set[Instance]:
     """Return the instances that were started while the operation was in flight, possibly by another transition."""
     operations = (*pending, *(notice.request for notice in owed.values()))
     return {
@@ -148,14 +152,14 @@ def _newcomers(owed: Owed, pending: Iterable[ActionRequest], request: ActionRequ
     }
 
 
-def _audience(request: ActionRequest) -> set[Instance]:
+def _recipients_after_transition(request: ActionRequest) -> set[Instance]:
     """Return the instances of the same resource that are active after the transition that the operation belongs to."""
-    present = _listed_instances(request, "active")
+    instances = _listed_instances(request, "active")
     if request.operation in ("start", "promote"):
-        present |= _listed_instances(request, "start")
+        instances |= _listed_instances(request, "start")
     if request.operation != "demote":
-        present -= _listed_instances(request, "stop")
-    return present
+        instances -= _listed_instances(request, "stop")
+    return instances
 
 
 def _listed_instances(request: ActionRequest, state: str) -> set[Instance]:
@@ -165,10 +169,12 @@ def _listed_instances(request: ActionRequest, state: str) -> set[Instance]:
     `state` is either a state, such as "active", or an operation, such as "start".
     """
     meta, name = request.meta, base_id(request.resource)
-    unique = meta.get("globally_unique") == "true"
+    is_unique = meta.get("globally_unique") == "true"
     names, nodes = (meta.get(f"notify_{state}_{field}", "").split() for field in ("resource", "uname"))
     pairs = zip(nodes, names, strict=False)
-    return {(node, resource if unique else base_id(resource)) for node, resource in pairs if base_id(resource) == name}
+    return {
+        (node, resource if is_unique else base_id(resource)) for node, resource in pairs if base_id(resource) == name
+    }
 
 
 def _synthetic_promote(request: ActionRequest, instance: Instance) -> ActionRequest:
@@ -208,7 +214,12 @@ LiveInstances = MutableMapping[Instance, InstanceAlive]
 
 
 def update_live_instances(
-    live_instances: LiveInstances, owed: Owed, request: ActionRequest, result: ActionResult, *, introduces: bool = True
+    live_instances: LiveInstances,
+    owed: OwedNotices,
+    request: ActionRequest,
+    result: ActionResult,
+    *,
+    notifies_found_instances: bool = True,
 ) -> None:
     """Update the live instances from a finished operation, and add the notifications for what a probe has discovered.
 
@@ -221,21 +232,21 @@ def update_live_instances(
     if (operation, rc) in (("stop", 0), ("monitor", RC_NOT_RUNNING)) or request.meta.get("notify") != "true":
         live_instances.pop(instance, None)
     elif operation == "monitor" and rc in (RC_RUNNING, RC_RUNNING_PROMOTED) or operation != "stop" and rc == 0:
-        before = live_instances.get(instance)
+        previous_record = live_instances.get(instance)
         record = live_instances[instance] = InstanceAlive(request, operation == "promote" or rc == RC_RUNNING_PROMOTED)
         if operation != "monitor":
             return
-        if before is None and introduces:
-            _introduce(live_instances, owed, instance)
-        elif before is not None and before.is_promoted != record.is_promoted:
-            instances = _siblings(live_instances, instance) | {instance: before}
+        if previous_record is None and notifies_found_instances:
+            _on_instance_found(live_instances, owed, instance)
+        elif previous_record is not None and previous_record.is_promoted != record.is_promoted:
+            instances = _siblings(live_instances, instance) | {instance: previous_record}
             owed[instance] = Notice(
                 _synthetic_request("promote" if record.is_promoted else "demote", instance, record, instances),
                 tuple(sorted(instances)),
             )
 
 
-def _introduce(live_instances: LiveInstances, owed: Owed, instance: Instance) -> None:
+def _on_instance_found(live_instances: LiveInstances, owed: OwedNotices, instance: Instance) -> None:
     """Handle an unknown instance that a probe has found. It and the promoted instances may not have been notified of
     each other.
     """
@@ -243,7 +254,9 @@ def _introduce(live_instances: LiveInstances, owed: Owed, instance: Instance) ->
     instances = siblings | {instance: live_instances[instance]}
     for promoted in [candidate for candidate, record in instances.items() if record.is_promoted]:
         promoted_record, notice = live_instances[promoted], owed.get(promoted)
-        recipients = set(instances) if promoted == instance else {instance, *(notice.to if notice is not None else ())}
+        recipients = (
+            set(instances) if promoted == instance else {instance, *(notice.recipients if notice is not None else ())}
+        )
         if notice is None or notice.request.operation != "promote":
             request = _synthetic_request(
                 "promote",
@@ -256,16 +269,18 @@ def _introduce(live_instances: LiveInstances, owed: Owed, instance: Instance) ->
         owed[promoted] = Notice(request, tuple(sorted(recipients)))
 
 
-def lose_node(live_instances: LiveInstances, owed: Owed, node: str) -> None:
+def on_node_lost(live_instances: LiveInstances, owed: OwedNotices, node: str) -> None:
     """Handle a node whose instances have ended without a stop operation. The remaining instances are owed a stop
     notification.
     """
     forget_node(owed, node)
-    lost = {instance: live_instances.pop(instance) for instance in sorted(live_instances) if instance[0] == node}
-    for instance, record in lost.items():
-        if others := _siblings(live_instances, instance):
+    lost_instances = {
+        instance: live_instances.pop(instance) for instance in sorted(live_instances) if instance[0] == node
+    }
+    for instance, record in lost_instances.items():
+        if siblings := _siblings(live_instances, instance):
             owed[instance] = Notice(
-                _synthetic_request("stop", instance, record, others | {instance: record}), tuple(others)
+                _synthetic_request("stop", instance, record, siblings | {instance: record}), tuple(siblings)
             )
 
 
@@ -302,13 +317,13 @@ def _synthetic_request(
     }
     meta = dict(record.request.meta)
     for field, members in lists.items():
-        labels = sorted((_label(other, instances[other].request), other[0]) for other in members)
+        labels = sorted((_numbered_id(other, instances[other].request), other[0]) for other in members)
         meta[f"notify_{field}_resource"] = " ".join(name for name, _ in labels) or " "
         meta[f"notify_{field}_uname"] = " ".join(node for _, node in labels) or " "
     return msgspec.structs.replace(record.request, operation=operation, target_rc=0, meta=meta)
 
 
-def _label(instance: Instance, request: ActionRequest) -> str:
+def _numbered_id(instance: Instance, request: ActionRequest) -> str:
     """Return the instance's resource id with its number, as the transition of its last operation named it."""
     names, nodes = (
         request.meta.get(f"notify_{request.operation}_{field}", "").split() for field in ("resource", "uname")

@@ -20,63 +20,63 @@ from quorate.model.ids import MILLISECOND, ViewId
 WAITING_MAX = 20_000  # the most entries that are queued until this node may send
 FLOW_TIMER = "replication-flow"
 FLOW_RETRY_NS = 20 * MILLISECOND  # the delay before more queued entries are given to the engine
-FULL = "too many entries wait"  # the cause of an entry's loss when the queue is full
+QUEUE_FULL = "too many entries wait"  # the cause of an entry's loss when the queue is full
 # The causes of a loss after which an immediate retry would be lost too.
-NO_ROOM = frozenset({FULL, "left", "overflow"})
+NO_ROOM = frozenset({QUEUE_FULL, "left", "overflow"})
 
 
 class Outbox:
     """Sends this node's messages in its view, and queues the entries that must wait."""
 
-    def __init__(self, out: list[Output]) -> None:
-        self._out = out  # the replica's list of outputs, to which effects are appended
-        self._courier = Envelopes()  # splits and reassembles the messages
+    def __init__(self, outputs: list[Output]) -> None:
+        self._outputs = outputs  # the replica's list of outputs, to which effects are appended
+        self._envelopes = Envelopes()  # splits and reassembles the messages
         self.waiting: list[entries.Entry] = []
         # How many bytes the engine could still accept at its last report. 0 means try again later, and None means no
         # report yet.
-        self.room: int | None = None
+        self.room_bytes: int | None = None
 
     def send(self, view: ViewId, message: Message) -> None:
-        self._out.extend(self._courier.send(view, message))
+        self._outputs.extend(self._envelopes.send(view, message))
 
     @property
-    def is_free(self) -> bool:
+    def can_send_now(self) -> bool:
         """Whether an entry can be sent at once: no others are queued, and the engine has room."""
-        return not self.waiting and self.room != 0
+        return not self.waiting and self.room_bytes != 0
 
     def enqueue(self, entry: entries.Entry) -> list[Output]:
         """Queue an entry until it can be sent. If the queue is full, return the event that reports the entry as lost."""
         if len(self.waiting) >= WAITING_MAX:
-            return [ev.EntryLost(entry=entry, cause=FULL)]
+            return [ev.EntryLost(entry=entry, cause=QUEUE_FULL)]
         self.waiting.append(entry)
         return []
 
     def send_waiting(self, view: ViewId, now: int) -> None:
         """Send the queued entries in order, as many as the engine has room for. Set a timer for the rest."""
-        if self.room == 0:
+        if self.room_bytes == 0:
             return
-        sent = 0
-        while self.waiting and (self.room is None or sent < self.room):
-            before = len(self._out)
+        sent_bytes = 0
+        while self.waiting and (self.room_bytes is None or sent_bytes < self.room_bytes):
+            previous_length = len(self._outputs)
             self.send(view, self.waiting.pop(0))
-            sent += sum(_submitted_bytes(effect) for effect in self._out[before:])
+            sent_bytes += sum(_submitted_bytes(effect) for effect in self._outputs[previous_length:])
         if self.waiting:
-            self._out.append(fx.SetTimer(name=FLOW_TIMER, at=now + FLOW_RETRY_NS))
+            self._outputs.append(fx.SetTimer(name=FLOW_TIMER, at=now + FLOW_RETRY_NS))
 
     def abandon(self) -> list[entries.Entry]:
         """Handle the end of the view, and return the entries that are lost with it. The others stay queued for the next
         view.
         """
-        lost = [*self._courier.abandon(), *(entry for entry in self.waiting if entries.is_view_bound(entry))]
+        lost_entries = [*self._envelopes.abandon(), *(entry for entry in self.waiting if entries.is_view_bound(entry))]
         self.waiting = [entry for entry in self.waiting if not entries.is_view_bound(entry)]
-        return lost
+        return lost_entries
 
     def take_lost(self, token: int) -> Message | None:
         """Forget and return the message whose submission the engine has lost."""
-        return self._courier.take_lost(token)
+        return self._envelopes.take_lost(token)
 
     def receive(self, event: group.Delivered, view: ViewId | None) -> Received:
-        return self._courier.receive(event, view)
+        return self._envelopes.receive(event, view)
 
 
 def _submitted_bytes(output: Output) -> int:
@@ -123,11 +123,11 @@ class Envelopes:
         number = self._next_number
         self._next_number += 1
         count = -(-len(payload) // PART_BYTES)
-        out = []
+        submissions = []
         for i in range(count):
             part = Part(message=number, number=i, count=count, data=payload[i * PART_BYTES : (i + 1) * PART_BYTES])
-            out.append(self._submit(message if i == count - 1 else part, entries.encode(view, part), bulk))
-        return out
+            submissions.append(self._submit(message if i == count - 1 else part, entries.encode(view, part), bulk))
+        return submissions
 
     def _submit(self, message: Message, payload: bytes, bulk: bool) -> fx.ToEngine:
         token = self._next_token
@@ -147,13 +147,13 @@ class Envelopes:
         return entries_sent
 
     def receive(self, event: group.Delivered, view: ViewId | None) -> Received:
-        own = None if event.token is None else self._sent.pop(event.token, None)
+        own_message = None if event.token is None else self._sent.pop(event.token, None)
         try:
             envelope = entries.decode(event.payload)
         except msgspec.MsgspecError as error:
             return Received(fault=str(error))
         if view is None or envelope.view != view:
-            return Received(void=own)
+            return Received(void=own_message)
         if not isinstance(envelope.message, Part):
             return Received(message=envelope.message)
         return self._assemble(event.sender, envelope.message)
@@ -163,15 +163,15 @@ class Envelopes:
             return Received(fault=f"a message of {part.count} parts")
         if part.number == 0:
             self._parts[sender] = (part.message, part.count, [])
-        current = self._parts.get(sender)
-        if current is None or current[0] != part.message or len(current[2]) != part.number:
+        partial_message = self._parts.get(sender)
+        if partial_message is None or partial_message[0] != part.message or len(partial_message[2]) != part.number:
             return Received()  # the rest of a message that began in another view
-        current[2].append(part.data)
-        if len(current[2]) < current[1]:
+        partial_message[2].append(part.data)
+        if len(partial_message[2]) < partial_message[1]:
             return Received()
         del self._parts[sender]
         try:
-            message = entries.decode(b"".join(current[2])).message
+            message = entries.decode(b"".join(partial_message[2])).message
         except msgspec.MsgspecError as error:
             return Received(fault=str(error))
         return Received(fault="a part within a part") if isinstance(message, Part) else Received(message=message)

@@ -15,7 +15,7 @@ import msgspec
 from quorate.core.quorum.conditions import Presence
 from quorate.model.cib import Cib
 from quorate.model.entries import FenceResult
-from quorate.model.fencing.agents import GUARDS
+from quorate.model.fencing.agents import GUARD_SCRIPT_PREFIXES
 from quorate.model.fencing.devices import read_devices
 from quorate.model.sentences import Said, say
 
@@ -35,10 +35,12 @@ def result_reason(result: FenceResult) -> Said:
 
 def stops_node_immediately(cib: Cib, device: str) -> bool:
     """Return whether the node must be down as soon as this device reports a successful fencing."""
-    return all(configured.agent not in GUARDS for configured in read_devices(cib) if configured.id == device)
+    return all(
+        configured.agent not in GUARD_SCRIPT_PREFIXES for configured in read_devices(cib) if configured.id == device
+    )
 
 
-def refute(state: ReplicatedState, node: str, boot_id: str) -> None:
+def refute_fencing(state: ReplicatedState, node: str, boot_id: str) -> None:
     """Mark the node's latest confirmed fencing as refuted, because the node is present in the boot that the device
     declared dead.
 
@@ -52,7 +54,7 @@ def refute(state: ReplicatedState, node: str, boot_id: str) -> None:
             return
 
 
-def doubted_for(state: ReplicatedState, target: str) -> dict[str, str]:
+def distrusted_devices_for(state: ReplicatedState, target: str) -> dict[str, str]:
     """Return the devices whose success report is not enough for `target`, each with the node that it falsely reported
     as off.
 

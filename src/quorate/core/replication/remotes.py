@@ -14,11 +14,11 @@ from __future__ import annotations
 from quorate.core.quorum.conditions import Presence, settled_by
 from quorate.model.cib import status
 from quorate.model.cib.clearing import clear_history
-from quorate.model.cib.holdings import host_of, may_run
-from quorate.model.cib.remotes import connected_in, is_connection, mark_connected, mark_disconnected, remote_names
+from quorate.model.cib.holdings import connection_host, may_run
+from quorate.model.cib.remotes import is_connection, mark_connected, mark_disconnected, remote_names, remote_nodes_in
 from quorate.model.entries import ActionResult, HistoryCleared
 
-from .notices import lose_node
+from .notices import on_node_lost
 from .state import ReplicatedState
 from .unseen import set_followed
 
@@ -45,7 +45,7 @@ def record_connect(state: ReplicatedState, result: ActionResult, *, tracks_unsee
         for key in [key for key, request in state.pending.items() if request.node == name]:
             del state.pending[key]
     if not is_same_boot:
-        lose_node(state.lives, state.owed, name)
+        on_node_lost(state.live_instances, state.owed_notices, name)
         status.erase_node(state.cib, name)
     elif result.operation != "migrate_from":
         reprobe_node(state, name)
@@ -81,8 +81,8 @@ def record_disconnect(state: ReplicatedState, result: ActionResult, *, keeps_shu
     machine is restarted.
     """
     name, resources = result.resource, state.cib.section("resources")
-    if not host_of(state.cib, name):
-        if not keeps_shutdown_request or resources is None or name not in connected_in(resources):
+    if not connection_host(state.cib, name):
+        if not keeps_shutdown_request or resources is None or name not in remote_nodes_in(resources):
             status.set_attribute(state.cib, name, "shutdown", None)
         mark_disconnected(state.cib, name)
 

@@ -20,7 +20,7 @@ from quorate.core import events as ev
 from quorate.core.effects import Output
 from quorate.core.quorum.agreement import electorate_in
 from quorate.core.quorum.conditions import has_stopped_writing
-from quorate.core.quorum.file_comparison import Counts, conflicting_counts
+from quorate.core.quorum.file_comparison import VotingSettingsByNode, conflicting_voting_settings
 from quorate.core.quorum.rights import Electorate
 from quorate.model import entries
 from quorate.model.engine import group
@@ -30,7 +30,7 @@ from quorate.model.settings.agreed import Agreed, agreed_settings
 from .commits import Acknowledgements, Commits
 from .establish import SyncPlan, pick_dc
 from .outbox import Outbox
-from .saving import Saving
+from .saving import DiskSaver
 from .state import ReplicatedState
 
 
@@ -68,28 +68,28 @@ class Replica:
         identity: Identity,
         electorate: Electorate,
         state: ReplicatedState,
-        promised: int,
-        running: Callable[[], tuple[str, ...]],
+        promised_epoch: int,
+        running_keys: Callable[[], tuple[str, ...]],
     ) -> None:
         self.identity = identity
         self._electorate = electorate
         self.state = state
-        self._running = running  # Returns the keys of the actions and fencings that this node is executing.
+        self._running_keys = running_keys  # Returns the keys of the actions and fencings that this node is executing.
         # Whether this node takes part in agreeing on cluster-wide settings. If not, its hello omits them.
-        self.agrees = False
+        self.uses_agreed_settings = False
         # Returns the cluster-wide settings in this node's file, if they differ from the agreed ones.
-        self.proposal: Callable[[], Agreed | None] = lambda: None
-        self.file: Agreed | None = None  # The settings in this node's file at startup.
+        self.proposed_settings: Callable[[], Agreed | None] = lambda: None
+        self.file_settings: Agreed | None = None  # The settings in this node's file at startup.
         # The vote configuration in the file of each node met since the cluster software was started.
-        self.counts: Counts = ()
+        self.voting_settings_by_node: VotingSettingsByNode = ()
         self.foreign_members: dict[str, Hello] = {}  # Members of this view whose state belongs to another cluster.
         # Members of this view whose release is too old for the configuration.
-        self.outdated: dict[str, Hello] = {}
+        self.outdated_hellos: dict[str, Hello] = {}
         # This node has been one of the `foreign_members` since its cluster software was started.
         self.is_outcast = False
-        self.serves: Callable[[], bool] = lambda: True  # Returns whether this node is running services.
+        self.is_serving: Callable[[], bool] = lambda: True  # Returns whether this node is running services.
         # Returns the resources that may be running on this node.
-        self.active: Callable[[], tuple[str, ...]] = lambda: ()
+        self.active_resources: Callable[[], tuple[str, ...]] = lambda: ()
         self.promises = b""  # This node's table of self-fencing promises, for its hello.
         self.may_be_overtaken = False  # This field and the next are sent in the hello; see `Hello`.
         self.continuity_ms = 0
@@ -115,10 +115,10 @@ class Replica:
         self._last_message_at = 0  # When the last message from any member arrived, in ns.
         self._acks = Acknowledgements()
         # The index of the last entry at which the replicas are compared, and the configuration's digest there.
-        self._check: tuple[int, str] = (0, "")
+        self._digest_check: tuple[int, str] = (0, "")
         self._out: list[Output] = []  # Shared with `_outbox` and `_saving`, so that all outputs stay in order.
         self._outbox = Outbox(self._out)
-        self._saving = Saving(state, promised, self._out)
+        self._saving = DiskSaver(state, promised_epoch, self._out)
         # The log index of the last settings change in this view; 0 if it was before the view.
         self._settings_at = 0
         # Incremented whenever the members, the status of a node, the phase or the DC may have changed.
@@ -141,9 +141,9 @@ class Replica:
     def hellos(self) -> Mapping[str, Hello]:
         return self._hellos
 
-    def members_older_than(self, rules: int) -> tuple[str, ...]:
+    def members_older_than(self, rules_version: int) -> tuple[str, ...]:
         """Return the members whose release does not support this version of the log rules."""
-        return tuple(name for name, hello in sorted(self._hellos.items()) if hello.rules < rules)
+        return tuple(name for name, hello in sorted(self._hellos.items()) if hello.rules < rules_version)
 
     @property
     def writable(self) -> bool:
@@ -181,22 +181,22 @@ class Replica:
         """The index of the last committed entry of this view."""
         return self._commits.committed
 
-    def all_have(self, index: int) -> bool:
+    def have_all_received(self, index: int) -> bool:
         """Return whether every synced member has acknowledged entry `index` of this view."""
-        return self._commits.all_have(self._synced, index)
+        return self._commits.have_all_received(self._synced, index)
 
-    def is_everywhere(self, index: int) -> bool:
+    def is_applied_everywhere(self, index: int) -> bool:
         """Return whether this node is in sync and every synced member has applied entry `index`."""
-        return self.is_synced and self.all_have(index)
+        return self.is_synced and self.have_all_received(index)
 
     def is_committed(self, request: str) -> bool:
         """Return whether this node is in sync and every entry applied for the request in this view is committed."""
-        return self.is_synced and not self._commits.awaits(request)
+        return self.is_synced and not self._commits.has_uncommitted_entry(request)
 
     @property
     def is_configuration_committed(self) -> bool:
         """Whether every configuration change that this node has applied is committed."""
-        return self.writable and not self._commits.awaits_configuration
+        return self.writable and not self._commits.has_uncommitted_configuration
 
     @property
     def are_settings_committed(self) -> bool:
@@ -204,17 +204,21 @@ class Replica:
         return self.writable and self.committed >= self._settings_at
 
     @property
-    def settings_everywhere(self) -> bool:
+    def are_settings_everywhere(self) -> bool:
         """Whether the cluster-wide settings are committed and every member has applied them."""
-        members = len(self.view.members) - len(self._excluded_ids) if self.view is not None else 0
-        return self.are_settings_committed and len(self._synced) == members and self.is_everywhere(self._settings_at)
+        member_count = len(self.view.members) - len(self._excluded_ids) if self.view is not None else 0
+        return (
+            self.are_settings_committed
+            and len(self._synced) == member_count
+            and self.is_applied_everywhere(self._settings_at)
+        )
 
     @property
-    def differing_counts(self) -> Counts:
+    def differing_voting_settings(self) -> VotingSettingsByNode:
         """The vote configuration in each node's file, if no settings were agreed and the files differ; otherwise empty."""
         if self._plan is None or agreed_settings(self.state.cib) is not None:
             return ()
-        return conflicting_counts(self.counts, self._hellos, self.state.presences)
+        return conflicting_voting_settings(self.voting_settings_by_node, self._hellos, self.state.presences)
 
     def is_stable(self) -> bool:
         """Return whether this node is in sync, all entries of this view are committed, and none is waiting to be sent."""
@@ -235,8 +239,8 @@ class Replica:
         if self.lineage_reached or self.view is None or self._plan is None:
             return
         is_majority = self.electorate.has_majority(tuple(self._synced))
-        members = len(self.view.members) - len(self._excluded_ids)
-        if is_majority or (len(self._synced) == members and self._all_absent_settled()):
+        member_count = len(self.view.members) - len(self._excluded_ids)
+        if is_majority or (len(self._synced) == member_count and self._all_absent_settled()):
             self.lineage_reached = True
             if is_majority or self._hellos[self._plan.source].dirty:
                 self._begin_lineage(index=0)
@@ -266,27 +270,27 @@ class Replica:
         if self.dc is not None or self.view is None or self._plan is None:
             return
         all_synced = len(self._synced) == len(self.view.members) - len(self._excluded_ids)
-        previous = self._plan.previous_dc
+        previous_dc = self._plan.previous_dc
         if all_synced or (
-            self.electorate.has_majority(tuple(self._synced)) and (previous is None or previous in self._synced)
+            self.electorate.has_majority(tuple(self._synced)) and (previous_dc is None or previous_dc in self._synced)
         ):
-            self.dc = pick_dc(self._synced, previous)
+            self.dc = pick_dc(self._synced, previous_dc)
 
     def _abandon_view(self) -> None:
         """Reset the state of the current view. Its uncommitted entries are void, and their submitters derive them
         again.
         """
         self.changes += 1
-        if self._commits.awaits_configuration:
+        if self._commits.has_uncommitted_configuration:
             self._saving.dirty = True
-        lost = self._outbox.abandon()
+        lost_entries = self._outbox.abandon()
         if self.dc is not None:
             self.last_dc = self.dc
         self.dc = None
         self.lineage_reached = self._lineage_due = False
         self._hellos = {}
         self.foreign_members = {}
-        self.outdated = {}
+        self.outdated_hellos = {}
         self._excluded_ids = frozenset()
         self._plan = None
         self._synced = {}
@@ -295,12 +299,12 @@ class Replica:
         self._saving.disk.leave_view()
         self._sync_key = None
         self._acks = Acknowledgements()
-        self._check = (0, "")
+        self._digest_check = (0, "")
         self._settings_at = 0
-        for entry in lost:
+        for entry in lost_entries:
             self._out.append(ev.EntryLost(entry=entry, cause="view changed"))
 
-    def _leave(self, cause: str) -> None:
+    def _leave_and_rejoin(self, cause: str) -> None:
         """Leave the group and rejoin it, which forces a full synchronization."""
         self._abandon_view()
         self.view = None

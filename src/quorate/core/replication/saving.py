@@ -23,7 +23,7 @@ from quorate.core.scheduler.outcome import unmanaged_by_node
 from quorate.model import entries
 from quorate.model.cib import Cib, status
 from quorate.model.cib.held_tickets import hold_tickets
-from quorate.model.cib.holdings import holders, keep_only, mark_holding
+from quorate.model.cib.holdings import holders, keep_only_histories, mark_holding
 from quorate.model.cib.migrations import assume_arrived
 from quorate.model.entries import Position
 from quorate.model.ids import SECOND
@@ -37,28 +37,28 @@ from .state import ReplicatedState
 JOURNAL_BYTES_MAX = 4 * 1024 * 1024
 
 
-class Saving:
+class DiskSaver:
     """Decides what this replica writes to its disk."""
 
-    def __init__(self, state: ReplicatedState, promised: int, out: list[Output]) -> None:
+    def __init__(self, state: ReplicatedState, promised_epoch: int, outputs: list[Output]) -> None:
         self._state = state
-        self._out = out
-        self.promised = promised  # The newest epoch that this node has taken part in.
+        self._outputs = outputs
+        self.promised = promised_epoch  # The newest epoch that this node has taken part in.
         self.dirty = False  # This node has applied configuration entries that were forced or never committed.
         self.disk = DiskWrites()
-        self.marked = (False, "")  # `dirty` and the name of the fork, as last written to disk.
+        self.saved_marks = (False, "")  # `dirty` and the name of the fork, as last written to disk.
         self._holders: dict[str, str] = {}  # Node -> boot id, as last written to disk.
         self._digest = ""  # The digest of the configuration on disk, or "" if it is unknown.
         self._position = state.position
         self._journal_bytes = 0  # Bytes appended since the last generation.
-        self._presences_seen = -1  # The replica's `changes` counter when the holders were last checked.
+        self._holders_checked_at = -1  # The replica's `changes` counter when the holders were last checked.
 
     def restore(self, *, dirty: bool, forked: str) -> dict[str, str]:
         """Restore the flags that were read from disk. Return the nodes that left with resources running, with their
         boot ids.
         """
         self.dirty, self._state.forked = dirty, forked
-        self.marked = (dirty, forked)
+        self.saved_marks = (dirty, forked)
         self._holders = holders(self._state.cib)
         return self._holders
 
@@ -68,7 +68,7 @@ class Saving:
 
     def _begin_write(self, now: int) -> int:
         key, timer = self.disk.begin(now)
-        self._out += timer
+        self._outputs += timer
         return key
 
     def forget(self) -> None:
@@ -87,9 +87,9 @@ class Saving:
         digest = state.cib.config_digest()
         cib = state.cib.copy() if entries_follow else state.cib
         if digest == self._digest and state.position == self._position:
-            self._out.append(self._promise_effect(key, state.position.lineage))
+            self._outputs.append(self._promise_effect(key, state.position.lineage))
         else:
-            self._out.append(self._generation_effect(key, cib))
+            self._outputs.append(self._generation_effect(key, cib))
             self._digest, self._position = digest, state.position
         return key
 
@@ -101,7 +101,7 @@ class Saving:
         """Save a configuration change that was applied as entry `index` of the view."""
         state, key = self._state, self._begin_write(now)
         if not self.disk.has_records:
-            self._out.append(fx.SetTimer(name=ACK_TIMER, at=now + ACK_DELAY_NS))
+            self._outputs.append(fx.SetTimer(name=ACK_TIMER, at=now + ACK_DELAY_NS))
         self.disk.note_record(key, index)
         self._position = state.position
         self._digest = ""
@@ -109,14 +109,14 @@ class Saving:
         record = entries.encode_change(entry)
         self._journal_bytes += len(record)
         if entry.is_replayable and self._journal_bytes <= JOURNAL_BYTES_MAX:
-            self._out.append(fx.AppendJournal(key=key, records=((state.position, record),)))
+            self._outputs.append(fx.AppendJournal(key=key, records=((state.position, record),)))
         else:  # Write a new generation. This also keeps the journal, and the next startup, short.
             self._journal_bytes = 0
             change = entries.encode_change(msgspec.structs.replace(entry, xml=None))
-            self._out.append(msgspec.structs.replace(self._generation_effect(key, state.cib.copy()), change=change))
+            self._outputs.append(msgspec.structs.replace(self._generation_effect(key, state.cib.copy()), change=change))
 
     def _promise_effect(self, key: int, lineage: int) -> fx.SavePromise:
-        self.marked = (self.dirty, self._state.forked)
+        self.saved_marks = (self.dirty, self._state.forked)
         return fx.SavePromise(
             key=key, promised=self.promised, lineage=lineage, dirty=self.dirty, forked=self._state.forked
         )
@@ -124,35 +124,35 @@ class Saving:
     def save_new_lineage(self, epoch: int, now: int) -> None:
         """Write to disk that a new lineage begins, when there is no change whose journal record would say so."""
         self._position = self._state.position
-        self._out.append(self._promise_effect(self._begin_write(now), epoch))
+        self._outputs.append(self._promise_effect(self._begin_write(now), epoch))
 
     def save_marks(self, now: int) -> None:
         """Write `dirty` and the name of the fork to disk if they have changed.
 
         A mark must reach the disk before the data that it describes, and must not stay once it no longer applies.
         """
-        if self.marked == (self.dirty, self._state.forked):
+        if self.saved_marks == (self.dirty, self._state.forked):
             return
-        has_pending_save = any(isinstance(effect, (fx.SaveState, fx.SavePromise)) for effect in self._out)
-        adds_mark = (self.dirty and not self.marked[0]) or (self._state.forked and not self.marked[1])
-        mark = self._promise_effect(self._begin_write(now), self._state.position.lineage)
-        self._out.insert(0 if adds_mark and not has_pending_save else len(self._out), mark)
+        has_pending_save = any(isinstance(effect, (fx.SaveState, fx.SavePromise)) for effect in self._outputs)
+        adds_mark = (self.dirty and not self.saved_marks[0]) or (self._state.forked and not self.saved_marks[1])
+        mark_effect = self._promise_effect(self._begin_write(now), self._state.position.lineage)
+        self._outputs.insert(0 if adds_mark and not has_pending_save else len(self._outputs), mark_effect)
 
     def update_holders(self, changes: int, now: int) -> None:
         """Save the holders if they have changed.
 
         Only the remaining nodes know what a departed node still runs, so all of them store it for their next managers.
         """
-        if self._presences_seen == changes:
+        if self._holders_checked_at == changes:
             return
-        self._presences_seen = changes
+        self._holders_checked_at = changes
         if (current_holders := holders(self._state.cib)) != self._holders:
             self._save_holders(self._state.cib.copy(), current_holders, now)
 
     def _save_holders(self, cib: Cib, current_holders: dict[str, str], now: int) -> None:
         self._holders = current_holders
         self._journal_bytes = 0
-        self._out.append(self._generation_effect(self._begin_write(now), cib))
+        self._outputs.append(self._generation_effect(self._begin_write(now), cib))
 
     def save_on_leave(self, node: str, changes: int, now: int) -> None:
         """Save which unmanaged resources keep running, once the DC has allowed this node to leave.
@@ -166,18 +166,18 @@ class Saving:
             unmanaged_by_node(cib.root, parse_integer(status.get_attribute(cib, node, "shutdown") or "") or 0).items()
         ):
             if name == node or state.presence(name) in (Presence.ONLINE, Presence.GRACED):
-                keep_only(cib, name, resources)
+                keep_only_histories(cib, name, resources)
                 assume_arrived(cib, name)
                 mark_holding(cib, name, state.record(name).boot_id)
-        others = [record for name, record in state.nodes.items() if name != node and record.id]
+        other_records = [record for name, record in state.nodes.items() if name != node and record.id]
         if all(
             record.leaving or record.presence is Presence.HOLDING or settled_by(record.presence) is not None
-            for record in others
+            for record in other_records
         ):
             hold_tickets(cib, node, state.record(node).boot_id)
         if (current_holders := holders(cib)) != self._holders:
             self._save_holders(cib, current_holders, now)
-        self._presences_seen = changes
+        self._holders_checked_at = changes
 
 
 # Disk writes in flight: how far the view's entries are durable, and whether the disk hangs.
@@ -194,7 +194,7 @@ class DiskWrites:
 
     def __init__(self) -> None:
         self._next_key = 1
-        self._since: dict[int, int] = {}  # Every write in flight, oldest first: key -> start time in ns.
+        self._started_at: dict[int, int] = {}  # Every write in flight, oldest first: key -> start time in ns.
         self._records: dict[int, int] = {}  # This view's journal records in flight: key -> entry index.
         self._overdue_key = 0  # The key of the write that was overdue at the last check.
         self._shortage = ""  # The last reported low-space message.
@@ -203,8 +203,8 @@ class DiskWrites:
         """Register a write that is issued now. Return its key, and the deadline timer if no other write is in flight."""
         key = self._next_key
         self._next_key += 1
-        timer = () if self._since else (fx.SetTimer(name=DISK_TIMER, at=now + DISK_DEADLINE_NS),)
-        self._since[key] = now
+        timer = () if self._started_at else (fx.SetTimer(name=DISK_TIMER, at=now + DISK_DEADLINE_NS),)
+        self._started_at[key] = now
         return key, timer
 
     def note_record(self, key: int, index: int) -> None:
@@ -213,7 +213,7 @@ class DiskWrites:
 
     def end(self, key: int) -> bool:
         """Note that a write has completed. Return whether it was a journal record of this view."""
-        self._since.pop(key, None)
+        self._started_at.pop(key, None)
         return self._records.pop(key, None) is not None
 
     def leave_view(self) -> None:
@@ -221,7 +221,7 @@ class DiskWrites:
 
     @property
     def is_busy(self) -> bool:
-        return bool(self._since)
+        return bool(self._started_at)
 
     @property
     def has_records(self) -> bool:
@@ -253,15 +253,15 @@ class DiskWrites:
         Return the seconds for which the oldest write has been outstanding (0 while it may still complete), and the
         timer to set.
         """
-        key, oldest = next(iter(self._since.items()), (0, now))
+        key, oldest_started_at = next(iter(self._started_at.items()), (0, now))
         if not key:
             return 0, ()
-        if now < oldest + DISK_DEADLINE_NS:
-            return 0, (fx.SetTimer(name=DISK_TIMER, at=oldest + DISK_DEADLINE_NS),)
+        if now < oldest_started_at + DISK_DEADLINE_NS:
+            return 0, (fx.SetTimer(name=DISK_TIMER, at=oldest_started_at + DISK_DEADLINE_NS),)
         if self._overdue_key != key:  # If this process was paused, the completion may be queued behind this timer.
             self._overdue_key = key
             return 0, (fx.SetTimer(name=DISK_TIMER, at=now + SECOND),)
-        return (now - oldest) // SECOND, ()
+        return (now - oldest_started_at) // SECOND, ()
 
 
 # A local configuration that the cluster did not choose is saved as a fork, and reported.
@@ -272,33 +272,41 @@ def version_of(cib: Cib) -> tuple[int, int, int]:
     return (version.admin_epoch, version.epoch, version.num_updates)
 
 
-def keep_fork(mine: ReplicatedState, winner: ReplicatedState, *, dirty: bool, source: str) -> list[fx.Effect]:
+def fork_effects(local: ReplicatedState, winner: ReplicatedState, *, dirty: bool, source: str) -> list[fx.Effect]:
     """Return the effects that save and report this node's configuration before `winner` replaces the `local` state.
 
     `winner` is the state of the node `source`. `dirty` is true if `local` holds changes that were never committed.
 
     There are no effects if both have the same configuration. No fork is saved if the winner has all changes of `local`.
     """
-    digest = mine.cib.config_digest()
+    digest = local.cib.config_digest()
     if digest == winner.cib.config_digest():
         return []
-    if mine.position == Position(0, 0) and not dirty:
+    if local.position == Position(0, 0) and not dirty:
         return []  # This configuration has never been changed.
-    has_all = None if mine.forked else includes(winner.lineages, mine.lineages)
-    if has_all:
-        return [_report("info", "configuration-behind", mine, winner, kept_as="", source=source)]
-    behind = has_all is None and mine.position < winner.position and not dirty and not mine.forked and not winner.forked
+    winner_has_all = None if local.forked else includes(winner.lineages, local.lineages)
+    if winner_has_all:
+        return [_fork_report("info", "configuration-behind", local, winner, kept_as="", source=source)]
+    is_behind = (
+        winner_has_all is None
+        and local.position < winner.position
+        and not dirty
+        and not local.forked
+        and not winner.forked
+    )
     # The digest tells apart two forks with the same position.
-    name = f"fork-{mine.position.lineage}-{mine.position.index}-{digest[:8]}"
-    severity, code = ("info", "configuration-behind") if behind else ("warning", "configuration-lost")
-    base = common_ancestor(mine.lineages, winner.lineages)
+    name = f"fork-{local.position.lineage}-{local.position.index}-{digest[:8]}"
+    severity, code = ("info", "configuration-behind") if is_behind else ("warning", "configuration-lost")
+    base = common_ancestor(local.lineages, winner.lineages)
     # Losing only the one change that was in flight when the view ended does not count: no client was told that it had
     # succeeded.
-    was_acknowledged = not dirty or bool(mine.forked) or base is None or changes_since(mine.lineages, base) > 1
-    lost = not behind and was_acknowledged and _user_configuration(mine.cib) != _user_configuration(winner.cib)
+    was_acknowledged = not dirty or bool(local.forked) or base is None or changes_since(local.lineages, base) > 1
+    has_lost_changes = (
+        not is_behind and was_acknowledged and _user_configuration(local.cib) != _user_configuration(winner.cib)
+    )
     return [
-        fx.SaveFork(name=name, cib=mine.cib.copy(), lost=lost, base=base),
-        _report(severity, code, mine, winner, kept_as=name, source=source),
+        fx.SaveFork(name=name, cib=local.cib.copy(), lost=has_lost_changes, base=base),
+        _fork_report(severity, code, local, winner, kept_as=name, source=source),
     ]
 
 
@@ -309,15 +317,15 @@ def _user_configuration(cib: Cib) -> bytes:
     return text
 
 
-def _report(
-    severity: str, code: str, mine: ReplicatedState, winner: ReplicatedState, *, kept_as: str, source: str
+def _fork_report(
+    severity: str, code: str, local: ReplicatedState, winner: ReplicatedState, *, kept_as: str, source: str
 ) -> fx.Report:
     fields = {
         "kept_as": kept_as,
-        "had": _format_version(mine.cib),
+        "had": _format_version(local.cib),
         "chosen": _format_version(winner.cib),
         "source": source,
-        "forked": mine.forked,
+        "forked": local.forked,
     }
     return fx.Report(severity=severity, code=code, fields=fields)
 

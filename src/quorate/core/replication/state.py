@@ -22,7 +22,7 @@ from quorate.model.cib import Cib
 from quorate.model.decoding import decoded
 from quorate.model.entries import Position
 from quorate.model.sentences import Said
-from quorate.model.state.history import Reaches
+from quorate.model.state.history import Lineages
 from quorate.model.words import in_words
 
 from .notices import Instance, InstanceAlive, Notice
@@ -44,7 +44,9 @@ class NodeRecord(msgspec.Struct, kw_only=True):
     incarnation: int = 0  # Identifies the run of the node's manager process.
     feature_set: str = ""
     leaving: bool = False  # Its shutdown is committed, and the DC has allowed it to leave.
-    word: str = ""  # The operator's failover decision for the current loss of the node: "now", "no" or "".
+    failover_decision: str = msgspec.field(
+        default="", name="word"
+    )  # The operator's failover decision for the current loss of the node: "now", "no" or "".
     losses: int = 0  # How often it was lost. This identifies the loss that a decision refers to.
 
 
@@ -61,21 +63,23 @@ class FenceState(msgspec.Struct, kw_only=True):
         return self.result is None
 
 
-_Coded = TypeVar("_Coded", entries.ActionResult, entries.FenceRequest, entries.FenceResult)
+_EntryWithReason = TypeVar("_Coded", entries.ActionResult, entries.FenceRequest, entries.FenceResult)
 
 
-def entry_for_rules(rules: int, entry: _Coded) -> _Coded:
+def entry_for_rules(rules_version: int, entry: _EntryWithReason) -> _EntryWithReason:
     """Return the entry in the form that is stored when all members support the log rules up to `rules_version`.
 
     Fields that an older member would drop are removed, because the replicas would otherwise differ.
     """
-    return entry if rules >= entries.LOCALIZED_REASONS else msgspec.structs.replace(entry, said=msgspec.UNSET)
+    return entry if rules_version >= entries.LOCALIZED_REASONS else msgspec.structs.replace(entry, said=msgspec.UNSET)
 
 
-def fence_result_for_rules(rules: int, result: entries.FenceResult) -> entries.FenceResult:
+def fence_result_for_rules(rules_version: int, result: entries.FenceResult) -> entries.FenceResult:
     """Return a fencing result in the form that all members store; see `entry_for_rules`."""
-    supported = result if rules >= entries.MEASURED_FENCINGS else msgspec.structs.replace(result, took_ms=msgspec.UNSET)
-    return entry_for_rules(rules, supported)
+    supported_result = (
+        result if rules_version >= entries.MEASURED_FENCINGS else msgspec.structs.replace(result, took_ms=msgspec.UNSET)
+    )
+    return entry_for_rules(rules_version, supported_result)
 
 
 class _NodeRow(msgspec.Struct, frozen=True, array_like=True):
@@ -88,11 +92,11 @@ class _NodeRow(msgspec.Struct, frozen=True, array_like=True):
     incarnation: int
     feature_set: str
     leaving: bool
-    word: str = ""
+    failover_decision: str = msgspec.field(default="", name="word")
     losses: int = 0
     # The presence is `HOLDING` (it left with resources running). `presence` is then "left", for releases that do not
     # know that value.
-    holds: bool = False
+    is_holding: bool = msgspec.field(default=False, name="holds")
 
 
 class _StateRow(msgspec.Struct, frozen=True, array_like=True):
@@ -104,9 +108,9 @@ class _StateRow(msgspec.Struct, frozen=True, array_like=True):
     pending: tuple[entries.ActionRequest, ...]
     fates: tuple[tuple[str, int, str], ...]
     forked: str
-    owed: tuple[tuple[Instance, Notice], ...] = ()
-    lives: tuple[tuple[Instance, InstanceAlive], ...] = ()
-    lineages: Reaches = ()
+    owed_notices: tuple[tuple[Instance, Notice], ...] = msgspec.field(default=(), name="owed")
+    live_instances: tuple[tuple[Instance, InstanceAlive], ...] = msgspec.field(default=(), name="lives")
+    lineages: Lineages = ()
 
 
 _encoder = msgspec.msgpack.Encoder()
@@ -127,11 +131,11 @@ class ReplicatedState(msgspec.Struct, kw_only=True):
     fates: OrderedDict[str, tuple[int, str]] = msgspec.field(default_factory=OrderedDict)
     forked: str = ""  # The name of the fork that an operator's forced write created; "" if there is none.
     # Clone instances whose last operation other instances have not been notified of yet.
-    owed: dict[Instance, Notice] = msgspec.field(default_factory=dict)
+    owed_notices: dict[Instance, Notice] = msgspec.field(name="owed", default_factory=dict)
     # Clone instances whose loss other instances would have to be notified of.
-    lives: dict[Instance, InstanceAlive] = msgspec.field(default_factory=dict)
+    live_instances: dict[Instance, InstanceAlive] = msgspec.field(name="lives", default_factory=dict)
     # The history of the configuration: how far it got in each lineage (a period in which one membership could write).
-    lineages: Reaches = ()
+    lineages: Lineages = ()
 
     @property
     def boot_ids(self) -> dict[str, str]:
@@ -156,11 +160,11 @@ class ReplicatedState(msgspec.Struct, kw_only=True):
         not count.
         """
         requests = (fence.request for fence in self.fences.values() if fence.is_open)
-        boots = self.boot_ids
+        boot_ids = self.boot_ids
         return frozenset(
             request.target
             for request in requests
-            if request.action != "on" and request.boot_id == boots.get(request.target, "")
+            if request.action != "on" and request.boot_id == boot_ids.get(request.target, "")
         )
 
     def record(self, name: str) -> NodeRecord:
@@ -179,7 +183,12 @@ class ReplicatedState(msgspec.Struct, kw_only=True):
         self.cib, self.position, self.forked = other.cib, other.position, other.forked
         self.lineages = other.lineages
         self.nodes, self.fences = other.nodes, other.fences
-        self.pending, self.fates, self.owed, self.lives = other.pending, other.fates, other.owed, other.lives
+        self.pending, self.fates, self.owed_notices, self.live_instances = (
+            other.pending,
+            other.fates,
+            other.owed_notices,
+            other.live_instances,
+        )
 
     def remember_fate(self, request: str, rc: int, message: Said) -> None:
         """Record the outcome of a request. The message is stored as plain text, so that members of other releases store
@@ -206,25 +215,25 @@ class ReplicatedState(msgspec.Struct, kw_only=True):
                 cib=self._cib_bytes(),
                 nodes=tuple(
                     _NodeRow(
-                        r.name,
-                        r.id,
-                        (Presence.LEFT if r.presence is Presence.HOLDING else r.presence).value,
-                        r.boot_id,
-                        r.incarnation,
-                        r.feature_set,
-                        r.leaving,
-                        r.word,
-                        r.losses,
-                        r.presence is Presence.HOLDING,
+                        record.name,
+                        record.id,
+                        (Presence.LEFT if record.presence is Presence.HOLDING else record.presence).value,
+                        record.boot_id,
+                        record.incarnation,
+                        record.feature_set,
+                        record.leaving,
+                        record.failover_decision,
+                        record.losses,
+                        record.presence is Presence.HOLDING,
                     )
-                    for _, r in sorted(self.nodes.items())
+                    for _, record in sorted(self.nodes.items())
                 ),
-                fences=tuple((f.request, f.result) for f in self.fences.values()),
+                fences=tuple((fence.request, fence.result) for fence in self.fences.values()),
                 pending=tuple(self.pending[key] for key in sorted(self.pending)),
                 fates=tuple((request, rc, message) for request, (rc, message) in self.fates.items()),
                 forked=self.forked,
-                owed=tuple(sorted(self.owed.items(), key=lambda item: item[0])),
-                lives=tuple(sorted(self.lives.items(), key=lambda item: item[0])),
+                owed_notices=tuple(sorted(self.owed_notices.items(), key=lambda item: item[0])),
+                live_instances=tuple(sorted(self.live_instances.items(), key=lambda item: item[0])),
                 lineages=self.lineages,
             )
         )
@@ -232,11 +241,11 @@ class ReplicatedState(msgspec.Struct, kw_only=True):
     def _cib_bytes(self) -> bytes:
         """Serialize the CIB without the root attributes that are local to each node (`LOCAL_ATTRIBUTES`)."""
         root = self.cib.root
-        local = {name: value for name in LOCAL_ATTRIBUTES if (value := root.get(name)) is not None}
-        for name in local:
+        local_attributes = {name: value for name in LOCAL_ATTRIBUTES if (value := root.get(name)) is not None}
+        for name in local_attributes:
             del root.attrib[name]
         data = self.cib.serialize()
-        for name, value in local.items():
+        for name, value in local_attributes.items():
             root.set(name, value)
         return data
 
@@ -253,17 +262,17 @@ class ReplicatedState(msgspec.Struct, kw_only=True):
             state.nodes[node.name] = NodeRecord(
                 name=node.name,
                 id=node.id,
-                presence=Presence.HOLDING if node.holds else Presence(node.presence),
+                presence=Presence.HOLDING if node.is_holding else Presence(node.presence),
                 boot_id=node.boot_id,
                 incarnation=node.incarnation,
                 feature_set=node.feature_set,
                 leaving=node.leaving,
-                word=node.word,
+                failover_decision=node.failover_decision,
                 losses=node.losses,
             )
         for request, result in row.fences:
             state.fences[request.id] = FenceState(request=request, result=result)
         state.pending = {request.key: request for request in row.pending}
         state.fates = OrderedDict((request, (rc, message)) for request, rc, message in row.fates)
-        state.owed, state.lives = dict(row.owed), dict(row.lives)
+        state.owed_notices, state.live_instances = dict(row.owed_notices), dict(row.live_instances)
         return state

@@ -16,7 +16,7 @@ from quorate.model import entries
 from quorate.model.cib import Cib
 from quorate.model.cib.holdings import forget_all_but_holders
 from quorate.model.entries import Position
-from quorate.model.state.history import Reaches, parse_reaches_comment, with_change
+from quorate.model.state.history import Lineages, parse_lineages_comment, with_change
 
 from .apply import operation_of
 from .guard import INTERNAL_SETS, apply_guarded
@@ -27,9 +27,9 @@ class ReplayResult(msgspec.Struct, frozen=True, kw_only=True):
 
     cib: Cib
     # The history of the configuration: how far it got in each lineage (a period in which one membership could write).
-    lineages: Reaches = ()
+    lineages: Lineages = ()
     # The position of the last change that could be applied; None if there was none.
-    reached: Position | None = None
+    last_position: Position | None = None
     problem: str = ""  # Why the replay stopped before the end of the journal; "" if it did not.
 
 
@@ -39,21 +39,21 @@ def replay_journal(xml: bytes, journal: Sequence[tuple[Position, bytes]]) -> Rep
     """
     cib = Cib.parse(xml)
     forget_all_but_holders(cib)
-    cib.touch()
-    reached: Position | None = None
-    lineages = parse_reaches_comment(xml)
+    cib.invalidate_caches()
+    last_position: Position | None = None
+    lineages = parse_lineages_comment(xml)
     for position, record in journal:
         try:
             change = entries.decode_change(record)
         except msgspec.MsgspecError as error:
-            return ReplayResult(cib=cib, lineages=lineages, reached=reached, problem=str(error))
+            return ReplayResult(cib=cib, lineages=lineages, last_position=last_position, problem=str(error))
         if problem := apply_stored_change(cib, change):
-            return ReplayResult(cib=cib, lineages=lineages, reached=reached, problem=problem)
-        reached = position if reached is None else max(reached, position)
+            return ReplayResult(cib=cib, lineages=lineages, last_position=last_position, problem=problem)
+        last_position = position if last_position is None else max(last_position, position)
         lineages = with_change(lineages, position, change.request)
     forget_all_but_holders(cib)  # A change may have brought status entries with it.
-    cib.touch()
-    return ReplayResult(cib=cib, lineages=lineages, reached=reached)
+    cib.invalidate_caches()
+    return ReplayResult(cib=cib, lineages=lineages, last_position=last_position)
 
 
 def apply_stored_change(cib: Cib, change: entries.Change, *, is_new: bool = False) -> str:
@@ -74,9 +74,9 @@ def is_internal_set(element: etree._Element) -> bool:
 
 def without_internal_sets(cib: Cib) -> Cib:
     """Return a copy of a stored configuration as a running cluster would show it to clients."""
-    visible = cib.copy()
-    options = visible.section("crm_config")
+    visible_cib = cib.copy()
+    options = visible_cib.section("crm_config")
     if options is not None:
         options[:] = [element for element in options if not is_internal_set(element)]
-    visible.touch()
-    return visible
+    visible_cib.invalidate_caches()
+    return visible_cib

@@ -17,21 +17,21 @@ from quorate.model.cib import Cib, status
 from quorate.model.cib.document import Element, parse_fragment
 from quorate.model.cib.holdings import (
     ACTIVE_CODES,
-    NEVER_BEGUN,
+    NEVER_STARTED_ATTRIBUTE,
     RC_INVALID,
     RC_NOT_INSTALLED,
     RC_NOT_RUNNING,
-    is_doubtful_stop,
+    is_stop_of_never_started,
     may_run,
 )
 from quorate.model.cib.status_marks import (
-    ASKED,
-    ASKED_AT,
-    ELSEWHERE,
-    FOLLOWED,
-    HERE,
-    RESTING,
-    UNSEEN,
+    FOLLOWED_SINCE_BOOT,
+    NEVER_SEEN,
+    NEVER_SEEN_HERE,
+    NEVER_SEEN_SUSPENDED,
+    RETRIED_AT,
+    RETRY_COUNT,
+    SERVED_ELSEWHERE,
     is_never_seen,
     is_served_elsewhere,
 )
@@ -42,12 +42,12 @@ from .state import NodeRecord
 
 Marks = dict[str, str]  # Attributes of an operation record (`lrm_rsc_op`).
 # The meta attribute of a probe that is repeated after a failed stop; its value is when it was planned.
-ASKED_META = "asked_again"
+REPEATED_PROBE_META = "asked_again"
 
 
 def is_followed(cib: Cib, node: str) -> bool:
     node_state = status.find_node_state(cib, node)
-    return node_state is not None and FOLLOWED in node_state.attrib
+    return node_state is not None and FOLLOWED_SINCE_BOOT in node_state.attrib
 
 
 def set_followed(cib: Cib, node: str, followed: bool) -> None:
@@ -55,12 +55,12 @@ def set_followed(cib: Cib, node: str, followed: bool) -> None:
     if state is None:
         return
     if followed:
-        state.set(FOLLOWED, "true")
-    elif FOLLOWED in state.attrib:
-        del state.attrib[FOLLOWED]
+        state.set(FOLLOWED_SINCE_BOOT, "true")
+    elif FOLLOWED_SINCE_BOOT in state.attrib:
+        del state.attrib[FOLLOWED_SINCE_BOOT]
 
 
-def agree_on_marks(cib: Cib, rules: int, hellos: Collection[Hello], recipients: Collection[str]) -> None:
+def agree_on_marks(cib: Cib, rules_version: int, hellos: Collection[Hello], recipients: Collection[str]) -> None:
     """Convert the never-seen marks to a form that all members treat alike. This is called when a view (membership)
     begins, before the state is sent.
 
@@ -72,7 +72,7 @@ def agree_on_marks(cib: Cib, rules: int, hellos: Collection[Hello], recipients: 
     marks, but know only one of their two attribute names.
     """
     older_members = {hello.node: hello.rules for hello in hellos if hello.rules < COUNTED_QUESTIONS}
-    if rules < UNSEEN_FAILURES:
+    if rules_version < UNSEEN_FAILURES:
         unfollow_all_nodes(cib)
     if older_members.keys() <= set(recipients):
         suspend_marks(cib) if older_members and max(older_members.values()) < UNSEEN_FAILURES else resume_marks(cib)
@@ -91,14 +91,14 @@ def suspend_marks(cib: Cib) -> None:
     """Rename the marks so that only the scheduler obeys them. It then still stops no running service because of a
     never-seen resource.
     """
-    _rename_marks(cib, UNSEEN, RESTING)
+    _rename_marks(cib, NEVER_SEEN, NEVER_SEEN_SUSPENDED)
 
 
 def resume_marks(cib: Cib) -> None:
     """Restore the marks once all members support them again. Anything else that was recorded in the meantime takes
     precedence.
     """
-    _rename_marks(cib, RESTING, UNSEEN)
+    _rename_marks(cib, NEVER_SEEN_SUSPENDED, NEVER_SEEN)
 
 
 def _rename_marks(cib: Cib, old_name: str, new_name: str) -> None:
@@ -112,14 +112,14 @@ def is_still_followed(cib: Cib, record: NodeRecord, hello: Hello, *, has_own_his
     `record` is the node's record before this hello. `has_own_history` is true if the history in the hello replaces the
     one in the log.
     """
-    is_new = record.boot_id != hello.boot_id
-    if is_new and hello.status is None:
+    is_new_boot = record.boot_id != hello.boot_id
+    if is_new_boot and hello.status is None:
         return not hello.synced and not hello.active
-    if is_new or has_own_history:
+    if is_new_boot or has_own_history:
         node_state = parse_fragment(hello.status) if hello.status is not None else None
         return (
             node_state is not None
-            and FOLLOWED in node_state.attrib
+            and FOLLOWED_SINCE_BOOT in node_state.attrib
             and (has_own_history or not _may_run_resources(node_state))
         )
     return is_present(record.presence) and is_followed(cib, hello.node)
@@ -143,7 +143,7 @@ def marks_of(cib: Cib, entry: ActionRequest | ActionResult, *, counts_probes: bo
         return {}
     history = status.find_history(cib, entry.node, entry.resource)
     if history is None:
-        return {UNSEEN: HERE} if entry.operation == "monitor" and is_followed(cib, entry.node) else {}
+        return {NEVER_SEEN: NEVER_SEEN_HERE} if entry.operation == "monitor" and is_followed(cib, entry.node) else {}
     if not is_never_seen(history):
         return {}
     runs_elsewhere = (
@@ -151,24 +151,32 @@ def marks_of(cib: Cib, entry: ActionRequest | ActionResult, *, counts_probes: bo
         or entry.operation == "stop"
         and _runs_elsewhere(cib, entry.resource, except_node=entry.node)
     )
-    has_failed = any(record.get(NEVER_BEGUN) == "true" for record in history)
-    marks = {UNSEEN: ELSEWHERE if runs_elsewhere else HERE, **({NEVER_BEGUN: "true"} if has_failed else {})}
+    has_failed = any(record.get(NEVER_STARTED_ATTRIBUTE) == "true" for record in history)
+    marks = {
+        NEVER_SEEN: SERVED_ELSEWHERE if runs_elsewhere else NEVER_SEEN_HERE,
+        **({NEVER_STARTED_ATTRIBUTE: "true"} if has_failed else {}),
+    }
     return marks | (_probe_count_marks(history, entry) if counts_probes and has_failed else {})
 
 
 def _probe_count_marks(history: Element, entry: ActionRequest | ActionResult) -> Marks:
     """Return the marks that count repeated probes.
 
-    `ASKED` counts all probes, including this one, whatever their reason. `ASKED_AT` is the time of the last probe that
-    was planned as such a repeat (`ASKED_META`).
+    `RETRY_COUNT` counts all probes, including this one, whatever their reason. `RETRIED_AT` is the time of the last probe that
+    was planned as such a repeat (`REPEATED_PROBE_META`).
     """
-    counted_record = next((record for record in history if ASKED in record.attrib), None)
+    counted_record = next((record for record in history if RETRY_COUNT in record.attrib), None)
     count, planned_at = (
-        (counted_record.get(ASKED, ""), counted_record.get(ASKED_AT)) if counted_record is not None else ("", None)
+        (counted_record.get(RETRY_COUNT, ""), counted_record.get(RETRIED_AT))
+        if counted_record is not None
+        else ("", None)
     )
     if isinstance(entry, ActionRequest) and entry.operation == "monitor":
-        count, planned_at = str(parse_digits(count) + 1 if count.isdecimal() else 1), entry.meta.get(ASKED_META)
-    return ({ASKED: count} if count else {}) | ({ASKED_AT: planned_at} if planned_at else {})
+        count, planned_at = (
+            str(parse_digits(count) + 1 if count.isdecimal() else 1),
+            entry.meta.get(REPEATED_PROBE_META),
+        )
+    return ({RETRY_COUNT: count} if count else {}) | ({RETRIED_AT: planned_at} if planned_at else {})
 
 
 def _runs_elsewhere(cib: Cib, resource: str, except_node: str) -> bool:
@@ -182,7 +190,7 @@ def _runs_on(cib: Cib, node: str, resource: str) -> bool:
         history is not None
         and len(history) > 0
         and may_run(history)
-        and not is_doubtful_stop(cib, node, resource, "stop")
+        and not is_stop_of_never_started(cib, node, resource, "stop")
     )
 
 

@@ -48,7 +48,7 @@ def schedule(
     *,
     show_scores: bool = False,
     show_utilization: bool = False,
-    explained: bool = False,
+    record_causes: bool = False,
 ) -> Schedule:
     """Return the transition from the CIB's status to the state that its configuration asks for. The CIB is not
     modified.
@@ -67,12 +67,12 @@ def schedule(
         """
         holds: Holds = {}
         while True:  # This terminates: holds only get tighter, and each has two steps.
-            planned = plan(bans, in_flight, holds)
-            assert planned.working_set is not None
-            tighter = tightened_holds(planned.working_set, planned.graph)
-            if tighter == holds:
-                return planned
-            holds = tighter
+            candidate = plan(bans, in_flight, holds)
+            assert candidate.working_set is not None
+            tighter_holds = tightened_holds(candidate.working_set, candidate.graph)
+            if tighter_holds == holds:
+                return candidate
+            holds = tighter_holds
 
     def plan(bans: Bans, in_flight: frozenset[OperationKey], holds: Holds) -> Schedule:
         ws = unpack(cib, now)
@@ -80,10 +80,10 @@ def schedule(
         ws.extra["lasting"] = in_flight
         if show_scores:
             ws.score_lines = []
-        if explained:
+        if record_causes:
             ws.ledger = Ledger()
         if show_utilization:
-            ws.rooms = []
+            ws.utilization_records = []
         return run(ws)
 
     bans: Bans = ()
@@ -120,7 +120,7 @@ def refused_resources(cib: etree._Element, now: int) -> tuple[str, ...]:
     unpack_configuration(ws)
     if not ws.undefended:
         return ()
-    ws.acting = True
+    ws.can_create_actions = True
     unpack_constraints(ws)
     for rsc in ws.resources:
         internal_constraints(ws, rsc)

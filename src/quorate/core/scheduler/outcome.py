@@ -69,7 +69,7 @@ def filter_unmanaged(cib: etree._Element, now: int, node: str, resources: Iterab
         cluster_node is not None and (cluster_node.maintenance or is_true(cluster_node.attributes.get("maintenance")))
     ):
         return tuple(resources)
-    unmanaged = {
+    unmanaged_ids = {
         name for rsc in ws.all_resources if not rsc.managed and not rsc.blocked for name in (rsc.id, rsc.history_id)
     }
-    return tuple(name for name in resources if name in unmanaged)
+    return tuple(name for name in resources if name in unmanaged_ids)

@@ -73,10 +73,10 @@ from .placement.criteria import (
     clear_fail_count,
     fence_for_unseen_resources,
 )
-from .placement.doubts import guard_doubts
+from .placement.doubts import apply_holds_and_fence
 from .working_set import Message, Node, Resource, UtilizationRecord, WorkingSet
 from .working_set.actions import order
-from .working_set.parts import METHODS, Methods, current_node
+from .working_set.parts import METHODS, VariantMethods, current_node
 from .working_set.reasons import Reason
 from .working_set.terms import FIRST_IMPLIES_THEN
 
@@ -86,7 +86,9 @@ class Schedule(msgspec.Struct, kw_only=True):
 
     graph: Graph
     scores: list[str]  # Score lines as crm_simulate prints them, if requested.
-    rooms: list[UtilizationRecord] = msgspec.field(default_factory=list)  # Filled only if requested.
+    utilization_records: list[UtilizationRecord] = msgspec.field(
+        name="rooms", default_factory=list
+    )  # Filled only if requested.
     reasons: dict[str, list[Reason]] = msgspec.field(default_factory=dict)  # By resource ID.
     messages: list[Message] = msgspec.field(default_factory=list)
     working_set: WorkingSet | None = None
@@ -95,18 +97,18 @@ class Schedule(msgspec.Struct, kw_only=True):
 def run(ws: WorkingSet) -> Schedule:
     """Apply the constraints, assign the resources, schedule and order the actions, and build the graph."""
     _create_early_actions(ws)
-    ws.acting = True
+    ws.can_create_actions = True
     apply_health(ws)
     unpack_constraints(ws)
     apply_node_criteria(ws)
     fence_for_unseen_resources(ws)
-    guard_doubts(ws)
+    apply_holds_and_fence(ws)
     for rsc in ws.resources:
         internal_constraints(ws, rsc)
     mark_refused(ws)
     check_history(ws)
     assign_resources(ws)
-    in_flight.take_back_in_flight(ws)
+    in_flight.revert_in_flight(ws)
     schedule_actions(ws)
     order_connection_actions(ws)
     schedule_fencing_and_shutdowns(ws)
@@ -116,7 +118,7 @@ def run(ws: WorkingSet) -> Schedule:
     return Schedule(
         graph=graph,
         scores=ws.score_lines or [],
-        rooms=ws.rooms or [],
+        utilization_records=ws.utilization_records or [],
         reasons={rsc.id: rsc.reasons for rsc in ws.all_resources if rsc.reasons},
         messages=ws.messages,
         working_set=ws,
@@ -135,10 +137,10 @@ def _create_early_actions(ws: WorkingSet) -> None:
         elif task == "demote":
             demote_action(ws, rsc, node, False)
         elif task == "clear_failcount":
-            cleared = clear_fail_count(ws, rsc, node, detail)
-            remote = ws.node_by_name.get(rsc.id)
-            if ws.fencing_enabled and rsc.remote_reconnect_ms and remote is not None:
-                order(fence_action(ws, remote, None, True, None), cleared, FIRST_IMPLIES_THEN)
+            clear_action = clear_fail_count(ws, rsc, node, detail)
+            remote_node = ws.node_by_name.get(rsc.id)
+            if ws.fencing_enabled and rsc.remote_reconnect_ms and remote_node is not None:
+                order(fence_action(ws, remote_node, None, True, None), clear_action, FIRST_IMPLIES_THEN)
         else:
             new_action(ws, rsc, detail, task, node, True)
 
@@ -194,13 +196,13 @@ def _sort_resources(ws: WorkingSet) -> None:
     """Sort the resources for utilization-based placement: by priority, then by score on the current node, then by the
     other scores.
     """
-    order = sort_nodes(ws, [node.index for node in ws.nodes], None, None)
+    node_order = sort_nodes(ws, [node.index for node in ws.nodes], None, None)
 
     def key(rsc: Resource) -> tuple[int, ...]:
         scores = add_colocated_scores(ws, rsc, None, None, None, 1.0, SELECT_THIS_WITH) or rsc.allowed
-        current: Node | None = current_node(rsc)
-        current_score = scores.get(current.index, -1_000_000) if current is not None else -1_000_000
-        return (-rsc.priority, -current_score, *(-scores.get(index, -1_000_000) for index in order))
+        current_host: Node | None = current_node(rsc)
+        current_score = scores.get(current_host.index, -1_000_000) if current_host is not None else -1_000_000
+        return (-rsc.priority, -current_score, *(-scores.get(index, -1_000_000) for index in node_order))
 
     ws.resources.sort(key=key)
 
@@ -219,7 +221,7 @@ def schedule_actions(ws: WorkingSet) -> None:
 # table.
 
 METHODS[:] = [
-    Methods(  # primitive
+    VariantMethods(  # primitive
         internal_constraints=primitive_constraints,
         assign=assign_primitive,
         follow=follow_primary,
@@ -228,7 +230,7 @@ METHODS[:] = [
         action_flags=primitive_flags,
         probe=probe_primitive,
     ),
-    Methods(  # group
+    VariantMethods(  # group
         internal_constraints=group_constraints,
         assign=assign_group,
         follow=follow_with_group,
@@ -237,7 +239,7 @@ METHODS[:] = [
         action_flags=group_flags,
         probe=probe_group,
     ),
-    Methods(  # clone
+    VariantMethods(  # clone
         internal_constraints=clone_constraints,
         assign=assign_clone,
         follow=ignore_colocation,
@@ -246,7 +248,7 @@ METHODS[:] = [
         action_flags=clone_flags,
         probe=probe_clone,
     ),
-    Methods(  # bundle
+    VariantMethods(  # bundle
         internal_constraints=bundle_constraints,
         assign=assign_bundle,
         follow=ignore_colocation,

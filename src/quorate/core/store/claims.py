@@ -10,11 +10,11 @@ from __future__ import annotations
 import msgspec
 
 from quorate.model.store.entries import Compare, Delete, KeyValue, Put, Transaction
-from quorate.model.store.requests import OWN, Claimed
+from quorate.model.store.requests import INTERNAL_PREFIX, Claimed
 from quorate.model.untrusted import decode_json
 
-PREFIX = OWN + b"claims/"
-END = OWN + b"claims0"  # The first key after all claim keys.
+PREFIX = INTERNAL_PREFIX + b"claims/"
+END = INTERNAL_PREFIX + b"claims0"  # The first key after all claim keys.
 
 
 class ClaimHolder(msgspec.Struct, frozen=True, array_like=True):
@@ -25,11 +25,11 @@ class ClaimHolder(msgspec.Struct, frozen=True, array_like=True):
     name: str = ""
 
 
-def key(name: str) -> bytes:
+def claim_key(name: str) -> bytes:
     return PREFIX + name.encode()
 
 
-def value(holder: ClaimHolder) -> bytes:
+def encode_holder(holder: ClaimHolder) -> bytes:
     return msgspec.json.encode(holder)
 
 
@@ -47,13 +47,17 @@ def acquire_transaction(name: str, holder_value: bytes, lease: int) -> Transacti
     """Return the transaction that acquires a claim. If the holder has the claim already, it gets the new lease, which
     restarts its TTL.
     """
-    refresh = Transaction((Compare(key(name), "value", holder_value),), (Put(key(name), holder_value, lease),))
-    return Transaction((Compare(key(name), "created", 0),), (Put(key(name), holder_value, lease),), (refresh,))
+    refresh = Transaction(
+        (Compare(claim_key(name), "value", holder_value),), (Put(claim_key(name), holder_value, lease),)
+    )
+    return Transaction(
+        (Compare(claim_key(name), "created", 0),), (Put(claim_key(name), holder_value, lease),), (refresh,)
+    )
 
 
 def release_transaction(name: str, holder_value: bytes) -> Transaction:
     """Return the transaction that deletes the claim if this holder has it."""
-    return Transaction((Compare(key(name), "value", holder_value),), (Delete(key(name)),))
+    return Transaction((Compare(claim_key(name), "value", holder_value),), (Delete(claim_key(name)),))
 
 
 def claim_reply(name: str, row: KeyValue | None, *, is_mine: bool) -> Claimed:

@@ -23,20 +23,20 @@ from quorate.model.store.entries import (
     KeyValue,
     Lease,
     LeasesEnded,
-    Transacted,
+    TransactionEntry,
     encode,
     is_too_complex,
 )
 from quorate.model.store.requests import (
     Claim,
     Claimed,
+    ClaimList,
     Claims,
     Do,
-    Found,
     Grant,
     Granted,
-    Held,
     Read,
+    ReadResult,
     Refused,
     Release,
     Renew,
@@ -56,8 +56,8 @@ from .table import leases_of
 
 REQUEST_TIMEOUT_NS = 3 * SECOND
 PEER_GRACE_NS = 500 * MILLISECOND  # The other node's process may just be restarting.
-OPEN_MAX = 200  # The maximum number of pending changes.
-PER_SECOND_MAX = 100  # The rate limit for changes.
+PENDING_CHANGES_MAX = 200  # The maximum number of pending changes.
+CHANGES_PER_SECOND_MAX = 100  # The rate limit for changes.
 
 
 class PendingChange(msgspec.Struct):
@@ -65,8 +65,10 @@ class PendingChange(msgspec.Struct):
 
     client: int  # The number of the client's request, or 0 if no client is waiting.
     entry: Entry
-    since: int
-    about: Claim | Release | Revoke | None = None  # The original request, if the reply depends on it.
+    requested_at: int = msgspec.field(name="since")
+    request: Claim | Release | Revoke | None = msgspec.field(
+        default=None, name="about"
+    )  # The original request, if the reply depends on it.
     is_answered: bool = False
 
 
@@ -100,7 +102,7 @@ class StoreClients:
         # (required commit count, client, request, arrival time)
         self._reads: list[tuple[int, int, Read | Claims, int]] = []
         self.uncertain_releases: set[str] = set()  # Claims whose release may be in the other node's log.
-        self._budget, self._filled_at = float(PER_SECOND_MAX), 0  # A token bucket for the rate limit.
+        self._tokens, self._filled_at = float(CHANGES_PER_SECOND_MAX), 0  # A token bucket for the rate limit.
 
     @property
     def claim_count(self) -> int:
@@ -125,7 +127,7 @@ class StoreClients:
                 yield Answer(client, Refused(code="many-leases"))
             case Grant():
                 yield Answer(client, self._grant(request.ttl_ms))
-            case Read() | Claims() if self._log.count == self._log.length or (
+            case Read() | Claims() if self._log.committed_count == self._log.length or (
                 isinstance(request, Read) and not request.is_fresh
             ):
                 yield Answer(client, self._read(request))
@@ -140,11 +142,11 @@ class StoreClients:
                 else:
                     yield Answer(client, result)
 
-    def _renew(self, number: int) -> Reply:
-        tracked = self._leases.renew(number)
-        if tracked is None or tracked.is_gone:
-            return Granted(number, -1)
-        return Unavailable("lease-ending") if tracked.is_ending else Granted(number, tracked.lease.ttl_ms)
+    def _renew(self, lease_id: int) -> Reply:
+        tracked_lease = self._leases.renew(lease_id)
+        if tracked_lease is None or tracked_lease.has_ended:
+            return Granted(lease_id, -1)
+        return Unavailable("lease-ending") if tracked_lease.is_ending else Granted(lease_id, tracked_lease.lease.ttl_ms)
 
     def _grant(self, ttl_ms: int) -> Granted:
         """Grant a new lease, which only this node knows until a change uses it.
@@ -152,17 +154,17 @@ class StoreClients:
         Anyone who knows a lease's ID can revoke it, so an ID must not be predictable from other IDs.
         """
         self._grant_count += 1
-        number = (
+        lease_id = (
             int.from_bytes(hashlib.blake2b(b"%d %d" % (self._seed, self._grant_count), digest_size=8).digest()) >> 2
         )
-        self._leases.add(Lease(number, ttl_ms, self._node, self._boot))
-        return Granted(number, ttl_ms)
+        self._leases.add(Lease(lease_id, ttl_ms, self._node, self._boot))
+        return Granted(lease_id, ttl_ms)
 
     def _read(self, request: Read | Claims) -> Reply:
         table = self._log.table
         if isinstance(request, Read):
-            return Found(revision=table.revision, rows=table.read_range(request.key, request.end))
-        start, end = (claims.key(request.name), b"") if request.name else (claims.PREFIX, claims.END)
+            return ReadResult(revision=table.revision, rows=table.read_range(request.key, request.end))
+        start, end = (claims.claim_key(request.name), b"") if request.name else (claims.PREFIX, claims.END)
         rows = table.read_range(start, end)
         replies = [
             claims.claim_reply(
@@ -170,7 +172,7 @@ class StoreClients:
             )
             for key, row in rows
         ]
-        return Held(tuple(replies))
+        return ClaimList(tuple(replies))
 
     def _is_held_by_this_boot(self, row: KeyValue) -> bool:
         holder = claims.holder_of(row)
@@ -178,16 +180,16 @@ class StoreClients:
 
     def _holder_value(self, request: Claim | Release) -> bytes:
         """Return the value that the claim has when the requester holds it."""
-        row = self._log.table.rows.get(claims.key(request.name))
+        row = self._log.table.rows.get(claims.claim_key(request.name))
         if request.holder is None and row is not None and self._is_held_by_this_boot(row):
             return row.value
-        return claims.value(claims.ClaimHolder(self._node, self._boot, request.holder or ""))
+        return claims.encode_holder(claims.ClaimHolder(self._node, self._boot, request.holder or ""))
 
     def _holds_without_ttl(self, request: Claim) -> bool:
         """Return whether the requester already holds this claim without a TTL. Only this node could take such a claim
         away.
         """
-        name, row = request.name, self._log.table.rows.get(claims.key(request.name))
+        name, row = request.name, self._log.table.rows.get(claims.claim_key(request.name))
         lease = (
             self._leases.tracked.get(row.lease)
             if row is not None and row.value == self._holder_value(request)
@@ -197,7 +199,7 @@ class StoreClients:
 
     def _is_releasing(self, name: str) -> bool:
         return name in self.uncertain_releases or any(
-            isinstance(change.about, Release) and change.about.name == name for change in self.pending_changes()
+            isinstance(change.request, Release) and change.request.name == name for change in self.pending_changes()
         )
 
     def pending_changes(self) -> Iterator[PendingChange]:
@@ -218,45 +220,49 @@ class StoreClients:
         self, request: Do | Claim | Release | Revoke | Restore, client: int, now: int
     ) -> PendingChange | Reply:
         """Validate and rate-limit a write request. Return the change to queue, or the reply that refuses it."""
-        self._budget = min(PER_SECOND_MAX, self._budget + (now - self._filled_at) * PER_SECOND_MAX / SECOND)
+        self._tokens = min(
+            CHANGES_PER_SECOND_MAX, self._tokens + (now - self._filled_at) * CHANGES_PER_SECOND_MAX / SECOND
+        )
         self._filled_at = now
-        if self._budget < 1 or sum(1 for _ in self.pending_changes()) >= OPEN_MAX:
+        if self._tokens < 1 or sum(1 for _ in self.pending_changes()) >= PENDING_CHANGES_MAX:
             return Unavailable("too-many")
         match request:
             case Revoke():
-                if (tracked := self._leases.tracked.get(request.lease)) is None or tracked.is_gone:
+                if (tracked := self._leases.tracked.get(request.lease)) is None or tracked.has_ended:
                     return Refused(code="no-lease")
                 self._leases.mark_ending(request.lease)
                 entry: Entry = LeasesEnded((request.lease,))
-            case Do() if is_too_complex(request.do):
+            case Do() if is_too_complex(request.transaction):
                 return Refused(code="too-complex")
             case Do():
-                entry = Transacted(request.do)
+                entry = TransactionEntry(request.transaction)
             case Restore():
                 entry = request.part
             case Release():
-                entry = Transacted(claims.release_transaction(request.name, self._holder_value(request)))
+                entry = TransactionEntry(claims.release_transaction(request.name, self._holder_value(request)))
             case Claim():
                 lease = self._grant(request.ttl_ms).lease if request.ttl_ms else self._no_ttl_lease()
-                entry = Transacted(claims.acquire_transaction(request.name, self._holder_value(request), lease))
-        if isinstance(entry, Transacted):
-            used = [self._leases.tracked.get(number) for number in sorted(leases_of(entry.do))]
-            if any(used_lease is None or used_lease.is_ending for used_lease in used):
+                entry = TransactionEntry(claims.acquire_transaction(request.name, self._holder_value(request), lease))
+        if isinstance(entry, TransactionEntry):
+            used_leases = [self._leases.tracked.get(number) for number in sorted(leases_of(entry.transaction))]
+            if any(used_lease is None or used_lease.is_ending for used_lease in used_leases):
                 return Refused(code="no-lease")
-            entry = Transacted(entry.do, tuple(used_lease.lease for used_lease in used if used_lease is not None))
+            entry = TransactionEntry(
+                entry.transaction, tuple(used_lease.lease for used_lease in used_leases if used_lease is not None)
+            )
         if len(encode(entry)) > REQUEST_BYTES_MAX:
             return Refused(code="too-large")
-        self._budget -= 1
+        self._tokens -= 1
         return PendingChange(client, entry, now, None if isinstance(request, Do | Restore) else request)
 
     def _no_ttl_lease(self) -> int:
         if self._no_ttl_lease_id not in self._leases.tracked:
-            known = [
+            leases_without_ttl = [
                 tracked
                 for tracked in self._leases.tracked.values()
                 if not tracked.lease.ttl_ms and not tracked.is_ending
             ]
-            self._no_ttl_lease_id = known[0].lease.number if known else self._grant(0).lease
+            self._no_ttl_lease_id = leases_without_ttl[0].lease.number if leases_without_ttl else self._grant(0).lease
         return self._no_ttl_lease_id
 
     def on_committed(self, position: int, result: TransactionDone | Refused) -> Iterator[Answer]:
@@ -266,18 +272,18 @@ class StoreClients:
             self._drop_unused_lease(change)
         if change is None or change.is_answered or not change.client:
             return
-        is_claim = isinstance(change.about, Claim | Release) and isinstance(result, TransactionDone)
-        yield Answer(change.client, self._claim_reply(change.about) if is_claim else result)  # type: ignore[arg-type]
+        is_claim = isinstance(change.request, Claim | Release) and isinstance(result, TransactionDone)
+        yield Answer(change.client, self._claim_reply(change.request) if is_claim else result)  # type: ignore[arg-type]
 
     def _drop_unused_lease(self, change: PendingChange) -> None:
         """Drop the lease that was granted only for this claim, if the table does not use it."""
-        if isinstance(change.about, Claim) and change.about.ttl_ms and isinstance(change.entry, Transacted):
+        if isinstance(change.request, Claim) and change.request.ttl_ms and isinstance(change.entry, TransactionEntry):
             for lease in change.entry.leases:
                 if lease.number not in self._log.table.leases:
                     self._leases.drop(lease.number)
 
     def _claim_reply(self, request: Claim | Release) -> Claimed:
-        row = self._log.table.rows.get(claims.key(request.name))
+        row = self._log.table.rows.get(claims.claim_key(request.name))
         return claims.claim_reply(
             request.name, row, is_mine=row is not None and row.value == self._holder_value(request)
         )
@@ -288,40 +294,40 @@ class StoreClients:
         `reason` explains why nothing can be changed now. `lost_since` is the time at which the other node was lost, or
         None.
         """
-        due = [read for read in self._reads if read[0] <= self._log.count]
-        for _, client, request, _ in due:
+        due_reads = [read for read in self._reads if read[0] <= self._log.committed_count]
+        for _, client, request, _ in due_reads:
             yield Answer(client, self._read(request))
-        late = [read for read in self._reads if read not in due and now - read[3] >= REQUEST_TIMEOUT_NS]
-        for _, client, _, _ in late:
+        overdue_reads = [read for read in self._reads if read not in due_reads and now - read[3] >= REQUEST_TIMEOUT_NS]
+        for _, client, _, _ in overdue_reads:
             yield Answer(client, Unavailable(reason or "slow"))
-        self._reads = [read for read in self._reads if read not in due and read not in late]
+        self._reads = [read for read in self._reads if read not in due_reads and read not in overdue_reads]
         is_grace_over = lost_since is not None and now - lost_since >= PEER_GRACE_NS
-        while self.waiting and (is_grace_over or now - self.waiting[0].since >= REQUEST_TIMEOUT_NS):
-            dropped = self.waiting.popleft()
-            self._drop_unused_lease(dropped)
-            if isinstance(dropped.entry, LeasesEnded):
-                for lease in {*dropped.entry.numbers} - self.ending_leases():
+        while self.waiting and (is_grace_over or now - self.waiting[0].requested_at >= REQUEST_TIMEOUT_NS):
+            dropped_change = self.waiting.popleft()
+            self._drop_unused_lease(dropped_change)
+            if isinstance(dropped_change.entry, LeasesEnded):
+                for lease in {*dropped_change.entry.numbers} - self.ending_leases():
                     self._leases.cancel_ending(lease)
-            if dropped.client:
-                yield Answer(dropped.client, Unavailable(reason or "slow"))
+            if dropped_change.client:
+                yield Answer(dropped_change.client, Unavailable(reason or "slow"))
         for change in (*self.proposed.values(), *self.logged.values()):
-            if change.client and not change.is_answered and now - change.since >= REQUEST_TIMEOUT_NS:
+            if change.client and not change.is_answered and now - change.requested_at >= REQUEST_TIMEOUT_NS:
                 change.is_answered = True
-                yield Answer(change.client, Unavailable(reason or "slow", may_count=True))
+                yield Answer(change.client, Unavailable(reason or "slow", may_take_effect=True))
 
     def abandon_proposal(self, number: int, now: int) -> Iterator[Answer]:
         """Give up on a proposal whose outcome is unknown. If it ends a lease, queue it again, because no other node
         will end that lease.
         """
-        lost = self.proposed.pop(number, None)
-        if lost is None:
+        change = self.proposed.pop(number, None)
+        if change is None:
             return
-        if isinstance(lost.about, Release):
-            self.uncertain_releases.add(lost.about.name)
-        if isinstance(lost.entry, LeasesEnded):
-            self.waiting.append(PendingChange(0, lost.entry, now))
-        if lost.client and not lost.is_answered:
-            yield Answer(lost.client, Unavailable("lost", may_count=True))
+        if isinstance(change.request, Release):
+            self.uncertain_releases.add(change.request.name)
+        if isinstance(change.entry, LeasesEnded):
+            self.waiting.append(PendingChange(0, change.entry, now))
+        if change.client and not change.is_answered:
+            yield Answer(change.client, Unavailable("lost", may_take_effect=True))
 
     def drop_internal_changes(self) -> None:
         """Drop the queued lease expiries that no client requested. They may be wrong in the new view, and are queued
@@ -331,7 +337,7 @@ class StoreClients:
 
     def abandon_logged_changes(self) -> Iterator[Answer]:
         """Fail the logged changes with an unknown outcome, because the other node's log has replaced this one."""
-        logged, self.logged = self.logged, {}
-        for change in logged.values():
+        logged_changes, self.logged = self.logged, {}
+        for change in logged_changes.values():
             if change.client and not change.is_answered:
-                yield Answer(change.client, Unavailable("lost", may_count=True))
+                yield Answer(change.client, Unavailable("lost", may_take_effect=True))

@@ -17,7 +17,7 @@ from quorate.model.store.peer_messages import ClaimReleased, ReleaseClaim, Store
 from quorate.model.store.requests import Claim, Claimed, Refused, Release, Request, Unavailable
 from quorate.model.store.won import DISABLED
 
-from .clients import OPEN_MAX, REQUEST_TIMEOUT_NS
+from .clients import PENDING_CHANGES_MAX, REQUEST_TIMEOUT_NS
 from .effects import Answer, Effect, Send
 from .events import ClientRequest, Event, MessageDelivered, ViewStarted
 from .machine import Store
@@ -30,7 +30,7 @@ class DisabledStore(Store):
     """
 
     def __init__(self, node: str, other: str, boot: str, disk: str, replica_set: ReplicaSet, now: int) -> None:
-        super().__init__(node, other, boot, disk, Image(crew=replica_set), None, 0, now, broken=DISABLED)
+        super().__init__(node, other, boot, disk, Image(replica_set=replica_set), None, 0, now, broken=DISABLED)
         self._forwarded: dict[
             int, tuple[Release, int]
         ] = {}  # Releases sent to the other node, by request number, with their arrival times.
@@ -39,8 +39,8 @@ class DisabledStore(Store):
         effects: list[Effect] = []
         match event:
             case ViewStarted():
-                self._view, self._is_both = event.view, event.is_both
-                if event.is_both:
+                self._view, self._has_peer = event.view, event.has_peer
+                if event.has_peer:
                     effects.append(Send(self._build_hello()))
             case MessageDelivered(message=ClaimReleased() as message) if message.view == self._view:
                 effects += self._on_released(message)
@@ -50,7 +50,7 @@ class DisabledStore(Store):
                 pass
         for number in [number for number, (_, since) in self._forwarded.items() if now - since >= REQUEST_TIMEOUT_NS]:
             del self._forwarded[number]
-            effects.append(Answer(number, Unavailable(DISABLED, may_count=True)))
+            effects.append(Answer(number, Unavailable(DISABLED, may_take_effect=True)))
         return effects
 
     def _build_hello(self) -> StoreHello:
@@ -60,11 +60,11 @@ class DisabledStore(Store):
             boot=self.boot,
             disk=self.disk,
             cluster=0,
-            crew=self.log.crew,
+            replica_set=self.log.replica_set,
             length=0,
             digest=0,
             is_unbroken=False,
-            is_aside=True,
+            is_withdrawn=True,
             rules=RULES,
         )
 
@@ -73,7 +73,7 @@ class DisabledStore(Store):
             return Answer(
                 number, Unavailable("leaving")
             )  # This is the only code that makes guardians of every quorate version stop their jobs.
-        if not isinstance(request, Release) or not self._is_both or len(self._forwarded) >= OPEN_MAX:
+        if not isinstance(request, Release) or not self._has_peer or len(self._forwarded) >= PENDING_CHANGES_MAX:
             return Answer(number, Unavailable(DISABLED))
         holder = request.holder or ""
         if len((request.name + holder).encode()) > REQUEST_BYTES_MAX // 2:

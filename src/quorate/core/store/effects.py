@@ -36,7 +36,7 @@ class Replace(msgspec.Struct, frozen=True):
     image: entries.Image
 
 
-class SetMark(msgspec.Struct, frozen=True):
+class SetUnbrokenMark(msgspec.Struct, frozen=True):
     """Write the `UnbrokenMark` (see `replica_set`) to the run directory before executing the next effect. None deletes
     the mark.
     """
@@ -58,7 +58,7 @@ class StateReplaced(msgspec.Struct, frozen=True):
     """Notify watchers that the other node's state has replaced the local one, so they must read everything again."""
 
 
-class KeepValues(msgspec.Struct, frozen=True):
+class BackUpValues(msgspec.Struct, frozen=True):
     """Save a copy of values that are about to be discarded, in case someone needs them.
 
     Values are discarded after an operator has accepted data loss, or after a fence device has made a false report.
@@ -67,7 +67,7 @@ class KeepValues(msgspec.Struct, frozen=True):
     image: entries.Image
 
 
-class Note(msgspec.Struct, frozen=True):
+class LogLine(msgspec.Struct, frozen=True):
     """Write a line to the node's log."""
 
     severity: str
@@ -82,4 +82,4 @@ class Answer(msgspec.Struct, frozen=True):
     answer: Reply
 
 
-Effect = Union[Send, Save, Replace, SetMark, Rejoin, Changed, StateReplaced, KeepValues, Note, Answer]
+Effect = Union[Send, Save, Replace, SetUnbrokenMark, Rejoin, Changed, StateReplaced, BackUpValues, LogLine, Answer]

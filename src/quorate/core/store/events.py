@@ -14,7 +14,7 @@ class ViewStarted(msgspec.Struct, frozen=True):
     """A new view (membership) of the store's process group has started."""
 
     view: View = ()  # Empty if this process is in no group.
-    is_both: bool = False  # The other node is in the view.
+    has_peer: bool = msgspec.field(default=False, name="is_both")  # The other node is in the view.
 
 
 class MessageDelivered(msgspec.Struct, frozen=True):
@@ -57,10 +57,10 @@ class Tick(msgspec.Struct, frozen=True):
     """Time has passed. The host must send this at least every `machine.TICK_NS`."""
 
 
-class StoreLeaves(msgspec.Struct, frozen=True):
+class LeaveRequested(msgspec.Struct, frozen=True):
     """This node leaves the cluster, or only the store (`is_store_only`), and keeps running."""
 
-    is_store: bool = False
+    is_store_only: bool = msgspec.field(default=False, name="is_store")
 
 
 class AcceptLoss(msgspec.Struct, frozen=True):
@@ -77,5 +77,14 @@ class ClientRequest(msgspec.Struct, frozen=True):
 
 
 Event = Union[
-    ViewStarted, MessageDelivered, NotSent, Saved, NotSaved, ManagerReport, Tick, StoreLeaves, AcceptLoss, ClientRequest
+    ViewStarted,
+    MessageDelivered,
+    NotSent,
+    Saved,
+    NotSaved,
+    ManagerReport,
+    Tick,
+    LeaveRequested,
+    AcceptLoss,
+    ClientRequest,
 ]

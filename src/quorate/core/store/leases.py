@@ -23,7 +23,7 @@ class TrackedLease(msgspec.Struct):
     lease: Lease
     renewed_at: int  # A value of `Leases.age`.
     is_ending: bool = False  # This node has requested the end of the lease.
-    is_gone: bool = False  # The entry that ends the lease is in the log.
+    has_ended: bool = False  # The entry that ends the lease is in the log.
 
 
 class Leases:
@@ -65,17 +65,17 @@ class Leases:
     def cancel_ending(self, number: int) -> None:
         """Make a lease renewable again, because the request to end it will never reach the log."""
         if number in self.tracked:
-            self.tracked[number].is_ending = self.tracked[number].is_gone
+            self.tracked[number].is_ending = self.tracked[number].has_ended
 
     def mark_ended(self, number: int) -> None:
         """Record that the entry that ends a lease is in the log."""
         if number in self.tracked:
-            self.tracked[number].is_ending = self.tracked[number].is_gone = True
+            self.tracked[number].is_ending = self.tracked[number].has_ended = True
 
     def cancel_unlogged_endings(self, except_for: Container[int] = ()) -> None:
         """Cancel all requests to end a lease that have not reached the log, except for the leases in `except_for`."""
         for number, tracked_lease in self.tracked.items():
-            tracked_lease.is_ending = tracked_lease.is_gone or number in except_for
+            tracked_lease.is_ending = tracked_lease.has_ended or number in except_for
 
     def drop(self, number: int) -> None:
         self.tracked.pop(number, None)

@@ -36,10 +36,10 @@ class PendingWrite(msgspec.Struct, frozen=True, kw_only=True):
     """A disk write that is in flight."""
 
     length: int  # The length of the log including this write.
-    began_at: int
-    crew: ReplicaSet | None = None  # The in-sync replica set that the write saves.
+    started_at: int
+    replica_set: ReplicaSet | None = None  # The in-sync replica set that the write saves.
     image: Image | None = None  # A state that replaces this node's, usually the other node's.
-    is_all: bool = False  # The write is a `Replace`.
+    is_full_rewrite: bool = False  # The write is a `Replace`.
 
 
 class StoreLog:
@@ -50,40 +50,40 @@ class StoreLog:
     """
 
     def __init__(self, image: Image) -> None:
-        self._number = 0
+        self._last_write_number = 0
         self.journal_bytes_max = JOURNAL_BYTES_MAX
-        self.saves: dict[int, PendingWrite] = {}
+        self.pending_writes: dict[int, PendingWrite] = {}
         self._load_image(image)
 
     def _load_image(self, image: Image) -> None:
         self.table = KeyTable(image)
-        self.cluster, self.crew, self.accepted = image.cluster, image.crew, image.accepted
-        self.count, self.digest = image.count, image.digest
+        self.cluster, self.replica_set, self.accepted = image.cluster, image.replica_set, image.loss_accepted_generation
+        self.committed_count, self.digest = image.count, image.digest
         self._tail = deque(image.tail)  # The encoded entries that are not committed yet.
-        self.saved = self.length
+        self.saved_count = self.length
         self._journal_bytes = sum(map(len, self._tail))
 
     @property
     def length(self) -> int:
-        return self.count + len(self._tail)
+        return self.committed_count + len(self._tail)
 
     @property
     def oldest_write_started_at(self) -> int | None:
         """The start time of the oldest write in flight, or None."""
-        return next((write.began_at for write in self.saves.values()), None)
+        return next((write.started_at for write in self.pending_writes.values()), None)
 
     @property
     def is_saving_replica_set(self) -> bool:
         """Whether a replica set is being saved. If so, `replica_set` is about to change, and the next set cannot be
         derived from it.
         """
-        return any(write.crew is not None for write in self.saves.values())
+        return any(write.replica_set is not None for write in self.pending_writes.values())
 
     def image(self) -> Image:
         return self.table.image(
             cluster=self.cluster,
-            replica_set=self.crew,
-            count=self.count,
+            replica_set=self.replica_set,
+            count=self.committed_count,
             digest=self.digest,
             tail=tuple(self._tail),
             accepted=self.accepted,
@@ -96,13 +96,13 @@ class StoreLog:
         self._tail.append(entry)
         self.digest = extend_digest(self.digest, entry)
         self._journal_bytes += len(entry) + _RECORD_BYTES
-        number = self._register_write(PendingWrite(length=self.length, began_at=now))
+        number = self._register_write(PendingWrite(length=self.length, started_at=now))
         return Save(number, (EntryRecord(self.length, entry),))
 
     def save_replica_set(self, replica_set: ReplicaSet, now: int) -> Save:
         """Start saving a new in-sync replica set. It takes effect once it is on disk."""
         return Save(
-            self._register_write(PendingWrite(length=self.length, began_at=now, crew=replica_set)),
+            self._register_write(PendingWrite(length=self.length, started_at=now, replica_set=replica_set)),
             (ReplicaSetRecord(replica_set),),
         )
 
@@ -110,48 +110,58 @@ class StoreLog:
         """Start saving `image` in place of this node's state. It takes effect once it is on disk."""
         length = image.count + len(image.tail)
         return Replace(
-            self._register_write(PendingWrite(length=length, began_at=now, image=image, crew=image.crew, is_all=True)),
+            self._register_write(
+                PendingWrite(
+                    length=length, started_at=now, image=image, replica_set=image.replica_set, is_full_rewrite=True
+                )
+            ),
             image,
         )
 
     def rewrite(self, now: int) -> Replace:
         """Start writing the whole state to new files, including the data of all writes in flight."""
-        replica_set = next((write.crew for write in reversed(self.saves.values()) if write.crew is not None), None)
-        self.saves.clear()
+        replica_set = next(
+            (write.replica_set for write in reversed(self.pending_writes.values()) if write.replica_set is not None),
+            None,
+        )
+        self.pending_writes.clear()
         self._journal_bytes = 0
-        image = self.image() if replica_set is None else msgspec.structs.replace(self.image(), crew=replica_set)
+        image = self.image() if replica_set is None else msgspec.structs.replace(self.image(), replica_set=replica_set)
         return Replace(
-            self._register_write(PendingWrite(length=self.length, began_at=now, crew=replica_set, is_all=True)), image
+            self._register_write(
+                PendingWrite(length=self.length, started_at=now, replica_set=replica_set, is_full_rewrite=True)
+            ),
+            image,
         )
 
     @property
     def needs_compaction(self) -> bool:
         """Whether the journal has exceeded its size limit and no write is in flight."""
-        return self._journal_bytes > self.journal_bytes_max and not self.saves
+        return self._journal_bytes > self.journal_bytes_max and not self.pending_writes
 
     def abandon_writes(self) -> None:
         """Forget the writes in flight. They are ignored even if they complete."""
-        self.saves.clear()
+        self.pending_writes.clear()
 
     def on_write_completed(self, number: int) -> PendingWrite | None:
         """Record that a write has reached the disk, and return it. Return None if the write was abandoned."""
-        write = self.saves.pop(number, None)
+        write = self.pending_writes.pop(number, None)
         if write is None:
             return None
         if write.image is not None:
             self._load_image(write.image)
-        elif write.crew is not None:
-            self.crew = write.crew
-        self.saved = max(self.saved, write.length)
+        elif write.replica_set is not None:
+            self.replica_set = write.replica_set
+        self.saved_count = max(self.saved_count, write.length)
         return write
 
     def _register_write(self, write: PendingWrite) -> int:
-        self._number += 1
-        self.saves[self._number] = write
-        return self._number
+        self._last_write_number += 1
+        self.pending_writes[self._last_write_number] = write
+        return self._last_write_number
 
     def commit(self) -> tuple[Entry, TransactionDone | Refused, list[Event]]:
         """Apply the next uncommitted entry to the table. Return the entry, its result and the change events."""
         entry = decode(self._tail.popleft())
-        self.count += 1
+        self.committed_count += 1
         return (entry, *self.table.apply(entry))

@@ -35,29 +35,37 @@ from quorate.model.store.entries import (
     Lease,
     LeasesEnded,
     ReplicaSet,
-    Transacted,
+    TransactionEntry,
     UnbrokenMark,
     decode,
     decode_image,
     encode,
 )
 from quorate.model.store.entries import encode as encode_image
-from quorate.model.store.peer_messages import PIECE_BYTES, Have, HaveUpTo, ImagePiece, Proposed, StoreHello, Take
+from quorate.model.store.peer_messages import (
+    PIECE_BYTES,
+    AdoptReplicaSet,
+    EntriesAck,
+    ImagePiece,
+    JoinerReady,
+    Proposed,
+    StoreHello,
+)
 
 from . import claims
 from . import replica_set as crew
 from .clients import PendingChange, StoreClients
-from .effects import Changed, Effect, KeepValues, Note, Rejoin, Send, SetMark, StateReplaced
+from .effects import BackUpValues, Changed, Effect, LogLine, Rejoin, Send, SetUnbrokenMark, StateReplaced
 from .events import (
     AcceptLoss,
     ClientRequest,
     Event,
+    LeaveRequested,
     ManagerReport,
     MessageDelivered,
     NotSaved,
     NotSent,
     Saved,
-    StoreLeaves,
     Tick,
     ViewStarted,
 )
@@ -73,11 +81,12 @@ DRIFT = 1.01  # The factor by which the other node's clock may run faster.
 
 class Mode(enum.Enum):
     """What the store on this node is doing."""
-    WAITS = "waits"  # Alone, but the other node is not known to be off, or this node may not continue.
-    GOING = "going"  # Saving the replica set with which it will continue alone.
+
+    WAITING = "waits"  # Alone, but the other node is not known to be off, or this node may not continue.
+    GOING_ALONE = "going"  # Saving the replica set with which it will continue alone.
     ALONE = "alone"  # Serving without the other node.
-    MEETING = "meeting"  # Exchanging hellos and state with the other node.
-    BOTH = "both"  # Serving, and replicating to both disks.
+    SYNCING = "meeting"  # Exchanging hellos and state with the other node.
+    REPLICATING = "both"  # Serving, and replicating to both disks.
     CLOSED = "closed"  # The other node is present, but the values may lack acknowledged changes.
 
 
@@ -106,14 +115,14 @@ class Store:
         self.log, self.leases = StoreLog(image), Leases(now)
         self.clients = StoreClients(node, boot, self.log, self.leases, seed)
         # `reason` explains why nothing can be changed.
-        self.mode, self.reason = (Mode.CLOSED if broken else Mode.WAITS), broken
-        self.is_aside = broken != ""  # This node has stepped aside, so the other may continue alone.
+        self.mode, self.reason = (Mode.CLOSED if broken else Mode.WAITING), broken
+        self.has_stepped_aside = broken != ""  # This node has stepped aside, so the other may continue alone.
         self.is_released = False  # The other node has confirmed that it continues without this one.
         self.manager_report = ManagerReport()
-        is_valid = mark is not None and mark.boot == boot and mark.generation == image.crew.generation
+        is_valid = mark is not None and mark.boot == boot and mark.generation == image.replica_set.generation
         self.is_unbroken = is_valid
         # The other node's boot ID at the last hello.
-        self._peer_boot = mark.met if mark is not None and is_valid else ""
+        self._peer_boot = mark.peer_boot if mark is not None and is_valid else ""
         self._is_peer_gone = mark is not None and is_valid and mark.is_gone  # It has stepped aside or is off.
         self._is_peer_off = mark is not None and is_valid and mark.is_off
         self._boot_reported_off = ""  # A boot of the other node that the manager reported as off.
@@ -121,12 +130,12 @@ class Store:
         self._knows_commits = False  # The commit position is not stored on disk.
         self._seed = seed
         self._view: peer_messages.View = ()
-        self._is_both = False  # The view contains both nodes.
-        self._is_fork = False  # Both nodes have continued alone (split brain).
+        self._has_peer = False  # The view contains both nodes.
+        self._is_split_brain = False  # Both nodes have continued alone (split brain).
         self._hellos: dict[str, StoreHello] = {}
-        self._owes_hello = False
-        self._pieces: list[bytes] = []  # The parts of the source's state that have arrived so far.
-        self._peer_saved = 0  # The number of entries on the other node's disk.
+        self._is_hello_due = False
+        self._image_pieces: list[bytes] = []  # The parts of the source's state that have arrived so far.
+        self._peer_saved_count = 0  # The number of entries on the other node's disk.
         self._proposal_number = 0
         # When the other node was lost, or None while changes are possible.
         self._lost_since: int | None = now
@@ -145,16 +154,16 @@ class Store:
 
     @property
     def is_open(self) -> bool:
-        return self.mode in (Mode.BOTH, Mode.ALONE)
+        return self.mode in (Mode.REPLICATING, Mode.ALONE)
 
     @property
-    def is_both(self) -> bool:
-        return self.mode is Mode.BOTH
+    def is_replicating(self) -> bool:
+        return self.mode is Mode.REPLICATING
 
     @property
     def is_readable(self) -> bool:
         """Whether this node knows the committed values, and its disk has every change that any client has seen."""
-        return not self.is_aside and (self.is_open or (self.is_unbroken and self._knows_commits))
+        return not self.has_stepped_aside and (self.is_open or (self.is_unbroken and self._knows_commits))
 
     def handle(self, event: Event, now: int) -> list[Effect]:
         if self._has_failed:
@@ -174,8 +183,8 @@ class Store:
                 self._on_save_failed(event, now)
             case ManagerReport():
                 self._on_manager_report(event)
-            case StoreLeaves():
-                self._leave_reason = "left-store" if event.is_store else "leaving"
+            case LeaveRequested():
+                self._leave_reason = "left-store" if event.is_store_only else "leaving"
                 if self._may_step_aside():
                     self._step_aside(self._leave_reason, now)
             case AcceptLoss():
@@ -191,36 +200,36 @@ class Store:
     @property
     def is_renewable(self) -> bool:
         """Whether this node knows all leases of its current boot."""
-        return not self.is_aside and (self.is_open or self.is_unbroken)
+        return not self.has_stepped_aside and (self.is_open or self.is_unbroken)
 
     @property
     def closed_reason(self) -> str:
         """The reason why no request can be answered, or "" if requests can be answered now or after a wait."""
-        if self.is_aside or self.mode is Mode.CLOSED:
+        if self.has_stepped_aside or self.mode is Mode.CLOSED:
             return self.reason
         if (
             self.is_readable
-            or self.mode is Mode.MEETING
-            or crew.can_continue_alone(self.disk, self.log.crew, is_unbroken=self.is_unbroken)
+            or self.mode is Mode.SYNCING
+            or crew.can_continue_alone(self.disk, self.log.replica_set, is_unbroken=self.is_unbroken)
         ):
             return ""
-        return "never-met" if not self.log.crew.disks else "may-be-old"
+        return "never-met" if not self.log.replica_set.disks else "may-be-old"
 
     def _on_view_started(self, event: ViewStarted, now: int) -> None:
-        self._view, self._hellos, self._pieces, self._releases = event.view, {}, [], {}
+        self._view, self._hellos, self._image_pieces, self._releases = event.view, {}, [], {}
         for number in list(self.clients.proposed):
             self._effects += self.clients.abandon_proposal(number, now)
         self.clients.drop_internal_changes()
-        self._owes_hello = self._is_both = event.is_both
-        if event.is_both:
-            self.mode = Mode.MEETING
-        elif self.mode not in (Mode.ALONE, Mode.GOING):
-            self.mode = Mode.WAITS
+        self._is_hello_due = self._has_peer = event.has_peer
+        if event.has_peer:
+            self.mode = Mode.SYNCING
+        elif self.mode not in (Mode.ALONE, Mode.GOING_ALONE):
+            self.mode = Mode.WAITING
         if self.mode is not Mode.ALONE and self._lost_since is None:
             self._lost_since = now
 
     def _send_hello(self) -> None:
-        self._owes_hello = False
+        self._is_hello_due = False
         log = self.log
         hello = StoreHello(
             view=self._view,
@@ -228,81 +237,89 @@ class Store:
             boot=self.boot,
             disk=self.disk,
             cluster=log.cluster,
-            crew=log.crew,
+            replica_set=log.replica_set,
             length=log.length,
             digest=log.digest,
             is_unbroken=self.is_unbroken,
-            held_for_off=self._boot_reported_off,
-            is_aside=self.is_aside,
+            presumed_off_boot=self._boot_reported_off,
+            is_withdrawn=self.has_stepped_aside,
             rules=RULES,
-            fresh=self._seed,
+            new_store_id=self._seed,
         )
         self._effects.append(Send(hello))
 
     def _on_hellos_exchanged(self, now: int) -> None:
         """Decide from the two hellos how to resynchronize. Both nodes reach the same conclusion."""
-        mine, theirs = self._hellos[self.node], self._hellos[self.other]
-        if mine.held_for_off == theirs.boot:
-            self.mode = Mode.WAITS  # This node will continue alone.
-            self._note("warning", "shunned", node=self.other)
+        own_hello, peer_hello = self._hellos[self.node], self._hellos[self.other]
+        if own_hello.presumed_off_boot == peer_hello.boot:
+            self.mode = Mode.WAITING  # This node will continue alone.
+            self._log_event("warning", "shunned", node=self.other)
             return
         self._peer_boot, self._manager_saw_peer_boot, self._is_peer_gone, self._boot_reported_off = (
-            theirs.boot,
-            self.manager_report.boot == theirs.boot,
+            peer_hello.boot,
+            self.manager_report.boot == peer_hello.boot,
             False,
             "",
         )
         self._is_peer_off = False
         self._on_manager_report(self.manager_report)  # The report may have arrived after the hello.
-        if theirs.is_aside and not mine.is_aside:
+        if peer_hello.is_withdrawn and not own_hello.is_withdrawn:
             if (
-                theirs.crew.disks == (theirs.disk,) and theirs.crew.generation > mine.crew.generation
+                peer_hello.replica_set.disks == (peer_hello.disk,)
+                and peer_hello.replica_set.generation > own_hello.replica_set.generation
             ):  # It has continued without this disk.
                 self.mode, self.reason = Mode.CLOSED, "may-be-old"
                 self._set_unbroken(False)
                 return
             self._on_peer_stepped_aside(now)
             return
-        source = crew.choose_source(mine, theirs)
-        joiner = theirs if source is mine else mine
-        reason = self._reason_to_stay_closed(mine, theirs, source, joiner)
+        source = crew.choose_source(own_hello, peer_hello)
+        joiner = peer_hello if source is own_hello else own_hello
+        reason = self._reason_to_stay_closed(own_hello, peer_hello, source, joiner)
         if reason:
             self.mode, self.reason = Mode.CLOSED, reason
             self._set_unbroken(False)
-            self._note("error", "closed", cause=reason)
+            self._log_event("error", "closed", cause=reason)
             return
-        is_same = source.crew.disks and (source.cluster, source.crew, source.length, source.digest) == (
+        has_same_state = source.replica_set.disks and (
+            source.cluster,
+            source.replica_set,
+            source.length,
+            source.digest,
+        ) == (
             joiner.cluster,
-            joiner.crew,
+            joiner.replica_set,
             joiner.length,
             joiner.digest,
         )
-        self._is_fork = mine.crew.disks == (mine.disk,) and theirs.crew.disks == (theirs.disk,)
-        if source is mine:
-            if not source.crew.disks:  # a new store
+        self._is_split_brain = own_hello.replica_set.disks == (own_hello.disk,) and peer_hello.replica_set.disks == (
+            peer_hello.disk,
+        )
+        if source is own_hello:
+            if not source.replica_set.disks:  # a new store
                 self.log.cluster = self._seed + 1
                 self._effects.append(self.log.rewrite(now))
-            self._set_unbroken(self.is_unbroken or self.disk in source.crew.disks)
-            if not is_same:
+            self._set_unbroken(self.is_unbroken or self.disk in source.replica_set.disks)
+            if not has_same_state:
                 self._send_image()
             return
-        self._set_unbroken(crew.stays_unbroken(mine, source))
-        if is_same:
+        self._set_unbroken(crew.stays_unbroken(own_hello, source))
+        if has_same_state:
             self._confirm_joined()
 
     def _reason_to_stay_closed(
-        self, mine: StoreHello, theirs: StoreHello, source: StoreHello, joiner: StoreHello
+        self, own_hello: StoreHello, peer_hello: StoreHello, source: StoreHello, joiner: StoreHello
     ) -> str:
         """Return the reason why the two nodes cannot open the store, or "" if they can."""
-        if theirs.held_for_off == mine.boot:
+        if peer_hello.presumed_off_boot == own_hello.boot:
             return "held-for-off"
-        if mine.is_aside:
+        if own_hello.is_withdrawn:
             return self.reason or "aside"
-        if source.cluster != joiner.cluster and joiner.crew.disks:
+        if source.cluster != joiner.cluster and joiner.replica_set.disks:
             return "other-store"
         if crew.has_all_changes(source, joiner):
             return ""
-        return "missing-disk" if source is mine else "new-disk"
+        return "missing-disk" if source is own_hello else "new-disk"
 
     def _send_image(self) -> None:
         data = encode_image(self.log.image())
@@ -319,24 +336,24 @@ class Store:
 
     def _confirm_joined(self) -> None:
         """Report to the other node that this one has the source's state on disk."""
-        if self.log.crew.disks == self._disk_pair():
+        if self.log.replica_set.disks == self._disk_pair():
             self._set_unbroken(True)
-        self._effects.append(Send(Have(view=self._view, crew=self.log.crew)))
+        self._effects.append(Send(JoinerReady(view=self._view, replica_set=self.log.replica_set)))
 
     def _disk_pair(self) -> tuple[str, ...]:
         return crew.disk_pair(self._hellos[self.node], self._hellos[self.other])
 
     def _on_message(self, message: peer_messages.Message, is_own: bool, now: int) -> None:
         if (
-            self.is_aside
+            self.has_stepped_aside
             and message.view == self._view
-            and isinstance(message, Have)
-            and self.disk not in message.crew.disks
+            and isinstance(message, JoinerReady)
+            and self.disk not in message.replica_set.disks
         ):
             self.is_released = True
         if isinstance(message, peer_messages.ReleaseClaim) and message.view == self._view:
             self._on_release(message, now)
-        if message.view != self._view or self.mode not in (Mode.MEETING, Mode.BOTH):
+        if message.view != self._view or self.mode not in (Mode.SYNCING, Mode.REPLICATING):
             if is_own and isinstance(message, Proposed):
                 self._effects += self.clients.abandon_proposal(message.number, now)
             return
@@ -346,52 +363,54 @@ class Store:
                 if len(self._hellos) == 2:
                     self._on_hellos_exchanged(now)
             case ImagePiece() if not is_own:
-                self._pieces.append(message.data)
+                self._image_pieces.append(message.data)
                 if message.is_last:
-                    self._join(decode_image(b"".join(self._pieces)), now)
-                    self._pieces = []
-            case Have() if message.crew.disks == self._disk_pair():
-                self._open(now)
-            case Have() if not is_own:
+                    self._adopt_source_state(decode_image(b"".join(self._image_pieces)), now)
+                    self._image_pieces = []
+            case JoinerReady() if message.replica_set.disks == self._disk_pair():
+                self._open_on_both_nodes(now)
+            case JoinerReady() if not is_own:
                 hellos = self._hellos[self.node], self._hellos[self.other]
-                self._effects.append(self.log.save_replica_set(crew.joint_replica_set(*hellos, self.log.crew), now))
-            case Take() if not is_own:
-                self._effects.append(self.log.save_replica_set(message.crew, now))
-            case Proposed() if self.mode is Mode.BOTH:
+                self._effects.append(
+                    self.log.save_replica_set(crew.joint_replica_set(*hellos, self.log.replica_set), now)
+                )
+            case AdoptReplicaSet() if not is_own:
+                self._effects.append(self.log.save_replica_set(message.replica_set, now))
+            case Proposed() if self.mode is Mode.REPLICATING:
                 self._append_entry(
                     self.clients.proposed.pop(message.number, None) if is_own else None, message.entry, now
                 )
-            case HaveUpTo() if not is_own:
-                self._peer_saved = message.length
-                self._commit(min(self._peer_saved, self.log.saved))
-            case peer_messages.Aside() if not is_own:
+            case EntriesAck() if not is_own:
+                self._peer_saved_count = message.length
+                self._commit(min(self._peer_saved_count, self.log.saved_count))
+            case peer_messages.Withdrawal() if not is_own:
                 self._on_peer_stepped_aside(now)
             case _:
                 pass
 
     def _on_saved(self, number: int, now: int) -> None:
-        commit_count, old_replica_set = self.log.count, self.log.crew
+        commit_count, old_replica_set = self.log.committed_count, self.log.replica_set
         write = self.log.on_write_completed(number)
         if write is None:
             return
         if self._disk_failed_at is not None:
             self._disk_failed_at = None
-            is_aside = self.is_aside and self.reason == self._disk_reason
-            if is_aside:
-                self.is_aside, self.is_released, self.reason = False, False, ""
-            if is_aside or (self.mode is Mode.MEETING and not self._owes_hello):
+            was_aside_for_disk = self.has_stepped_aside and self.reason == self._disk_reason
+            if was_aside_for_disk:
+                self.has_stepped_aside, self.is_released, self.reason = False, False, ""
+            if was_aside_for_disk or (self.mode is Mode.SYNCING and not self._is_hello_due):
                 self._effects.append(Rejoin())  # The writes for this view were lost.
         if write.image is not None:
             self._on_state_replaced(commit_count, old_replica_set)
-        if write.crew is not None:
-            self._on_replica_set_saved(write.crew, has_image=write.image is not None)
+        if write.replica_set is not None:
+            self._on_replica_set_saved(write.replica_set, has_image=write.image is not None)
         if self.mode is Mode.ALONE:
-            self._commit(self.log.saved)
-        elif self.mode is Mode.BOTH:
-            self._effects.append(Send(HaveUpTo(view=self._view, length=self.log.saved)))
-            self._commit(min(self._peer_saved, self.log.saved))
+            self._commit(self.log.saved_count)
+        elif self.mode is Mode.REPLICATING:
+            self._effects.append(Send(EntriesAck(view=self._view, length=self.log.saved_count)))
+            self._commit(min(self._peer_saved_count, self.log.saved_count))
 
-    def _join(self, image: Image, now: int) -> None:
+    def _adopt_source_state(self, image: Image, now: int) -> None:
         """Start adopting the source's state. If that discards local values from which it was not derived, save a copy
         for the operator first.
         """
@@ -399,59 +418,59 @@ class Store:
         if (
             local_values
             and local_values != persistent_values(image.rows)
-            and (self._is_fork or image.accepted != self.log.accepted)
+            and (self._is_split_brain or image.loss_accepted_generation != self.log.accepted)
         ):
-            self._effects.append(KeepValues(self.log.image()))
+            self._effects.append(BackUpValues(self.log.image()))
         self._effects.append(self.log.replace_state(image, now))
 
     def _on_state_replaced(self, commit_count: int, old_replica_set: ReplicaSet) -> None:
         """Update clients, commit position and leases after the source's state has replaced this node's."""
         self._effects += [StateReplaced(), *self.clients.abandon_logged_changes()]
-        if old_replica_set == self.log.crew:  # Whatever was committed here is also committed at the source.
+        if old_replica_set == self.log.replica_set:  # Whatever was committed here is also committed at the source.
             self._commit(min(commit_count, self.log.length))
         self._track_logged_leases()
 
     def _on_replica_set_saved(self, replica_set: ReplicaSet, *, has_image: bool) -> None:
-        if self.mode is Mode.GOING and replica_set.disks == (self.disk,):
+        if self.mode is Mode.GOING_ALONE and replica_set.disks == (self.disk,):
             self.mode = Mode.ALONE
             self._set_unbroken(True)
             self._begin_open()
-            self._note("notice", "alone", node=self.other)
-            if self._is_both:  # The other node has stepped aside and may be waiting for this message.
-                self._effects.append(Send(Have(view=self._view, crew=replica_set)))
+            self._log_event("notice", "alone", node=self.other)
+            if self._has_peer:  # The other node has stepped aside and may be waiting for this message.
+                self._effects.append(Send(JoinerReady(view=self._view, replica_set=replica_set)))
         elif not has_image and len(replica_set.disks) < 2:
             self._set_unbroken(self.is_unbroken)  # Rewrite the mark with the new generation.
         elif has_image:
-            if self.mode is Mode.MEETING and len(self._hellos) == 2:
+            if self.mode is Mode.SYNCING and len(self._hellos) == 2:
                 self._confirm_joined()
         elif len(replica_set.disks) == 2:
             self._set_unbroken(True)
-            if self.mode is Mode.MEETING and len(self._hellos) == 2:
+            if self.mode is Mode.SYNCING and len(self._hellos) == 2:
                 is_source = crew.choose_source(self._hellos[self.node], self._hellos[self.other]).node == self.node
                 self._effects.append(
                     Send(
-                        Take(view=self._view, crew=replica_set)
+                        AdoptReplicaSet(view=self._view, replica_set=replica_set)
                         if is_source
-                        else Have(view=self._view, crew=replica_set)
+                        else JoinerReady(view=self._view, replica_set=replica_set)
                     )
                 )
 
     def _on_save_failed(self, event: NotSaved, now: int) -> None:
-        write = self.log.saves.get(event.number)
+        write = self.log.pending_writes.get(event.number)
         if write is None:
             return
-        self._note("error", "disk-error", cause=event.why)
-        if not write.is_all:
+        self._log_event("error", "disk-error", cause=event.why)
+        if not write.is_full_rewrite:
             self._effects.append(self.log.rewrite(now))  # A second fsync may succeed although the data was lost.
             return
         self._on_disk_failed(event.code, now)
 
     def _check_disk(self, now: int) -> None:
         """Detect a hung write, retry a failed disk, or compact the journal."""
-        since = self.log.oldest_write_started_at
-        if since is not None and now - since >= DISK_TIMEOUT_NS:
+        started_at = self.log.oldest_write_started_at
+        if started_at is not None and now - started_at >= DISK_TIMEOUT_NS:
             self._on_disk_failed("disk-slow", now)
-        elif self._disk_failed_at is not None and since is None and now - self._disk_failed_at >= DISK_TIMEOUT_NS:
+        elif self._disk_failed_at is not None and started_at is None and now - self._disk_failed_at >= DISK_TIMEOUT_NS:
             self._disk_failed_at = now
             self._effects.append(self.log.rewrite(now))
         elif self.log.needs_compaction and self._disk_failed_at is None:
@@ -464,8 +483,8 @@ class Store:
         self._disk_reason = reason
         self.log.abandon_writes()
         self._disk_failed_at = now
-        if self.mode is Mode.GOING:
-            self.mode = Mode.WAITS
+        if self.mode is Mode.GOING_ALONE:
+            self.mode = Mode.WAITING
         if self._may_step_aside():
             self._step_aside(reason, now)
 
@@ -488,7 +507,7 @@ class Store:
 
     def _on_peer_stepped_aside(self, now: int) -> None:
         self._is_peer_gone, self._aside_since = True, self.leases.age
-        self.mode, self._lost_since = Mode.WAITS, now
+        self.mode, self._lost_since = Mode.WAITING, now
         self._set_unbroken(self.is_unbroken)
 
     def _on_release(self, message: peer_messages.ReleaseClaim, now: int) -> None:
@@ -501,18 +520,18 @@ class Store:
             or (message.name, message.holder) in self._releases
         ):
             return
-        value = self._releases[message.name, message.holder] = claims.value(
+        value = self._releases[message.name, message.holder] = claims.encode_holder(
             claims.ClaimHolder(self.other, self._peer_boot, message.holder)
         )
-        row = self.log.table.rows.get(claims.key(message.name))
+        row = self.log.table.rows.get(claims.claim_key(message.name))
         if row is not None and row.value == value:
             self.clients.waiting.append(
-                PendingChange(0, Transacted(claims.release_transaction(message.name, value)), now)
+                PendingChange(0, TransactionEntry(claims.release_transaction(message.name, value)), now)
             )
 
     def _confirm_releases(self) -> None:
         for (name, holder), value in list(self._releases.items()):
-            row = self.log.table.rows.get(claims.key(name))
+            row = self.log.table.rows.get(claims.claim_key(name))
             if row is None or row.value != value:
                 del self._releases[name, holder]
                 node = claims.claim_reply(name, row, is_mine=False).node
@@ -522,41 +541,43 @@ class Store:
 
     def _may_step_aside(self) -> bool:
         """Return whether the other node would receive the message, and can have everything that this disk has."""
-        return self.mode is Mode.BOTH or (self.mode is Mode.MEETING and self.log.crew.disks != (self.disk,))
+        return self.mode is Mode.REPLICATING or (
+            self.mode is Mode.SYNCING and self.log.replica_set.disks != (self.disk,)
+        )
 
     def _step_aside(self, reason: str, now: int) -> None:
         """Withdraw from the store. The mark is deleted first, because the other node may continue as soon as it gets
         the message.
         """
-        self.mode, self.is_aside, self.reason = Mode.CLOSED, True, reason
+        self.mode, self.has_stepped_aside, self.reason = Mode.CLOSED, True, reason
         self._set_unbroken(False)
-        if self._owes_hello:
+        if self._is_hello_due:
             self._send_hello()
-        self._effects.append(Send(peer_messages.Aside(view=self._view)))
-        self._note("warning", "aside", cause=reason)
+        self._effects.append(Send(peer_messages.Withdrawal(view=self._view)))
+        self._log_event("warning", "aside", cause=reason)
 
     def _set_unbroken(self, is_unbroken: bool) -> None:
-        self.is_unbroken = is_unbroken and not self.is_aside
-        generation = self.log.crew.generation
+        self.is_unbroken = is_unbroken and not self.has_stepped_aside
+        generation = self.log.replica_set.generation
         mark = UnbrokenMark(
             boot=self.boot,
             generation=generation,
-            met=self._peer_boot,
+            peer_boot=self._peer_boot,
             is_gone=self._is_peer_gone,
             is_off=self._is_peer_off,
         )
-        self._effects.append(SetMark(mark if self.is_unbroken else None))
+        self._effects.append(SetUnbrokenMark(mark if self.is_unbroken else None))
 
     def accept_loss_refusal(self) -> str:
         """Return the reason why an operator cannot accept data loss on this node now, or "" if that is possible."""
         if self.is_open:
             return "is-open"
-        if self.is_aside:
+        if self.has_stepped_aside:
             return self.reason
-        if self.mode in (Mode.MEETING, Mode.GOING):  # A healthy node's values would be discarded.
-            return "meeting" if self.mode is Mode.MEETING else "starting"
+        if self.mode in (Mode.SYNCING, Mode.GOING_ALONE):  # A healthy node's values would be discarded.
+            return "meeting" if self.mode is Mode.SYNCING else "starting"
         # The other node has values and this disk has none.
-        if self.mode is Mode.CLOSED and not self.log.crew.disks:
+        if self.mode is Mode.CLOSED and not self.log.replica_set.disks:
             return self.reason
         return "" if self.manager_report.may_take_over else "no-right" if self.manager_report.is_off else "not-off"
 
@@ -567,28 +588,28 @@ class Store:
         if self.accept_loss_refusal():
             return
         image = self.log.image()
-        replica_set = ReplicaSet(max(image.crew.generation + 1, event.at_ms // 1000), (self.disk,))
-        image = msgspec.structs.replace(image, accepted=replica_set.generation)
+        replica_set = ReplicaSet(max(image.replica_set.generation + 1, event.at_ms // 1000), (self.disk,))
+        image = msgspec.structs.replace(image, loss_accepted_generation=replica_set.generation)
         revision, cluster = max(image.revision, event.at_ms), image.cluster or self._seed + 1
         self._effects.append(
             self.log.replace_state(
-                msgspec.structs.replace(image, crew=replica_set, revision=revision, cluster=cluster), now
+                msgspec.structs.replace(image, replica_set=replica_set, revision=revision, cluster=cluster), now
             )
         )
-        if self.mode is Mode.WAITS:
-            self.mode = Mode.GOING
+        if self.mode is Mode.WAITING:
+            self.mode = Mode.GOING_ALONE
         else:
             self._effects.append(Rejoin())  # This node will then be the source.
 
-    def _open(self, now: int) -> None:
+    def _open_on_both_nodes(self, now: int) -> None:
         """Open the store on both nodes, which now have the same state and the two-disk replica set on disk."""
-        self.mode = Mode.BOTH
-        self._peer_saved = self.log.length
+        self.mode = Mode.REPLICATING
+        self._peer_saved_count = self.log.length
         self._begin_open()
 
     def _begin_open(self) -> None:
         self.reason, self._lost_since, self._knows_commits = "", None, True
-        self._commit(self.log.saved)
+        self._commit(self.log.saved_count)
         self.clients.uncertain_releases.clear()
         self.leases.cancel_unlogged_endings(self.clients.ending_leases())
 
@@ -601,22 +622,22 @@ class Store:
             for number in decoded_entry.numbers:
                 self.leases.mark_ended(number)
 
-    def _commit(self, upto: int) -> None:
-        while self.log.count < upto:
+    def _commit(self, up_to: int) -> None:
+        while self.log.committed_count < up_to:
             entry, result, events = self.log.commit()
             if isinstance(entry, LeasesEnded):
                 for number in entry.numbers:
                     self.leases.drop(number)
             if events:
                 self._effects.append(Changed(tuple(events)))
-            self._effects += self.clients.on_committed(self.log.count, result)
+            self._effects += self.clients.on_committed(self.log.committed_count, result)
 
     def _track_logged_leases(self) -> None:
         """Track this boot's leases in a state that was read from disk or received from the other node."""
         for lease in self.log.table.leases.values():
             self._track_if_local(lease)
         for entry in self.log.uncommitted_entries():
-            if isinstance(entry, Transacted):
+            if isinstance(entry, TransactionEntry):
                 for lease in entry.leases:
                     self._track_if_local(lease)
             elif isinstance(entry, LeasesEnded):
@@ -629,29 +650,31 @@ class Store:
 
     def _advance(self, now: int) -> None:
         """Do all work that has become possible. This runs after every event."""
-        if self._leave_reason and self.mode is Mode.BOTH:
+        if self._leave_reason and self.mode is Mode.REPLICATING:
             self._step_aside(self._leave_reason, now)
-        if self._owes_hello and (self.is_aside or (not self.log.saves and self._disk_failed_at is None)):
+        if self._is_hello_due and (
+            self.has_stepped_aside or (not self.log.pending_writes and self._disk_failed_at is None)
+        ):
             self._send_hello()
-        if self.mode is Mode.WAITS and self._can_continue_alone():
-            self.mode = Mode.GOING
-            self._effects.append(self.log.save_replica_set(crew.solo_replica_set(self.disk, self.log.crew), now))
+        if self.mode is Mode.WAITING and self._can_continue_alone():
+            self.mode = Mode.GOING_ALONE
+            self._effects.append(self.log.save_replica_set(crew.solo_replica_set(self.disk, self.log.replica_set), now))
         if self.is_open and self._disk_failed_at is None:
             self._end_leases(now)
             self._propose(now)
             self._confirm_releases()
         self._effects += self.clients.answer_due_requests(
-            now, self.write_refusal(), self._lost_since if self.mode is Mode.WAITS else None
+            now, self.write_refusal(), self._lost_since if self.mode is Mode.WAITING else None
         )
 
     def _can_continue_alone(self) -> bool:
-        is_entitled = crew.can_continue_alone(self.disk, self.log.crew, is_unbroken=self.is_unbroken)
+        is_entitled = crew.can_continue_alone(self.disk, self.log.replica_set, is_unbroken=self.is_unbroken)
         is_disk_ready = self._disk_failed_at is None and not self.log.is_saving_replica_set
         return (
             self._is_peer_gone
             and self.manager_report.may_take_over
             and is_entitled
-            and not self.is_aside
+            and not self.has_stepped_aside
             and is_disk_ready
         )
 
@@ -662,21 +685,21 @@ class Store:
         if self.is_open:
             return ""
         return self.closed_reason or (
-            "meeting" if self.mode is Mode.MEETING else "no-right" if self._is_peer_gone else "not-off"
+            "meeting" if self.mode is Mode.SYNCING else "no-right" if self._is_peer_gone else "not-off"
         )
 
     def _end_leases(self, now: int) -> None:
-        due = self.leases.expired_leases()[
+        expired_ids = self.leases.expired_leases()[
             :LEASES_MAX
         ]  # An entry's size is limited, so the rest expire on the next tick.
-        for number in due:
-            self.leases.mark_ending(number)
-        orphaned = [lease.number for lease in self.log.table.leases.values() if self._is_orphaned(lease)]
-        if orphaned:
-            ending = self.clients.ending_leases()
-            orphaned = [number for number in orphaned if number not in ending][:LEASES_MAX]
-        if due or orphaned:
-            self.clients.waiting.append(PendingChange(0, LeasesEnded((*due, *orphaned)), now))
+        for lease_id in expired_ids:
+            self.leases.mark_ending(lease_id)
+        orphaned_ids = [lease.number for lease in self.log.table.leases.values() if self._is_orphaned(lease)]
+        if orphaned_ids:
+            ending_ids = self.clients.ending_leases()
+            orphaned_ids = [lease_id for lease_id in orphaned_ids if lease_id not in ending_ids][:LEASES_MAX]
+        if expired_ids or orphaned_ids:
+            self.clients.waiting.append(PendingChange(0, LeasesEnded((*expired_ids, *orphaned_ids)), now))
 
     def _is_orphaned(self, lease: Lease) -> bool:
         """Return whether a lease of another boot has ended.
@@ -707,5 +730,5 @@ class Store:
                 Send(Proposed(view=self._view, number=self._proposal_number, entry=encode(change.entry)))
             )
 
-    def _note(self, severity: str, code: str, **fields: str) -> None:
-        self._effects.append(Note(severity, code, fields))
+    def _log_event(self, severity: str, code: str, **fields: str) -> None:
+        self._effects.append(LogLine(severity, code, fields))

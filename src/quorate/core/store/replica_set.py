@@ -35,31 +35,31 @@ def solo_replica_set(disk: str, replica_set: ReplicaSet) -> ReplicaSet:
     return ReplicaSet(replica_set.generation + 1, (disk,))
 
 
-def joint_replica_set(first: StoreHello, other: StoreHello, replica_set: ReplicaSet) -> ReplicaSet:
+def joint_replica_set(first: StoreHello, second: StoreHello, replica_set: ReplicaSet) -> ReplicaSet:
     """Return the replica set of both nodes. The generation grows only if the set changes."""
-    disks = disk_pair(first, other)
+    disks = disk_pair(first, second)
     return replica_set if replica_set.disks == disks else ReplicaSet(replica_set.generation + 1, disks)
 
 
-def disk_pair(first: StoreHello, other: StoreHello) -> tuple[str, ...]:
-    return tuple(sorted((first.disk, other.disk)))
+def disk_pair(first: StoreHello, second: StoreHello) -> tuple[str, ...]:
+    return tuple(sorted((first.disk, second.disk)))
 
 
-def choose_source(first: StoreHello, other: StoreHello) -> StoreHello:
+def choose_source(first: StoreHello, second: StoreHello) -> StoreHello:
     """Return the hello of the node whose state wins. Both nodes compute the same result."""
-    return max(first, other, key=_rank)
+    return max(first, second, key=_rank)
 
 
 def _rank(hello: StoreHello) -> tuple[bool, int, bool, int, str]:
-    replica_set = hello.crew
+    replica_set = hello.replica_set
     return bool(replica_set.disks), replica_set.generation, hello.disk in replica_set.disks, hello.length, hello.node
 
 
-def has_all_changes(hello: StoreHello, other: StoreHello) -> bool:
+def has_all_changes(source: StoreHello, joiner: StoreHello) -> bool:
     """Return whether the source has every acknowledged change. Two empty disks start a new store."""
-    if not hello.crew.disks:
+    if not source.replica_set.disks:
         return True
-    return hello.is_unbroken or {*hello.crew.disks} <= {hello.disk, other.disk}
+    return source.is_unbroken or {*source.replica_set.disks} <= {source.disk, joiner.disk}
 
 
 def stays_unbroken(joiner: StoreHello, source: StoreHello) -> bool:
@@ -68,4 +68,4 @@ def stays_unbroken(joiner: StoreHello, source: StoreHello) -> bool:
     It replaces its state atomically, and no change is accepted until then, so a flapping link does not cost it that
     status.
     """
-    return joiner.is_unbroken and joiner.crew == source.crew
+    return joiner.is_unbroken and joiner.replica_set == source.replica_set

@@ -30,14 +30,14 @@ from quorate.model.store.entries import (
     Image,
     KeyValue,
     Put,
-    Refill,
     ReplicaSet,
-    Transacted,
+    RestorePart,
     Transaction,
+    TransactionEntry,
     is_within,
 )
 from quorate.model.store.requests import Refused, TransactionDone
-from quorate.model.store.won import Won
+from quorate.model.store.won import WonKeysReport
 
 from . import claims
 
@@ -54,14 +54,18 @@ class KeyTable:
         self._bytes = sum(_size(key, row.value) for key, row in self.rows.items())
         self._leased_bytes = sum(_size(key, row.value) for key, row in self.rows.items() if row.lease)
         self._sorted_keys = sorted(self.rows)
-        self._keys_of = defaultdict[int, set[bytes]](set)  # By lease ID; 0 has the keys without a lease.
+        self._keys_by_lease = defaultdict[int, set[bytes]](set)  # By lease ID; 0 has the keys without a lease.
         for key, row in self.rows.items():
-            self._keys_of[row.lease].add(key)
+            self._keys_by_lease[row.lease].add(key)
         # A restore in progress: its ID, the number of parts received, and their rows.
-        self.restore, self.parts, self.restored_rows = image.restore, image.parts, dict(image.coming)
+        self.restore_id, self.restore_part_count, self.restored_rows = (
+            image.restore,
+            image.parts,
+            dict(image.restored_values),
+        )
         self._restore_bytes = sum(_size(*row) for row in self.restored_rows.items())
         # Leased keys that clients compete for ("won" in a race), such as leader keys and claims.
-        self._won = {key for key, row in self.rows.items() if row.is_won}
+        self._contested_keys = {key for key, row in self.rows.items() if row.is_won}
 
     def image(
         self,
@@ -75,17 +79,17 @@ class KeyTable:
     ) -> Image:
         return Image(
             cluster=cluster,
-            crew=replica_set,
+            replica_set=replica_set,
             count=count,
             digest=digest,
             tail=tail,
             revision=self.revision,
             rows=dict(self.rows),
             leases=dict(self.leases),
-            accepted=accepted,
-            restore=self.restore,
-            parts=self.parts,
-            coming=dict(self.restored_rows),
+            loss_accepted_generation=accepted,
+            restore=self.restore_id,
+            parts=self.restore_part_count,
+            restored_values=dict(self.restored_rows),
         )
 
     def read_range(self, key: bytes, end: bytes = b"") -> tuple[tuple[bytes, KeyValue], ...]:
@@ -96,7 +100,7 @@ class KeyTable:
             return ((key, self.rows[key]),) if key in self.rows else ()
         keys = self._sorted_keys
         stop = len(keys) if end == b"\0" else bisect_left(keys, end)
-        return tuple((match, self.rows[match]) for match in keys[bisect_left(keys, key) : stop])
+        return tuple((row_key, self.rows[row_key]) for row_key in keys[bisect_left(keys, key) : stop])
 
     @property
     def size(self) -> int:
@@ -109,32 +113,32 @@ class KeyTable:
         first_key = min((key for key, row in self.rows.items() if row.lease in node_leases), default=b"")
         return first_key.decode(errors="replace")
 
-    def won_counts(self, node: str) -> Won:
+    def won_counts(self, node: str) -> WonKeysReport:
         """Return how many contested keys a node holds by its leases, and whether it holds any claim (0 or 1)."""
-        claimed = sum(is_within(key, claims.PREFIX, claims.END) for key in self._won_by(node))
-        return Won(len(self._won_by(node)) - claimed, min(claimed, 1))
+        claim_count = sum(is_within(key, claims.PREFIX, claims.END) for key in self._contested_keys_of(node))
+        return WonKeysReport(len(self._contested_keys_of(node)) - claim_count, min(claim_count, 1))
 
-    def won_by_programs(self, node: str) -> list[bytes]:
+    def contested_keys_without_claims(self, node: str) -> list[bytes]:
         """Return the contested keys that a node holds, excluding claims."""
-        return [key for key in self._won_by(node) if not is_within(key, claims.PREFIX, claims.END)]
+        return [key for key in self._contested_keys_of(node) if not is_within(key, claims.PREFIX, claims.END)]
 
-    def _won_by(self, node: str) -> list[bytes]:
+    def _contested_keys_of(self, node: str) -> list[bytes]:
         node_leases = {lease.number for lease in self.leases.values() if lease.node == node}
-        return [key for key in self._won if self.rows[key].lease in node_leases]
+        return [key for key in self._contested_keys if self.rows[key].lease in node_leases]
 
     def apply(self, entry: Entry) -> tuple[TransactionDone | Refused, list[Event]]:
         """Apply an entry deterministically, and return its result and change events. An entry that changes nothing uses
         no revision.
         """
         events: list[Event] = []
-        if isinstance(entry, Transacted):
+        if isinstance(entry, TransactionEntry):
             if reason := self._refusal_reason(entry):
                 return Refused(code=reason), []
             for lease in entry.leases:
                 self.leases[lease.number] = lease
-            result = self._execute(entry.do, self.revision + 1, events)
-            self.leases = {number: lease for number, lease in self.leases.items() if number in self._keys_of}
-        elif isinstance(entry, Refill):
+            result = self._execute(entry.transaction, self.revision + 1, events)
+            self.leases = {number: lease for number, lease in self.leases.items() if number in self._keys_by_lease}
+        elif isinstance(entry, RestorePart):
             if reason := self._apply_restore_part(entry, events):
                 return Refused(code=reason), []
             result = TransactionDone(revision=0, succeeded=True)
@@ -147,39 +151,39 @@ class KeyTable:
             }
             for number in sorted(ended_leases):
                 del self.leases[number]
-            for key in sorted(key for number in ended_leases for key in self._keys_of.get(number, ())):
+            for key in sorted(key for number in ended_leases for key in self._keys_by_lease.get(number, ())):
                 self._delete(key, self.revision + 1, events)
             result = TransactionDone(revision=0, succeeded=True)
         if events:
             self.revision += 1
         return msgspec.structs.replace(result, revision=self.revision), events
 
-    def _apply_restore_part(self, part: Refill, events: list[Event]) -> str:
+    def _apply_restore_part(self, part: RestorePart, events: list[Event]) -> str:
         """Apply one part of a restore. Return the reason if it is refused, otherwise "".
 
         Keys with a lease belong to running programs, so they are kept whatever the backup contains.
         """
-        if part.place == 0:
-            self.restore, self.parts, self.restored_rows, self._restore_bytes = part.restore, 0, {}, 0
-        elif (part.restore, part.place) != (self.restore, self.parts):
+        if part.index == 0:
+            self.restore_id, self.restore_part_count, self.restored_rows, self._restore_bytes = part.restore, 0, {}, 0
+        elif (part.restore, part.index) != (self.restore_id, self.restore_part_count):
             return "other-restore"
-        self.parts += 1
+        self.restore_part_count += 1
         for key, value in part.rows:
             self._restore_bytes += _size(key, value) - (
                 _size(key, self.restored_rows[key]) if key in self.restored_rows else 0
             )
             self.restored_rows[key] = value
-        unleased = self._keys_of.get(0, set())
+        unleased_keys = self._keys_by_lease.get(0, set())
         if (
-            len(self.rows) - len(unleased) + len(self.restored_rows) > KEYS_MAX
+            len(self.rows) - len(unleased_keys) + len(self.restored_rows) > KEYS_MAX
             or self._leased_bytes + self._restore_bytes > BYTES_MAX
         ):
-            self.restore, self.restored_rows, self._restore_bytes = 0, {}, 0
+            self.restore_id, self.restored_rows, self._restore_bytes = 0, {}, 0
             return "full"
         if part.is_last:
-            restored_rows, self.restore, self.restored_rows, self._restore_bytes = self.restored_rows, 0, {}, 0
+            restored_rows, self.restore_id, self.restored_rows, self._restore_bytes = self.restored_rows, 0, {}, 0
             puts = [Put(key, value) for key, value in sorted(restored_rows.items()) if self._is_restorable(key, value)]
-            deletes = [Delete(key) for key in sorted(unleased.difference(restored_rows))]
+            deletes = [Delete(key) for key in sorted(unleased_keys.difference(restored_rows))]
             self._execute(Transaction((), (*deletes, *puts)), self.revision + 1, events)
         return ""
 
@@ -187,36 +191,45 @@ class KeyTable:
         row = self.rows.get(key)
         return row is None or (not row.lease and row.value != value)
 
-    def _refusal_reason(self, change: Transacted) -> str:
-        known = {*self.leases, *(lease.number for lease in change.leases)}
-        puts = list(_puts(change.do))
-        if any(put.lease and put.lease not in known for put in puts):
+    def _refusal_reason(self, change: TransactionEntry) -> str:
+        lease_ids = {*self.leases, *(lease.number for lease in change.leases)}
+        puts = list(_puts(change.transaction))
+        if any(put.lease and put.lease not in lease_ids for put in puts):
             return "no-lease"
-        keys = {put.key for put in puts if put.key not in self.rows}
+        new_keys = {put.key for put in puts if put.key not in self.rows}
         added_bytes = sum(
             len(put.value) - len(self.rows[put.key].value) if put.key in self.rows else _size(put.key, put.value)
             for put in puts
         )
         is_full = (
-            keys and len(self.rows) + len(keys) > KEYS_MAX or added_bytes > 0 and self._bytes + added_bytes > BYTES_MAX
+            new_keys
+            and len(self.rows) + len(new_keys) > KEYS_MAX
+            or added_bytes > 0
+            and self._bytes + added_bytes > BYTES_MAX
         )
-        return "full" if is_full or len(known) > max(LEASES_MAX, len(self.leases)) else ""
+        return "full" if is_full or len(lease_ids) > max(LEASES_MAX, len(self.leases)) else ""
 
     def _execute(self, transaction: Transaction, revision: int, events: list[Event]) -> TransactionDone:
         succeeded = all(map(self._is_satisfied, transaction.compare))
-        absent = {compare.key for compare in transaction.compare if compare.what == "created" and compare.wanted == 0}
+        absent_keys = {
+            compare.key for compare in transaction.compare if compare.target == "created" and compare.expected == 0
+        }
         steps: list[TransactionDone | int | None] = []
         for step in transaction.then if succeeded else transaction.otherwise:
             match step:
                 case Put():
-                    former = self.rows.get(step.key)
-                    created, version = (former.created, former.version + 1) if former is not None else (revision, 1)
-                    is_won = step.lease != 0 and (_is_contested(step.key, absent) if former is None else former.is_won)
+                    previous_row = self.rows.get(step.key)
+                    created, version = (
+                        (previous_row.created, previous_row.version + 1) if previous_row is not None else (revision, 1)
+                    )
+                    is_won = step.lease != 0 and (
+                        _is_contested(step.key, absent_keys) if previous_row is None else previous_row.is_won
+                    )
                     row = self.rows[step.key] = KeyValue(step.value, created, revision, version, step.lease, is_won)
-                    if former is None:
+                    if previous_row is None:
                         insort(self._sorted_keys, step.key)
                     else:
-                        self._unindex(step.key, former)
+                        self._unindex(step.key, previous_row)
                     self._index(step.key, row)
                     events.append(Event(revision, step.key, row))
                     steps.append(None)
@@ -238,47 +251,47 @@ class KeyTable:
         size = _size(key, row.value)
         self._bytes += size
         self._leased_bytes += size if row.lease else 0
-        self._keys_of[row.lease].add(key)
+        self._keys_by_lease[row.lease].add(key)
         if row.is_won:
-            self._won.add(key)
+            self._contested_keys.add(key)
 
     def _unindex(self, key: bytes, row: KeyValue) -> None:
         size = _size(key, row.value)
         self._bytes -= size
         self._leased_bytes -= size if row.lease else 0
-        self._keys_of[row.lease].remove(key)
-        if not self._keys_of[row.lease]:
-            del self._keys_of[row.lease]
-        self._won.discard(key)
+        self._keys_by_lease[row.lease].remove(key)
+        if not self._keys_by_lease[row.lease]:
+            del self._keys_by_lease[row.lease]
+        self._contested_keys.discard(key)
 
     def _is_satisfied(self, compare: Compare) -> bool:
         row = self.rows.get(compare.key)
-        match compare.what:
+        match compare.target:
             case "value":
-                return row is not None and row.value == compare.wanted
+                return row is not None and row.value == compare.expected
             case "created":
-                return (row.created if row is not None else 0) == compare.wanted
+                return (row.created if row is not None else 0) == compare.expected
             case _:
-                return (row.changed if row is not None else 0) == compare.wanted
+                return (row.changed if row is not None else 0) == compare.expected
 
 
-def _is_contested(key: bytes, absent: Container[bytes]) -> bool:
+def _is_contested(key: bytes, absent_keys: Container[bytes]) -> bool:
     """Return whether clients compete for this key: it is created only if absent, or it is a leader key.
 
     Patroni's first primary writes its leader key unconditionally, after it has created the database.
     """
-    return key in absent or key.endswith(b"/leader")
+    return key in absent_keys or key.endswith(b"/leader")
 
 
 def _puts(root: Transaction) -> Iterator[Put]:
-    pending = [root]
-    while pending:
-        transaction = pending.pop()
+    stack = [root]
+    while stack:
+        transaction = stack.pop()
         for step in (*transaction.then, *transaction.otherwise):
             if isinstance(step, Put):
                 yield step
             elif isinstance(step, Transaction):
-                pending.append(step)
+                stack.append(step)
 
 
 def leases_of(transaction: Transaction) -> set[int]:

@@ -12,7 +12,7 @@ from quorate.core.quorum.conditions import is_present
 from quorate.core.replication.state import ReplicatedState
 from quorate.model.cib import Cib, options_at
 from quorate.model.cib.holdings import possibly_active
-from quorate.model.cib.private import known_attribute
+from quorate.model.cib.private import get_any_attribute
 from quorate.model.cib.remotes import is_connected, remote_nodes
 from quorate.model.update import DAY_MINUTES, RESULT_ATTRIBUTE, OrderResult, parse_order_result
 from quorate.model.zones import zone_of
@@ -24,21 +24,21 @@ class UpdateFacts(msgspec.Struct, frozen=True, kw_only=True):
     """A snapshot of the cluster, for deciding the next step of an update."""
 
     nodes: tuple[str, ...]  # Cluster members and remote nodes.
-    boots: dict[str, str]  # The boot ID of each node that is online.
+    boot_ids: dict[str, str]  # The boot ID of each node that is online.
     remotes: tuple[str, ...] = ()
-    fenced: tuple[str, ...] = ()  # Nodes that are being fenced now.
+    being_fenced: tuple[str, ...] = ()  # Nodes that are being fenced now.
     active: dict[str, tuple[str, ...]] = {}  # The primitives that may be running on each node.
     failures: tuple[tuple[str, str], ...] = ()  # (node, primitive) failures that have not been cleaned up.
     # The result that each node's updater has reported during its current boot.
-    words: dict[str, OrderResult] = {}
-    is_maintained: bool = False  # The cluster is in maintenance mode.
+    updater_results: dict[str, OrderResult] = {}
+    is_in_maintenance: bool = False  # The cluster is in maintenance mode.
     is_idle: bool = True  # The DC has no actions left to run.
     waited_s: int = 0  # The time since this DC first saw the current step.
     wall: int = 0  # Wall-clock seconds.
     minute: int = 0  # The minute of the local day.
 
     @property
-    def serving(self) -> tuple[str, ...]:
+    def active_primitives(self) -> tuple[str, ...]:
         """The primitives that are active on any node."""
         return tuple(sorted({name for names in self.active.values() for name in names}))
 
@@ -57,7 +57,7 @@ def failures_in(cib: Cib) -> tuple[tuple[str, str], ...]:
 def updater_results(state: ReplicatedState, nodes: Collection[str]) -> dict[str, OrderResult]:
     """Return the result that each node's updater has reported during the node's current boot."""
     boots = state.boot_ids
-    results = {name: parse_order_result(known_attribute(state.cib, name, RESULT_ATTRIBUTE)) for name in nodes}
+    results = {name: parse_order_result(get_any_attribute(state.cib, name, RESULT_ATTRIBUTE)) for name in nodes}
     return {
         name: result for name, result in results.items() if result is not None and result.boot_id == boots.get(name)
     }
@@ -80,21 +80,21 @@ def collect_facts(
     """
     cib, boots = state.cib, state.boot_ids
     remotes = remote_nodes(cib)
-    present = [name for name in members if is_present(state.presence(name))]
-    reachable = present + [name for name in remotes if is_connected(cib, name)]
+    present_nodes = [name for name in members if is_present(state.presence(name))]
+    reachable_nodes = present_nodes + [name for name in remotes if is_connected(cib, name)]
     names = [node_state.get("uname", "") for node_state in cib.status.iterchildren("node_state")]
     return UpdateFacts(
         nodes=(*members, *remotes),
-        boots={name: boots.get(name, "") for name in reachable},
+        boot_ids={name: boots.get(name, "") for name in reachable_nodes},
         remotes=remotes,
-        fenced=tuple(sorted(state.being_fenced)),
+        being_fenced=tuple(sorted(state.being_fenced)),
         active={
             name: tuple(resource_id.partition(":")[0] for resource_id in possibly_active(cib, name)) for name in names
         },
         failures=failures_in(cib),
-        words=updater_results(state, reachable),
-        is_maintained=options_at(cib, now).maintenance_mode,
-        is_idle=is_idle and all(name in online for name in present),
+        updater_results=updater_results(state, reachable_nodes),
+        is_in_maintenance=options_at(cib, now).maintenance_mode,
+        is_idle=is_idle and all(name in online for name in present_nodes),
         waited_s=waited_s,
         wall=int(now),
         minute=(now + zone_of(now).offset(now)) // 60 % DAY_MINUTES,

@@ -44,18 +44,18 @@ def apply_request(updates: Updates, request: UpdateChange, facts: UpdateFacts, u
 
 def _plan_run(updates: Updates, request: UpdateChange, facts: UpdateFacts, user: str) -> Updates | Said:
     if updates.run is not None:
-        return say("update.another", by=updates.run.by)
+        return say("update.another", by=updates.run.requested_by)
     if updates.rebooting is not None:
         return say("update.reboots", node=updates.rebooting.node)
     nodes = tuple(dict.fromkeys(turn.node for turn in request.turns))
-    if unknown := next((name for name in nodes if name not in facts.nodes), None):
-        return say("update.no-node", node=unknown, nodes=facts.nodes)
+    if unknown_node := next((name for name in nodes if name not in facts.nodes), None):
+        return say("update.no-node", node=unknown_node, nodes=facts.nodes)
     if cause := cluster_problem(facts):
         return say("update.not-well", cause=cause)
     turns = tuple(Turn(node=name) for name in nodes)
     run = UpdateRun(
         id=request.run,
-        by=request.by or user,
+        requested_by=request.requested_by or user,
         began_at=facts.wall,
         step_at=facts.wall,
         turns=turns,
@@ -81,7 +81,7 @@ def _resume_run(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | Said:
     After a problem with a node the versions are looked up again, because a package may have been fixed or withdrawn.
     That node is then the first to receive them.
     """
-    if not run.is_agreed:
+    if not run.is_approved:
         return say("update.only-planned")
     if cause := cluster_problem(facts):
         return say("update.not-well", cause=cause)

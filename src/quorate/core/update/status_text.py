@@ -14,38 +14,38 @@ def cause_of(run: UpdateRun) -> Said:
     """Return the cause of the run's last stop. If a later release wrote a message that this one does not know, return
     its code.
     """
-    last = run.stops[-1] if run.stops else ""
-    return message_or_fallback(last, last if isinstance(last, str) else last.code)
+    last_cause = run.stop_reasons[-1] if run.stop_reasons else ""
+    return message_or_fallback(last_cause, last_cause if isinstance(last_cause, str) else last_cause.code)
 
 
 def format_status(run: UpdateRun) -> Sentence:
     """Return a message that says what the run is doing or waiting for."""
-    done, count = sum(turn.is_done for turn in run.turns), len(run.turns)
+    done_count, node_count = sum(turn.is_done for turn in run.turns), len(run.turns)
     if run.step is UpdateStep.STOPPED:
         return say("update.is-stopped", cause=cause_of(run), left=_format_unfinished(run))
     if run.step is UpdateStep.HELD:
-        return say("update.is-held", done=done, count=count)
+        return say("update.is-held", done=done_count, count=node_count)
     if run.step is UpdateStep.DONE:
-        return say("update.is-done", count=count)
+        return say("update.is-done", count=node_count)
     if run.step is UpdateStep.ABANDONED:
-        return say("update.is-abandoned", done=done, count=count)
-    if run.step is UpdateStep.WAITING and run.options.between is not None and not run.has_begun:
-        return say("update.awaits-window", window=format_window(run.options.between))
+        return say("update.is-abandoned", done=done_count, count=node_count)
+    if run.step is UpdateStep.WAITING and run.options.window is not None and not run.has_begun:
+        return say("update.awaits-window", window=format_window(run.options.window))
     activity = _format_step(run)
-    if run.step in PER_NODE_STEPS and (run.doubt or run.is_ending):
+    if run.step in PER_NODE_STEPS and (run.pending_stop_reason or run.is_ending):
         activity = say("update.and-then-ends", doing=activity, node=run.node)
-    return say("update.runs", doing=activity, done=done, count=count)
+    return say("update.runs", doing=activity, done=done_count, count=node_count)
 
 
 def _format_step(run: UpdateRun) -> Sentence:
     node = run.node
     return {
         UpdateStep.SURVEYING: say("update.surveying"),
-        UpdateStep.PLANNED: say("update.planned", by=run.by),
+        UpdateStep.PLANNED: say("update.planned", by=run.requested_by),
         UpdateStep.FETCHING: say("update.fetching"),
         UpdateStep.WAITING: say("update.waiting"),
         UpdateStep.CLEARING: say("update.clearing", node=node),
-        UpdateStep.EMPTYING: say("update.emptying", node=node),
+        UpdateStep.DRAINING: say("update.emptying", node=node),
         UpdateStep.INSTALLING: say("update.installing", node=node),
         UpdateStep.CHECKING: say("update.checking", node=node),
         UpdateStep.RETURNING: say("update.returning", node=node),
@@ -55,8 +55,8 @@ def _format_step(run: UpdateRun) -> Sentence:
 
 def _format_unfinished(run: UpdateRun) -> Said:
     """Return a message about the node that a stopped run has left drained or unverified, or ""."""
-    if run.emptied:
-        return say("update.stays-empty", node=run.emptied)
+    if run.drained_node:
+        return say("update.stays-empty", node=run.drained_node)
     return say("update.unchecked", node=run.node) if run.turn is not None and run.turn.is_suspect else ""
 
 
@@ -64,4 +64,4 @@ def format_banner(updates: Updates) -> Sentence | None:
     """Return the status line for a reboot or a confirmed run, or None if there is neither."""
     if updates.rebooting is not None:
         return say("update.is-rebooting", node=updates.rebooting.node)
-    return format_status(updates.run) if updates.run is not None and updates.run.is_agreed else None
+    return format_status(updates.run) if updates.run is not None and updates.run.is_approved else None

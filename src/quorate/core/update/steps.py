@@ -21,7 +21,7 @@ from msgspec.structs import replace
 from quorate.model.sentences import Said, say
 from quorate.model.update import (
     DAY_MINUTES,
-    EARLIER_MAX,
+    FINISHED_RUNS_MAX,
     PAUSED_STEPS,
     STOPS_MAX,
     TEXT_MAX,
@@ -47,14 +47,14 @@ def next_state(updates: Updates, facts: UpdateFacts) -> Updates | None:
     """Return the update state after the next step, with its serial unchanged, or None while the DC waits."""
     if updates.rebooting is not None:
         return _finish_reboot(updates, updates.rebooting, facts)
-    if (granted := _grant_reboot(updates, facts)) is not None:
-        return granted
+    if (with_reboot_grant := _grant_reboot(updates, facts)) is not None:
+        return with_reboot_grant
     run = updates.run
     if run is None:
         return None
-    if run.step in (UpdateStep.PLANNED, UpdateStep.STOPPED) and not run.is_agreed:
+    if run.step in (UpdateStep.PLANNED, UpdateStep.STOPPED) and not run.is_approved:
         return replace(updates, run=None) if facts.waited_s > PLAN_TIMEOUT_S else None
-    next_run = _STEPS[run.step](run, facts) if run.step in _STEPS else None
+    next_run = _STEP_HANDLERS[run.step](run, facts) if run.step in _STEP_HANDLERS else None
     return None if next_run is None else with_run(updates, next_run)
 
 
@@ -62,9 +62,13 @@ def with_run(updates: Updates, run: UpdateRun) -> Updates:
     """Return the update state with this run. A finished run moves to the history, unless it was only a plan."""
     if run.step not in (UpdateStep.DONE, UpdateStep.ABANDONED):
         return replace(updates, run=run)
-    kept = replace(run, boots={}, serving=(), emptied="", doubt="")
+    finished_run = replace(run, boot_ids={}, running_primitives=(), drained_node="", pending_stop_reason="")
     return replace(
-        updates, run=None, earlier=(*updates.earlier, kept)[-EARLIER_MAX:] if run.is_agreed else updates.earlier
+        updates,
+        run=None,
+        finished_runs=(*updates.finished_runs, finished_run)[-FINISHED_RUNS_MAX:]
+        if run.is_approved
+        else updates.finished_runs,
     )
 
 
@@ -78,11 +82,11 @@ def _with_turn(run: UpdateRun, **changes: Any) -> UpdateRun:
     return replace(run, turns=tuple(replace(turn, **changes) if turn.node == run.node else turn for turn in run.turns))
 
 
-def _stop(run: UpdateRun, facts: UpdateFacts, cause: Said, *, keep_drained: bool = False) -> UpdateRun:
+def _stop_run(run: UpdateRun, facts: UpdateFacts, cause: Said, *, keep_drained: bool = False) -> UpdateRun:
     """Return the run stopped for this cause, or abandoned if it was already ending. Set `keep_drained` if the node
     itself has the problem.
     """
-    stops = (*run.stops, cause)[-STOPS_MAX:]
+    stops = (*run.stop_reasons, cause)[-STOPS_MAX:]
     if run.is_ending and not keep_drained:
         return enter_step(run, UpdateStep.ABANDONED, facts.wall, stops=stops)
     return enter_step(
@@ -98,7 +102,7 @@ def _stop(run: UpdateRun, facts: UpdateFacts, cause: Said, *, keep_drained: bool
 
 def _order_result(run: UpdateRun, facts: UpdateFacts, node: str) -> OrderResult | None:
     """Return the node's result for the current order, or None."""
-    result = facts.words.get(node)
+    result = facts.updater_results.get(node)
     return result if result is not None and result.key == run.key else None
 
 
@@ -106,11 +110,13 @@ def _is_late(run: UpdateRun, facts: UpdateFacts) -> bool:
     return facts.waited_s > run.options.timeout_s
 
 
-def _problem(result: OrderResult) -> str:
+def _truncated_problem(result: OrderResult) -> str:
     return result.problem[:TEXT_MAX]
 
 
-def cluster_problem(facts: UpdateFacts, boots: Mapping[str, str] | None = None, except_node: str = "") -> Said:
+def cluster_problem(
+    facts: UpdateFacts, expected_boot_ids: Mapping[str, str] | None = None, except_node: str = ""
+) -> Said:
     """Return the first problem in the cluster, or "" if there is none.
 
     A node with another boot ID than in `expected_boot_ids` is a problem. `except_node` is checked elsewhere. A missing
@@ -119,36 +125,40 @@ def cluster_problem(facts: UpdateFacts, boots: Mapping[str, str] | None = None, 
     for name in facts.nodes:
         if name == except_node:
             continue
-        if name in facts.fenced:
+        if name in facts.being_fenced:
             return say("update.fenced", node=name)
-        if name not in facts.boots and (facts.is_idle or name not in facts.remotes):
+        if name not in facts.boot_ids and (facts.is_idle or name not in facts.remotes):
             return say("update.missing", node=name)
-        if boots and name in facts.boots and boots.get(name, facts.boots[name]) != facts.boots[name]:
+        if (
+            expected_boot_ids
+            and name in facts.boot_ids
+            and expected_boot_ids.get(name, facts.boot_ids[name]) != facts.boot_ids[name]
+        ):
             return say("update.booted", node=name)
     for node, resource in facts.failures:
         if except_node not in (node, resource):
             return say("update.failed", service=resource, node=node)
-    return say("update.maintained") if facts.is_maintained else ""
+    return say("update.maintained") if facts.is_in_maintenance else ""
 
 
 def _lost_services(run: UpdateRun, facts: UpdateFacts) -> tuple[str, ...]:
     """Return the services that ran when the turn began and run nowhere now that the cluster is idle."""
-    serving = {*facts.serving, *run.options.may_stop, run.node}
-    return tuple(name for name in run.serving if name not in serving) if facts.is_idle else ()
+    ignored_services = {*facts.active_primitives, *run.options.may_stop, run.node}
+    return tuple(name for name in run.running_primitives if name not in ignored_services) if facts.is_idle else ()
 
 
 def _node_problem(run: UpdateRun, facts: UpdateFacts) -> Said:
     """Return the problem with the updated node since it rejoined, or ""."""
-    if facts.boots.get(run.node) != run.boots.get(run.node) and (facts.is_idle or run.node not in facts.remotes):
+    if facts.boot_ids.get(run.node) != run.boot_ids.get(run.node) and (facts.is_idle or run.node not in facts.remotes):
         return say("update.lost-again", node=run.node)
-    failed = next((resource for node, resource in facts.failures if node == run.node), "")
-    return say("update.fails-there", service=failed, node=run.node) if failed else ""
+    failed_service = next((resource for node, resource in facts.failures if node == run.node), "")
+    return say("update.fails-there", service=failed_service, node=run.node) if failed_service else ""
 
 
 def _with_first_problem(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | None:
     """Return the run with its first problem on another node recorded, or None if there is nothing new to record."""
-    doubt = "" if run.doubt else cluster_problem(facts, run.boots, except_node=run.node)
-    return replace(run, doubt=doubt) if doubt else None
+    problem = "" if run.pending_stop_reason else cluster_problem(facts, run.boot_ids, except_node=run.node)
+    return replace(run, pending_stop_reason=problem) if problem else None
 
 
 def _collect_results(run: UpdateRun, facts: UpdateFacts) -> dict[str, OrderResult] | UpdateRun | None:
@@ -157,15 +167,15 @@ def _collect_results(run: UpdateRun, facts: UpdateFacts) -> dict[str, OrderResul
     Return the stopped run if a node has failed, or None while results are outstanding.
     """
     results = {}
-    for turn in run.left:
+    for turn in run.remaining_turns:
         result = _order_result(run, facts, turn.node)
-        if turn.node not in facts.boots and facts.is_idle:
-            return _stop(run, facts, say("update.missing", node=turn.node), keep_drained=bool(run.emptied))
+        if turn.node not in facts.boot_ids and facts.is_idle:
+            return _stop_run(run, facts, say("update.missing", node=turn.node), keep_drained=bool(run.drained_node))
         if cause := _order_problem(run, facts, turn.node, result):
-            return _stop(run, facts, cause, keep_drained=bool(run.emptied))
+            return _stop_run(run, facts, cause, keep_drained=bool(run.drained_node))
         if result is not None and result.outcome == "done":
             results[turn.node] = result
-    return results if len(results) == len(run.left) else None
+    return results if len(results) == len(run.remaining_turns) else None
 
 
 def _order_problem(run: UpdateRun, facts: UpdateFacts, node: str, result: OrderResult | None) -> Said:
@@ -173,7 +183,7 @@ def _order_problem(run: UpdateRun, facts: UpdateFacts, node: str, result: OrderR
     if result is None:
         return say("update.silent", node=node) if facts.waited_s > ANSWER_TIMEOUT_S else ""
     if result.outcome == "failed":
-        return say("update.told", node=node, problem=_problem(result))
+        return say("update.told", node=node, problem=_truncated_problem(result))
     return (
         say("update.slow", node=node, seconds=run.options.timeout_s)
         if result.outcome != "done" and _is_late(run, facts)
@@ -193,7 +203,7 @@ def _on_surveying(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | None:
         else turn
         for turn in run.turns
     )
-    return enter_step(run, UpdateStep.FETCHING if run.is_agreed else UpdateStep.PLANNED, facts.wall, turns=turns)
+    return enter_step(run, UpdateStep.FETCHING if run.is_approved else UpdateStep.PLANNED, facts.wall, turns=turns)
 
 
 def _on_fetching(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | None:
@@ -202,26 +212,30 @@ def _on_fetching(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | None:
     return enter_step(run, UpdateStep.WAITING, facts.wall, is_fetched=True) if isinstance(results, dict) else results
 
 
-def minutes_left(between: tuple[int, int], minute: int) -> int:
+def minutes_left(window: tuple[int, int], minute: int) -> int:
     """Return the minutes left in the maintenance window, or 0 outside it."""
-    start, end = between
-    length, passed = (end - start) % DAY_MINUTES, (minute - start) % DAY_MINUTES
-    return max(0, length - passed)
+    start, end = window
+    length, elapsed = (end - start) % DAY_MINUTES, (minute - start) % DAY_MINUTES
+    return max(0, length - elapsed)
 
 
 def _minutes_needed(run: UpdateRun) -> int:
     """Return the minutes that a turn needs: as many as the slowest node so far, but few enough to fit in a window that
     has just opened.
     """
-    assert run.options.between is not None
-    longest = max((turn.ended_at - turn.began_at for turn in run.turns if turn.is_done and turn.began_at), default=0)
-    return min(max(TURN_MINUTES_MIN, longest // 60 + 1), minutes_left(run.options.between, run.options.between[0]) - 1)
+    assert run.options.window is not None
+    longest_turn_s = max(
+        (turn.ended_at - turn.began_at for turn in run.turns if turn.is_done and turn.began_at), default=0
+    )
+    return min(
+        max(TURN_MINUTES_MIN, longest_turn_s // 60 + 1), minutes_left(run.options.window, run.options.window[0]) - 1
+    )
 
 
 def _on_waiting(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | None:
     """Start the next node's turn once the window is open and the cluster is healthy and idle, or finish the run."""
-    turn = next((candidate for candidate in run.left if candidate.is_suspect), None) or next(
-        (candidate for candidate in run.left if candidate.has_work), None
+    turn = next((candidate for candidate in run.remaining_turns if candidate.is_suspect), None) or next(
+        (candidate for candidate in run.remaining_turns if candidate.has_work), None
     )
     if turn is None:
         turns = tuple(replace(entry, is_done=True) for entry in run.turns)
@@ -232,31 +246,37 @@ def _on_waiting(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | None:
             turns=turns,
             node="",
             emptied="",
-            serving=facts.serving,
-            boots=facts.boots,
+            serving=facts.active_primitives,
+            boots=facts.boot_ids,
         )
-    keep_drained = bool(run.emptied)
-    if run.options.between is not None and minutes_left(run.options.between, facts.minute) < _minutes_needed(run):
+    keep_drained = bool(run.drained_node)
+    if run.options.window is not None and minutes_left(run.options.window, facts.minute) < _minutes_needed(run):
         return (
-            _stop(run, facts, say("update.window-over", node=turn.node), keep_drained=keep_drained)
+            _stop_run(run, facts, say("update.window-over", node=turn.node), keep_drained=keep_drained)
             if run.has_begun
             else None
         )
     if cause := cluster_problem(facts):
-        return _stop(run, facts, cause, keep_drained=keep_drained)
+        return _stop_run(run, facts, cause, keep_drained=keep_drained)
     if turn.node not in facts.nodes:
-        return _stop(run, facts, say("update.missing", node=turn.node))
+        return _stop_run(run, facts, say("update.missing", node=turn.node))
     if not facts.is_idle:
-        is_late = run.options.between is None and _is_late(run, facts)
+        is_late = run.options.window is None and _is_late(run, facts)
         return (
-            _stop(run, facts, say("update.restless", seconds=run.options.timeout_s), keep_drained=keep_drained)
+            _stop_run(run, facts, say("update.restless", seconds=run.options.timeout_s), keep_drained=keep_drained)
             if is_late
             else None
         )
-    clearing = enter_step(
-        run, UpdateStep.CLEARING, facts.wall, node=turn.node, boots=facts.boots, serving=facts.serving, has_begun=True
+    next_run = enter_step(
+        run,
+        UpdateStep.CLEARING,
+        facts.wall,
+        node=turn.node,
+        boots=facts.boot_ids,
+        serving=facts.active_primitives,
+        has_begun=True,
     )
-    return _with_turn(clearing, began_at=facts.wall, is_tried=False, interruptions=0)
+    return _with_turn(next_run, began_at=facts.wall, is_tried=False, interruptions=0)
 
 
 def _is_suspect(run: UpdateRun) -> bool:
@@ -267,10 +287,10 @@ def _is_suspect(run: UpdateRun) -> bool:
 def _on_clearing(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | None:
     """Wait until the node's updater reports that the node may be drained."""
     result = _order_result(run, facts, run.node)
-    if cause := cluster_problem(facts, run.boots) or _order_problem(run, facts, run.node, result):
-        return _stop(run, facts, cause, keep_drained=bool(run.emptied))
+    if cause := cluster_problem(facts, run.boot_ids) or _order_problem(run, facts, run.node, result):
+        return _stop_run(run, facts, cause, keep_drained=bool(run.drained_node))
     return (
-        enter_step(run, UpdateStep.EMPTYING, facts.wall, emptied=run.node)
+        enter_step(run, UpdateStep.DRAINING, facts.wall, emptied=run.node)
         if result is not None and result.outcome == "done"
         else None
     )
@@ -278,19 +298,19 @@ def _on_clearing(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | None:
 
 def _on_emptying(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | None:
     """Wait until the node is drained and its services run elsewhere."""
-    cause = cluster_problem(facts, run.boots)
-    if not cause and (down := _lost_services(run, facts)):
-        cause = say("update.no-place", services=down, node=run.node)
+    cause = cluster_problem(facts, run.boot_ids)
+    if not cause and (lost_services := _lost_services(run, facts)):
+        cause = say("update.no-place", services=lost_services, node=run.node)
     if not cause and facts.is_idle and not facts.active.get(run.node):
         return _with_turn(enter_step(run, UpdateStep.INSTALLING, facts.wall), is_suspect=True, is_installed=False)
     if not cause and _is_late(run, facts):
         cause = say("update.not-empty", node=run.node, seconds=run.options.timeout_s)
-    return _stop(run, facts, cause, keep_drained=_is_suspect(run)) if cause else None
+    return _stop_run(run, facts, cause, keep_drained=_is_suspect(run)) if cause else None
 
 
 def is_back(run: UpdateRun, result: OrderResult) -> bool:
     """Return whether the node is back. If it has rebooted, the result must come from a newer boot than the order."""
-    return not result.has_rebooted or result.boot_id != run.boots.get(run.node)
+    return not result.has_rebooted or result.boot_id != run.boot_ids.get(run.node)
 
 
 def _on_installing(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | None:
@@ -298,20 +318,22 @@ def _on_installing(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | None:
     node, result = run.node, _order_result(run, facts, run.node)
     outcome = result.outcome if result is not None else ""
     if result is not None and outcome == "done" and is_back(run, result):
-        checking = enter_step(run, UpdateStep.CHECKING, facts.wall, boots={**run.boots, node: result.boot_id})
+        next_run = enter_step(run, UpdateStep.CHECKING, facts.wall, boots={**run.boot_ids, node: result.boot_id})
         notes = tuple(note[:TEXT_MAX] for note in result.notes[:NOTES_MAX])
-        return _with_turn(checking, is_installed=True, has_rebooted=result.has_rebooted, notes=notes)
+        return _with_turn(next_run, is_installed=True, has_rebooted=result.has_rebooted, notes=notes)
     if result is not None and outcome == "failed":
-        return _stop(run, facts, say("update.not-installed", node=node, problem=_problem(result)), keep_drained=True)
+        return _stop_run(
+            run, facts, say("update.not-installed", node=node, problem=_truncated_problem(result)), keep_drained=True
+        )
     if result is not None and outcome == "interrupted":
         return _retry_install(run, facts, result)
     if outcome == "skipped":
         is_untouched = (
-            not run.stops and run.turn is not None and not run.turn.interruptions
+            not run.stop_reasons and run.turn is not None and not run.turn.interruptions
         )  # Otherwise an earlier attempt may have left changes behind.
-        untouched = _with_turn(run, is_suspect=False) if is_untouched else run
-        cause = run.doubt or say("update.was-abandoned" if run.is_ending else "update.booted", node=node)
-        return _stop(untouched, facts, cause, keep_drained=not is_untouched)
+        next_run_if_skipped = _with_turn(run, is_suspect=False) if is_untouched else run
+        cause = run.pending_stop_reason or say("update.was-abandoned" if run.is_ending else "update.booted", node=node)
+        return _stop_run(next_run_if_skipped, facts, cause, keep_drained=not is_untouched)
     if _is_late(run, facts):
         return stop_as_late(run, facts)
     return _with_first_problem(run, facts)
@@ -319,7 +341,7 @@ def _on_installing(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | None:
 
 def stop_as_late(run: UpdateRun, facts: UpdateFacts) -> UpdateRun:
     """Stop the run because its node has timed out. The node stays drained if it returns later."""
-    return _stop(run, facts, say("update.late", node=run.node, seconds=run.options.timeout_s), keep_drained=True)
+    return _stop_run(run, facts, say("update.late", node=run.node, seconds=run.options.timeout_s), keep_drained=True)
 
 
 def _retry_install(run: UpdateRun, facts: UpdateFacts, result: OrderResult) -> UpdateRun | None:
@@ -327,12 +349,12 @@ def _retry_install(run: UpdateRun, facts: UpdateFacts, result: OrderResult) -> U
     manager completes it.
     """
     assert run.turn is not None
-    if run.turn.interruptions or run.doubt or run.is_ending:
-        return _stop(run, facts, say("update.interrupted", node=run.node), keep_drained=True)
+    if run.turn.interruptions or run.pending_stop_reason or run.is_ending:
+        return _stop_run(run, facts, say("update.interrupted", node=run.node), keep_drained=True)
     if not facts.is_idle and not _is_late(run, facts):
         return _with_first_problem(run, facts)
     return _with_turn(
-        enter_step(run, UpdateStep.INSTALLING, facts.wall, boots={**run.boots, run.node: result.boot_id}),
+        enter_step(run, UpdateStep.INSTALLING, facts.wall, boots={**run.boot_ids, run.node: result.boot_id}),
         interruptions=1,
     )
 
@@ -341,22 +363,23 @@ def _on_checking(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | None:
     """Wait for the checks on the updated node, then let it run resources again."""
     result = _order_result(run, facts, run.node)
     if cause := _node_problem(run, facts) or _order_problem(run, facts, run.node, result):
-        return _stop(run, facts, cause, keep_drained=True)
+        return _stop_run(run, facts, cause, keep_drained=True)
     if result is None or result.outcome != "done":
         return _with_first_problem(run, facts)
     return _with_turn(
-        enter_step(run, UpdateStep.RETURNING, facts.wall, emptied=""), is_tried=not run.doubt and not run.is_ending
+        enter_step(run, UpdateStep.RETURNING, facts.wall, emptied=""),
+        is_tried=not run.pending_stop_reason and not run.is_ending,
     )
 
 
 def _on_returning(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | None:
     """Wait until the cluster is idle after the node's return."""
     if cause := _node_problem(run, facts):
-        return _stop(run, facts, cause, keep_drained=True)
+        return _stop_run(run, facts, cause, keep_drained=True)
     if facts.is_idle:
         return enter_step(run, UpdateStep.WATCHING, facts.wall)
     if _is_late(run, facts):
-        return _stop(run, facts, run.doubt or say("update.restless", seconds=run.options.timeout_s))
+        return _stop_run(run, facts, run.pending_stop_reason or say("update.restless", seconds=run.options.timeout_s))
     return _with_first_problem(run, facts)
 
 
@@ -366,10 +389,14 @@ def _on_watching(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | None:
     if cause := _node_problem(run, facts) or (
         _order_problem(run, facts, run.node, result) if run.options.check else ""
     ):
-        return _stop(run, facts, cause, keep_drained=True)
-    down = _lost_services(run, facts)
-    if cause := run.doubt or cluster_problem(facts, run.boots) or (say("update.down", services=down) if down else ""):
-        return _stop(run, facts, cause)
+        return _stop_run(run, facts, cause, keep_drained=True)
+    lost_services = _lost_services(run, facts)
+    if (
+        cause := run.pending_stop_reason
+        or cluster_problem(facts, run.boot_ids)
+        or (say("update.down", services=lost_services) if lost_services else "")
+    ):
+        return _stop_run(run, facts, cause)
     if run.is_ending:
         return enter_step(run, UpdateStep.ABANDONED, facts.wall)
     if run.options.check and (result is None or result.outcome != "done"):
@@ -378,18 +405,20 @@ def _on_watching(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | None:
         return None
     if not facts.is_idle and not _is_late(run, facts):
         return None
-    done = _with_turn(run, is_done=True, is_suspect=False, ended_at=facts.wall)
-    is_held = sum(turn.is_done for turn in done.turns) == run.options.hold_after and any(
-        turn.has_work for turn in done.left
+    completed_run = _with_turn(run, is_done=True, is_suspect=False, ended_at=facts.wall)
+    is_held = sum(turn.is_done for turn in completed_run.turns) == run.options.hold_after and any(
+        turn.has_work for turn in completed_run.remaining_turns
     )
-    return enter_step(done, UpdateStep.HELD if is_held else UpdateStep.WAITING, facts.wall, node="")
+    return enter_step(completed_run, UpdateStep.HELD if is_held else UpdateStep.WAITING, facts.wall, node="")
 
 
 def _on_finishing(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | None:
     """Complete the run once the cluster is idle and all services still run."""
-    down = _lost_services(run, facts)
-    if cause := cluster_problem(facts, run.boots) or (say("update.down", services=down) if down else ""):
-        return _stop(replace(run, turns=tuple(map(_without_trial, run.turns))), facts, cause)
+    lost_services = _lost_services(run, facts)
+    if cause := cluster_problem(facts, run.boot_ids) or (
+        say("update.down", services=lost_services) if lost_services else ""
+    ):
+        return _stop_run(replace(run, turns=tuple(map(_without_trial, run.turns))), facts, cause)
     return enter_step(run, UpdateStep.DONE, facts.wall) if facts.is_idle or _is_late(run, facts) else None
 
 
@@ -400,16 +429,18 @@ def _without_trial(turn: Turn) -> Turn:
 
 def _on_stopped(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | None:
     """Put a drained node back in service if its packages are fully installed and a service is down without it."""
-    is_usable = run.emptied in facts.boots and run.turn is not None and run.turn.is_installed
-    return _with_turn(replace(run, emptied=""), is_tried=False) if is_usable and _lost_services(run, facts) else None
+    is_usable = run.drained_node in facts.boot_ids and run.turn is not None and run.turn.is_installed
+    return (
+        _with_turn(replace(run, drained_node=""), is_tried=False) if is_usable and _lost_services(run, facts) else None
+    )
 
 
-_STEPS: dict[UpdateStep, Callable[[UpdateRun, UpdateFacts], UpdateRun | None]] = {
+_STEP_HANDLERS: dict[UpdateStep, Callable[[UpdateRun, UpdateFacts], UpdateRun | None]] = {
     UpdateStep.SURVEYING: _on_surveying,
     UpdateStep.FETCHING: _on_fetching,
     UpdateStep.WAITING: _on_waiting,
     UpdateStep.CLEARING: _on_clearing,
-    UpdateStep.EMPTYING: _on_emptying,
+    UpdateStep.DRAINING: _on_emptying,
     UpdateStep.INSTALLING: _on_installing,
     UpdateStep.CHECKING: _on_checking,
     UpdateStep.RETURNING: _on_returning,
@@ -424,15 +455,22 @@ def _grant_reboot(updates: Updates, facts: UpdateFacts) -> Updates | None:
     service.
     """
     run = updates.run
-    if run is not None and (run.emptied or run.step not in (*PAUSED_STEPS, UpdateStep.WAITING, UpdateStep.PLANNED)):
+    if run is not None and (
+        run.drained_node or run.step not in (*PAUSED_STEPS, UpdateStep.WAITING, UpdateStep.PLANNED)
+    ):
         return None
-    node = next((name for name, result in sorted(facts.words.items()) if result.wants_reboot), None)
-    if node is None or not facts.is_idle or facts.fenced or any(name not in facts.boots for name in facts.nodes):
+    node = next((name for name, result in sorted(facts.updater_results.items()) if result.wants_reboot), None)
+    if (
+        node is None
+        or not facts.is_idle
+        or facts.being_fenced
+        or any(name not in facts.boot_ids for name in facts.nodes)
+    ):
         return None
-    return replace(updates, rebooting=Rebooting(node=node, boot_id=facts.boots[node]))
+    return replace(updates, rebooting=Rebooting(node=node, boot_id=facts.boot_ids[node]))
 
 
 def _finish_reboot(updates: Updates, rebooting: Rebooting, facts: UpdateFacts) -> Updates | None:
     """Clear the reboot permission once the node is back or has timed out. Return None until then."""
-    has_returned = facts.boots.get(rebooting.node, rebooting.boot_id) != rebooting.boot_id and facts.is_idle
+    has_returned = facts.boot_ids.get(rebooting.node, rebooting.boot_id) != rebooting.boot_id and facts.is_idle
     return replace(updates, rebooting=None) if has_returned or facts.waited_s > REBOOT_TIMEOUT_S else None

@@ -74,7 +74,9 @@ class UpdateJob(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     outcome: Outcome = ""
     problem: str = ""
     survey: Survey | None = None  # The packages and versions to install in this run.
-    tells_survey: bool = False  # The report for this order includes the survey.
+    reports_survey: bool = msgspec.field(
+        default=False, name="tells_survey"
+    )  # The report for this order includes the survey.
     kernel: str = ""
     has_rebooted: bool = False
     notes: tuple[str, ...] = ()
@@ -84,7 +86,7 @@ class ClusterUpdateState(msgspec.Struct, frozen=True, kw_only=True):
     """The update state as read from the cluster."""
 
     updates: Updates
-    stands: bool  # The state is committed, and this partition has quorum.
+    is_authoritative: bool  # The state is committed, and this partition has quorum.
 
 
 class Updater:
@@ -112,7 +114,7 @@ class Updater:
         """Accept a new order if there is one, and return the task to run. `state` is None if the cluster cannot be
         reached from this node.
         """
-        if self.job.task is None and state is not None and state.stands:
+        if self.job.task is None and state is not None and state.is_authoritative:
             run = state.updates.run
             if run is not None and run.key != self.job.key and self._is_for_this_node(run):
                 self.job = self._new_job(run)
@@ -120,7 +122,7 @@ class Updater:
 
     def _is_for_this_node(self, run: UpdateRun) -> bool:
         if run.step in ALL_NODE_STEPS:
-            return any(turn.node == self.node for turn in run.left)
+            return any(turn.node == self.node for turn in run.remaining_turns)
         return (
             run.node == self.node
             and run.step in FIRST_TASKS
@@ -139,7 +141,12 @@ class Updater:
         return replace(job, task=FIRST_TASKS[run.step])
 
     def _must_skip_install(self, run: UpdateRun) -> bool:
-        return run.boots.get(self.node) != self._boot_id or bool(run.doubt) or run.is_ending or self.wants_reboot
+        return (
+            run.boot_ids.get(self.node) != self._boot_id
+            or bool(run.pending_stop_reason)
+            or run.is_ending
+            or self.wants_reboot
+        )
 
     def on_task_done(self, task: Task, result: TaskResult) -> None:
         """Advance the job after a task has finished."""
@@ -159,7 +166,7 @@ class Updater:
         elif task is Task.CONFIRM:
             self.job = replace(job, task=Task.JOIN)
         elif task is Task.SURVEY:
-            self.job = replace(job, task=None, outcome="done", survey=result.survey, tells_survey=True)
+            self.job = replace(job, task=None, outcome="done", survey=result.survey, reports_survey=True)
         else:
             self.job = replace(job, task=None, outcome="done" if job.outcome == "working" else job.outcome)
 
@@ -171,7 +178,7 @@ class Updater:
 
     def may_reboot(self, state: ClusterUpdateState | None) -> bool:
         """Return whether the cluster has granted the reboot that the operating system requested."""
-        grant = state.updates.rebooting if state is not None and state.stands else None
+        grant = state.updates.rebooting if state is not None and state.is_authoritative else None
         return grant is not None and (grant.node, grant.boot_id) == (self.node, self._boot_id)
 
     def order_result(self, state: ClusterUpdateState) -> OrderResult | None:
@@ -179,7 +186,7 @@ class Updater:
         job, run = self.job, state.updates.run
         if run is None or run.id != job.run:
             return OrderResult(boot_id=self._boot_id, wants_reboot=True) if self.wants_reboot else None
-        survey = job.survey if job.tells_survey else None
+        survey = job.survey if job.reports_survey else None
         return OrderResult(
             boot_id=self._boot_id,
             key=job.key,

@@ -30,30 +30,30 @@ class Clients:
 
     def __init__(self, silent_ns: int) -> None:
         self._silent_ns = silent_ns
-        self._known: dict[str, _Client] = {}
-        self._flows_since = 0
+        self._clients: dict[str, _Client] = {}
+        self._flowing_since = 0
         self._polled_at = 0
 
-    def poll(self, connections: Mapping[str, int], now: int, *, flows: bool) -> bool:
+    def poll(self, connections: Mapping[str, int], now: int, *, is_flowing: bool) -> bool:
         """Update the connection states, and return whether any client is lost.
 
         `connections` maps each established connection to the nanoseconds for which it has been silent. `is_flowing` is
         whether I/O is passing through the export.
         """
-        if not flows or now - self._polled_at > GAP_NS:
-            self._flows_since = now
+        if not is_flowing or now - self._polled_at > GAP_NS:
+            self._flowing_since = now
         self._polled_at = now
         for name in connections:
-            self._known.setdefault(name, _Client())
-        for name, client in list(self._known.items()):
+            self._clients.setdefault(name, _Client())
+        for name, client in list(self._clients.items()):
             if connections.get(name, self._silent_ns) < self._silent_ns:
                 client.lost_at = None
             elif client.lost_at is None:
                 client.lost_at = now
-            elif flows and now - max(client.lost_at, self._flows_since) >= FORGET_AFTER_NS:
-                del self._known[name]
-        return any(client.lost_at is not None for client in self._known.values())
+            elif is_flowing and now - max(client.lost_at, self._flowing_since) >= FORGET_AFTER_NS:
+                del self._clients[name]
+        return any(client.lost_at is not None for client in self._clients.values())
 
     def forget(self) -> None:
         """Forget all clients, after their sessions have been closed and their held requests failed."""
-        self._known.clear()
+        self._clients.clear()

@@ -32,33 +32,39 @@ class State(enum.Enum):
     CLOSED = "closed"
 
 
-class Facts(msgspec.Struct, frozen=True, kw_only=True):
+class KernelState(msgspec.Struct, frozen=True, kw_only=True):
     """The state of a volume export in the kernel."""
 
     exists: bool = False
     table: Table = Table.FAIL
-    flows: bool = True  # The path behind the table works. Otherwise requests are held, whatever the table says.
+    is_flowing: bool = msgspec.field(
+        default=True, name="flows"
+    )  # The path behind the table works. Otherwise requests are held, whatever the table says.
     is_open: bool = False  # Clients may log in.
-    lends: bool = False  # The peer may use the local volume through this export.
-    session: str = ""  # The node whose lent volume this node is logged in to, or "".
+    is_lending: bool = msgspec.field(
+        default=False, name="lends"
+    )  # The peer may use the local volume through this export.
+    session_node: str = msgspec.field(
+        default="", name="session"
+    )  # The node whose lent volume this node is logged in to, or "".
     session_works: bool = False  # That session is usable.
-    best: str = ""  # The node that clients are asked to prefer (ALUA).
+    preferred_node: str = msgspec.field(default="", name="best")  # The node that clients are asked to prefer (ALUA).
     write_back: bool = False  # The RAID set's journal acknowledges writes before the data is on the disks.
     # The device has its volume's size. False if this node has not seen the size yet, or it has changed.
     is_sized: bool = False
 
     @property
     def state(self) -> State:
-        if self.table is Table.REAL and self.flows:
+        if self.table is Table.REAL and self.is_flowing:
             return State.REAL
-        if self.table is Table.REMOTE and self.flows:
+        if self.table is Table.REMOTE and self.is_flowing:
             return State.REMOTE
         return State.CLOSED if self.table is Table.FAIL or not self.is_open else State.HELD
 
     @property
     def may_wait(self) -> bool:
         """Whether requests may be queued in the device, including those of clients whose sessions were closed."""
-        return self.exists and (self.table is Table.WAIT or not self.flows)
+        return self.exists and (self.table is Table.WAIT or not self.is_flowing)
 
     @property
     def is_closed(self) -> bool:
@@ -83,19 +89,23 @@ class AgentRequest(msgspec.Struct, frozen=True, kw_only=True):
 class PollResult(msgspec.Struct, frozen=True, kw_only=True):
     """The supervisor has polled the export."""
 
-    flows: bool | None = None  # As in `KernelState`, or None if a step was changing the table.
+    is_flowing: bool | None = msgspec.field(
+        default=None, name="flows"
+    )  # As in `KernelState`, or None if a step was changing the table.
     # A client's connection has closed or gone silent since I/O last flowed, so the client may have retried its requests
     # over another path.
     client_lost: bool = False
     borrower_silent: bool = False  # The controller that borrows the volume is silent.
-    copies: int | None = None  # The number of good copies of the write-back journal, or None without a journal.
+    journal_copies: int | None = msgspec.field(
+        default=None, name="copies"
+    )  # The number of good copies of the write-back journal, or None without a journal.
 
 
 class Done(msgspec.Struct, frozen=True, kw_only=True):
     """The current step has finished."""
 
-    facts: Facts  # The kernel state after the step.
-    why: str = ""  # Empty on success.
+    facts: KernelState  # The kernel state after the step.
+    error: str = msgspec.field(default="", name="why")  # Empty on success.
     client_lost: bool = False  # The step was skipped because a client was lost (`LoadTable.checked`).
 
 
@@ -121,7 +131,7 @@ class Remove(msgspec.Struct, frozen=True):
     """Remove the device and its export, which are no longer in use."""
 
 
-class Put(msgspec.Struct, frozen=True, kw_only=True):
+class LoadTable(msgspec.Struct, frozen=True, kw_only=True):
     """Load another device-mapper table. Queued requests are sent to the new target."""
 
     table: Table
@@ -144,11 +154,11 @@ class Lend(msgspec.Struct, frozen=True):
     """Export the device to the peer, under a name that is never reused."""
 
 
-class TakeBack(msgspec.Struct, frozen=True):
+class StopLending(msgspec.Struct, frozen=True):
     """Stop lending the volume to the peer, after completing the requests that it has already sent."""
 
 
-class Find(msgspec.Struct, frozen=True, kw_only=True):
+class FindLender(msgspec.Struct, frozen=True, kw_only=True):
     """Ask whether `owner` lends its volume. The step finishes within half a second, even if the owner is dead."""
 
     owner: str
@@ -166,7 +176,7 @@ class LogOut(msgspec.Struct, frozen=True):
     pass
 
 
-class Prefer(msgspec.Struct, frozen=True, kw_only=True):
+class PreferPath(msgspec.Struct, frozen=True, kw_only=True):
     """Ask the clients through ALUA to prefer the path to `node`."""
 
     node: str
@@ -179,7 +189,18 @@ class SetWriteBack(msgspec.Struct, frozen=True, kw_only=True):
 
 
 Step = Union[
-    Create, Remove, Put, OpenSessions, CloseSessions, Lend, TakeBack, Find, LogIn, LogOut, Prefer, SetWriteBack
+    Create,
+    Remove,
+    LoadTable,
+    OpenSessions,
+    CloseSessions,
+    Lend,
+    StopLending,
+    FindLender,
+    LogIn,
+    LogOut,
+    PreferPath,
+    SetWriteBack,
 ]
 
 
@@ -243,9 +264,12 @@ def successor_in(environment: Mapping[str, str]) -> str:
     return next(iter(nodes_in(environment, "promote_uname")), "")
 
 
-def owner_in(environment: Mapping[str, str], me: str) -> str:
+def owner_in(environment: Mapping[str, str], local_node: str) -> str:
     """Return the other node that is promoted and stays promoted, or "" if there is none or the environment does not
     say.
     """
-    leaving = nodes_in(environment, "demote_uname") + nodes_in(environment, "stop_uname")
-    return next((node for node in nodes_in(environment, "promoted_uname") if node != me and node not in leaving), "")
+    leaving_nodes = nodes_in(environment, "demote_uname") + nodes_in(environment, "stop_uname")
+    return next(
+        (node for node in nodes_in(environment, "promoted_uname") if node != local_node and node not in leaving_nodes),
+        "",
+    )

@@ -38,22 +38,22 @@ from .interface import (
     Done,
     Effect,
     Event,
-    Facts,
-    Find,
+    FindLender,
+    KernelState,
+    LoadTable,
     LogIn,
     LogLine,
     LogOut,
     PollResult,
-    Put,
     Resized,
     SetTimer,
     State,
     Step,
+    StopLending,
     Table,
-    TakeBack,
     TimerFired,
 )
-from .steps import Goal, GoalKind, Observations, PendingAction, is_reached, monitor_result, next_step
+from .steps import Goal, GoalKind, Observations, PendingAction, is_action_complete, monitor_result, next_step
 
 HOLD_LIMIT_NS = 20 * SECOND
 STALL_NS = 3 * SECOND  # This long without an event means that this node was stalled, and others may have acted.
@@ -62,8 +62,8 @@ AFTER_STALL_NS = 6 * SECOND
 RETRY_NS, RETRY_NS_MAX = SECOND, 10 * SECOND
 QUICK_RETRY_NS = SECOND // 4  # Used while the next owner starts to lend.
 RETURN_NS = 4 * SECOND  # If a switchover is proceeding, the old owner has stopped lending by then.
-RETURN, LIMIT, AGAIN = "return", "limit", "again"
-_ATTACH_STEPS = (Find, LogIn)
+RETURN_TIMER, LIMIT_TIMER, RETRY_TIMER = "return", "limit", "again"
+_ATTACH_STEPS = (FindLender, LogIn)
 _RETRIED_ACTIONS = ("stop", "demote")  # These do not fail at once, because a failed stop leads to fencing.
 
 
@@ -75,13 +75,13 @@ class VolumeExport:
     """
 
     def __init__(
-        self, me: str, peers: Sequence[str], facts: Facts, now: int, *, hold_limit_ns: int = HOLD_LIMIT_NS
+        self, me: str, peers: Sequence[str], facts: KernelState, now: int, *, hold_limit_ns: int = HOLD_LIMIT_NS
     ) -> None:
         self.me = me
         self._peers = deque(peers)  # The first one is asked next.
         self.facts = facts
         self.goal = _goal_of(me, facts)
-        self.known = Observations(must_close=facts.may_wait)
+        self.observations = Observations(must_close=facts.may_wait)
         self.fault = ""  # Why a promoted export does not serve.
         self.step: Step | None = None  # The step in flight.
         self._limit_ns = hold_limit_ns
@@ -89,12 +89,12 @@ class VolumeExport:
         self._held_since: int | None = None
         self._after_stall_until = now
         self._previous_goal: Goal | None = None  # The goal that a hold may return to.
-        self._waiting: PendingAction | None = None
+        self._pending_action: PendingAction | None = None
         self._retry_at = 0
-        self._pause_ns = RETRY_NS
+        self._retry_delay_ns = RETRY_NS
         self._is_session_broken = False  # The session's device has failed, so a new session is needed.
         self._effects: list[Effect] = []
-        if not facts.flows:
+        if not facts.is_flowing:
             self._on_path_lost()
 
     @property
@@ -117,22 +117,24 @@ class VolumeExport:
                     self.facts = msgspec.structs.replace(self.facts, is_sized=False)
             case TimerFired():
                 pass  # Nothing to do here: `_limit_hold` and `_advance` read the clock.
-        self._advance(now, is_flow_confirmed=isinstance(event, PollResult) and event.flows is True)
+        self._advance(now, is_flow_confirmed=isinstance(event, PollResult) and event.is_flowing is True)
         effects, self._effects = self._effects, []
         return effects
 
     def _on_agent_request(self, event: AgentRequest) -> None:
         if event.action == "monitor":
-            code, reason = monitor_result(self.facts, self.goal, self.fault, is_attached=self._pause_ns == RETRY_NS)
+            code, reason = monitor_result(
+                self.facts, self.goal, self.fault, is_attached=self._retry_delay_ns == RETRY_NS
+            )
             self._effects.append(AgentAnswer(number=event.number, code=code, reason=reason))
             return
         goal = self._goal_after(event)
         if goal is None:
             self._effects.append(AgentAnswer(number=event.number, code=ExitCode.OK))
             return
-        if self._waiting is not None:
-            self._answer(ExitCode.ERROR, f"a later action came: {event.action}")
-        self._waiting = PendingAction(number=event.number, action=event.action)
+        if self._pending_action is not None:
+            self._answer_agent(ExitCode.ERROR, f"a later action came: {event.action}")
+        self._pending_action = PendingAction(number=event.number, action=event.action)
         if self.state is not State.HELD:
             self._held_since = None
         self._set_goal(goal)
@@ -143,8 +145,8 @@ class VolumeExport:
             case "start":
                 if (
                     self.facts.exists
-                    and (self.goal.want is GoalKind.REAL or not event.owner)
-                    and self.goal.want is not GoalKind.GONE
+                    and (self.goal.kind is GoalKind.REAL or not event.owner)
+                    and self.goal.kind is not GoalKind.GONE
                 ):
                     return self.goal  # It is already running.
                 return Goal(GoalKind.REMOTE, event.owner) if event.owner else Goal(GoalKind.CLOSED)
@@ -153,11 +155,11 @@ class VolumeExport:
             case "promote":
                 return Goal(GoalKind.REAL)
             case "demote":
-                if self.goal.want is GoalKind.REMOTE:  # It has no local volume to give up.
+                if self.goal.kind is GoalKind.REMOTE:  # It has no local volume to give up.
                     self._previous_goal = self.goal
                 return Goal(GoalKind.HOLD, event.successor if event.successor != self.me else "")
         notice = event.notice
-        if notice is None or not notice.nodes or self.me in notice.nodes or self.goal.want is GoalKind.GONE:
+        if notice is None or not notice.nodes or self.me in notice.nodes or self.goal.kind is GoalKind.GONE:
             return None
         if notice.operation == "promote" and not notice.is_before:
             return Goal(GoalKind.REMOTE, notice.nodes[0])
@@ -167,17 +169,17 @@ class VolumeExport:
         return None
 
     def _set_goal(self, goal: Goal) -> None:
-        if goal.want is not GoalKind.HOLD:
+        if goal.kind is not GoalKind.HOLD:
             self._previous_goal = None
         if goal != self.goal:
-            self.known.found = False
+            self.observations.is_lender_found = False
         self.goal, self.fault = goal, ""
-        self._retry_at, self._pause_ns = 0, RETRY_NS
+        self._retry_at, self._retry_delay_ns = 0, RETRY_NS
 
-    def _answer(self, code: int, reason: str = "") -> None:
-        if self._waiting is not None:
-            self._effects.append(AgentAnswer(number=self._waiting.number, code=code, reason=reason))
-            self._waiting = None
+    def _answer_agent(self, code: int, reason: str = "") -> None:
+        if self._pending_action is not None:
+            self._effects.append(AgentAnswer(number=self._pending_action.number, code=code, reason=reason))
+            self._pending_action = None
 
     def _on_stall(self, stalled_ns: int, now: int) -> None:
         """Recover after this node was stalled.
@@ -187,109 +189,123 @@ class VolumeExport:
         """
         self._after_stall_until = now + AFTER_STALL_NS
         self._previous_goal = None
-        if self.goal.want is GoalKind.REAL and self.state is not State.REAL:
-            self._answer(ExitCode.ERROR, "this node stood still, and its disks may be another's by now")
+        if self.goal.kind is GoalKind.REAL and self.state is not State.REAL:
+            self._answer_agent(ExitCode.ERROR, "this node stood still, and its disks may be another's by now")
             self.goal = Goal(GoalKind.HOLD)
         if self.state is State.HELD:
             self._request_close(f"this node stood still for {stalled_ns / SECOND:.0f} s")
 
     def _on_poll(self, event: PollResult) -> None:
-        self.known.copies, self.known.borrower_silent = event.copies, event.borrower_silent
-        if event.flows is not None and not isinstance(self.step, Put) and event.flows is not self.facts.flows:
-            self.facts = msgspec.structs.replace(self.facts, flows=event.flows)
-            if not event.flows:
+        self.observations.journal_copies, self.observations.borrower_silent = (
+            event.journal_copies,
+            event.borrower_silent,
+        )
+        if (
+            event.is_flowing is not None
+            and not isinstance(self.step, LoadTable)
+            and event.is_flowing is not self.facts.is_flowing
+        ):
+            self.facts = msgspec.structs.replace(self.facts, is_flowing=event.is_flowing)
+            if not event.is_flowing:
                 self._on_path_lost()
         if event.client_lost and self.state is State.HELD:
             self._request_close("a client was lost, and has perhaps sent its requests by its other path")
 
     def _on_path_lost(self) -> None:
         if self.facts.table is Table.REMOTE:
-            self._is_session_broken, self.known.found = True, False
+            self._is_session_broken, self.observations.is_lender_found = True, False
             self.facts = msgspec.structs.replace(self.facts, session_works=False)
             self._effects.append(
-                LogLine(severity="warning", text=f"the way to the volume on {self.facts.session or 'the peer'} is lost")
+                LogLine(
+                    severity="warning", text=f"the way to the volume on {self.facts.session_node or 'the peer'} is lost"
+                )
             )
         elif self.facts.table is Table.REAL:
             self.fault = "the volume gives errors: look at its RAID set, and at who has the right to its disks"
             self._effects.append(LogLine(severity="error", text=self.fault))
             self.goal = Goal(GoalKind.CLOSED)
-            self._answer(ExitCode.ERROR, self.fault)
+            self._answer_agent(ExitCode.ERROR, self.fault)
 
     def _on_step_done(self, event: Done, now: int) -> None:
         step, self.step = self.step, None
-        before, self.facts = self.facts, event.facts
-        if isinstance(step, LogOut | LogIn) and not event.why:
+        previous_facts, self.facts = self.facts, event.facts
+        if isinstance(step, LogOut | LogIn) and not event.error:
             self._is_session_broken = False
-        elif isinstance(step, TakeBack):
-            self.known.borrower_silent = False  # There is no borrower any more.
-        if before.flows and not self.facts.flows:
+        elif isinstance(step, StopLending):
+            self.observations.borrower_silent = False  # There is no borrower any more.
+        if previous_facts.is_flowing and not self.facts.is_flowing:
             self._on_path_lost()
         if self._is_session_broken:
             self.facts = msgspec.structs.replace(self.facts, session_works=False)
         if event.client_lost:
             self._request_close("a client was lost while its requests waited")
-        elif event.why:
-            self._on_step_failed(step, event.why, now)
-        elif event.facts == before and not isinstance(step, Find):
+        elif event.error:
+            self._on_step_failed(step, event.error, now)
+        elif event.facts == previous_facts and not isinstance(step, FindLender):
             self._on_step_failed(
                 step, f"the step {step} has changed nothing", now
             )  # Otherwise the step would be repeated without a pause.
-        elif isinstance(step, Find):
+        elif isinstance(step, FindLender):
             if self._previous_goal is not None and self._previous_goal.owner == step.owner:
                 self._effects.append(
                     LogLine(severity="warning", text=f"{step.owner} has kept the volume: requests go there again")
                 )
                 self._set_goal(self._previous_goal)
-            elif self.goal.want in (GoalKind.CLOSED, GoalKind.HOLD) and self.facts.is_closed and not self.fault:
+            elif self.goal.kind in (GoalKind.CLOSED, GoalKind.HOLD) and self.facts.is_closed and not self.fault:
                 self._set_goal(Goal(GoalKind.REMOTE, step.owner))
-            self.known.found = self.goal in (Goal(GoalKind.REMOTE, step.owner), Goal(GoalKind.HOLD, step.owner))
+            self.observations.is_lender_found = self.goal in (
+                Goal(GoalKind.REMOTE, step.owner),
+                Goal(GoalKind.HOLD, step.owner),
+            )
         elif self.facts.state is State.REMOTE:
-            self._pause_ns = RETRY_NS
+            self._retry_delay_ns = RETRY_NS
 
     def _on_step_failed(self, step: Step | None, reason: str, now: int) -> None:
         """Schedule a retry with backoff, and answer the waiting agent unless its action is still being retried."""
         is_seeking = (
-            isinstance(step, Find)
-            and self.goal.want in (GoalKind.CLOSED, GoalKind.HOLD)
+            isinstance(step, FindLender)
+            and self.goal.kind in (GoalKind.CLOSED, GoalKind.HOLD)
             and step.owner != self.goal.owner
         )
         if is_seeking and self._previous_goal is not None:
-            self._pause_ns = RETRY_NS  # The owner may be back at any moment.
-        if not is_seeking and step != next_step(self.me, self.goal, self.facts, self.known):
+            self._retry_delay_ns = RETRY_NS  # The owner may be back at any moment.
+        if not is_seeking and step != next_step(self.me, self.goal, self.facts, self.observations):
             return  # The goal has changed in the meantime.
-        if self.goal.want is GoalKind.HOLD and isinstance(step, _ATTACH_STEPS) and not is_seeking:
-            self.known.found = False
+        if self.goal.kind is GoalKind.HOLD and isinstance(step, _ATTACH_STEPS) and not is_seeking:
+            self.observations.is_lender_found = False
             self._retry_at = now + QUICK_RETRY_NS
-            self._effects.append(SetTimer(name=AGAIN, at=self._retry_at))
+            self._effects.append(SetTimer(name=RETRY_TIMER, at=self._retry_at))
             return
-        is_attaching = isinstance(step, _ATTACH_STEPS) or (isinstance(step, Put) and step.table is Table.REMOTE)
+        is_attaching = isinstance(step, _ATTACH_STEPS) or (isinstance(step, LoadTable) and step.table is Table.REMOTE)
         if is_attaching:
-            self.known.found = False
-            if isinstance(step, Put) and self.facts.table is not Table.REMOTE:  # The session provided no disk.
+            self.observations.is_lender_found = False
+            if isinstance(step, LoadTable) and self.facts.table is not Table.REMOTE:  # The session provided no disk.
                 self._is_session_broken, self.facts = True, msgspec.structs.replace(self.facts, session_works=False)
-        elif isinstance(step, Put) and step.table is Table.REAL:
+        elif isinstance(step, LoadTable) and step.table is Table.REAL:
             is_forwarding = self.state is State.REMOTE
             self.goal, self._previous_goal = (
-                Goal(GoalKind.REMOTE, self.facts.session) if is_forwarding else Goal(GoalKind.HOLD),
+                Goal(GoalKind.REMOTE, self.facts.session_node) if is_forwarding else Goal(GoalKind.HOLD),
                 None,
             )
-        if self._pause_ns == RETRY_NS and not is_seeking:
+        if self._retry_delay_ns == RETRY_NS and not is_seeking:
             self._effects.append(LogLine(severity="warning", text=reason))
         keeps_agent_waiting = (
-            self._waiting is not None and self._waiting.action in _RETRIED_ACTIONS and self._pause_ns < RETRY_NS_MAX
+            self._pending_action is not None
+            and self._pending_action.action in _RETRIED_ACTIONS
+            and self._retry_delay_ns < RETRY_NS_MAX
         )
-        if self._waiting is not None and not is_seeking and not keeps_agent_waiting:
+        if self._pending_action is not None and not is_seeking and not keeps_agent_waiting:
             # Attaching is retried until it succeeds.
-            can_attach_later = is_attaching and self._waiting.action in ("start", "notify")
-            self._answer(ExitCode.OK if can_attach_later else ExitCode.ERROR, reason)
-        self._retry_at = now + self._pause_ns
-        self._pause_ns = min(2 * self._pause_ns, RETRY_NS_MAX)
-        self._effects.append(SetTimer(name=AGAIN, at=self._retry_at))
+            can_attach_later = is_attaching and self._pending_action.action in ("start", "notify")
+            self._answer_agent(ExitCode.OK if can_attach_later else ExitCode.ERROR, reason)
+        self._retry_at = now + self._retry_delay_ns
+        self._retry_delay_ns = min(2 * self._retry_delay_ns, RETRY_NS_MAX)
+        self._effects.append(SetTimer(name=RETRY_TIMER, at=self._retry_at))
 
     def _request_close(self, reason: str) -> None:
         """Have the next steps close the clients' sessions and fail the queued requests."""
-        if not self.known.must_close:
-            self.known.must_close = True
+        if not self.observations.must_close:
+            self.observations.must_close = True
             self._effects.append(
                 LogLine(severity="warning", text=f"the clients' sessions are closed, and what waits fails: {reason}")
             )
@@ -299,11 +315,13 @@ class VolumeExport:
         """Answer the agent if the goal is reached, and start the next step. This runs after every event."""
         self._limit_hold(now, is_flow_confirmed=is_flow_confirmed)
         if self.facts.is_closed or self.state in (State.REAL, State.REMOTE):
-            self.known.must_close = False
-        if self._waiting is not None and is_reached(self._waiting.action, self.me, self.goal, self.facts):
-            self._answer(ExitCode.OK)
+            self.observations.must_close = False
+        if self._pending_action is not None and is_action_complete(
+            self._pending_action.action, self.me, self.goal, self.facts
+        ):
+            self._answer_agent(ExitCode.OK)
         if self.step is None and now >= self._retry_at:
-            self.step = next_step(self.me, self.goal, self.facts, self.known) or self._find_owner_step(now)
+            self.step = next_step(self.me, self.goal, self.facts, self.observations) or self._find_owner_step(now)
             if self.step is not None:
                 self._effects.append(self.step)
 
@@ -313,17 +331,17 @@ class VolumeExport:
         The search is needed if no notification named the owner, or if this supervisor process was not running to
         receive it.
         """
-        if self._previous_goal is not None and self._held_since is not None and self._waiting is None:
-            return Find(owner=self._previous_goal.owner) if now - self._held_since >= RETURN_NS else None
+        if self._previous_goal is not None and self._held_since is not None and self._pending_action is None:
+            return FindLender(owner=self._previous_goal.owner) if now - self._held_since >= RETURN_NS else None
         if (
             not self.facts.is_closed
             or self.fault
-            or self.goal.want not in (GoalKind.CLOSED, GoalKind.HOLD)
+            or self.goal.kind not in (GoalKind.CLOSED, GoalKind.HOLD)
             or not self._peers
         ):
             return None
         self._peers.rotate(-1)
-        return Find(owner=self._peers[-1])
+        return FindLender(owner=self._peers[-1])
 
     def _limit_hold(self, now: int, *, is_flow_confirmed: bool) -> None:
         """Enforce the time limit of a hold.
@@ -339,19 +357,19 @@ class VolumeExport:
             self._held_since = now
             if now < self._after_stall_until:
                 self._request_close("this node stood still a moment ago")
-            self._effects.append(SetTimer(name=RETURN, at=now + RETURN_NS))
-            self._effects.append(SetTimer(name=LIMIT, at=now + self._limit_ns))
+            self._effects.append(SetTimer(name=RETURN_TIMER, at=now + RETURN_NS))
+            self._effects.append(SetTimer(name=LIMIT_TIMER, at=now + self._limit_ns))
         held_ns = now - self._held_since
         if held_ns >= self._limit_ns:
             self._request_close(f"requests have waited for {held_ns / SECOND:.0f} s")
 
 
-def _goal_of(me: str, facts: Facts) -> Goal:
+def _goal_of(me: str, facts: KernelState) -> Goal:
     """Recover an export's goal from the kernel state. The node that clients were asked to prefer is the owner."""
     if not facts.exists:
         return Goal(GoalKind.GONE)
     if facts.table is Table.REAL:
         return Goal(GoalKind.REAL)
-    if facts.best and facts.best != me:
-        return Goal(GoalKind.REMOTE, facts.best)
+    if facts.preferred_node and facts.preferred_node != me:
+        return Goal(GoalKind.REMOTE, facts.preferred_node)
     return Goal(GoalKind.HOLD if facts.table is Table.WAIT else GoalKind.CLOSED)

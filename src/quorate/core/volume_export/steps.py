@@ -23,20 +23,20 @@ from quorate.model.reports import ExitCode
 from .interface import (
     CloseSessions,
     Create,
-    Facts,
-    Find,
+    FindLender,
+    KernelState,
     Lend,
+    LoadTable,
     LogIn,
     LogOut,
     OpenSessions,
-    Prefer,
-    Put,
+    PreferPath,
     Remove,
     SetWriteBack,
     State,
     Step,
+    StopLending,
     Table,
-    TakeBack,
 )
 
 COPIES_FOR_WRITE_BACK = 2
@@ -57,7 +57,7 @@ class GoalKind(enum.Enum):
 class Goal(msgspec.Struct, frozen=True):
     """The state that an export should reach."""
 
-    want: GoalKind
+    kind: GoalKind
     owner: str = ""  # For REMOTE, the owner. For HOLD, the next owner, or "" if it is unknown.
 
 
@@ -65,101 +65,101 @@ class Observations(msgspec.Struct, kw_only=True):
     """What the state machine knows beyond the `KernelState`."""
 
     must_close: bool = False  # The queued requests must not be forwarded, or have waited too long.
-    found: bool = False  # The owner was found to lend its volume.
+    is_lender_found: bool = False  # The owner was found to lend its volume.
     borrower_silent: bool = False  # As of the last poll.
     # Good journal copies at the last poll. None if the export cannot tell, and leaves the journal to the RAID set's
     # agent.
-    copies: int | None = None
+    journal_copies: int | None = None
 
 
-def next_step(me: str, goal: Goal, facts: Facts, known: Observations) -> Step | None:
+def next_step(me: str, goal: Goal, facts: KernelState, observations: Observations) -> Step | None:
     """Return the next step towards the goal, or None if the export has reached it."""
-    if goal.want is GoalKind.GONE:
-        return _to_remove(facts)
+    if goal.kind is GoalKind.GONE:
+        return _removal_step(facts)
     if not facts.exists:
         return Create()
-    if known.must_close and not facts.is_closed:
-        return _to_close(facts)
-    match goal.want:
+    if observations.must_close and not facts.is_closed:
+        return _closing_step(facts)
+    match goal.kind:
         case GoalKind.CLOSED:
-            return _to_close(facts) or _to_detach(facts)
+            return _closing_step(facts) or _detaching_step(facts)
         case GoalKind.HOLD:
-            return _to_hold(me, goal.owner, facts, known)
+            return _step_towards_hold(me, goal.owner, facts, observations)
         case GoalKind.REAL:
-            return _to_real(me, facts, known)
+            return _step_towards_real(me, facts, observations)
         case GoalKind.REMOTE:
-            return _to_remote(goal.owner, facts, known)
+            return _step_towards_remote(goal.owner, facts, observations)
 
 
-def _to_close(facts: Facts) -> Step | None:
+def _closing_step(facts: KernelState) -> Step | None:
     if facts.is_open:
         return CloseSessions()
-    return None if facts.table is Table.FAIL else Put(table=Table.FAIL)
+    return None if facts.table is Table.FAIL else LoadTable(table=Table.FAIL)
 
 
-def _to_detach(facts: Facts) -> Step | None:
+def _detaching_step(facts: KernelState) -> Step | None:
     """Return the next step that disconnects from the peer, or None."""
-    if facts.lends:
-        return TakeBack()
-    return LogOut() if facts.session else None
+    if facts.is_lending:
+        return StopLending()
+    return LogOut() if facts.session_node else None
 
 
-def _to_remove(facts: Facts) -> Step | None:
-    return _to_close(facts) or _to_detach(facts) or (Remove() if facts.exists else None)
+def _removal_step(facts: KernelState) -> Step | None:
+    return _closing_step(facts) or _detaching_step(facts) or (Remove() if facts.exists else None)
 
 
-def _to_hold(me: str, successor: str, facts: Facts, known: Observations) -> Step | None:
-    if facts.lends and successor != me:
-        return TakeBack()
+def _step_towards_hold(me: str, successor: str, facts: KernelState, observations: Observations) -> Step | None:
+    if facts.is_lending and successor != me:
+        return StopLending()
     if facts.table in (Table.REAL, Table.REMOTE):
-        return Put(table=Table.WAIT if facts.is_open else Table.FAIL)
+        return LoadTable(table=Table.WAIT if facts.is_open else Table.FAIL)
     if successor == me:
-        return Lend() if facts.is_sized and not facts.lends else None
-    if not successor or (facts.session == successor and facts.session_works):
+        return Lend() if facts.is_sized and not facts.is_lending else None
+    if not successor or (facts.session_node == successor and facts.session_works):
         return None
-    if not known.found:
-        return Find(owner=successor)
-    return LogOut() if facts.session else LogIn(owner=successor)
+    if not observations.is_lender_found:
+        return FindLender(owner=successor)
+    return LogOut() if facts.session_node else LogIn(owner=successor)
 
 
-def _to_real(me: str, facts: Facts, known: Observations) -> Step | None:
+def _step_towards_real(me: str, facts: KernelState, observations: Observations) -> Step | None:
     if facts.state is not State.REAL or not facts.is_sized:
-        return Put(table=Table.REAL, checked=facts.state is State.HELD)
-    may_write_back = known.copies is not None and known.copies >= COPIES_FOR_WRITE_BACK
-    if facts.write_back and known.copies is not None and not may_write_back:
+        return LoadTable(table=Table.REAL, checked=facts.state is State.HELD)
+    may_write_back = observations.journal_copies is not None and observations.journal_copies >= COPIES_FOR_WRITE_BACK
+    if facts.write_back and observations.journal_copies is not None and not may_write_back:
         return SetWriteBack(on=False)
-    if facts.best != me:
-        return Prefer(node=me)
+    if facts.preferred_node != me:
+        return PreferPath(node=me)
     if not facts.is_open:
         return OpenSessions()
-    if facts.lends and known.borrower_silent:
+    if facts.is_lending and observations.borrower_silent:
         # The borrower may have stalled, and would forward requests that its clients have since retried.
-        return TakeBack()
-    if not facts.lends:
+        return StopLending()
+    if not facts.is_lending:
         return Lend()
-    if facts.session:
+    if facts.session_node:
         return LogOut()
     return SetWriteBack(on=True) if may_write_back and not facts.write_back else None
 
 
-def _to_remote(owner: str, facts: Facts, known: Observations) -> Step | None:
-    if facts.lends:
-        return TakeBack()
+def _step_towards_remote(owner: str, facts: KernelState, observations: Observations) -> Step | None:
+    if facts.is_lending:
+        return StopLending()
     if facts.table is Table.REAL:
-        return Put(table=Table.WAIT if facts.is_open else Table.FAIL)
-    if facts.state is not State.REMOTE or facts.session != owner:
-        if facts.session == owner and facts.session_works:
-            return Put(table=Table.REMOTE, checked=facts.state is State.HELD)
-        if not known.found:
-            return Find(owner=owner)
+        return LoadTable(table=Table.WAIT if facts.is_open else Table.FAIL)
+    if facts.state is not State.REMOTE or facts.session_node != owner:
+        if facts.session_node == owner and facts.session_works:
+            return LoadTable(table=Table.REMOTE, checked=facts.state is State.HELD)
+        if not observations.is_lender_found:
+            return FindLender(owner=owner)
         if facts.table is Table.REMOTE:
             # The remote device disappears with the session.
-            return Put(table=Table.WAIT if facts.is_open else Table.FAIL)
-        return LogOut() if facts.session else LogIn(owner=owner)
+            return LoadTable(table=Table.WAIT if facts.is_open else Table.FAIL)
+        return LogOut() if facts.session_node else LogIn(owner=owner)
     if not facts.is_sized:
-        return Put(table=Table.REMOTE)
-    if facts.best != owner:
-        return Prefer(node=owner)
+        return LoadTable(table=Table.REMOTE)
+    if facts.preferred_node != owner:
+        return PreferPath(node=owner)
     return None if facts.is_open else OpenSessions()
 
 
@@ -173,23 +173,23 @@ class PendingAction(msgspec.Struct, frozen=True, kw_only=True):
     action: str
 
 
-def is_reached(action: str, me: str, goal: Goal, facts: Facts) -> bool:
+def is_action_complete(action: str, me: str, goal: Goal, facts: KernelState) -> bool:
     """Return whether the action can be reported as complete. Any remaining steps continue in the background."""
     if action == "stop":
         return not facts.exists
     if not facts.exists:
         return False
-    match goal.want:
+    match goal.kind:
         case GoalKind.REAL:
-            return facts.state is State.REAL and facts.is_open and facts.best == me and facts.lends
+            return facts.state is State.REAL and facts.is_open and facts.preferred_node == me and facts.is_lending
         case GoalKind.REMOTE:
-            return facts.state is State.REMOTE and facts.session == goal.owner and facts.is_open
+            return facts.state is State.REMOTE and facts.session_node == goal.owner and facts.is_open
         case GoalKind.HOLD:
-            return facts.table in (Table.WAIT, Table.FAIL) and (not facts.lends or goal.owner == me)
+            return facts.table in (Table.WAIT, Table.FAIL) and (not facts.is_lending or goal.owner == me)
     return facts.is_closed
 
 
-def monitor_result(facts: Facts, goal: Goal, fault: str, *, is_attached: bool) -> tuple[int, str]:
+def monitor_result(facts: KernelState, goal: Goal, fault: str, *, is_attached: bool) -> tuple[int, str]:
     """Return a monitor's exit code and reason. `is_attached` is False if connecting to the owner has been failing for a
     while.
     """
@@ -199,9 +199,9 @@ def monitor_result(facts: Facts, goal: Goal, fault: str, *, is_attached: bool) -
         return ExitCode.FAILED_PROMOTED, fault
     if facts.state is State.REAL:
         return ExitCode.PROMOTED, ""
-    if goal.want is GoalKind.REAL:
+    if goal.kind is GoalKind.REAL:
         return ExitCode.FAILED_PROMOTED, "the volume is not served"
-    if goal.want is GoalKind.REMOTE and not is_attached and facts.state is not State.REMOTE:
+    if goal.kind is GoalKind.REMOTE and not is_attached and facts.state is not State.REMOTE:
         return (
             ExitCode.DEGRADED,
             f"there is no way to the volume on {goal.owner}: look at the network between the controllers",

@@ -24,7 +24,7 @@ from quorate.host.timers import Loop
 
 from .process import Exit, RunningProcess, SpawnError
 
-VARIABLE = "HA_DEBUGLOG"
+DEBUG_LOG_VARIABLE = "HA_DEBUGLOG"
 BYTES_MAX = 1024 * 1024  # The file's size limit, checked before each action.
 AHEAD_BYTES = 256 * 1024  # Preallocated past the end of the file before each action.
 _KEEP_SIZE = 1  # FALLOC_FL_KEEP_SIZE
@@ -63,14 +63,14 @@ class AgentsLog:
             pass  # A later read will fail too.
         return 0
 
-    def without_if_full(self, environment: Mapping[str, str]) -> Mapping[str, str]:
+    def environment_for_agent(self, environment: Mapping[str, str]) -> Mapping[str, str]:
         """Return an agent's environment, without HA_DEBUGLOG if the log has no space left.
 
         `ocf_log` fails when it cannot append, and so does an agent whose action ends with that call.
         """
-        if VARIABLE not in environment or self._allocate_ahead():
+        if DEBUG_LOG_VARIABLE not in environment or self._allocate_ahead():
             return environment
-        return {name: value for name, value in environment.items() if name != VARIABLE}
+        return {name: value for name, value in environment.items() if name != DEBUG_LOG_VARIABLE}
 
     def _allocate_ahead(self) -> bool:
         """Preallocate space for the next lines, in case the file system fills up during an action. Return whether there
@@ -88,7 +88,7 @@ class AgentsLog:
         except OSError:
             return False
 
-    def logged_errors(self, offset: int, resource: str, *, late: bool) -> str:
+    def logged_errors(self, offset: int, resource: str, *, timed_out: bool) -> str:
         """Return the errors and warnings that the resource's agent has logged since `offset`, one per line as "ERROR:
         text".
 
@@ -97,7 +97,7 @@ class AgentsLog:
         """
         entries = [(level, text) for name, level, text in _entries(self._read_since(offset)) if name == resource]
         errors = [f"{_LEVELS[level]}: {text}" for level, text in entries if level in _LEVELS]
-        return "".join(f"{line}\n" for line in errors or [text for _, text in entries if late][-1:])
+        return "".join(f"{line}\n" for line in errors or [text for _, text in entries if timed_out][-1:])
 
     def _read_since(self, offset: int) -> str:
         try:

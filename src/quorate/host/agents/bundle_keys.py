@@ -21,7 +21,7 @@ from quorate.model.words import SaidError
 SECRET = "bundle-key"  # The key's name among the container's secrets on a remote node.
 
 # Takes the container and the guest node, and returns the file's text. Raises SaidError.
-KeyOf = Callable[[str, str], str]
+KeyProvider = Callable[[str, str], str]
 
 
 class NoBundleKey(SaidError):
@@ -29,7 +29,10 @@ class NoBundleKey(SaidError):
 
 
 def prepare(
-    effect: RunAgent, key_of: KeyOf | None, directory: Path = Path(bundles.KEYS), run: Path | None = None
+    effect: RunAgent,
+    key_of: KeyProvider | None,
+    directory: Path = Path(bundles.HOST_KEY_DIRECTORY),
+    run_directory: Path | None = None,
 ) -> None:
     """Write the key of a bundle node for a start, and remove it for a stop. This is called before every agent action.
 
@@ -44,8 +47,8 @@ def prepare(
             file.unlink()
     elif effect.operation == "start":
         try:
-            run_reserve.with_room((run or directory) / file.name, lambda: directories.own(directory, 0o700))
-            run_reserve.write(file, key_of(effect.resource, node).encode(), 0o600, run=run)
+            run_reserve.with_room((run_directory or directory) / file.name, lambda: directories.own(directory, 0o700))
+            run_reserve.write(file, key_of(effect.resource, node).encode(), 0o600, run=run_directory)
         except OSError as error:
             raise NoBundleKey(say("reasons.no-bundle-key", file=str(file), why=error.strerror or "")) from None
         except SaidError as error:

@@ -11,10 +11,10 @@ from quorate.core.effects import RunAgent
 from quorate.model import python
 from quorate.model.cib.status import FEATURE_SET
 
-from .agents_log import VARIABLE as LOG_VARIABLE
+from .agents_log import DEBUG_LOG_VARIABLE as LOG_VARIABLE
 from .settings import AgentSettings
 
-_SHARED = {
+_SHARED_VARIABLES = {
     "LC_ALL": "C",
     "HA_debug": "0",
     "HA_logfacility": "daemon",
@@ -39,11 +39,11 @@ def shared_environment(settings: AgentSettings, inherited: Mapping[str, str]) ->
     environment = {
         name: value for name, value in python.without_python_variables(inherited).items() if name not in _NOT_INHERITED
     }
-    environment |= _SHARED
-    commands = str(settings.command_directory)
-    path = [part for part in environment.get("PATH", PATH_DEFAULT).split(":") if part and part != commands]
-    environment["PATH"] = ":".join((commands, *path))
-    environment["HA_SBIN_DIR"] = commands
+    environment |= _SHARED_VARIABLES
+    command_directory = str(settings.command_directory)
+    path = [part for part in environment.get("PATH", PATH_DEFAULT).split(":") if part and part != command_directory]
+    environment["PATH"] = ":".join((command_directory, *path))
+    environment["HA_SBIN_DIR"] = command_directory
     environment["PWD"] = str(settings.working_directory)
     return environment | settings.variables
 
@@ -69,10 +69,10 @@ def ocf_environment(shared: Mapping[str, str], settings: AgentSettings, effect: 
         else:
             environment[f"OCF_RESKEY_{name}"] = value
     for name, value in effect.meta.items():
-        plain = name.replace("-", "_")
-        if not value and plain.startswith("notify_"):
+        variable_name = name.replace("-", "_")
+        if not value and variable_name.startswith("notify_"):
             value = EMPTY_LIST
-        environment[f"OCF_RESKEY_CRM_meta_{plain}"] = value
+        environment[f"OCF_RESKEY_CRM_meta_{variable_name}"] = value
     if "timeout" not in effect.meta:
         environment["OCF_RESKEY_CRM_meta_timeout"] = str(effect.timeout_ms)
     if effect.interval_ms and "interval" not in effect.meta:

@@ -22,13 +22,13 @@ from pathlib import Path
 import msgspec
 
 from quorate.base import directories, kernel
-from quorate.host.services.processes import read_user
+from quorate.host.services.processes import read_uid
 
 from .process import is_group_alive, kill_group
 
 # The environment variable that identifies a process whose PID is not in the ledger yet.
 MARK = "QUORATE_ACTION"
-END_GRACE_S = 5.0
+EXIT_GRACE_S = 5.0
 _FORKED_WITHOUT_EXEC = 0x40  # PF_FORKNOEXEC, in the flags of /proc/PID/stat
 
 
@@ -36,7 +36,7 @@ class Orphan(msgspec.Struct, frozen=True, kw_only=True):
     """An action that a previous manager left behind, and what became of it."""
 
     key: str
-    what: str  # The agent's path and the operation.
+    command_line: str  # The agent's path and the operation.
     pid: int
     outcome: str  # "ended" (killed now), "gone" (had already exited) or "survives" (could not be killed).
 
@@ -47,7 +47,7 @@ class Ledger:
     def __init__(self, directory: Path) -> None:
         self.directory = directory
         self._boot_id = boot_id()
-        self._number = 0
+        self._entry_count = 0
         self._prefix = f"{os.getpid()}-{time.clock_gettime_ns(time.CLOCK_BOOTTIME)}"
 
     def begin(self, key: str, command_line: str) -> tuple[Path | None, str]:
@@ -57,8 +57,8 @@ class Ledger:
         The path is None if the entry cannot be written. The agent must then be a new process, so that /proc shows its
         mark.
         """
-        self._number += 1
-        name = f"{self._prefix}-{self._number}"
+        self._entry_count += 1
+        name = f"{self._prefix}-{self._entry_count}"
         path = self.directory / name
         text = "\t".join((_sanitize_field(key), self._boot_id, name, _sanitize_field(command_line))) + "\n"
         try:
@@ -90,29 +90,33 @@ class Ledger:
         exit.
         """
         orphans: list[Orphan] = []
-        waiting: list[tuple[str, str, int, int]] = []
+        killed_actions: list[tuple[str, str, int, int]] = []
         entries = [path for path in sorted(self.directory.glob("*")) if not path.name.startswith(self._prefix)]
         for action in (*map(self._read_entry, entries), *self._find_unrecorded()):
             if action is not None:
-                key, command_line, pid, started = action
-                if pid and is_same_process(pid, started):
+                key, command_line, pid, started_at = action
+                if pid and is_same_process(pid, started_at):
                     kill_group(pid)
-                    waiting.append(action)
+                    killed_actions.append(action)
                 else:
-                    orphans.append(Orphan(key=key, what=command_line, pid=pid, outcome="gone"))
-        deadline = time.clock_gettime(time.CLOCK_BOOTTIME) + END_GRACE_S
-        while waiting and time.clock_gettime(time.CLOCK_BOOTTIME) < deadline:
-            exited = [
-                entry for entry in waiting if not (is_same_process(entry[2], entry[3]) or is_group_alive(entry[2]))
+                    orphans.append(Orphan(key=key, command_line=command_line, pid=pid, outcome="gone"))
+        deadline = time.clock_gettime(time.CLOCK_BOOTTIME) + EXIT_GRACE_S
+        while killed_actions and time.clock_gettime(time.CLOCK_BOOTTIME) < deadline:
+            exited_actions = [
+                entry
+                for entry in killed_actions
+                if not (is_same_process(entry[2], entry[3]) or is_group_alive(entry[2]))
             ]
             orphans.extend(
-                Orphan(key=key, what=command_line, pid=pid, outcome="ended") for key, command_line, pid, _ in exited
+                Orphan(key=key, command_line=command_line, pid=pid, outcome="ended")
+                for key, command_line, pid, _ in exited_actions
             )
-            waiting = [entry for entry in waiting if entry not in exited]
-            if waiting:
+            killed_actions = [entry for entry in killed_actions if entry not in exited_actions]
+            if killed_actions:
                 time.sleep(0.005)
         orphans.extend(
-            Orphan(key=key, what=command_line, pid=pid, outcome="survives") for key, command_line, pid, _ in waiting
+            Orphan(key=key, command_line=command_line, pid=pid, outcome="survives")
+            for key, command_line, pid, _ in killed_actions
         )
         for path in entries:
             self.end(path)
@@ -124,7 +128,7 @@ class Ledger:
         for pid in (int(name) for name in os.listdir("/proc") if name.isdigit()):
             try:
                 if (
-                    not _may_be_agent(pid) or read_user(pid) != os.getuid()
+                    not _may_be_agent(pid) or read_uid(pid) != os.getuid()
                 ):  # Any user can put a mark into an environment.
                     continue
                 environment = Path(f"/proc/{pid}/environ").read_bytes().split(b"\0")
@@ -214,6 +218,6 @@ def start_time(pid: int) -> int | None:
     return int(fields[19])
 
 
-def is_same_process(pid: int, started: int) -> bool:
+def is_same_process(pid: int, started_at: int) -> bool:
     """Return whether `pid` still belongs to the process with this start time."""
-    return start_time(pid) == started
+    return start_time(pid) == started_at

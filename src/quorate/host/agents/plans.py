@@ -17,7 +17,7 @@ import msgspec
 
 from quorate.core.effects import RunAgent
 from quorate.model.agents import fence_input
-from quorate.model.agents.programs import program
+from quorate.model.agents.programs import find_program
 from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import say
 from quorate.model.words import SaidError
@@ -44,9 +44,9 @@ class AgentCommand(msgspec.Struct, frozen=True, kw_only=True):
     stdin: bytes | None = None
     lsb: bool = False  # The exit code is an LSB code.
     lsb_status: bool = False  # The exit code is that of an LSB `status` call.
-    may_stay: bool = False  # The agent may stay loaded between actions, if it supports that (`residents`).
+    may_stay_loaded: bool = False  # The agent may stay loaded between actions, if it supports that (`residents`).
 
-    def code(self, exit_code: int) -> int:
+    def ocf_code(self, exit_code: int) -> int:
         """Convert the process's exit code to an OCF code. Death by a signal is a generic error."""
         if exit_code < 0:
             return OCF_ERROR
@@ -59,13 +59,13 @@ class AgentCommand(msgspec.Struct, frozen=True, kw_only=True):
 
 def find(settings: AgentSettings, agent_class: str, provider: str | None, agent: str) -> str:
     """Return the path of an agent. Raises NoSuchAgent."""
-    return program(settings.folders(), agent_class, provider, agent, os.path.isfile)
+    return find_program(settings.agent_directories(), agent_class, provider, agent, os.path.isfile)
 
 
 def ocf_plan(settings: AgentSettings, shared: Mapping[str, str], effect: RunAgent) -> AgentCommand:
     path = find(settings, "ocf", effect.provider, effect.agent)
     environment = ocf_environment(shared, settings, effect)
-    return AgentCommand(argv=(path, effect.operation), environment=environment, may_stay=True)
+    return AgentCommand(argv=(path, effect.operation), environment=environment, may_stay_loaded=True)
 
 
 def ocf_metadata_plan(settings: AgentSettings, shared: Mapping[str, str], provider: str, agent: str) -> AgentCommand:
@@ -101,8 +101,8 @@ def fence_plan(
 
 
 HEAD_BYTES_MAX = 64 * 1024
-_line = lazy_pattern(r"^#\s*([A-Za-z-]+):\s*+(.*)$")
-_continued = lazy_pattern(r"^#(?:\t|  )\s*+(.*)$")
+_HEADER_LINE = lazy_pattern(r"^#\s*([A-Za-z-]+):\s*+(.*)$")
+_CONTINUATION_LINE = lazy_pattern(r"^#(?:\t|  )\s*+(.*)$")
 
 
 def lsb_metadata(path: Path) -> bytes:
@@ -116,14 +116,16 @@ def lsb_metadata(path: Path) -> bytes:
     )
 
 
-def service_metadata(name: str, short: str, long: str, actions: tuple[tuple[str, str], ...]) -> bytes:
+def service_metadata(
+    name: str, short_description: str, long_description: str, actions: tuple[tuple[str, str], ...]
+) -> bytes:
     """Return OCF metadata XML for an agent without parameters. `actions` are (name, timeout in seconds) pairs."""
     lines = [
         '<?xml version="1.0"?>',
         f'<resource-agent name="{escape(name)}" version="0.1">',
         "  <version>1.0</version>",
-        f'  <longdesc lang="en">{escape(long or short)}</longdesc>',
-        f'  <shortdesc lang="en">{escape(short)}</shortdesc>',
+        f'  <longdesc lang="en">{escape(long_description or short_description)}</longdesc>',
+        f'  <shortdesc lang="en">{escape(short_description)}</shortdesc>',
         "  <parameters/>",
         "  <actions>",
         *(
@@ -139,15 +141,15 @@ def service_metadata(name: str, short: str, long: str, actions: tuple[tuple[str,
 
 def _parse_lsb_header(text: str) -> dict[str, str]:
     fields: dict[str, str] = {}
-    last, inside = "", False
+    last_field, is_in_header = "", False
     for line in text.splitlines():
         if line.startswith("### BEGIN INIT INFO"):
-            inside = True
+            is_in_header = True
         elif line.startswith("### END INIT INFO"):
             break
-        elif inside and (continuation := _continued.match(line)) and last == "Description":
-            fields[last] = f"{fields[last]} {continuation[1]}".strip()
-        elif inside and (match := _line.match(line)):
-            last = match[1]
-            fields[last] = match[2].strip()
+        elif is_in_header and (continuation := _CONTINUATION_LINE.match(line)) and last_field == "Description":
+            fields[last_field] = f"{fields[last_field]} {continuation[1]}".strip()
+        elif is_in_header and (match := _HEADER_LINE.match(line)):
+            last_field = match[1]
+            fields[last_field] = match[2].strip()
     return fields

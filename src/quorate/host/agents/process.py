@@ -63,10 +63,12 @@ class SpawnError(SaidError):
         self.forbidden = forbidden
 
 
-def spawn_error(program: str, number: int) -> SpawnError:
-    missing, forbidden = number in (errno.ENOENT, errno.ENOTDIR), number in (errno.EACCES, errno.EPERM)
+def spawn_error(program: str, error_number: int) -> SpawnError:
+    missing, forbidden = error_number in (errno.ENOENT, errno.ENOTDIR), error_number in (errno.EACCES, errno.EPERM)
     return SpawnError(
-        say("reasons.cannot-execute", program=program, error=os.strerror(number)), missing=missing, forbidden=forbidden
+        say("reasons.cannot-execute", program=program, error=os.strerror(error_number)),
+        missing=missing,
+        forbidden=forbidden,
     )
 
 
@@ -131,7 +133,7 @@ class RunningProcess:
         self._timed_out = self._killed = self._is_reported = False
         self._started_at = time.clock_gettime(time.CLOCK_BOOTTIME)
         self.pid, self._pipes = self._spawn(argv, environment, directory, stdin)
-        self._open: dict[int, _Output] = {self._pipes[0]: self._output, self._pipes[1]: self._errors}
+        self._open_pipes: dict[int, _Output] = {self._pipes[0]: self._output, self._pipes[1]: self._errors}
         if on_spawned is not None:
             on_spawned(self.pid)
         self._pidfd = os.pidfd_open(self.pid)
@@ -174,7 +176,7 @@ class RunningProcess:
         os.close(self._pidfd)
         if self._timed_out or self._killed:
             kill_group(self.pid)  # This catches children that were forked while the group was being killed.
-        for pipe in list(self._open):
+        for pipe in list(self._open_pipes):
             for _ in range(DRAIN_READS_MAX):
                 if not self._read_chunk(pipe):
                     break
@@ -211,7 +213,7 @@ class RunningProcess:
 
     def _read_chunk(self, pipe: int) -> bool:
         """Read one chunk of output. Return False if there is nothing to read."""
-        stream = self._open.get(pipe)
+        stream = self._open_pipes.get(pipe)
         if stream is None:
             return False
         try:
@@ -227,7 +229,7 @@ class RunningProcess:
         return True
 
     def _close(self, pipe: int) -> None:
-        if self._open.pop(pipe, None) is not None:
+        if self._open_pipes.pop(pipe, None) is not None:
             self._loop.remove_reader(pipe)
             os.close(pipe)
 
@@ -273,12 +275,12 @@ class _Groups:
         if (
             now - self._read_at > _SCAN_S or group not in self._queried
         ):  # A new group may have started after the last scan.
-            self._read_at, self._alive = now, frozenset(self._read())
+            self._read_at, self._alive = now, frozenset(self._scan_live_groups())
             self._queried = {group, *(self._queried if len(self._queried) < _QUERIED_GROUPS_MAX else ())}
         return group in self._alive
 
     @staticmethod
-    def _read() -> Iterator[int]:
+    def _scan_live_groups() -> Iterator[int]:
         for entry in os.listdir("/proc"):
             if entry.isdigit():
                 with contextlib.suppress(OSError):
@@ -304,17 +306,17 @@ def spawn(
     """
     if isinstance(stdin, bytes) and len(stdin) > STDIN_BYTES_MAX:
         raise SpawnError(say("reasons.long-parameters", program=argv[0], most=STDIN_BYTES_MAX))
-    opened: list[int] = []
+    open_descriptors: list[int] = []
     try:
-        output_read, output_write = _pipe(opened)
-        errors_read, errors_write = _pipe(opened)
+        output_read, output_write = _pipe(open_descriptors)
+        errors_read, errors_write = _pipe(open_descriptors)
         if stdin is None:
             source = os.open("/dev/null", os.O_RDONLY | os.O_CLOEXEC)
-            opened.append(source)
+            open_descriptors.append(source)
         elif isinstance(stdin, int):
             source = stdin
         else:
-            source, sink = _pipe(opened)
+            source, sink = _pipe(open_descriptors)
             os.write(sink, stdin)
         actions = [
             (os.POSIX_SPAWN_DUP2, source, 0),
@@ -323,12 +325,12 @@ def spawn(
         ]
         pid = _spawn_in(directory, argv, environment, actions)
     except BaseException as error:
-        for descriptor in opened:
+        for descriptor in open_descriptors:
             os.close(descriptor)
         if isinstance(error, OSError):
             raise SpawnError(say("reasons.cannot-execute", program=argv[0], error=error.strerror or "")) from error
         raise
-    for descriptor in opened:
+    for descriptor in open_descriptors:
         if descriptor not in (output_read, errors_read):
             os.close(descriptor)
     os.set_blocking(output_read, False)
@@ -336,9 +338,9 @@ def spawn(
     return pid, (output_read, errors_read)
 
 
-def _pipe(opened: list[int]) -> tuple[int, int]:
+def _pipe(open_descriptors: list[int]) -> tuple[int, int]:
     ends = os.pipe()
-    opened.extend(ends)
+    open_descriptors.extend(ends)
     return ends
 
 

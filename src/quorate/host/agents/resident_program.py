@@ -20,12 +20,12 @@ from typing import Any
 OUTPUT_CHARS_MAX, ERRORS_CHARS_MAX = 64 * 1024, 16 * 1024
 
 
-def load(path: str) -> dict[str, Any]:
+def load_agent(path: str) -> dict[str, Any]:
     """Execute the agent's source as an import would, and return its globals."""
-    names: dict[str, Any] = {"__name__": "resident", "__file__": path}
+    agent_globals: dict[str, Any] = {"__name__": "resident", "__file__": path}
     with open(path, "rb") as file:
-        exec(compile(file.read(), path, "exec"), names)
-    return names
+        exec(compile(file.read(), path, "exec"), agent_globals)
+    return agent_globals
 
 
 def run_action(agent: dict[str, Any], action: str, environment: dict[str, str]) -> dict[str, Any]:
@@ -36,8 +36,8 @@ def run_action(agent: dict[str, Any], action: str, environment: dict[str, str]) 
     sys.stdout, sys.stderr = io.StringIO(), io.StringIO()
     try:
         sys.exit(agent["main"]())
-    except SystemExit as end:
-        code = exit_code(end.code)
+    except SystemExit as exit_request:
+        code = exit_code(exit_request.code)
     except Exception:
         import traceback  # Imported late, because it is needed only if the agent has a bug.
 
@@ -65,24 +65,24 @@ def exit_code(status: object) -> int:
 
 
 def main() -> None:
-    answers = os.fdopen(os.dup(1), "wb", buffering=0)
+    replies = os.fdopen(os.dup(1), "wb", buffering=0)
     null = os.open(os.devnull, os.O_RDWR)
     requests = os.fdopen(os.dup(0), "rb")
     for descriptor in (0, 1):  # Keep the request and reply pipes away from the processes that an action starts.
         os.dup2(null, descriptor)
     os.close(null)
-    agent = load(sys.argv[1])
+    agent = load_agent(sys.argv[1])
     sys.argv[0] = sys.argv[1]
     for line in requests:
         request = json.loads(line)
         if group := request.get("group"):  # Whatever this action leaves running belongs to the service's cgroup.
             move_to_cgroup(group)
-        answer = run_action(agent, request["action"], request["environment"])
+        reply = run_action(agent, request["action"], request["environment"])
         if group:
             move_to_cgroup(
                 os.path.dirname(os.path.dirname(group))
             )  # Move back: `services/NAME` is inside this process's original cgroup.
-        answers.write(json.dumps(answer).encode() + b"\n")
+        replies.write(json.dumps(reply).encode() + b"\n")
 
 
 if __name__ == "__main__":

@@ -25,19 +25,20 @@ from .process import STDIN_BYTES_MAX, Exit, RunningProcess, SpawnError, spawn
 
 STAYS_LOADED_MARKER = b"# quorate: may stay loaded"
 RESIDENTS_MAX = 3  # Per agent.
-PAUSE_S = 2.0  # The delay before a resident is loaded, so that the cluster's next actions go first.
+LOAD_DELAY_S = 2.0  # The delay before a resident is loaded, so that the cluster's next actions go first.
 _HEAD_BYTES = 2048
-_State = tuple[int, ...]  # The modification times of an agent's files.
+_ModificationTimes = tuple[int, ...]  # The modification times of an agent's files.
 
 
 class _Answer(msgspec.Struct, frozen=True):
     """A resident's reply to one action."""
+
     code: int
     output: str
     errors: str
 
 
-_ANSWER = msgspec.json.Decoder(_Answer)
+_ANSWER_DECODER = msgspec.json.Decoder(_Answer)
 _ENCODER = msgspec.json.Encoder()
 
 
@@ -47,8 +48,10 @@ class Resident:
     `modification_times` has the modification times of the agent's files when it was loaded. Raises SpawnError.
     """
 
-    def __init__(self, program: Path, state: _State, environment: Mapping[str, str], directory: Path) -> None:
-        self.program, self.state = program, state
+    def __init__(
+        self, program: Path, modification_times: _ModificationTimes, environment: Mapping[str, str], directory: Path
+    ) -> None:
+        self.program, self.modification_times = program, modification_times
         argv = python.script_argv(str(resident_program.__file__), str(program))
         source, self._requests = os.pipe()
         try:
@@ -58,9 +61,9 @@ class Resident:
             raise
         finally:
             os.close(source)
-        self._open: tuple[int, ...] = (self._requests, *self._pipes)
+        self._open_descriptors: tuple[int, ...] = (self._requests, *self._pipes)
         self.is_busy = False  # While it is busy, only its `ResidentRun` may reap it.
-        self._has_ended = False
+        self._has_exited = False
 
     def send_request(self, request: bytes) -> None:
         os.write(self._requests, request)
@@ -70,32 +73,32 @@ class Resident:
         output, errors = self._pipes
         return os.dup(output), os.dup(errors)
 
-    def has_ended(self) -> bool:
+    def has_exited(self) -> bool:
         """Return whether the process has exited, and reap it if so. Keep calling this until it has, or a zombie
         remains.
         """
-        if not self._has_ended and not self.is_busy:
+        if not self._has_exited and not self.is_busy:
             try:
-                self._has_ended = os.waitpid(self.pid, os.WNOHANG) != (0, 0)
+                self._has_exited = os.waitpid(self.pid, os.WNOHANG) != (0, 0)
             except ChildProcessError:
-                self._has_ended = True
-            if self._has_ended:
+                self._has_exited = True
+            if self._has_exited:
                 self.close()
-        return self._has_ended
+        return self._has_exited
 
     def mark_reaped(self) -> None:
         """Record that the process exited during an action, and that its `ResidentRun` reaped it.
 
-        Another child may soon reuse the PID, and `has_ended` must not reap that one.
+        Another child may soon reuse the PID, and `has_exited` must not reap that one.
         """
-        self._has_ended = True
+        self._has_exited = True
         self.close()
 
     def close(self) -> None:
         """Close the pipes. The process exits once it is idle."""
-        for descriptor in self._open:
+        for descriptor in self._open_descriptors:
             os.close(descriptor)
-        self._open = ()
+        self._open_descriptors = ()
 
 
 class ResidentRun(RunningProcess):
@@ -109,7 +112,7 @@ class ResidentRun(RunningProcess):
         self, loop: Loop, resident: Resident, request: bytes, on_free: Callable[[], None], **process_options: Any
     ) -> None:
         self._resident, self._on_free = resident, on_free
-        self._has_ended = False  # The resident has exited, which also ends this action.
+        self._has_exited = False  # The resident has exited, which also ends this action.
         super().__init__(loop, (), {}, **process_options)
         try:
             resident.send_request(request)
@@ -122,12 +125,12 @@ class ResidentRun(RunningProcess):
         return self._resident.pid, self._resident.pipes()
 
     def _read_chunk(self, pipe: int) -> bool:
-        is_more = super()._read_chunk(pipe)
+        has_more = super()._read_chunk(pipe)
         if self._output.data.endswith(b"\n") and not (
-            self._has_ended or self._timed_out or self._killed or self._is_reported
+            self._has_exited or self._timed_out or self._killed or self._is_reported
         ):
-            self._on_answer(decoded(_ANSWER, self._output.data))
-        return is_more
+            self._on_answer(decoded(_ANSWER_DECODER, self._output.data))
+        return has_more
 
     def _detach(self) -> None:
         """Stop watching the resident for this action."""
@@ -135,7 +138,7 @@ class ResidentRun(RunningProcess):
         self._timer.cancel()
         self._loop.remove_reader(self._pidfd)
         os.close(self._pidfd)
-        for pipe in list(self._open):
+        for pipe in list(self._open_pipes):
             self._close(pipe)
 
     def _on_answer(self, answer: _Answer) -> None:
@@ -146,7 +149,7 @@ class ResidentRun(RunningProcess):
         self._report_exit(Exit(code=answer.code, **self._exit_fields()))
 
     def _on_process_exit(self) -> None:
-        self._has_ended = True
+        self._has_exited = True
         super()._on_process_exit()
 
     def _report_when_group_exits(self, code: int) -> None:
@@ -156,13 +159,15 @@ class ResidentRun(RunningProcess):
         super()._report_when_group_exits(code or 1)
 
 
-class Residents:
+class ResidentPool:
     """The pool of residents. `environment` and `directory` are shared by all agents."""
 
     def __init__(self, loop: Loop, environment: Mapping[str, str], directory: Path) -> None:
         self._loop, self._environment, self._directory = loop, environment, directory
         self._idle: dict[Path, list[Resident]] = defaultdict(list)
-        self._all: dict[Path, list[Resident]] = defaultdict(list)  # Includes busy residents, and some that have exited.
+        self._residents: dict[Path, list[Resident]] = defaultdict(
+            list
+        )  # Includes busy residents, and some that have exited.
         self._loading: set[Path] = set()
         # By agent: its modification time, and whether it has the marker.
         self._opt_in_cache: dict[Path, tuple[int, bool]] = {}
@@ -175,62 +180,66 @@ class Residents:
         `group` is the service's cgroup, for an action that may start the service. `process_options` are passed to
         `RunningProcess`.
         """
-        state = self._state(program)
-        if state is None:
+        modification_times = self._modification_times(program)
+        if modification_times is None:
             return None
         request = _ENCODER.encode({"action": action, "environment": environment, "group": group}) + b"\n"
-        while len(request) <= STDIN_BYTES_MAX and (resident := self._take(program, state)) is not None:
-            free = partial(self._idle[program].append, resident)
+        while (
+            len(request) <= STDIN_BYTES_MAX and (resident := self._take_idle(program, modification_times)) is not None
+        ):
+            release_resident = partial(self._idle[program].append, resident)
             try:
-                return ResidentRun(self._loop, resident, request, free, directory=self._directory, **process_options)
+                return ResidentRun(
+                    self._loop, resident, request, release_resident, directory=self._directory, **process_options
+                )
             except BrokenPipeError:
                 continue  # The resident has died since it was checked.
         self._load_later(program)
         return None
 
-    def _state(self, program: Path) -> _State | None:
+    def _modification_times(self, program: Path) -> _ModificationTimes | None:
         """Return the modification times of the agent and the modules beside it, or None if it cannot stay loaded.
 
         If the agent is a symbolic link, its modules are beside the link's target.
         """
         try:
-            changed = program.stat().st_mtime_ns
-            if program not in self._opt_in_cache or self._opt_in_cache[program][0] != changed:
+            modified_ns = program.stat().st_mtime_ns
+            if program not in self._opt_in_cache or self._opt_in_cache[program][0] != modified_ns:
                 with program.open("rb") as file:
-                    self._opt_in_cache[program] = changed, STAYS_LOADED_MARKER in file.read(_HEAD_BYTES)
+                    self._opt_in_cache[program] = modified_ns, STAYS_LOADED_MARKER in file.read(_HEAD_BYTES)
             if not self._opt_in_cache[program][1]:
                 return None
             directory = program.resolve().parent
             modules = sorted(path for path in directory.iterdir() if path.suffix == ".py")
-            return changed, *(path.stat().st_mtime_ns for path in (directory, *modules))
+            return modified_ns, *(path.stat().st_mtime_ns for path in (directory, *modules))
         except OSError:
             return None  # Running the agent normally will report the error.
 
-    def _take(self, program: Path, state: _State) -> Resident | None:
+    def _take_idle(self, program: Path, modification_times: _ModificationTimes) -> Resident | None:
         """Return an idle resident that has the current version of the agent, or None. Outdated ones are closed."""
         while self._idle[program]:
             resident = self._idle[program].pop()
-            if resident.state == state and not resident.has_ended():
+            if resident.modification_times == modification_times and not resident.has_exited():
                 return resident
             resident.close()
         return None
 
     def _load_later(self, program: Path) -> None:
-        self._all[program] = [resident for resident in self._all[program] if not resident.has_ended()]
-        if len(self._all[program]) < RESIDENTS_MAX and program not in self._loading:
+        self._residents[program] = [resident for resident in self._residents[program] if not resident.has_exited()]
+        if len(self._residents[program]) < RESIDENTS_MAX and program not in self._loading:
             self._loading.add(program)
-            self._loop.call_later(PAUSE_S, self._load, program)
+            self._loop.call_later(LOAD_DELAY_S, self._load, program)
 
     def _load(self, program: Path) -> None:
         self._loading.discard(program)
-        state = self._state(program)
-        if state is None:
+        modification_times = self._modification_times(program)
+        if modification_times is None:
             return
         try:
-            resident = Resident(program, state, self._environment, self._directory)
+            resident = Resident(program, modification_times, self._environment, self._directory)
         except (OSError, SpawnError):
             return  # The next action runs as a normal process, and reports the error.
-        self._all[program].append(resident)
+        self._residents[program].append(resident)
         self._idle[program].append(resident)
 
     def close(self) -> None:

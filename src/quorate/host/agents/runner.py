@@ -28,12 +28,12 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.host.optional_parts import Guard
 from quorate.host.secrets import SecretError, SecretStore, with_secrets
-from quorate.host.services.clearing import Remains, format_processes
+from quorate.host.services.clearing import CleanupResult, format_processes
 from quorate.host.services.definition import ServiceDefinition
-from quorate.host.services.lifecycle import SPAWNING_ACTIONS, Services
+from quorate.host.services.lifecycle import SPAWNING_ACTIONS, ServiceTracker
 from quorate.host.timers import Loop
 from quorate.model.agents import AgentError, parse_metadata
-from quorate.model.agents.programs import NoSuchAgent, is_name
+from quorate.model.agents.programs import NoSuchAgent, is_valid_name
 from quorate.model.sentences import Sentence, say
 from quorate.model.words import SaidError
 
@@ -60,8 +60,8 @@ from .plans import (
     ocf_plan,
 )
 from .process import Exit, RunningProcess, SpawnError, keep_descriptors_private, spawn_error
-from .residents import Residents
-from .sampling import SampleTarget, SlowActions
+from .residents import ResidentPool
+from .sampling import SampleTarget, SlowActionSampler
 from .settings import AgentSettings
 from .shutdown import Shutdown
 from .systemd import Systemd, has_systemd, unit_exists
@@ -72,10 +72,10 @@ METADATA_KEPT_MAX = 1000
 AGENT_RESOURCES = Path("/run/resource-agents")  # where stock agents keep their state files (HA_RSCTMP)
 
 RELOADS = ("reload-agent", "reload")
-HIDDEN = "******"
+SECRET_MASK = "******"
 _SUCCESS_CODES = (OCF_OK, OCF_PROMOTED)
 
-Deliver = Callable[[ev.AgentExited | ev.MetadataLoaded | ev.ServiceNews | ev.AgentSlow], None]
+Deliver = Callable[[ev.AgentExited | ev.MetadataLoaded | ev.ServiceStopHint | ev.AgentSlow], None]
 MetadataCallback = Callable[[ev.MetadataLoaded], None]
 
 
@@ -85,22 +85,22 @@ class AgentRunner:
     def __init__(self, loop: Loop, deliver: Deliver, settings: AgentSettings, events: Guard | None = None) -> None:
         self.settings = settings
         self.ledger = Ledger(settings.run_directory / "ledger")
-        self.services = Services(loop, settings.run_directory, self._on_service_news, events or Guard("events"))
+        self.services = ServiceTracker(loop, settings.run_directory, self._on_service_event, events or Guard("events"))
         self._shutdown = Shutdown(loop)
         self._loop = loop
         self._deliver = deliver
-        self._shared = shared_environment(settings, os.environ)
-        self._residents = Residents(loop, self._shared, settings.working_directory)
-        self._samplers = SlowActions(
-            loop, self._shared, lambda key, sample: deliver(ev.AgentSlow(key=key, look=sample))
+        self._shared_environment = shared_environment(settings, os.environ)
+        self._residents = ResidentPool(loop, self._shared_environment, settings.working_directory)
+        self._samplers = SlowActionSampler(
+            loop, self._shared_environment, lambda key, sample: deliver(ev.AgentSlow(key=key, sample=sample))
         )
         self._running: dict[str, RunningProcess] = {}
         self._tasks: dict[str, asyncio.Task[ev.AgentExited]] = {}
         # A cache by agent: the modification time of its file, and its metadata XML.
         self._metadata: dict[str, tuple[int, bytes]] = {}
-        self._readers: set[asyncio.Task[None]] = set()  # Tasks that read the metadata of systemd units.
+        self._metadata_tasks: set[asyncio.Task[None]] = set()  # Tasks that read the metadata of systemd units.
         # The waiting callbacks, by agent whose metadata is being read.
-        self._loading: dict[str, list[MetadataCallback]] = {}
+        self._metadata_callbacks: dict[str, list[MetadataCallback]] = {}
         self._reloading: set[str] = set()  # keys of reloads that wait for their agent's metadata
         self._systemd = Systemd(settings)
         self._log = AgentsLog(settings.agents_log)
@@ -133,7 +133,7 @@ class AgentRunner:
                 self._load_metadata(effect.agent, self._deliver)
 
     @property
-    def running(self) -> int:
+    def running_count(self) -> int:
         """The number of actions in flight."""
         return len(self._running) + len(self._tasks) + len(self._reloading)
 
@@ -146,40 +146,42 @@ class AgentRunner:
             if agent_class == "ocf" and effect.operation in RELOADS and not is_resolved:
                 self._reload(effect)
                 return
-            configured = effect.parameters
+            configured_parameters = effect.parameters
             effect = self._with_secret_values(effect)
-            bundle_keys.prepare(effect, self.settings.bundle_key, run=self.settings.run_directory)
+            bundle_keys.prepare(effect, self.settings.bundle_key, run_directory=self.settings.run_directory)
             if agent_class == "systemd":
                 self._run_unit(effect)
                 return
             if agent_class == "lsb":
-                plan = lsb_plan(self.settings, self._shared, effect)
+                command = lsb_plan(self.settings, self._shared_environment, effect)
             elif agent_class == "ocf":
-                plan = ocf_plan(self.settings, self._shared, effect)
+                command = ocf_plan(self.settings, self._shared_environment, effect)
             else:
                 raise NoSuchAgent(say("reasons.class-not-run", agent=f"{agent_class}:{effect.agent}"))
         except NoSuchAgent as error:
-            self._answer(ev.AgentExited(key=effect.key, rc=OCF_NOT_INSTALLED, missing=True, **_reason_fields(error)))
+            self._deliver_soon(
+                ev.AgentExited(key=effect.key, rc=OCF_NOT_INSTALLED, missing=True, **_reason_fields(error))
+            )
             return
         except UnknownAction as error:
-            self._answer(ev.AgentExited(key=effect.key, rc=OCF_UNIMPLEMENTED, **_reason_fields(error)))
+            self._deliver_soon(ev.AgentExited(key=effect.key, rc=OCF_UNIMPLEMENTED, **_reason_fields(error)))
             return
         except SecretError as error:
-            self._answer(ev.AgentExited(key=effect.key, rc=OCF_NOT_CONFIGURED, **_reason_fields(error)))
+            self._deliver_soon(ev.AgentExited(key=effect.key, rc=OCF_NOT_CONFIGURED, **_reason_fields(error)))
             return
         except bundle_keys.NoBundleKey as error:
-            self._answer(ev.AgentExited(key=effect.key, rc=OCF_ERROR, **_reason_fields(error)))
+            self._deliver_soon(ev.AgentExited(key=effect.key, rc=OCF_ERROR, **_reason_fields(error)))
             return
         log_reader = partial(self._logged_errors, effect, self._log.end_offset())
-        secrets = secret_values(configured, effect.parameters)
-        self._start(effect.key, plan, effect.operation, effect.timeout_ms, secrets, log_reader, effect)
+        secrets = secret_values(configured_parameters, effect.parameters)
+        self._start(effect.key, command, effect.operation, effect.timeout_ms, secrets, log_reader, effect)
 
     def _logged_errors(self, effect: fx.RunAgent, log_offset: int, exit: Exit) -> str:
         """Return what a failed agent wrote to its log, which is often its only error output."""
         is_probe = effect.operation == "monitor" and not effect.interval_ms
         if exit.killed or exit.code in _SUCCESS_CODES or is_probe and exit.code == OCF_NOT_RUNNING:
             return ""
-        return self._log.logged_errors(log_offset, effect.resource, late=exit.timed_out)
+        return self._log.logged_errors(log_offset, effect.resource, timed_out=exit.timed_out)
 
     def _reload(self, effect: fx.RunAgent) -> None:
         """Pass changed parameters to a running resource, using the reload action that the agent's metadata names."""
@@ -196,7 +198,7 @@ class AgentRunner:
                 self._run_agent(msgspec.structs.replace(effect, operation=operation), is_resolved=True)
                 return
             reason = loaded.error or "the agent cannot reload its parameters while the resource runs"
-            self._answer(ev.AgentExited(key=effect.key, rc=OCF_UNIMPLEMENTED, reason=reason))
+            self._deliver_soon(ev.AgentExited(key=effect.key, rc=OCF_UNIMPLEMENTED, reason=reason))
 
         self._reloading.add(effect.key)
         self._load_metadata(f"ocf:{effect.provider}:{effect.agent}", on_metadata)
@@ -224,7 +226,7 @@ class AgentRunner:
         """
         if agent_class not in ("service", "systemd"):
             return agent_class
-        if not is_name(agent_class, agent):
+        if not is_valid_name(agent_class, agent):
             raise NoSuchAgent(say("reasons.no-units-name", unit=agent))
         if agent_class == "systemd":
             return agent_class
@@ -253,12 +255,12 @@ class AgentRunner:
             if effect.operation in ("start", "monitor") and rc == OCF_OK:
                 self._systemd.bus.watch(operation.path, partial(self._on_unit_stopping, effect.resource))
                 if effect.operation == "start" or not self.services.has_unit(effect.resource):
-                    self.services.set_unit_group(effect.resource, await operation.group())
+                    self.services.set_unit_group(effect.resource, await operation.cgroup())
             elif effect.operation == "stop" and rc == OCF_OK:
                 self.services.set_unit_group(effect.resource, "")
             is_failed_start = effect.operation == "start" and rc != OCF_OK and not missing
             journal_text = (
-                await agents_log.journal_lines(self._loop, self._shared, operation.unit, started_at)
+                await agents_log.journal_lines(self._loop, self._shared_environment, operation.unit, started_at)
                 if is_failed_start
                 else ""
             )
@@ -270,8 +272,8 @@ class AgentRunner:
             """Report the task's result. This also covers a task that was cancelled before `run` began."""
             self._tasks.pop(effect.key, None)
             exited = ev.AgentExited(key=effect.key, rc=OCF_ERROR, killed=True) if task.cancelled() else task.result()
-            elapsed = int((time.clock_gettime(time.CLOCK_BOOTTIME) - start_time) * 1000)
-            exited = msgspec.structs.replace(exited, started_at=started_at, execution_ms=elapsed)
+            elapsed_ms = int((time.clock_gettime(time.CLOCK_BOOTTIME) - start_time) * 1000)
+            exited = msgspec.structs.replace(exited, started_at=started_at, execution_ms=elapsed_ms)
             if effect.operation == "monitor":
                 self._deliver_monitor_result(effect.resource, exited, None)
             else:
@@ -283,19 +285,21 @@ class AgentRunner:
     def _run_fence_agent(self, effect: fx.RunFenceAgent) -> None:
         try:
             parameters = with_secrets(self._secrets, effect.device, effect.parameters)
-            plan = fence_plan(self.settings, self._shared, effect.agent, effect.action, parameters)
+            command = fence_plan(self.settings, self._shared_environment, effect.agent, effect.action, parameters)
         except NoSuchAgent as error:
-            self._answer(ev.AgentExited(key=effect.key, rc=OCF_NOT_INSTALLED, missing=True, **_reason_fields(error)))
+            self._deliver_soon(
+                ev.AgentExited(key=effect.key, rc=OCF_NOT_INSTALLED, missing=True, **_reason_fields(error))
+            )
             return
         except SecretError as error:
-            self._answer(ev.AgentExited(key=effect.key, rc=OCF_ERROR, **_reason_fields(error)))
+            self._deliver_soon(ev.AgentExited(key=effect.key, rc=OCF_ERROR, **_reason_fields(error)))
             return
-        self._start(effect.key, plan, effect.action, effect.timeout_ms, secret_values(effect.parameters, parameters))
+        self._start(effect.key, command, effect.action, effect.timeout_ms, secret_values(effect.parameters, parameters))
 
     def _start(
         self,
         key: str,
-        plan: AgentCommand,
+        command: AgentCommand,
         operation: str,
         timeout_ms: int,
         secrets: Sequence[str],
@@ -311,12 +315,12 @@ class AgentRunner:
         """
         service = action.resource if action is not None else ""
         definition = (
-            ServiceDefinition.of(action.agent, action.parameters)
+            ServiceDefinition.from_parameters(action.agent, action.parameters)
             if action is not None
-            else ServiceDefinition.of("", {})
+            else ServiceDefinition.from_parameters("", {})
         )
         started_at = int(time.time())
-        entry, mark = self.ledger.begin(key, f"{plan.argv[0]} {operation}")
+        ledger_entry, mark = self.ledger.begin(key, f"{command.argv[0]} {operation}")
 
         if service and operation == "stop":
             self.services.on_stop_started(service)
@@ -325,88 +329,95 @@ class AgentRunner:
             self._samplers.on_action_finished(key)
             if not exit.survives:
                 # A surviving process keeps its entry, so that the next manager tries to kill it again.
-                self.ledger.end(entry)
+                self.ledger.end(ledger_entry)
             process = self._running.pop(key, None)
             exited = _exit_event(
-                key, plan, exit, started_at, secrets, log_reader(exit) if log_reader is not None else ""
+                key, command, exit, started_at, secrets, log_reader(exit) if log_reader is not None else ""
             )
             if service and operation == "stop" and exited.rc == OCF_OK and not (exit.timed_out or exit.killed):
-                left_s = max(0.0, (timeout_ms - exit.execution_ms) / 1000)
+                remaining_s = max(0.0, (timeout_ms - exit.execution_ms) / 1000)
                 self.services.on_stop_succeeded(
-                    service, definition, left_s, lambda remains: self._deliver(_with_remains(exited, remains))
+                    service,
+                    definition,
+                    remaining_s,
+                    lambda remains: self._deliver(_with_leftover_processes(exited, remains)),
                 )
                 return
             if action is not None and operation == "monitor":
                 if exited.rc == OCF_NOT_RUNNING and not (action.interval_ms or exit.timed_out or exit.killed):
                     exited = _fail_if_running(
-                        exited, format_processes(self.services.probed_as_stopped(service, definition))
+                        exited, format_processes(self.services.on_probed_as_stopped(service, definition))
                     )
-                values = [value for name, value in plan.environment.items() if name.startswith("OCF_RESKEY_")]
+                values = [value for name, value in command.environment.items() if name.startswith("OCF_RESKEY_")]
                 self._deliver_monitor_result(service, exited, values)
                 return
-            killed = process.pid if process is not None and (exit.killed or exit.timed_out) else 0
-            error = (
-                self.services.on_action_finished(service, operation, killed)
+            killed_pid = process.pid if process is not None and (exit.killed or exit.timed_out) else 0
+            spawn_errno = (
+                self.services.on_action_finished(service, operation, killed_pid)
                 if service and operation in SPAWNING_ACTIONS
                 else 0
             )
             self._deliver(
-                exited if not error else _spawn_failure_event(key, spawn_error(plan.argv[0], error), started_at)
+                exited
+                if not spawn_errno
+                else _spawn_failure_event(key, spawn_error(command.argv[0], spawn_errno), started_at)
             )
 
         def on_gone() -> None:
-            self.ledger.end(entry)
+            self.ledger.end(ledger_entry)
             self._deliver(ev.AgentExited(key=key, rc=OCF_ERROR, killed=True))
 
-        environment = {**self._log.without_if_full(plan.environment), MARK: mark}
-        watch: dict[str, Any] = {"timeout_s": timeout_ms / 1000, "on_exit": on_exit, "on_gone": on_gone}
-        watch["on_spawned"] = lambda pid: self.ledger.record_pid(entry, pid)
+        environment = {**self._log.environment_for_agent(command.environment), MARK: mark}
+        process_options: dict[str, Any] = {"timeout_s": timeout_ms / 1000, "on_exit": on_exit, "on_gone": on_gone}
+        process_options["on_spawned"] = lambda pid: self.ledger.record_pid(ledger_entry, pid)
         try:
             may_start_service = bool(service) and operation in SPAWNING_ACTIONS
             group = self.services.on_action_started(service, definition) if may_start_service else ""
             # Without a ledger entry, only a new process can be found again.
-            may_stay = plan.may_stay and entry is not None
+            may_use_resident = command.may_stay_loaded and ledger_entry is not None
             resident = (
-                self._residents.run(Path(plan.argv[0]), operation, environment, group, **watch) if may_stay else None
+                self._residents.run(Path(command.argv[0]), operation, environment, group, **process_options)
+                if may_use_resident
+                else None
             )
             argv = (
-                self.services.keeper.command(service, group, plan.argv)
+                self.services.keeper.command(service, group, command.argv)
                 if may_start_service and resident is None
-                else list(plan.argv)
+                else list(command.argv)
             )
             self._running[key] = resident or RunningProcess(
                 self._loop,
                 argv,
                 environment,
                 directory=self.settings.working_directory,
-                stdin=plan.stdin,
-                **watch,
+                stdin=command.stdin,
+                **process_options,
                 on_killing=partial(self.services.on_killing, service) if may_start_service else None,
             )
         except SpawnError as error:
-            self.ledger.end(entry)
-            self._answer(_spawn_failure_event(key, error, started_at))
+            self.ledger.end(ledger_entry)
+            self._deliver_soon(_spawn_failure_event(key, error, started_at))
             return
         if service:
-            is_supervised = resident is None and argv != list(plan.argv)
+            is_supervised = resident is None and argv != list(command.argv)
             self._samplers.on_action_started(
                 key,
                 timeout_ms / 1000,
-                partial(self._sample_target, self._running[key].pid, service, is_kept=is_supervised),
+                partial(self._sample_target, self._running[key].pid, service, is_supervised=is_supervised),
             )
 
-    def _sample_target(self, first: int, service: str, *, is_kept: bool) -> SampleTarget:
+    def _sample_target(self, pid: int, service: str, *, is_supervised: bool) -> SampleTarget:
         return SampleTarget(
-            first, is_kept, str(self.services.groups.of(service) or ""), self.services.main_pids(service)
+            pid, is_supervised, str(self.services.groups.of(service) or ""), self.services.main_pids(service)
         )
 
-    def _on_service_news(self, news: ev.ServiceNews) -> None:
+    def _on_service_event(self, event: ev.ServiceStopHint) -> None:
         self._shutdown.start_check()
-        self._deliver(news)
+        self._deliver(event)
 
     def _on_unit_stopping(self, service: str, state: str) -> None:
-        self._on_service_news(
-            ev.ServiceNews(
+        self._on_service_event(
+            ev.ServiceStopHint(
                 about="service", name=service, has_crashed=state == "failed", was_stopped=state == "inactive"
             )
         )
@@ -423,43 +434,51 @@ class AgentRunner:
             self._deliver(msgspec.structs.replace(exited, is_polled=is_polled) if is_polled else exited)
         else:
             exited = msgspec.structs.replace(exited, is_recovering=self.services.is_recovering(service))
-            self._shutdown.when_known(
-                lambda stops: self._deliver(msgspec.structs.replace(exited, system_stops=stops) if stops else exited)
+            self._shutdown.call_with_result(
+                lambda is_system_stopping: self._deliver(
+                    msgspec.structs.replace(exited, is_system_shutdown=is_system_stopping)
+                    if is_system_stopping
+                    else exited
+                )
             )
 
     def _kill(self, key: str) -> None:
         if key in self._reloading:
             self._reloading.remove(key)
-            self._answer(ev.AgentExited(key=key, rc=OCF_ERROR, killed=True))
+            self._deliver_soon(ev.AgentExited(key=key, rc=OCF_ERROR, killed=True))
         process, task = self._running.get(key), self._tasks.get(key)
         if process is not None:
             process.kill()
         if task is not None:
             task.cancel()
 
-    def _answer(self, event: ev.AgentExited | ev.MetadataLoaded) -> None:
+    def _deliver_soon(self, event: ev.AgentExited | ev.MetadataLoaded) -> None:
         self._loop.call_soon(self._deliver, event)
 
     def _load_metadata(self, agent: str, callback: MetadataCallback) -> None:
         """Load an agent's metadata. `callback` is called with the result, never from inside this call."""
-        if agent in self._loading:
-            self._loading[agent].append(callback)
+        if agent in self._metadata_callbacks:
+            self._metadata_callbacks[agent].append(callback)
             return
         agent_class, _, rest = agent.partition(":")
         provider, _, name = rest.rpartition(":")
         try:
             match self._resolve_class(agent_class, name):
                 case "ocf":
-                    self._read_metadata(agent, ocf_metadata_plan(self.settings, self._shared, provider, name), callback)
+                    self._read_metadata(
+                        agent, ocf_metadata_plan(self.settings, self._shared_environment, provider, name), callback
+                    )
                 case "stonith":
-                    self._read_metadata(agent, fence_plan(self.settings, self._shared, name, "metadata", {}), callback)
+                    self._read_metadata(
+                        agent, fence_plan(self.settings, self._shared_environment, name, "metadata", {}), callback
+                    )
                 case "lsb":
                     xml = lsb_metadata(Path(find(self.settings, "lsb", None, name)))
                     self._loop.call_soon(callback, ev.MetadataLoaded(agent=agent, xml=xml))
                 case "systemd":
                     reader = asyncio.ensure_future(self._unit_metadata(agent, name, callback))
-                    self._readers.add(reader)  # The event loop keeps only a weak reference.
-                    reader.add_done_callback(self._readers.discard)
+                    self._metadata_tasks.add(reader)  # The event loop keeps only a weak reference.
+                    reader.add_done_callback(self._metadata_tasks.discard)
                 case other:
                     error = f"{other} is not an agent class; the known classes are ocf, lsb, systemd, service, stonith"
                     self._loop.call_soon(callback, ev.MetadataLoaded(agent=agent, xml=None, error=error))
@@ -474,41 +493,41 @@ class AgentRunner:
         else:
             callback(ev.MetadataLoaded(agent=agent, xml=xml))
 
-    def _read_metadata(self, agent: str, plan: AgentCommand, callback: MetadataCallback) -> None:
+    def _read_metadata(self, agent: str, command: AgentCommand, callback: MetadataCallback) -> None:
         """Get the metadata by running the agent, unless it is cached and the agent's file is unchanged."""
-        changed = os.stat(plan.argv[0]).st_mtime_ns
+        modified_ns = os.stat(command.argv[0]).st_mtime_ns
         cached = self._metadata.get(agent)
-        if cached is not None and cached[0] == changed:
+        if cached is not None and cached[0] == modified_ns:
             self._loop.call_soon(callback, ev.MetadataLoaded(agent=agent, xml=cached[1]))
             return
 
         def on_exit(exit: Exit) -> None:
             error = _metadata_error(exit)
             if not error:
-                self._metadata[agent] = (changed, exit.output)
+                self._metadata[agent] = (modified_ns, exit.output)
                 if len(self._metadata) > METADATA_KEPT_MAX:
                     self._metadata.pop(next(iter(self._metadata)))
-            for waiter in self._loading.pop(agent, [callback]):
+            for waiter in self._metadata_callbacks.pop(agent, [callback]):
                 waiter(ev.MetadataLoaded(agent=agent, xml=None if error else exit.output, error=error))
 
         try:
             RunningProcess(
                 self._loop,
-                plan.argv,
-                plan.environment,
+                command.argv,
+                command.environment,
                 directory=self.settings.working_directory,
                 timeout_s=METADATA_TIMEOUT_S,
                 on_exit=on_exit,
-                stdin=plan.stdin,
+                stdin=command.stdin,
             )
         except SpawnError as failure:
             self._loop.call_soon(callback, ev.MetadataLoaded(agent=agent, xml=None, error=str(failure)))
         else:
-            self._loading[agent] = [callback]
+            self._metadata_callbacks[agent] = [callback]
 
     def close(self) -> None:
         """Shut down with the daemon. Agent processes in flight stay in the ledger for the next manager."""
-        for task in (*self._tasks.values(), *self._readers):
+        for task in (*self._tasks.values(), *self._metadata_tasks):
             task.cancel()
         self._samplers.close()
         self._residents.close()
@@ -529,12 +548,12 @@ def secret_values(configured: Mapping[str, str], resolved: Mapping[str, str]) ->
 
 def _mask_secrets(secrets: Sequence[str], text: str) -> str:
     for secret in secrets:
-        text = text.replace(secret, HIDDEN)
+        text = text.replace(secret, SECRET_MASK)
     return text
 
 
 def _exit_event(
-    key: str, plan: AgentCommand, exit: Exit, started_at: int, secrets: Sequence[str], logged_errors: str
+    key: str, command: AgentCommand, exit: Exit, started_at: int, secrets: Sequence[str], logged_errors: str
 ) -> ev.AgentExited:
     reason = exit.reason
     if exit.code < 0 and not (exit.timed_out or exit.killed):
@@ -544,14 +563,14 @@ def _exit_event(
         errors = f"{errors.rstrip()}\n{logged_errors}".lstrip()
     return ev.AgentExited(
         key=key,
-        rc=plan.code(exit.code),
+        rc=command.ocf_code(exit.code),
         exit_code=exit.code if exit.code >= 0 else None,
         timed_out=exit.timed_out,
         killed=exit.killed,
         alive=exit.survives,
         reason=_mask_secrets(secrets, reason),
         output=output
-        if plan.stdin is not None
+        if command.stdin is not None
         # A fence agent's output is a list that gets parsed, so it is not masked.
         else _mask_secrets(secrets, output),
         errors=_mask_secrets(secrets, errors),
@@ -570,12 +589,14 @@ def _spawn_failure_event(key: str, error: SpawnError, started_at: int) -> ev.Age
     return ev.AgentExited(key=key, rc=rc, missing=error.missing, started_at=started_at, **_reason_fields(error))
 
 
-def _with_remains(exited: ev.AgentExited, remains: Remains) -> ev.AgentExited:
+def _with_leftover_processes(exited: ev.AgentExited, remains: CleanupResult) -> ev.AgentExited:
     """Add the processes that a stop left behind to its result. If any survives, the stop has failed, whatever the agent
     reported.
     """
     exited = msgspec.structs.replace(
-        exited, ended=format_processes(remains.killed), left=format_processes(remains.left)
+        exited,
+        killed_leftovers=format_processes(remains.killed),
+        running_leftovers=format_processes(remains.left_running),
     )
     if not remains.surviving:
         return exited

@@ -25,15 +25,15 @@ from quorate.model.decoding import decoded
 from .process import SpawnError, spawn
 
 # Fractions of the timeout: the time of the first sample, and the earliest time of the last one.
-SHARE, LAST_SHARE = 0.7, 0.6
-LIMIT_S = 5.0  # The time reserved for a sampler. On a busy machine, Python needs most of it to start.
+FIRST_SAMPLE_FRACTION, LAST_SAMPLE_FRACTION = 0.7, 0.6
+SAMPLER_TIME_S = 5.0  # The time reserved for a sampler. On a busy machine, Python needs most of it to start.
 # The limit for a sampler that starts early. If the action gets no CPU time, neither does the sampler.
-LONGEST_S = 30.0
-SHORT_S = 4.0  # An action with a shorter timeout is not sampled.
+SAMPLER_TIME_S_MAX = 30.0
+SAMPLED_TIMEOUT_S_MIN = 4.0  # An action with a shorter timeout is not sampled.
 WINDOW_S = 1.0  # How long the sampler observes the processes.
 _MARGIN_S = 0.2
-AT_ONCE_MAX = 4
-HANGING_MAX = 8
+CONCURRENT_SAMPLERS_MAX = 4
+HUNG_SAMPLERS_MAX = 8
 _BYTES_MAX = 4 * 1024 * 1024
 _READ_BYTES = 64 * 1024
 _PROGRAM = (
@@ -45,28 +45,28 @@ _SAMPLE_DECODER = msgspec.json.Decoder(WaitSample)
 class SampleTarget(msgspec.Struct, frozen=True):
     """The processes to sample."""
 
-    first: int  # The PID of the action, or of the supervisor process that runs it.
-    is_kept: bool = False  # `pid` is the supervisor process.
-    group: str = ""  # The service's cgroup, if known.
+    pid: int  # The PID of the action, or of the supervisor process that runs it.
+    is_supervised: bool = False  # `pid` is the supervisor process.
+    cgroup: str = ""  # The service's cgroup, if known.
     processes: tuple[int, ...] = ()  # The service's PIDs, if known.
 
 
 def sampler_argv(target: SampleTarget, window_s: float) -> list[str]:
     """Return the sampler's command line. It needs only the standard library, and starts faster without site packages."""
-    import_root, window = str(Path(quorate.__file__).parents[1]), str(int(window_s * 1000))
+    import_root, window_ms = str(Path(quorate.__file__).parents[1]), str(int(window_s * 1000))
     processes = " ".join(map(str, target.processes))
-    kept = "kept" if target.is_kept else ""
+    supervised_flag = "kept" if target.is_supervised else ""
     return [
         sys.executable,
         "-IBS",
         "-c",
         _PROGRAM,
         import_root,
-        str(target.first),
-        target.group,
+        str(target.pid),
+        target.cgroup,
         processes,
-        window,
-        kept,
+        window_ms,
+        supervised_flag,
     ]
 
 
@@ -78,7 +78,7 @@ def decode_sample(output: bytes) -> WaitSample | None:
         return None
 
 
-class SlowActions:
+class SlowActionSampler:
     """Starts samplers for slow actions when they are due, and passes each sample with its action's key to `on_sample`."""
 
     def __init__(
@@ -91,9 +91,17 @@ class SlowActions:
 
     def on_action_started(self, key: str, timeout_s: float, get_target: Callable[[], SampleTarget]) -> None:
         """Schedule the samples for an action. `get_target` is called when a sample is due."""
-        last = max(timeout_s - LIMIT_S - _MARGIN_S, timeout_s * LAST_SHARE)
-        times = [timeout_s * SHARE, last] if timeout_s * SHARE <= last - LIMIT_S else [last]
-        limits = {at: min(LONGEST_S, timeout_s - at - _MARGIN_S) for at in times if timeout_s >= SHORT_S}
+        last_sample_s = max(timeout_s - SAMPLER_TIME_S - _MARGIN_S, timeout_s * LAST_SAMPLE_FRACTION)
+        sample_times = (
+            [timeout_s * FIRST_SAMPLE_FRACTION, last_sample_s]
+            if timeout_s * FIRST_SAMPLE_FRACTION <= last_sample_s - SAMPLER_TIME_S
+            else [last_sample_s]
+        )
+        limits = {
+            at: min(SAMPLER_TIME_S_MAX, timeout_s - at - _MARGIN_S)
+            for at in sample_times
+            if timeout_s >= SAMPLED_TIMEOUT_S_MIN
+        }
         self._timers[key] = [
             self._loop.call_later(at, self._start_sampler, key, get_target, limit) for at, limit in limits.items()
         ]
@@ -104,7 +112,7 @@ class SlowActions:
 
     def _start_sampler(self, key: str, get_target: Callable[[], SampleTarget], limit_s: float) -> None:
         self._reap()
-        if len(self._key_by_pipe) >= AT_ONCE_MAX or len(self._unreaped) >= HANGING_MAX:
+        if len(self._key_by_pipe) >= CONCURRENT_SAMPLERS_MAX or len(self._unreaped) >= HUNG_SAMPLERS_MAX:
             return
         try:
             pid, (output, errors) = spawn(sampler_argv(get_target(), WINDOW_S), self._environment, Path("/"), None)
@@ -114,15 +122,15 @@ class SlowActions:
         self._unreaped.append(pid)
         self._key_by_pipe[output] = key
         output_buffer = bytearray()
-        limit = self._loop.call_later(limit_s, self._finish_sampler, output, pid, output_buffer)
-        self._loop.add_reader(output, self._on_readable, output, pid, output_buffer, limit)
+        timeout_timer = self._loop.call_later(limit_s, self._finish_sampler, output, pid, output_buffer)
+        self._loop.add_reader(output, self._on_readable, output, pid, output_buffer, timeout_timer)
 
-    def _on_readable(self, pipe: int, pid: int, output_buffer: bytearray, limit: Timer) -> None:
+    def _on_readable(self, pipe: int, pid: int, output_buffer: bytearray, timeout_timer: Timer) -> None:
         with contextlib.suppress(BlockingIOError):
-            piece = os.read(pipe, _READ_BYTES)
-            output_buffer += piece
-            if not piece or output_buffer.endswith(b"\n") or len(output_buffer) > _BYTES_MAX:
-                limit.cancel()
+            chunk = os.read(pipe, _READ_BYTES)
+            output_buffer += chunk
+            if not chunk or output_buffer.endswith(b"\n") or len(output_buffer) > _BYTES_MAX:
+                timeout_timer.cancel()
                 self._finish_sampler(pipe, pid, output_buffer)
 
     def _finish_sampler(self, pipe: int, pid: int, output_buffer: bytearray) -> None:

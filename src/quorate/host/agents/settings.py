@@ -14,13 +14,13 @@ from quorate import _build
 from quorate.base.locations import prefixes
 from quorate.model.agents.programs import INIT_DIRECTORY, OCF_ROOT, AgentDirectories
 
-from .bundle_keys import KeyOf
+from .bundle_keys import KeyProvider
 
 FENCE_PATH_VARIABLE = "QUORATE_FENCE_PATH"
 FENCE_DIRECTORIES = ("/usr/sbin",)
 
 
-def shipped(kind: str) -> Path:
+def shipped_directory(kind: str) -> Path:
     """Return the directory of quorate's own agents of this kind: in the installed package data, or else in the source
     checkout.
     """
@@ -48,14 +48,14 @@ class AgentSettings(msgspec.Struct, frozen=True, kw_only=True):
 
     run_directory: Path  # This node's run directory, which also holds the ledger of running actions.
     ocf_root: Path = Path(OCF_ROOT)
-    resource_directories: tuple[Path, ...] = msgspec.field(default_factory=lambda: (shipped("resource"),))
+    resource_directories: tuple[Path, ...] = msgspec.field(default_factory=lambda: (shipped_directory("resource"),))
     fence_directories: tuple[Path, ...] = msgspec.field(default_factory=lambda: fence_directories())
     init_directory: Path = Path(INIT_DIRECTORY)
     command_directory: Path = msgspec.field(default_factory=lambda: command_directory())
     working_directory: Path = Path("/")
     variables: dict[str, str] = msgspec.field(default_factory=dict)  # Added to every agent's environment.
     secrets: Path | None = None  # The directory of the values that appear as lrm:// in the CIB.
-    bundle_key: KeyOf | None = None  # Returns the key for the connection to a bundle's container.
+    bundle_key: KeyProvider | None = None  # Returns the key for the connection to a bundle's container.
     system_bus: str | None = None  # The D-Bus address for systemd, or None for the default.
     systemd_directory: Path = Path("/run/systemd/system")
 
@@ -63,7 +63,7 @@ class AgentSettings(msgspec.Struct, frozen=True, kw_only=True):
     def agents_log(self) -> Path:
         return self.run_directory / "agents.log"
 
-    def folders(self) -> AgentDirectories:
+    def agent_directories(self) -> AgentDirectories:
         """Return the directories that are searched for agents. For OCF agents, the distribution's directory comes
         first.
         """
@@ -79,4 +79,4 @@ def fence_directories() -> tuple[Path, ...]:
     distribution's.
     """
     configured = [Path(part) for part in os.environ.get(FENCE_PATH_VARIABLE, "").split(":") if part]
-    return (*configured, shipped("fence"), *(Path(part) for part in FENCE_DIRECTORIES))
+    return (*configured, shipped_directory("fence"), *(Path(part) for part in FENCE_DIRECTORIES))

@@ -32,7 +32,7 @@ class Shutdown:
         self._checked_at = -CACHE_NS
         self._is_checking = False
         self._is_stopping = False
-        self._waiting: list[Callable[[bool], None]] = []
+        self._callbacks: list[Callable[[bool], None]] = []
 
     def start_check(self) -> None:
         """Run `systemctl is-system-running`, unless a check is in flight or has started recently."""
@@ -52,15 +52,15 @@ class Shutdown:
             return
         self._is_checking = True
 
-    def when_known(self, callback: Callable[[bool], None]) -> None:
+    def call_with_result(self, callback: Callable[[bool], None]) -> None:
         """Call `callback` with the result: when the check in flight finishes, or at once if there is none."""
         if self._is_checking:
-            self._waiting.append(callback)
+            self._callbacks.append(callback)
         else:
             callback(self._is_stopping)
 
     def _on_exit(self, exit: Exit) -> None:
         self._is_checking, self._is_stopping = False, exit.output.strip() == STOPPING
-        waiting, self._waiting = self._waiting, []
-        for callback in waiting:
+        callbacks, self._callbacks = self._callbacks, []
+        for callback in callbacks:
             callback(self._is_stopping)

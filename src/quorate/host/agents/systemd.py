@@ -23,19 +23,19 @@ from typing import Any
 
 import msgspec
 
-from quorate.model.agents.programs import SERVICE, UNIT_DIRECTORIES, unit_file_names, unit_name
+from quorate.model.agents.programs import SERVICE_SUFFIX, UNIT_DIRECTORIES, unit_file_names, unit_name
 
 from .plans import OCF_ERROR, OCF_NOT_INSTALLED, OCF_NOT_RUNNING, OCF_OK, OCF_UNIMPLEMENTED, service_metadata
 from .settings import AgentSettings
 from .systemd_bus import MANAGER, MANAGER_PATH, PROPERTIES, SERVICE_UNIT, UNIT, SystemdBus, SystemdError, Unanswered
 
-POLL_S_FIRST, POLL_S_MOST = 0.02, 2.0
+POLL_S_FIRST, POLL_S_MAX = 0.02, 2.0
 RETRY_PAUSE_S_MAX = 1.0  # The longest pause before an unanswered call is repeated.
-ANSWER_S = 5.0  # The timeout of a call's first attempt. It doubles with each retry.
-RELOAD_S = 60.0  # The timeout of a daemon reload, during which systemd answers nothing.
-RESTART_S = 10.0  # A failed unit's start is expected within this time after its stop.
-METADATA_S = 30.0
-GROUP_S = 1.0  # The timeout for reading a unit's cgroup. No decision depends on it.
+CALL_TIMEOUT_S = 5.0  # The timeout of a call's first attempt. It doubles with each retry.
+RELOAD_TIMEOUT_S = 60.0  # The timeout of a daemon reload, during which systemd answers nothing.
+RESTART_WINDOW_S = 10.0  # A failed unit's start is expected within this time after its stop.
+METADATA_TIMEOUT_S = 30.0
+CGROUP_TIMEOUT_S = 1.0  # The timeout for reading a unit's cgroup. No decision depends on it.
 # The cluster's own unit on a cluster member and on a remote node, respectively.
 CLUSTER_UNITS = ("quorate.service", "quorate-remote.service")
 OVERRIDE_NAME = "50-quorate.conf"
@@ -78,7 +78,7 @@ class UnitState(msgspec.Struct, frozen=True, kw_only=True):
     job: int  # The ID of the unit's queued or running job, or 0.
     is_outdated: bool  # its file has changed since systemd read it
     description: str
-    seen: int  # The number of finished jobs that were known when the state was requested.
+    finished_job_count: int  # The number of finished jobs that were known when the state was requested.
 
     @property
     def is_stopped(self) -> bool:
@@ -105,8 +105,8 @@ class Systemd:
         self._reloads_requested, self._reloads_covered = 0, 0
         self._reload_lock = asyncio.Lock()
         self._reload_tasks: set[asyncio.Task[None]] = set()
-        self.unwritten: set[Path] = set()  # Override files of started units that could not be written.
-        self._lingering: dict[Path, asyncio.TimerHandle] = {}  # Override files whose removal is scheduled.
+        self.unwritten_overrides: set[Path] = set()  # Override files of started units that could not be written.
+        self._scheduled_removals: dict[Path, asyncio.TimerHandle] = {}  # Override files whose removal is scheduled.
 
     def operation(self, agent: str, operation: str) -> UnitOperation:
         return UnitOperation(self, agent, operation)
@@ -115,7 +115,7 @@ class Systemd:
         """Return agent metadata for a unit. Raises SystemdError."""
         operation = self.operation(agent, "meta-data")
         try:
-            async with asyncio.timeout(METADATA_S):
+            async with asyncio.timeout(METADATA_TIMEOUT_S):
                 state = await operation.query_state()
         except TimeoutError:
             raise SystemdError(operation.wait_reason or "systemd does not answer") from None
@@ -131,18 +131,20 @@ class Systemd:
         old definitions.
         """
         self._reloads_requested += 1
-        ticket = self._reloads_requested
+        request_number = self._reloads_requested
         async with self._reload_lock:
-            if self._reloads_covered >= ticket:
+            if self._reloads_covered >= request_number:
                 return
-            covered = self._reloads_requested
+            covered_count = self._reloads_requested
             try:
-                async with asyncio.timeout(RELOAD_S):
-                    await unit_operation.call_manager("Reload", timeout_s=RELOAD_S)
+                async with asyncio.timeout(RELOAD_TIMEOUT_S):
+                    await unit_operation.call_manager("Reload", timeout_s=RELOAD_TIMEOUT_S)
             except (SystemdError, TimeoutError) as error:
-                unit_operation.wait_reason = str(error) or f"systemd has not read its units within {RELOAD_S:g} s"
+                unit_operation.wait_reason = (
+                    str(error) or f"systemd has not read its units within {RELOAD_TIMEOUT_S:g} s"
+                )
             else:
-                self._reloads_covered = covered
+                self._reloads_covered = covered_count
 
     def reload_daemon_later(self, unit_operation: UnitOperation) -> None:
         """Start a daemon reload without waiting for it, for a change that also applies to a unit that is already
@@ -166,17 +168,17 @@ class Systemd:
 
     def remove_override_later(self, unit_operation: UnitOperation, override: Path) -> None:
         self.keep_override(override)
-        self._lingering[override] = asyncio.get_running_loop().call_later(
-            RESTART_S, self.remove_override, unit_operation, override
+        self._scheduled_removals[override] = asyncio.get_running_loop().call_later(
+            RESTART_WINDOW_S, self.remove_override, unit_operation, override
         )
 
     def keep_override(self, override: Path) -> None:
         """Cancel the scheduled removal of an override file."""
-        if (removal := self._lingering.pop(override, None)) is not None:
+        if (removal := self._scheduled_removals.pop(override, None)) is not None:
             removal.cancel()
 
     def close(self) -> None:
-        for override in list(self._lingering):
+        for override in list(self._scheduled_removals):
             self.keep_override(override)
             _remove_override_file(override)
         for task in self._reload_tasks:
@@ -218,7 +220,7 @@ class UnitOperation:
                     return await self._stop()
                 case "reload" | "restart":
                     await self.call_manager(self._operation.capitalize() + "Unit", self.unit, "replace")
-                    return await self._monitor(settled=True)
+                    return await self._monitor(wait_for_job=True)
                 case other:
                     return OCF_UNIMPLEMENTED, f"a systemd unit has no action {other}", False
         except SystemdError as error:
@@ -226,16 +228,16 @@ class UnitOperation:
                 raise
             return OCF_NOT_INSTALLED, f"systemd knows no unit {self.unit}", True
 
-    async def _monitor(self, settled: bool = False) -> UnitResult:
+    async def _monitor(self, wait_for_job: bool = False) -> UnitResult:
         """Report whether the unit runs. A running unit counts even with a queued job (unless `wait_for_job` is set);
         otherwise wait for the job to finish.
         """
         state = await self.query_state()
-        while not state.is_settled and (settled or state.is_stopped or state.active in _TRANSITIONAL):
+        while not state.is_settled and (wait_for_job or state.is_stopped or state.active in _TRANSITIONAL):
             state = await self._poll_state(state)
         if state.is_absent:
             return self._missing_result()
-        if self._override in self._systemd.unwritten and not state.is_stopped and self._write_override():
+        if self._override in self._systemd.unwritten_overrides and not state.is_stopped and self._write_override():
             self._systemd.reload_daemon_later(self)
         return (OCF_NOT_RUNNING, self._format_stop_reason(state), False) if state.is_stopped else (OCF_OK, "", False)
 
@@ -246,7 +248,7 @@ class UnitOperation:
             await self._systemd.reload_daemon(self)
             if (await self.query_state()).load == "not-found":
                 return self._missing_result()
-        is_new = self._write_override()
+        is_override_new = self._write_override()
         try:
             # Otherwise systemd's start rate limit may refuse the start.
             await self.call_manager("ResetFailedUnit", self.unit)
@@ -255,7 +257,7 @@ class UnitOperation:
             self.wait_reason = str(error)
         job = str(await self.call_manager("StartUnit", self.unit, "replace"))
         state = await self._wait_until_settled()
-        if is_new:
+        if is_override_new:
             self._systemd.reload_daemon_later(self)
         if not state.is_stopped:
             return OCF_OK, "", False
@@ -264,7 +266,7 @@ class UnitOperation:
     def _write_override(self) -> bool:
         """Write the unit's override file. Return False if it already exists or cannot be written."""
         text = OVERRIDE + (
-            OVERRIDE_OF_SERVICE if self.unit.endswith(SERVICE) else ""
+            OVERRIDE_OF_SERVICE if self.unit.endswith(SERVICE_SUFFIX) else ""
         )  # systemd would complain about a [Service] section in a timer.
         data = text.format(agent=self.agent).encode()
         with contextlib.suppress(OSError):
@@ -274,13 +276,13 @@ class UnitOperation:
             self._override.parent.mkdir(mode=0o755, parents=True, exist_ok=True)
             self._override.write_bytes(data)
         except OSError:  # the unit runs without it, and each monitor tries again
-            self._systemd.unwritten.add(self._override)
+            self._systemd.unwritten_overrides.add(self._override)
             return False
-        self._systemd.unwritten.discard(self._override)
+        self._systemd.unwritten_overrides.discard(self._override)
         return True
 
     async def _stop(self) -> UnitResult:
-        self._systemd.unwritten.discard(self._override)
+        self._systemd.unwritten_overrides.discard(self._override)
         remove = self._systemd.remove_override if await self._stop_and_wait() else self._systemd.remove_override_later
         remove(self, self._override)
         return OCF_OK, "", False
@@ -290,14 +292,14 @@ class UnitOperation:
 
         Try again if something else restarts the unit or replaces the job.
         """
-        pause, has_run = POLL_S_FIRST, False
+        pause_s, was_running = POLL_S_FIRST, False
         while True:
             try:
                 state = await self.query_state()
-                self._systemd.bus.forget(self.path)
+                self._systemd.bus.unwatch(self.path)
                 if state.is_stopped and not state.job:
-                    return has_run
-                has_run = True
+                    return was_running
+                was_running = True
                 await self.call_manager("StopUnit", self.unit, "replace")
                 if await self._is_cluster_stopping():
                     # This makes the same job begin now.
@@ -311,8 +313,8 @@ class UnitOperation:
             if state.is_stopped:
                 return True
             self.wait_reason = f"{self.unit} is still {state.active}"
-            await asyncio.sleep(pause)
-            pause = min(pause * 2, POLL_S_MOST)
+            await asyncio.sleep(pause_s)
+            pause_s = min(pause_s * 2, POLL_S_MAX)
 
     async def _is_cluster_stopping(self) -> bool:
         """Return whether systemd is stopping the cluster's own unit.
@@ -323,7 +325,7 @@ class UnitOperation:
         for unit in CLUSTER_UNITS:
             try:
                 path = await self.call_manager("LoadUnit", unit)
-                state = await self._call_with_retry(path, PROPERTIES, "Get", (UNIT, "ActiveState"), ANSWER_S)
+                state = await self._call_with_retry(path, PROPERTIES, "Get", (UNIT, "ActiveState"), CALL_TIMEOUT_S)
             except SystemdError:
                 continue  # The cluster is not running as this unit.
             if state.value == "deactivating":
@@ -351,10 +353,10 @@ class UnitOperation:
     async def query_state(self) -> UnitState:
         """Return the unit's current state. Raises SystemdError, including for NoSuchUnit."""
         while True:
-            seen = self._systemd.bus.ended_jobs
+            finished_job_count = self._systemd.bus.finished_job_count
             self.path = path = str(await self.call_manager("LoadUnit", self.unit))
             try:
-                properties = await self._call_with_retry(path, PROPERTIES, "GetAll", (UNIT,), ANSWER_S)
+                properties = await self._call_with_retry(path, PROPERTIES, "GetAll", (UNIT,), CALL_TIMEOUT_S)
             except SystemdError as error:
                 if not error.name.endswith(_UNLOADED):
                     raise
@@ -369,17 +371,17 @@ class UnitOperation:
                 job=values["Job"][0],
                 is_outdated=values.get("NeedDaemonReload", False),
                 description=values.get("Description", ""),
-                seen=seen,
+                finished_job_count=finished_job_count,
             )
 
-    async def group(self) -> str:
+    async def cgroup(self) -> str:
         """Return the service's cgroup, or "" for other unit types or if systemd does not answer promptly. Call
         `query_state` first.
         """
-        if not self.unit.endswith(SERVICE):
+        if not self.unit.endswith(SERVICE_SUFFIX):
             return ""
         try:
-            async with asyncio.timeout(GROUP_S):
+            async with asyncio.timeout(CGROUP_TIMEOUT_S):
                 reply = await self._systemd.bus.call(self.path, PROPERTIES, "Get", "ss", [SERVICE_UNIT, "ControlGroup"])
         except (SystemdError, TimeoutError):
             return ""
@@ -396,13 +398,13 @@ class UnitOperation:
         self.wait_reason = f"{self.unit} is {previous.active} ({previous.sub})" + (
             ", its job has not finished" if previous.job else ""
         )
-        await self._systemd.bus.wait_for_job(previous.seen, self._pause)
-        self._pause = min(self._pause * 1.5, POLL_S_MOST)
+        await self._systemd.bus.wait_for_job(previous.finished_job_count, self._poll_interval_s)
+        self._poll_interval_s = min(self._poll_interval_s * 1.5, POLL_S_MAX)
         return await self.query_state()
 
-    _pause = POLL_S_FIRST
+    _poll_interval_s = POLL_S_FIRST
 
-    async def call_manager(self, member: str, *arguments: str, timeout_s: float = ANSWER_S) -> Any:
+    async def call_manager(self, member: str, *arguments: str, timeout_s: float = CALL_TIMEOUT_S) -> Any:
         """Call a method of systemd's Manager interface with string arguments."""
         return await self._call_with_retry(MANAGER_PATH, MANAGER, member, arguments, timeout_s)
 
@@ -410,7 +412,7 @@ class UnitOperation:
         self, path: str, interface: str, member: str, arguments: tuple[str, ...], timeout_s: float
     ) -> Any:
         """Repeat a D-Bus call until systemd answers. Every call that this class makes is safe to repeat."""
-        pause = POLL_S_FIRST
+        pause_s = POLL_S_FIRST
         while True:
             try:
                 async with asyncio.timeout(timeout_s):
@@ -420,5 +422,5 @@ class UnitOperation:
                 timeout_s *= 2
             except Unanswered as error:
                 self.wait_reason = str(error)
-            await asyncio.sleep(pause)
-            pause = min(pause * 2, RETRY_PAUSE_S_MAX)
+            await asyncio.sleep(pause_s)
+            pause_s = min(pause_s * 2, RETRY_PAUSE_S_MAX)

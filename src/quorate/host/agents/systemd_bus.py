@@ -64,13 +64,13 @@ class SystemdBus:
     """
 
     def __init__(self, address: str | None) -> None:
-        self.ended_jobs = 0
+        self.finished_job_count = 0
         self._address = address
         self._bus: Any = None
-        self._connecting = asyncio.Lock()
+        self._connect_lock = asyncio.Lock()
         self._disconnected: asyncio.Future[None] | None = None
-        self._results: OrderedDict[str, str] = OrderedDict()
-        self._waiting: set[asyncio.Future[None]] = set()
+        self._job_results: OrderedDict[str, str] = OrderedDict()
+        self._job_waiters: set[asyncio.Future[None]] = set()
         self._watched: dict[str, Callable[[str], None]] = {}  # callbacks, by the unit's object path
 
     async def call(self, path: str, interface: str, member: str, signature: str, arguments: list[str]) -> Any:
@@ -99,7 +99,7 @@ class SystemdBus:
         """Return the result of a finished job (done, failed, dependency, canceled, timeout, ...), or "" if it is not
         known.
         """
-        return self._results.get(job, "")
+        return self._job_results.get(job, "")
 
     def watch(self, unit: str, on_stop: Callable[[str], None]) -> None:
         """Call `on_stop` with the unit's new state whenever the unit stops, until `unwatch` is called. `unit` is its
@@ -110,21 +110,21 @@ class SystemdBus:
         if is_new:
             self._update_match(self._bus, "AddMatch", unit)
 
-    def forget(self, unit: str) -> None:
+    def unwatch(self, unit: str) -> None:
         """Stop watching the unit with this object path."""
         if self._watched.pop(unit, None) is not None:
             self._update_match(self._bus, "RemoveMatch", unit)
 
-    async def wait_for_job(self, since: int, seconds: float) -> None:
+    async def wait_for_job(self, known_count: int, seconds: float) -> None:
         """Wait until `finished_job_count` differs from `known_count`, for at most `seconds`."""
-        if self.ended_jobs != since:
+        if self.finished_job_count != known_count:
             return
         waiter = asyncio.get_running_loop().create_future()
-        self._waiting.add(waiter)
+        self._job_waiters.add(waiter)
         try:
             await asyncio.wait((waiter,), timeout=seconds)
         finally:
-            self._waiting.discard(waiter)
+            self._job_waiters.discard(waiter)
 
     def close(self) -> None:
         if self._bus is not None:
@@ -135,7 +135,7 @@ class SystemdBus:
         """Return the connection to the bus. Connect only on first use: the library costs time and memory, and most
         nodes never need it.
         """
-        async with self._connecting:
+        async with self._connect_lock:
             if self._bus is None or not self._bus.connected:
                 self._bus = None
                 self._bus = await self._connect()
@@ -168,7 +168,7 @@ class SystemdBus:
         from dbus_fast import Message, MessageFlag
 
         rule = f"type='signal',sender='{SERVICE}',interface='{MANAGER}',member='JobRemoved'"
-        to_bus = partial(
+        bus_message = partial(
             Message,
             destination="org.freedesktop.DBus",
             path="/org/freedesktop/DBus",
@@ -176,8 +176,8 @@ class SystemdBus:
             flags=MessageFlag.NO_REPLY_EXPECTED,
         )
         for message in (
-            to_bus(member="RequestName", signature="su", body=[OWN_NAME, 0]),
-            to_bus(member="AddMatch", signature="s", body=[rule]),
+            bus_message(member="RequestName", signature="su", body=[OWN_NAME, 0]),
+            bus_message(member="AddMatch", signature="s", body=[rule]),
             Message(
                 destination=SERVICE,
                 path=MANAGER_PATH,
@@ -217,11 +217,11 @@ class SystemdBus:
         if message.member != "JobRemoved" or message.interface != MANAGER or len(message.body) != 4:
             return
         _, job, _, result = message.body
-        self._results[str(job)] = str(result)
-        if len(self._results) > JOB_RESULTS_MAX:
-            self._results.popitem(last=False)
-        self.ended_jobs += 1
-        for waiter in self._waiting:
+        self._job_results[str(job)] = str(result)
+        if len(self._job_results) > JOB_RESULTS_MAX:
+            self._job_results.popitem(last=False)
+        self.finished_job_count += 1
+        for waiter in self._job_waiters:
             if not waiter.done():
                 waiter.set_result(None)
 

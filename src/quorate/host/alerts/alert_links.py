@@ -37,14 +37,16 @@ def load_registry(path: Path) -> Book:
         return Book()
 
 
-def incident_link(registry: Book, event: AlertEvent, wall: int) -> str:
+def incident_link(registry: Book, event: AlertEvent, now_seconds: int) -> str:
     """Return the link to the event's incident in the console, or "" if the event is not an incident."""
     values = event.values
     is_success = event.kind == "resource" and values.get("rc") == values.get("target_rc")
     if not (registry.url and registry.key and values.get("node")) or event.kind not in INCIDENT_KINDS or is_success:
         return ""
-    duty = Duty(node=values["node"], resource=values.get("rsc", ""), at=event.wall or wall, until=wall + DAY)
-    return f"{registry.url}{DUTY_PATH}?t={quote(sign(duty, registry.key, DUTY))}"
+    on_call_access = Duty(
+        node=values["node"], resource=values.get("rsc", ""), at=event.wall or now_seconds, until=now_seconds + DAY
+    )
+    return f"{registry.url}{DUTY_PATH}?t={quote(sign(on_call_access, registry.key, DUTY))}"
 
 
 # Answer links: the node signs the tokens that an alert carries, and verifies those that come back. The signing key is
@@ -88,9 +90,9 @@ class Links:
         signing_keys = self._keys()
         if not signing_keys:
             return ""
-        by = addressee[:ADDRESSEE_CHARACTERS_MAX]
+        answered_by = addressee[:ADDRESSEE_CHARACTERS_MAX]
         answer = answers.SignedAnswer(
-            self._cluster, question.target, question.boot_id, decision, by, until, question.loss
+            self._cluster, question.target, question.boot_id, decision, answered_by, until, question.loss
         )
         return answers.sign(answer, signing_keys[0])
 

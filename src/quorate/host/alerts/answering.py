@@ -31,21 +31,21 @@ SOCKET = "answers.sock"
 QUESTION_BYTES_MAX = 4 * 1024
 QUERY_FIELDS_MAX = 20
 MANAGER_SECONDS = 20
-NOTHING_YET = say("entry.nothing-yet")
+NOT_SUBMITTED_MESSAGE = say("entry.nothing-yet")
 PENDING_REQUESTS_MAX = 16  # concurrent requests to the manager; four are served and the others wait
 _EXECUTOR = ThreadPoolExecutor(
     max_workers=4, thread_name_prefix="answers"
 )  # a separate pool, so that anonymous clients cannot delay other work of the process
-TAKEN = say("entry.taken")
-_STATUS = {
+ACCEPTED_MESSAGE = say("entry.taken")
+_HTTP_STATUS_BY_ERROR = {
     "malformed": 400,
     "forged": 403,
     "foreign": 403,
     "late": 410,
     "used": 409,
 }  # HTTP status, by the manager's error code for a token
-_SEND = "Send this answer"  # the button's label when the content of the token is unknown
-_BUTTONS = {"now": "Take over now", "no": "Do not take over"}
+_DEFAULT_BUTTON_LABEL = "Send this answer"  # the button's label when the content of the token is unknown
+_BUTTON_LABELS = {"now": "Take over now", "no": "Do not take over"}
 
 
 class Refused(Exception):
@@ -88,8 +88,8 @@ class HttpRequest(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def token(self) -> str:
         """The answer token, from the body (form or JSON) or from the query string. Raises Refused."""
-        kind = self.headers.get("content-type", "").partition(";")[0].strip().lower()
-        if self.body and kind == "application/json":
+        content_type = self.headers.get("content-type", "").partition(";")[0].strip().lower()
+        if self.body and content_type == "application/json":
             try:
                 document = decode_json(self.body)
             except ValueError:
@@ -115,7 +115,7 @@ def parse_fields(text: str) -> dict[str, list[str]]:
         raise Refused(400, say("entry.fields-malformed")) from None
 
 
-async def respond(manager: Path, request: HttpRequest, client: str) -> Response:
+async def respond(manager_socket: Path, request: HttpRequest, client: str) -> Response:
     """Return the response to a GET, HEAD or POST request.
 
     `manager_socket` is the path of the manager's socket. `client` names the process that forwards the answer. Raises
@@ -123,29 +123,33 @@ async def respond(manager: Path, request: HttpRequest, client: str) -> Response:
     """
     token = request.token
     if request.method != "POST":
-        return await _confirmation_page(manager, token, client)
-    reply = await _ask_manager(manager, protocol.AnswerGiven(serial=1, token=token, client=client))
-    return Response(_status_of(reply), reply.message or (TAKEN if reply.rc == 0 else ""))
+        return await _confirmation_page(manager_socket, token, client)
+    reply = await _ask_manager(manager_socket, protocol.AnswerGiven(serial=1, token=token, client=client))
+    return Response(_http_status(reply), reply.message or (ACCEPTED_MESSAGE if reply.rc == 0 else ""))
 
 
-async def _confirmation_page(manager: Path, token: str, client: str) -> Response:
+async def _confirmation_page(manager_socket: Path, token: str, client: str) -> Response:
     """Return the page that a link opens. It changes nothing, and shows only data that the cluster has signed."""
     try:
-        reply = await _ask_manager(manager, protocol.AnswerQuery(serial=1, token=token, client=client))
+        reply = await _ask_manager(manager_socket, protocol.AnswerQuery(serial=1, token=token, client=client))
     except ManagerUnavailable:  # the manager may be back by the time the button is pressed
-        return Response(200, NOTHING_YET, token, _SEND)
+        return Response(200, NOT_SUBMITTED_MESSAGE, token, _DEFAULT_BUTTON_LABEL)
     if reply.rc:
-        return Response(_status_of(reply), reply.message)
+        return Response(_http_status(reply), reply.message)
     details = reply.data if isinstance(reply.data, dict) else {}
-    button = f"{_BUTTONS[details['word']]}: {details['target']}" if details.get("word") in _BUTTONS else _SEND
-    return Response(200, NOTHING_YET, token, button)
+    button = (
+        f"{_BUTTON_LABELS[details['word']]}: {details['target']}"
+        if details.get("word") in _BUTTON_LABELS
+        else _DEFAULT_BUTTON_LABEL
+    )
+    return Response(200, NOT_SUBMITTED_MESSAGE, token, button)
 
 
-def _status_of(reply: protocol.Reply) -> int:
+def _http_status(reply: protocol.Reply) -> int:
     if reply.rc == 0:
         return 200
     code = reply.data.get("code", "") if isinstance(reply.data, dict) else ""
-    return _STATUS.get(code, 409 if reply.rc == 107 else 410 if reply.rc == 105 else 503)
+    return _HTTP_STATUS_BY_ERROR.get(code, 409 if reply.rc == 107 else 410 if reply.rc == 105 else 503)
 
 
 class _PendingRequests:
@@ -154,13 +158,15 @@ class _PendingRequests:
     count = 0
 
 
-async def _ask_manager(manager: Path, request: protocol.Request) -> protocol.Reply:
+async def _ask_manager(manager_socket: Path, request: protocol.Request) -> protocol.Reply:
     """Send a request to the manager and return its reply. Raises ManagerUnavailable."""
     if _PendingRequests.count >= PENDING_REQUESTS_MAX:
         raise ManagerUnavailable(say("entry.many-answers"))
     _PendingRequests.count += 1
     try:
-        reply = await asyncio.get_running_loop().run_in_executor(_EXECUTOR, ask, manager, request, MANAGER_SECONDS)
+        reply = await asyncio.get_running_loop().run_in_executor(
+            _EXECUTOR, ask, manager_socket, request, MANAGER_SECONDS
+        )
     except NotRunning:
         reply = None
     finally:

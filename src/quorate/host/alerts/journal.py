@@ -33,9 +33,9 @@ from quorate.host.optional_parts import Guard, guarded
 from quorate.model import alerts
 
 Report = Callable[[str, str, dict[str, str]], None]
-NAME = "alerts.journal"
+FILE_NAME = "alerts.journal"
 _HEADER = struct.Struct(">II")  # the length and the CRC of the record's body
-_NUMBER = struct.Struct(">Q")
+_SEQUENCE_NUMBER = struct.Struct(">Q")
 
 
 class AlertJournal:
@@ -45,18 +45,20 @@ class AlertJournal:
     error in the journal from crashing the manager.
     """
 
-    def __init__(self, run: Path, state: Path, report: Report, guard: Guard | None = None) -> None:
+    def __init__(self, run_dir: Path, state_dir: Path, report: Report, guard: Guard | None = None) -> None:
         self.guard = guard or Guard("alerts")
-        self._run_file = _File(run / NAME, report, durable=False)
-        self._state_file = _File(state / NAME, report, durable=True)
-        self._number = 0  # sequence number of the last record
+        self._run_file = _JournalFile(run_dir / FILE_NAME, report, durable=False)
+        self._state_file = _JournalFile(state_dir / FILE_NAME, report, durable=True)
+        self._last_sequence = 0  # sequence number of the last record
         self._thread: threading.Thread | None = None
         self._wake = threading.Event()
         self._stopping = False
 
     def load(self) -> tuple[alerts.Record, ...]:
         """Read all records, in order. Unreadable records are reported and skipped."""
-        self._number, records = max(self._run_file.read(), self._state_file.read(), key=lambda contents: contents[0])
+        self._last_sequence, records = max(
+            self._run_file.read(), self._state_file.read(), key=lambda contents: contents[0]
+        )
         return tuple(records)
 
     def store(self, record: alerts.Record, replaces: bool) -> None:
@@ -66,8 +68,8 @@ class AlertJournal:
         """
         if isinstance(record, alerts.Queued) and not record.event.wall_us:
             record = msgspec.structs.replace(record, event=with_wall_time(record.event))
-        self._number += 1
-        body = _NUMBER.pack(self._number) + alerts.encode(record)
+        self._last_sequence += 1
+        body = _SEQUENCE_NUMBER.pack(self._last_sequence) + alerts.encode(record)
         data = _HEADER.pack(len(body), zlib.crc32(body)) + body
         self._run_file.add(data, replaces)
         self._run_file.write()
@@ -98,7 +100,7 @@ class AlertJournal:
             self._state_file.write()
 
 
-class _File:
+class _JournalFile:
     """One of the two journal files, with the records not yet written to it. A record that replaces all others discards
     the pending ones.
     """
@@ -108,7 +110,7 @@ class _File:
         self._report = report
         self._durable = durable
         self._lock = threading.Lock()
-        self._waiting: list[bytes] = []
+        self._pending: list[bytes] = []
         self._replaces = False  # the first pending record replaces the content of the file
         self._error_reported = False
 
@@ -122,48 +124,48 @@ class _File:
             self._report_problem("error", str(error.strerror))
             return 0, []
         records: list[alerts.Record] = []
-        offset = number = 0
+        offset = last_sequence = 0
         while offset < len(data):
             if len(data) - offset < _HEADER.size:
                 self._report_problem("warning", "its last record is truncated")
                 break
             length, crc = _HEADER.unpack_from(data, offset)
             body = data[offset + _HEADER.size : offset + _HEADER.size + length]
-            if len(body) < max(length, _NUMBER.size) or zlib.crc32(body) != crc:
+            if len(body) < max(length, _SEQUENCE_NUMBER.size) or zlib.crc32(body) != crc:
                 self._report_problem("warning", f"the record at byte {offset} is damaged")
                 break
             try:
-                records.append(alerts.decode(body[_NUMBER.size :]))
+                records.append(alerts.decode(body[_SEQUENCE_NUMBER.size :]))
             except (msgspec.DecodeError, ValueError):
                 self._report_problem("warning", f"the record at byte {offset} is of another version")
                 break
-            (number,) = _NUMBER.unpack_from(body)
+            (last_sequence,) = _SEQUENCE_NUMBER.unpack_from(body)
             offset += _HEADER.size + length
-        return number, records
+        return last_sequence, records
 
     def add(self, data: bytes, replaces: bool) -> None:
         with self._lock:
             if replaces:
-                self._waiting, self._replaces = [], True
-            self._waiting.append(data)
+                self._pending, self._replaces = [], True
+            self._pending.append(data)
 
     def write(self) -> None:
         """Write the pending records. If that fails, they stay pending."""
         with self._lock:
-            waiting, replaces = self._waiting, self._replaces
-            self._waiting, self._replaces = [], False
-        if not waiting:
+            pending, replaces = self._pending, self._replaces
+            self._pending, self._replaces = [], False
+        if not pending:
             return
         try:
             if replaces:
-                atomic_file.write(self._path, b"".join(waiting), 0o600, durable=self._durable)
+                atomic_file.write(self._path, b"".join(pending), 0o600, durable=self._durable)
             else:
-                _append(self._path, b"".join(waiting), durable=self._durable)
+                _append(self._path, b"".join(pending), durable=self._durable)
             self._error_reported = False
         except OSError as error:
             with self._lock:
                 if not self._replaces:
-                    self._waiting, self._replaces = waiting + self._waiting, replaces
+                    self._pending, self._replaces = pending + self._pending, replaces
             if not self._error_reported:
                 self._error_reported = True
                 self._report_problem("error", str(error.strerror or error))
@@ -184,18 +186,18 @@ def _append(path: Path, data: bytes, *, durable: bool) -> None:
     """Append all of `data` to a file. On failure, truncate the file again, so that no partial record precedes later
     ones.
     """
-    handle = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_CLOEXEC | os.O_APPEND, 0o600)
+    fd = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_CLOEXEC | os.O_APPEND, 0o600)
     try:
-        size = os.fstat(handle).st_size
+        size = os.fstat(fd).st_size
         try:
-            written = os.write(handle, data)
+            written = os.write(fd, data)
             while written < len(data):
-                written += os.write(handle, data[written:])
+                written += os.write(fd, data[written:])
             if durable:
-                os.fdatasync(handle)
+                os.fdatasync(fd)
         except OSError:
             with contextlib.suppress(OSError):
-                os.ftruncate(handle, size)
+                os.ftruncate(fd, size)
             raise
     finally:
-        os.close(handle)
+        os.close(fd)

@@ -24,8 +24,8 @@ def main(user: str, uid: str, gid: str, program: str) -> int:
     variables = {name: value for name, equals, value in (entry.partition(b"=") for entry in entries) if equals}
     os.dup2(os.open(os.devnull, os.O_RDONLY | os.O_CLOEXEC), 0)
     # the interpreter ignores these signals, and the program would inherit that
-    for ignored in (signal.SIGPIPE, signal.SIGXFSZ):
-        signal.signal(ignored, signal.SIG_DFL)
+    for signal_number in (signal.SIGPIPE, signal.SIGXFSZ):
+        signal.signal(signal_number, signal.SIG_DFL)
     os.initgroups(user, int(gid))
     os.setresgid(int(gid), int(gid), int(gid))
     os.setresuid(int(uid), int(uid), int(uid))

@@ -59,7 +59,7 @@ class Exchange:
     """
 
     def __init__(self) -> None:
-        self._state = h11.Connection(our_role=h11.SERVER, max_incomplete_event_size=HEAD_BYTES_MAX)
+        self._connection = h11.Connection(our_role=h11.SERVER, max_incomplete_event_size=HEAD_BYTES_MAX)
         self._method = b""  # also set for a refused request: h11 allows no body in a response to HEAD
         self._head: HttpRequest | None = None
         self._body = bytearray()
@@ -71,14 +71,14 @@ class Exchange:
     def receive_data(self, data: bytes) -> HttpRequest | None:
         """Process incoming bytes. Return the request once it is complete, and None until then. Raises Refused."""
         try:
-            self._state.receive_data(data)
+            self._connection.receive_data(data)
             while True:
-                match self._state.next_event():
+                match self._connection.next_event():
                     case h11.Request() as head:
                         self._method = head.method
-                        self._head = _request(head)
-                    case h11.Data(data=part):
-                        self._body += part
+                        self._head = _parse_request_head(head)
+                    case h11.Data(data=chunk):
+                        self._body += chunk
                         if len(self._body) > BODY_BYTES_MAX:
                             raise Refused(413, say("entry.body-too-long"))
                     case h11.EndOfMessage() if self._head is not None:
@@ -92,20 +92,22 @@ class Exchange:
 
     def continue_response(self) -> bytes:
         """Return "100 Continue" if the client is waiting for it before it sends the body, and b"" otherwise."""
-        if not self._state.they_are_waiting_for_100_continue:
+        if not self._connection.they_are_waiting_for_100_continue:
             return b""
-        return self._state.send(h11.InformationalResponse(status_code=HTTPStatus.CONTINUE, headers=[])) or b""
+        return self._connection.send(h11.InformationalResponse(status_code=HTTPStatus.CONTINUE, headers=[])) or b""
 
     def encode_response(self, status: int, headers: dict[str, str], body: bytes) -> bytes:
         fields = {**headers, "Content-Length": str(len(body)), "Connection": "close"}
         reason = HTTPStatus(status).phrase.encode("ascii")
-        sent = self._state.send(h11.Response(status_code=status, headers=list(fields.items()), reason=reason)) or b""
+        output = (
+            self._connection.send(h11.Response(status_code=status, headers=list(fields.items()), reason=reason)) or b""
+        )
         if self._method != b"HEAD":
-            sent += self._state.send(h11.Data(data=body)) or b""
-        return sent + (self._state.send(h11.EndOfMessage()) or b"")
+            output += self._connection.send(h11.Data(data=body)) or b""
+        return output + (self._connection.send(h11.EndOfMessage()) or b"")
 
 
-def _request(head: h11.Request) -> HttpRequest:
+def _parse_request_head(head: h11.Request) -> HttpRequest:
     headers = {name.decode("ascii"): value.decode("latin-1") for name, value in head.headers}
     # a proxy in front may disagree on where the request ends
     if "transfer-encoding" in headers and "content-length" in headers:
@@ -127,7 +129,7 @@ CONNECTIONS_MAX = 128
 READ_BYTES = 4 * 1024
 REQUEST_SECONDS = 10.0
 EXIT_CONFIGURATION = 78
-_FAILED = "This receiver has failed. Use the link of another node, or `quorate answer`."
+_INTERNAL_ERROR_MESSAGE = "This receiver has failed. Use the link of another node, or `quorate answer`."
 _HEADERS = {
     "Cache-Control": "no-store",
     "Referrer-Policy": "no-referrer",
@@ -163,13 +165,13 @@ class Receiver:
                 request = await _read_request(exchange, reader, writer)
             response = await self._handle_request(request)
             message = in_words(response.said)
-        except Refused as refused:
-            response, message = Response(refused.status, refused.said), str(refused)
+        except Refused as refusal:
+            response, message = Response(refusal.status, refusal.said), str(refusal)
         except (ConnectionError, TimeoutError, ssl.SSLError):
             raise  # these come from reading the request; an unresponsive manager does not raise them
         except Exception as error:  # an internal error must not look like an accepted answer
             self._log.write("error", "internal-error", {"at": f"answering: {type(error).__name__}: {error}"})
-            response, message = Response(503, _FAILED), _FAILED
+            response, message = Response(503, _INTERNAL_ERROR_MESSAGE), _INTERNAL_ERROR_MESSAGE
         writer.write(_render_response(exchange, self._cluster, response, message))
         await writer.drain()
 
@@ -193,12 +195,12 @@ async def _read_request(exchange: Exchange, reader: asyncio.StreamReader, writer
 def _render_response(exchange: Exchange, cluster: str, response: Response, message: str) -> bytes:
     """Render a response as HTTP bytes, with a JSON or HTML body. `message` is the response's message as text."""
     if exchange.wants_json:
-        kind = "application/json"
+        content_type = "application/json"
         body = json.dumps(response.as_json(message)).encode() + b"\n"
     else:
-        kind = "text/html; charset=utf-8"
+        content_type = "text/html; charset=utf-8"
         body = _format_page(cluster, message, response.token, response.button).encode()
-    return exchange.encode_response(response.status, {"Content-Type": kind, **_HEADERS}, body)
+    return exchange.encode_response(response.status, {"Content-Type": content_type, **_HEADERS}, body)
 
 
 def _format_page(cluster: str, message: str, token: str, button_label: str) -> str:
@@ -217,9 +219,9 @@ def _format_page(cluster: str, message: str, token: str, button_label: str) -> s
 
 def _warm_up() -> None:
     """Trigger all lazy imports now, because the unprivileged user may not be able to read the Python installation."""
-    for accepted in (b"application/json", b"text/html"):
+    for media_type in (b"application/json", b"text/html"):
         exchange = Exchange()
-        exchange.receive_data(b"GET /answer?t=x HTTP/1.1\r\nHost: x\r\nAccept: " + accepted + b"\r\n\r\n")
+        exchange.receive_data(b"GET /answer?t=x HTTP/1.1\r\nHost: x\r\nAccept: " + media_type + b"\r\n\r\n")
         _render_response(exchange, "", Response(200, "", "x", "x"), "")
     protocol.decode_answer(protocol.encode(protocol.Reply(serial=1)))
 
@@ -228,7 +230,7 @@ async def serve(
     node_settings: settings.Settings,
     paths: places.Places,
     log: Log,
-    logs: LogForOthers,
+    log_relay: LogForOthers,
     sockets: Mapping[str, socket.socket],
 ) -> int:
     """Receive answers until SIGTERM or SIGINT arrives. `sockets[ANSWERS]` is the listening socket, if it could be
@@ -244,17 +246,17 @@ async def serve(
     _warm_up()
     server = None
     if ANSWERS in sockets:
-        listening, timeout = let_in(sockets[ANSWERS], CONNECTIONS_MAX), REQUEST_SECONDS if context else None
+        listener, timeout = let_in(sockets[ANSWERS], CONNECTIONS_MAX), REQUEST_SECONDS if context else None
         server = await asyncio.start_server(
-            receiver.on_connection, sock=listening, ssl=context, ssl_handshake_timeout=timeout
+            receiver.on_connection, sock=listener, ssl=context, ssl_handshake_timeout=timeout
         )
     unprivileged.drop_privileges(answers.USER)
     unprivileged.confine("answers", [Need("run", str(paths.run))], log)
     stop_requested = asyncio.Event()
     loop = asyncio.get_running_loop()
-    loop.add_reader(logs.fileno(), logs.take, log)
-    for number in (signal.SIGTERM, signal.SIGINT):
-        loop.add_signal_handler(number, stop_requested.set)
+    loop.add_reader(log_relay.fileno(), log_relay.take, log)
+    for signal_number in (signal.SIGTERM, signal.SIGINT):
+        loop.add_signal_handler(signal_number, stop_requested.set)
     if server is not None:
         log.write(
             "notice",
@@ -267,13 +269,13 @@ async def serve(
     return 0
 
 
-def run(node_settings: settings.Settings, logs: LogForOthers, sockets: Mapping[str, socket.socket]) -> int:
+def run(node_settings: settings.Settings, log_relay: LogForOthers, sockets: Mapping[str, socket.socket]) -> int:
     """Run the receiver process after the fork, and return its exit code."""
-    unprivileged.let_go(logs.fileno(), *(listener.fileno() for listener in sockets.values()))
+    unprivileged.let_go(log_relay.fileno(), *(listener.fileno() for listener in sockets.values()))
     paths = places.places(node_settings)
     log = Log(node_settings.node, "answers", node_settings.log_file)
     try:
-        return asyncio.run(serve(node_settings, paths, log, logs, sockets))
+        return asyncio.run(serve(node_settings, paths, log, log_relay, sockets))
     except (OSError, ssl.SSLError) as error:
         log.write("error", "cannot-start", {"error": f"the receiver of answers: {error}"})
         return EXIT_CONFIGURATION

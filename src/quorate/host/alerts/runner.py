@@ -31,12 +31,12 @@ from quorate.core import events as ev
 from quorate.host.agents.environment import PATH_DEFAULT
 from quorate.host.agents.ledger import MARK, Ledger
 from quorate.host.agents.process import Exit, RunningProcess, SpawnError
-from quorate.host.agents.settings import shipped
+from quorate.host.agents.settings import shipped_directory
 from quorate.host.timers import Loop, Timer
 from quorate.model import alerts, python
 from quorate.model.agents.programs import is_unsafe_variable
 from quorate.model.alerts import answers
-from quorate.model.files import is_name
+from quorate.model.files import is_plain_file_name
 from quorate.model.sentences import say
 from quorate.model.words.reports import format_report
 
@@ -49,7 +49,7 @@ from .journal import with_wall_time
 # because an alert about a network failure must not depend on the network.
 
 
-USERS = ("hacluster", "nobody")
+DEFAULT_USERS = ("hacluster", "nobody")
 
 _Account = pwd.struct_passwd | None  # None: keep the privileges of this process
 
@@ -65,25 +65,25 @@ class _LookupTimeout(Exception):
 AccountCallback = Callable[[_Account | Exception], None]
 
 
-def account_of(name: str) -> _Account:
+def look_up_account(name: str) -> _Account:
     """Return the account under which alert agents run, or None if no change of user is needed or possible.
 
     An empty `name` selects the default user. Raises NoUser.
     """
     if os.geteuid() != 0:
         return None
-    for candidate in (name,) if name else USERS:
+    for candidate in (name,) if name else DEFAULT_USERS:
         try:
             account = pwd.getpwnam(candidate)
         except KeyError:
             continue
         return account if account.pw_uid != 0 else None
     raise NoUser(
-        f"there is no user {name or ' or '.join(USERS)}; create it, or set alerts.user to another user in quorate.toml"
+        f"there is no user {name or ' or '.join(DEFAULT_USERS)}; create it, or set alerts.user to another user in quorate.toml"
     )
 
 
-class _Accounts:
+class _AccountCache:
     """Looks up and caches the account for one user name. Only the event loop's thread uses it."""
 
     def __init__(self, loop: Loop, name: str) -> None:
@@ -92,8 +92,8 @@ class _Accounts:
         # empty until a lookup succeeds; a list, because None is a valid account
         self._cached: list[_Account] = []
         # (callback, timeout timer) by request ID
-        self._waiting: dict[int, tuple[AccountCallback, Timer]] = {}
-        self._last_request = 0
+        self._waiters: dict[int, tuple[AccountCallback, Timer]] = {}
+        self._last_request_id = 0
         self._lookup_running = False
 
     def find(self, callback: AccountCallback, timeout_s: float) -> None:
@@ -104,26 +104,24 @@ class _Accounts:
         if self._cached:
             callback(self._cached[0])
             return
-        self._last_request += 1
-        self._waiting[self._last_request] = (
+        self._last_request_id += 1
+        self._waiters[self._last_request_id] = (
             callback,
-            self._loop.call_later(timeout_s, self._on_timeout, self._last_request),
+            self._loop.call_later(timeout_s, self._on_timeout, self._last_request_id),
         )
         if not self._lookup_running:
             self._lookup_running = True
             threading.Thread(target=self._look_up, name="alert-user", daemon=True).start()
 
-    def _on_timeout(self, number: int) -> None:
-        callback, _ = self._waiting.pop(number)
-        name = self._name or " or ".join(USERS)
-        callback(
-            _LookupTimeout(f"the lookup of user {name} timed out; check it with: getent passwd {name.split()[0]}")
-        )
+    def _on_timeout(self, request_id: int) -> None:
+        callback, _ = self._waiters.pop(request_id)
+        name = self._name or " or ".join(DEFAULT_USERS)
+        callback(_LookupTimeout(f"the lookup of user {name} timed out; check it with: getent passwd {name.split()[0]}"))
 
     def _look_up(self) -> None:
         result: _Account | Exception
         try:
-            result = account_of(self._name)
+            result = look_up_account(self._name)
         except Exception as error:
             result = error
         with suppress(RuntimeError):  # the event loop was closed in the meantime
@@ -133,15 +131,15 @@ class _Accounts:
         self._lookup_running = False
         if not isinstance(result, Exception):
             self._cached = [result]
-        waiting, self._waiting = self._waiting, {}
-        for callback, timer in waiting.values():
+        waiters, self._waiters = self._waiters, {}
+        for callback, timer in waiters.values():
             timer.cancel()
             callback(result)
 
 
 SETPRIV = "/usr/bin/setpriv"
 NOT_RUN = 69  # EX_UNAVAILABLE: the exit code reported when the agent cannot be run; a retry would not help
-_INHERITED = ("PATH", "LANG", "LC_ALL", "LC_CTYPE", "TZ")
+_INHERITED_VARIABLES = ("PATH", "LANG", "LC_ALL", "LC_CTYPE", "TZ")
 _REASON_CHARACTERS_MAX = 300
 
 Deliver = Callable[[ev.AlertExited], None]
@@ -157,7 +155,7 @@ class AlertSettings(msgspec.Struct, frozen=True, kw_only=True):
     user: str = ""  # "" selects the default user
     commands: Path | None = None  # a directory that is put first in the agent's PATH
     # the directory of the alert agents that are shipped with quorate
-    agents: Path = msgspec.field(default_factory=lambda: shipped("alert"))
+    agents: Path = msgspec.field(default_factory=lambda: shipped_directory("alert"))
     variables: dict[str, str] = msgspec.field(default_factory=dict)  # environment variables for every agent
 
 
@@ -175,7 +173,7 @@ class AlertRunner:
         )  # the (alert, attribute) pairs already logged as refused; bounded by the configuration
         self._ledger = Ledger(settings.run_directory / "ledger")
         self._running: dict[str, RunningProcess] = {}
-        self._accounts = _Accounts(loop, settings.user)
+        self._accounts = _AccountCache(loop, settings.user)
 
     def perform(self, effect: fx.RunAlert) -> None:
         """Run an alert agent. Exactly one AlertExited follows, never from inside this call."""
@@ -185,7 +183,7 @@ class AlertRunner:
         try:
             if isinstance(account, Exception):
                 raise account
-            self._start(effect, self._program(effect.path), account)
+            self._start(effect, self._find_executable(effect.path), account)
         # no alert may crash the manager, because the next manager would run it again
         except Exception as error:
             reason, timed_out = f"{effect.path} cannot be run: {error}", isinstance(error, _LookupTimeout)
@@ -193,11 +191,11 @@ class AlertRunner:
                 self._deliver, ev.AlertExited(key=effect.key, rc=NOT_RUN, timed_out=timed_out, reason=reason)
             )
 
-    def _program(self, path: str) -> Path:
+    def _find_executable(self, path: str) -> Path:
         """Return the agent's executable. `path` is an absolute path or the name of an agent that is shipped with
         quorate.
         """
-        if not path.startswith("/") and not is_name(path):
+        if not path.startswith("/") and not is_plain_file_name(path):
             raise SpawnError(say("reasons.whole-path"), missing=True)
         executable = Path(path) if path.startswith("/") else self._settings.agents / path
         if not executable.is_file():
@@ -216,8 +214,8 @@ class AlertRunner:
             argv = [*launcher_argv(account), str(path)]
             stdin = b"".join(os.fsencode(f"{name}={value}\0") for name, value in attributes.items())
         else:
-            argv = [*as_user(account), str(path)]
-        entry, mark = self._ledger.begin(effect.key, f"{path} alert")
+            argv = [*setpriv_argv(account), str(path)]
+        entry, marker = self._ledger.begin(effect.key, f"{path} alert")
 
         def on_exit(exit: Exit) -> None:
             if not exit.survives:
@@ -229,7 +227,7 @@ class AlertRunner:
             self._running[effect.key] = RunningProcess(
                 self._loop,
                 argv,
-                {**environment, MARK: mark},
+                {**environment, MARK: marker},
                 directory=Path("/"),
                 stdin=stdin,
                 timeout_s=effect.recipient.timeout_ms / 1000,
@@ -252,7 +250,12 @@ class AlertRunner:
                 if (effect.alert, name) not in self._refused:
                     self._refused.add((effect.alert, name))
                     self._report("warning", "alert-variable", {"alert": effect.alert, "name": name})
-            elif name and "=" not in name and "\0" not in name and (name in _INHERITED or name not in environment):
+            elif (
+                name
+                and "=" not in name
+                and "\0" not in name
+                and (name in _INHERITED_VARIABLES or name not in environment)
+            ):
                 variables[name] = value.replace("\0", "")
                 environment.pop(name, None)
         return variables
@@ -263,7 +266,7 @@ class AlertRunner:
         """
         event = with_wall_time(effect.event)
         settings, recipient = self._settings, effect.recipient
-        environment = {name: os.environ[name] for name in _INHERITED if name in os.environ}
+        environment = {name: os.environ[name] for name in _INHERITED_VARIABLES if name in os.environ}
         path = environment.get("PATH", PATH_DEFAULT)
         environment["PATH"] = f"{settings.commands}:{path}" if settings.commands else path
         environment |= settings.variables
@@ -276,16 +279,16 @@ class AlertRunner:
             "QUORATE_alert_timeout_ms": str(recipient.timeout_ms),
         }
         environment |= {f"QUORATE_alert_{name}": value for name, value in event.fields.items() if name.isidentifier()}
-        if address := self._links.incident(event):
-            environment["QUORATE_alert_console"] = address
+        if console_url := self._links.incident(event):
+            environment["QUORATE_alert_console"] = console_url
         if event.question is not None and recipient.value:
             environment |= self._answer_variables(event.question, recipient.value)
         return {name: value.replace("\0", "") for name, value in environment.items()}
 
     def _answer_variables(self, question: alerts.TakeoverQuestion, addressee: str) -> dict[str, str]:
         """Return the QUORATE_answer_* variables: the expiry time, and a token and a link for each possible answer."""
-        wall = int(time.time())
-        until = question.until or wall + ANSWER_SECONDS
+        now_seconds = int(time.time())
+        until = question.until or now_seconds + ANSWER_SECONDS
         variables = {"QUORATE_answer_until": str(until)}
         for decision in answers.DECISIONS:
             token = self._links.token(question, decision, addressee, until)
@@ -320,22 +323,22 @@ def format_timestamp(pattern: str, wall_us: int) -> str:
     fraction = f"{microseconds:06d}000"
     parts = pattern.split("%%")
     for index, part in enumerate(parts):
-        done, rest = "", part
-        while (at := rest.find("%")) >= 0:
-            end = at + 1
+        expanded, rest = "", part
+        while (position := rest.find("%")) >= 0:
+            end = position + 1
             while end < len(rest) and rest[end].isdigit():
                 end += 1
             if end < len(rest) and rest[end] == "N":
-                digits = int(rest[at + 1 : end] or "9")
-                done += rest[:at] + fraction[: max(1, min(digits, 9))]
+                digits = int(rest[position + 1 : end] or "9")
+                expanded += rest[:position] + fraction[: max(1, min(digits, 9))]
                 rest = rest[end + 1 :]
             else:
-                done, rest = done + rest[: at + 1], rest[at + 1 :]
-        parts[index] = done + rest
+                expanded, rest = expanded + rest[: position + 1], rest[position + 1 :]
+        parts[index] = expanded + rest
     return time.strftime("%%".join(parts), time.localtime(seconds)) if pattern else ""
 
 
-def as_user(account: pwd.struct_passwd) -> list[str]:
+def setpriv_argv(account: pwd.struct_passwd) -> list[str]:
     """Return the command-line prefix that drops root privileges and runs a program as `account`."""
     return [
         SETPRIV,

@@ -21,14 +21,14 @@ from quorate.model import alerts, settings
 from quorate.model.alerts import answers
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
-from quorate.model.state.console import BOOK
+from quorate.model.state.console import REGISTRY_FILE
 from quorate.model.state.optional_parts import format_parts
 
 from .alert_links import Links
 from .journal import AlertJournal
 from .runner import AlertRunner, AlertSettings
 
-_RC = {"malformed": 64, "forged": 4, "foreign": 4, "late": 124}  # Pacemaker's exit codes
+_RC_BY_TOKEN_ERROR = {"malformed": 64, "forged": 4, "foreign": 4, "late": 124}  # Pacemaker's exit codes
 _RC_DISABLED = 1
 
 
@@ -51,10 +51,13 @@ class AlertService:
         self.guard = guard or Guard("alerts")
         self._node = node_settings.node
         self._report = report
-        self._refused_at = -SECOND
+        self._refusal_logged_at = -SECOND
         self._journal = AlertJournal(paths.run, paths.state, report, self.guard)
         self._links = Links(
-            node_settings.cluster, Path(node_settings.key_file), node_settings.alerts.base, paths.console / BOOK
+            node_settings.cluster,
+            Path(node_settings.key_file),
+            node_settings.alerts.base,
+            paths.console / REGISTRY_FILE,
         )
         alert_settings = AlertSettings(
             run_directory=paths.run,
@@ -71,8 +74,8 @@ class AlertService:
         return self._journal.load()
 
     @guarded(None)
-    def perform(self, effect: effects.KeepAlert | effects.RunAlert) -> None:
-        if isinstance(effect, effects.KeepAlert):
+    def perform(self, effect: effects.JournalAlert | effects.RunAlert) -> None:
+        if isinstance(effect, effects.JournalAlert):
             self._journal.store(effect.record, effect.replaces)
         else:
             self._runner.perform(effect)
@@ -109,22 +112,22 @@ class AlertService:
             answer = self._links.read(request.token)
         except answers.AnswerError as error:
             if (
-                isinstance(request, protocol.AnswerGiven) and clock.now() - self._refused_at > SECOND
+                isinstance(request, protocol.AnswerGiven) and clock.now() - self._refusal_logged_at > SECOND
             ):  # rate limit: anonymous clients must not be able to fill the disk
-                self._refused_at = clock.now()
+                self._refusal_logged_at = clock.now()
                 self._report("warning", "answer-refused", {"code": error.code, "error": str(error)})
-            return reply(event, rc=_RC[error.code], message=error.said, data={"code": error.code})
+            return reply(event, rc=_RC_BY_TOKEN_ERROR[error.code], message=error.said, data={"code": error.code})
         if isinstance(request, protocol.AnswerQuery):
-            return reply(event, data={"word": answer.word, "target": answer.target})
-        self._report("notice", "answer-taken", {"word": answer.word, "target": answer.target, "by": answer.by})
+            return reply(event, data={"word": answer.decision, "target": answer.target})
+        self._report("notice", "answer-taken", {"word": answer.decision, "target": answer.target, "by": answer.by})
         takeover_request = protocol.TakeoverAsked(
             serial=request.serial,
-            request=answer.request,
+            request=answer.request_id,
             node=answer.target,
             boot_id=answer.boot_id,
-            word=answer.word,
-            by=answer.by,
+            decision=answer.decision,
+            decided_by=answer.by,
             once=True,
-            loss=answer.loss,
+            loss_number=answer.loss,
         )
         return events.Asked(client=event.client, uid=0, user=answer.by, request=takeover_request)

@@ -29,11 +29,11 @@ from quorate.model.settings import SerialLink, Settings
 MARGIN_SECONDS = 0.5
 SHUTDOWN_SECONDS = 3.0  # how long to wait for lease releases that are in flight when the manager exits
 # something that a driver needs may not be ready yet, such as a file or the correct time
-OPEN_AGAIN_SECONDS = 5.0
+OPEN_RETRY_SECONDS = 5.0
 TASKS_MAX = 64
 REPORTING_KINDS = frozenset({"witness"})  # kinds to which every node reports its state continuously
 
-Open = Callable[[Arbiter, Surroundings], Driver]
+DriverFactory = Callable[[Arbiter, Surroundings], Driver]
 
 
 class ArbiterClient:
@@ -46,24 +46,24 @@ class ArbiterClient:
         arbiters: tuple[Arbiter, ...],
         surroundings: Callable[[], Surroundings],
         post: Callable[[events.Event], None],
-        open_: Open = open_driver,
+        open_: DriverFactory = open_driver,
     ) -> None:
         self._arbiters: Mapping[str, Arbiter] = {arbiter.name: arbiter for arbiter in arbiters}
-        self._surroundings = surroundings
+        self._get_node_context = surroundings
         self._post = post
         self._open = open_
         self._drivers: dict[str, tuple[Arbiter, Driver]] = {}  # by name
         self._tasks: set[asyncio.Task[None]] = set()
-        self._openings: list[asyncio.Task[None]] = []
+        self._open_tasks: list[asyncio.Task[None]] = []
 
-    def begin(self) -> None:
+    def start(self) -> None:
         """Open the drivers of `REPORTING_KINDS` as soon as possible, because even a node that never asks a question
         must report to them.
 
         If a driver cannot be opened, the cause is reported with the first answer.
         """
         loop = asyncio.get_running_loop()
-        self._openings = [
+        self._open_tasks = [
             loop.create_task(self._open_when_possible(arbiter))
             for arbiter in self._arbiters.values()
             if arbiter.kind in REPORTING_KINDS
@@ -74,7 +74,7 @@ class ArbiterClient:
             try:
                 self._driver(arbiter)
             except (ValueError, OSError, ImportError):
-                await asyncio.sleep(OPEN_AGAIN_SECONDS)
+                await asyncio.sleep(OPEN_RETRY_SECONDS)
 
     def _driver(self, arbiter: Arbiter) -> Driver:
         """Return the arbiter's driver, and recreate it if the arbiter's settings have changed. Raises ValueError,
@@ -83,7 +83,7 @@ class ArbiterClient:
         cached = self._drivers.get(arbiter.name)
         if cached is not None and cached[0] == arbiter:
             return cached[1]
-        driver = self._open(arbiter, self._surroundings())
+        driver = self._open(arbiter, self._get_node_context())
         self._drivers[arbiter.name] = arbiter, driver
         if cached is not None:  # left over from a settings change that was rolled back
             self._start_task(cached[1].close())
@@ -91,7 +91,7 @@ class ArbiterClient:
 
     def ask(self, question: Question) -> None:
         if len(self._tasks) >= TASKS_MAX:
-            self._post(_silent(question, "too many questions are pending"))
+            self._post(_silent_event(question, "too many questions are pending"))
             return
         self._start_task(self._ask_and_post(question))
 
@@ -102,8 +102,8 @@ class ArbiterClient:
 
     async def close(self) -> None:
         """Close all drivers, after a short wait for the questions in flight, above all for releases."""
-        for opening in self._openings:
-            opening.cancel()
+        for open_task in self._open_tasks:
+            open_task.cancel()
         if self._tasks:
             await asyncio.wait(set(self._tasks), timeout=SHUTDOWN_SECONDS)
         for task in list(self._tasks):
@@ -118,18 +118,18 @@ class ArbiterClient:
     async def _answer(self, question: Question) -> ArbiterAnswer:
         arbiter = question.party or self._arbiters.get(question.arbiter)
         if arbiter is None:
-            return _silent(question, "no such arbiter is configured").answer
+            return _silent_event(question, "no such arbiter is configured").answer
         try:
             return await asyncio.wait_for(
                 self._driver(arbiter).ask(question), arbiter.timeout_ms / 1000 + MARGIN_SECONDS
             )
         except TimeoutError:
-            return _silent(question, f"no answer within {arbiter.timeout_ms} ms").answer
+            return _silent_event(question, f"no answer within {arbiter.timeout_ms} ms").answer
         except (ValueError, OSError, ImportError) as error:
-            return _silent(question, str(error)).answer
+            return _silent_event(question, str(error)).answer
 
 
-def surroundings(settings: Settings, paths: Places) -> Surroundings:
+def node_context(settings: Settings, paths: Places) -> Surroundings:
     """Return the facts about this node that drivers may use.
 
     Without a quorate key file (Corosync has its own), the secret is empty. Raises ValueError if the key file exists but
@@ -153,7 +153,7 @@ def surroundings(settings: Settings, paths: Places) -> Surroundings:
     )
 
 
-def _silent(question: Question, detail: str) -> events.ArbiterAnswered:
+def _silent_event(question: Question, detail: str) -> events.ArbiterAnswered:
     return events.ArbiterAnswered(
         answer=ArbiterAnswer(arbiter=question.arbiter, key=question.key, verdict=Verdict.SILENT, detail=detail)
     )

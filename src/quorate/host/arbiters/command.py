@@ -68,26 +68,28 @@ class Driver:
         self._surroundings = surroundings
         self._timeout_s = arbiter.timeout_ms / 1000 * _SHARE_OF_TIMEOUT
         self._running: RunningProcess | None = None
-        self._survivor = 0  # PID of a run that could not be killed; 0 if there is none
-        self._waiting: list[asyncio.Future[Exit]] = []
+        self._unkillable_pid = 0  # PID of a run that could not be killed; 0 if there is none
+        self._waiters: list[asyncio.Future[Exit]] = []
 
     async def ask(self, question: Question) -> ArbiterAnswer:
         """Run the program and return its verdict. Questions that arrive while it runs share the result of that run."""
-        if self._survivor and Path(f"/proc/{self._survivor}").exists():
+        if self._unkillable_pid and Path(f"/proc/{self._unkillable_pid}").exists():
             return self._answer(
-                question, Verdict.SILENT, f"{self._check.argv[0]} (process {self._survivor}) cannot be killed"
+                question, Verdict.SILENT, f"{self._check.argv[0]} (process {self._unkillable_pid}) cannot be killed"
             )
-        self._survivor = 0
+        self._unkillable_pid = 0
         try:
             result = await self._run_program(question)
         except SpawnError as error:
             return self._answer(question, Verdict.SILENT, f"{error}; install it or correct `command`")
         except TimeoutError:
-            return self._answer(question, Verdict.SILENT, f"{self._check.argv[0]} does not exit; check what it is waiting for")
+            return self._answer(
+                question, Verdict.SILENT, f"{self._check.argv[0]} does not exit; check what it is waiting for"
+            )
         if result.timed_out or result.survives:
             cause = "could not be killed" if result.survives else f"did not exit within {self._timeout_s:.1f} s"
             return self._answer(question, Verdict.SILENT, f"{self._check.argv[0]} {cause}")
-        reason = _reason(result)
+        reason = _format_reason(result)
         if result.code < 0:
             return self._answer(
                 question, Verdict.SILENT, f"{self._check.argv[0]} was killed by signal {-result.code}{reason}"
@@ -102,7 +104,7 @@ class Driver:
     async def _run_program(self, question: Question) -> Exit:
         """Start the program unless it is already running, and wait for it to exit."""
         loop = asyncio.get_running_loop()
-        waiting: asyncio.Future[Exit] = loop.create_future()
+        waiter: asyncio.Future[Exit] = loop.create_future()
         if self._running is None:
             self._running = RunningProcess(
                 loop,
@@ -112,22 +114,22 @@ class Driver:
                 timeout_s=self._timeout_s,
                 on_exit=self._on_exit,
             )
-        self._waiting.append(waiting)
+        self._waiters.append(waiter)
         try:
             async with asyncio.timeout(self._arbiter.timeout_ms / 1000):
-                return await waiting
+                return await waiter
         finally:
-            if waiting in self._waiting:
-                self._waiting.remove(waiting)
+            if waiter in self._waiters:
+                self._waiters.remove(waiter)
 
     def _on_exit(self, result: Exit) -> None:
         if result.survives and self._running is not None:
-            self._survivor = self._running.pid
+            self._unkillable_pid = self._running.pid
         self._running = None
-        for waiting in self._waiting:
-            if not waiting.done():
-                waiting.set_result(result)
-        self._waiting.clear()
+        for waiter in self._waiters:
+            if not waiter.done():
+                waiter.set_result(result)
+        self._waiters.clear()
 
     def _environment(self, question: Question) -> dict[str, str]:
         return {
@@ -145,10 +147,12 @@ class Driver:
         return ArbiterAnswer(arbiter=question.arbiter, key=question.key, verdict=verdict, detail=detail)
 
 
-def _reason(result: Exit) -> str:
+def _format_reason(result: Exit) -> str:
     """Return the first line of the program's output as a message suffix (": ..."), shortened and without control
     characters.
     """
     text = (result.output or result.errors).decode("utf-8", "replace").strip().partition("\n")[0]
-    clean = "".join(character if character.isprintable() else " " for character in text[:REASON_CHARACTERS_MAX]).strip()
-    return f": {clean}" if clean else ""
+    printable_text = "".join(
+        character if character.isprintable() else " " for character in text[:REASON_CHARACTERS_MAX]
+    ).strip()
+    return f": {printable_text}" if printable_text else ""

@@ -39,37 +39,39 @@ class Driver:
         self._run_dir = surroundings.run_dir
         self._path = socket_of(surroundings.run_dir, arbiter.name)
         self._writer: asyncio.StreamWriter | None = None
-        self._reading: asyncio.Task[None] | None = None
-        self._waiting: dict[int, asyncio.Future[ArbiterAnswer]] = {}
-        self._connecting = asyncio.Lock()
+        self._reader_task: asyncio.Task[None] | None = None
+        self._pending_answers: dict[int, asyncio.Future[ArbiterAnswer]] = {}
+        self._connect_lock = asyncio.Lock()
 
     async def ask(self, question: Question) -> ArbiterAnswer:
         future: asyncio.Future[ArbiterAnswer] = asyncio.get_running_loop().create_future()
-        former = self._waiting.get(question.key)
-        if former is not None and not former.done():
-            former.set_result(self._silent(question, "it was asked again"))
-        self._waiting[question.key] = future
+        previous_future = self._pending_answers.get(question.key)
+        if previous_future is not None and not previous_future.done():
+            previous_future.set_result(self._silent_answer(question, "it was asked again"))
+        self._pending_answers[question.key] = future
         try:
             async with asyncio.timeout(self._arbiter.timeout_ms / 1000):
                 await (
-                    self._send_when_served(question) if self._arbiter.name.endswith(COMING) else self._send(question)
+                    self._send_when_listening(question) if self._arbiter.name.endswith(COMING) else self._send(question)
                 )
                 return await future
         except TimeoutError:
-            return self._silent(question, f"the disk process has not answered within {self._arbiter.timeout_ms} ms")
+            return self._silent_answer(
+                question, f"the disk process has not answered within {self._arbiter.timeout_ms} ms"
+            )
         except OSError as error:
-            return self._silent(question, f"the disk process is not running ({error.strerror or error})")
+            return self._silent_answer(question, f"the disk process is not running ({error.strerror or error})")
         finally:
-            if self._waiting.get(question.key) is future:
-                del self._waiting[question.key]
+            if self._pending_answers.get(question.key) is future:
+                del self._pending_answers[question.key]
 
     async def close(self) -> None:
         self._disconnect("the node is being stopped")
-        if self._reading is not None:
-            self._reading.cancel()
-            await asyncio.gather(self._reading, return_exceptions=True)
+        if self._reader_task is not None:
+            self._reader_task.cancel()
+            await asyncio.gather(self._reader_task, return_exceptions=True)
 
-    async def _send_when_served(self, question: Question) -> None:
+    async def _send_when_listening(self, question: Question) -> None:
         """Send a question to a disk that is being added. Retry until its process listens, and request its start if the
         wait is long.
         """
@@ -83,15 +85,15 @@ class Driver:
                 await asyncio.sleep(_RETRY_SECONDS)
 
     async def _send(self, question: Question) -> None:
-        async with self._connecting:
+        async with self._connect_lock:
             if self._writer is None:
                 reader, self._writer = await asyncio.open_unix_connection(str(self._path))
-                self._reading = asyncio.ensure_future(self._read(reader))
+                self._reader_task = asyncio.ensure_future(self._read_answers(reader))
             writer = self._writer
         writer.write(frames.frame(msgspec.msgpack.encode(question)))
         await writer.drain()
 
-    async def _read(self, reader: asyncio.StreamReader) -> None:
+    async def _read_answers(self, reader: asyncio.StreamReader) -> None:
         cause = "the disk process closed the connection"
         frame_reader = frames.FrameReader(FRAME_BYTES_MAX)
         try:
@@ -103,7 +105,7 @@ class Driver:
         self._disconnect(cause)
 
     def _on_answer(self, answer: ArbiterAnswer) -> None:
-        future = self._waiting.get(answer.key)
+        future = self._pending_answers.get(answer.key)
         if future is not None and not future.done():
             future.set_result(answer)
 
@@ -114,11 +116,11 @@ class Driver:
         if self._writer is not None:
             self._writer.close()
             self._writer = None
-        for key, future in self._waiting.items():
+        for key, future in self._pending_answers.items():
             if not future.done():
                 future.set_result(
                     ArbiterAnswer(arbiter=self._arbiter.name, key=key, verdict=Verdict.SILENT, detail=cause)
                 )
 
-    def _silent(self, question: Question, cause: str) -> ArbiterAnswer:
+    def _silent_answer(self, question: Question, cause: str) -> ArbiterAnswer:
         return ArbiterAnswer(arbiter=question.arbiter, key=question.key, verdict=Verdict.SILENT, detail=cause)

@@ -18,8 +18,8 @@ import msgspec
 
 from quorate.model.masked_urls import mask_urls
 
-ANSWER_BYTES_MAX = 65_536
-IDLE_MAX = 2
+RESPONSE_BYTES_MAX = 65_536
+IDLE_CONNECTIONS_MAX = 2
 _READ_BYTES = 16_384
 
 
@@ -32,18 +32,18 @@ class HttpAnswer(msgspec.Struct, frozen=True, kw_only=True):
     body: bytes
 
 
-def split(url: str) -> SplitResult:
+def split_url(url: str) -> SplitResult:
     """Validate an HTTP URL and split it into its parts. Raises `ValueError` with a one-sentence message."""
-    shown = mask_urls(url)
+    masked_url = mask_urls(url)
     try:
         parts = urlsplit(url)
         port = parts.port
     except ValueError as error:
-        raise ValueError(f"{shown!r} is not a valid URL: {error}") from None
+        raise ValueError(f"{masked_url!r} is not a valid URL: {error}") from None
     if parts.scheme not in ("http", "https") or not parts.hostname or port == 0:
-        raise ValueError(f"{shown!r} is not a valid URL: write https://HOST:PORT")
+        raise ValueError(f"{masked_url!r} is not a valid URL: write https://HOST:PORT")
     if parts.query or parts.fragment or parts.username:
-        raise ValueError(f"{shown!r}: remove the user name, the query and the fragment")
+        raise ValueError(f"{masked_url!r}: remove the user name, the query and the fragment")
     return parts
 
 
@@ -54,7 +54,7 @@ class _Connection:
         self.state = h11.Connection(our_role=h11.CLIENT, max_incomplete_event_size=_READ_BYTES)
         self.has_received = False  # whether any byte of the current response has arrived
 
-    async def next(self) -> h11.Event | type[h11.PAUSED]:
+    async def next_event(self) -> h11.Event | type[h11.PAUSED]:
         while True:
             event = self.state.next_event()
             if event is not h11.NEED_DATA:
@@ -72,7 +72,7 @@ class _Connection:
 class HttpClient:
     def __init__(self, url: str, context: ssl.SSLContext | None = None) -> None:
         """Prepare a client for `url`. `context` is used for https. Raises `ValueError` with a one-sentence message."""
-        parts = split(url)
+        parts = split_url(url)
         self._host = parts.hostname or ""
         self._port = parts.port or (443 if parts.scheme == "https" else 80)
         self._context = context if parts.scheme == "https" else None
@@ -108,13 +108,13 @@ class HttpClient:
         connection.has_received = False
         is_complete = False
         try:
-            answer = await self._send_and_read(connection, method, path, headers, body)
+            response = await self._send_and_read(connection, method, path, headers, body)
             is_complete = connection.state.our_state is h11.DONE and connection.state.their_state is h11.DONE
-            return answer
+            return response
         except h11.ProtocolError as error:
             raise HttpError(f"{self.origin}: HTTP protocol error: {error}") from None
         finally:
-            if is_complete and len(self._idle) < IDLE_MAX:
+            if is_complete and len(self._idle) < IDLE_CONNECTIONS_MAX:
                 connection.state.start_next_cycle()
                 self._idle.append(connection)
             else:
@@ -125,25 +125,27 @@ class HttpClient:
     ) -> HttpAnswer:
         fields = {"Host": self._netloc, "Content-Length": str(len(body)), **headers}
         state, writer = connection.state, connection.writer
-        sent = state.send(h11.Request(method=method, target=self._base + path, headers=list(fields.items()))) or b""
+        request_bytes = (
+            state.send(h11.Request(method=method, target=self._base + path, headers=list(fields.items()))) or b""
+        )
         if body:
-            sent += state.send(h11.Data(data=body)) or b""
-        sent += state.send(h11.EndOfMessage()) or b""
-        writer.write(sent)
+            request_bytes += state.send(h11.Data(data=body)) or b""
+        request_bytes += state.send(h11.EndOfMessage()) or b""
+        writer.write(request_bytes)
         # a response may have arrived before the connection was closed
         with contextlib.suppress(ConnectionError):
             await writer.drain()
-        status, received = 0, bytearray()
+        status, response_body = 0, bytearray()
         while True:
-            event = await connection.next()
+            event = await connection.next_event()
             if isinstance(event, h11.Response):
                 status = event.status_code
             elif isinstance(event, h11.Data):
-                received += event.data
-                if len(received) > ANSWER_BYTES_MAX:
-                    raise HttpError(f"{self.origin}: its answer is longer than {ANSWER_BYTES_MAX} bytes")
+                response_body += event.data
+                if len(response_body) > RESPONSE_BYTES_MAX:
+                    raise HttpError(f"{self.origin}: its answer is longer than {RESPONSE_BYTES_MAX} bytes")
             elif isinstance(event, h11.EndOfMessage):
-                return HttpAnswer(status=status, body=bytes(received))
+                return HttpAnswer(status=status, body=bytes(response_body))
             elif isinstance(event, h11.ConnectionClosed):
                 raise HttpError(f"{self.origin}: closed the connection in the middle of a response")
 

@@ -92,12 +92,14 @@ def read_token(path: str) -> str:
 class Driver:
     def __init__(self, arbiter: Arbiter, surroundings: Surroundings) -> None:
         options = arbiter.options
-        unknown = sorted(set(options) - set(OPTIONS))
-        if unknown:
-            raise ValueError(f"arbiter {arbiter.name}: there is no option {unknown[0]}; there are {', '.join(OPTIONS)}")
-        for needed in ("url", "token_file"):
-            if not options.get(needed):
-                raise ValueError(f"arbiter {arbiter.name}: option {needed} is missing")
+        unknown_options = sorted(set(options) - set(OPTIONS))
+        if unknown_options:
+            raise ValueError(
+                f"arbiter {arbiter.name}: there is no option {unknown_options[0]}; there are {', '.join(OPTIONS)}"
+            )
+        for required_option in ("url", "token_file"):
+            if not options.get(required_option):
+                raise ValueError(f"arbiter {arbiter.name}: option {required_option} is missing")
         url, insecure = options["url"], options.get("insecure", "false")
         if insecure not in ("true", "false"):
             raise ValueError(f"arbiter {arbiter.name}: insecure is {insecure!r}: true or false")
@@ -118,32 +120,32 @@ class Driver:
         origin = self._client.origin
         try:
             async with asyncio.timeout(self._arbiter.timeout_ms / 1000):
-                answer = await self._client.ask("POST", self._path, self._headers(), _body(question))
-            return self._interpret_response(question, answer)
+                response = await self._client.ask("POST", self._path, self._headers(), _request_body(question))
+            return self._interpret_response(question, response)
         except TimeoutError:
-            return _silent(question, f"{origin}: no answer in {self._arbiter.timeout_ms} ms")
+            return _silent_answer(question, f"{origin}: no answer in {self._arbiter.timeout_ms} ms")
         except (OSError, UnicodeError) as error:  # an invalid host name raises UnicodeError
             tls.reload_authority(self._context, self._arbiter.options.get("server_ca", ""), error)
-            return _silent(question, tls.format_connection_error(error, origin))
+            return _silent_answer(question, tls.format_connection_error(error, origin))
         except HttpError as error:
-            return _silent(question, str(error))
+            return _silent_answer(question, str(error))
 
     def _headers(self) -> dict[str, str]:
         return {"Authorization": f"Bearer {self._token}", "Content-Type": "application/json"}
 
-    def _interpret_response(self, question: Question, answer: HttpAnswer) -> ArbiterAnswer:
+    def _interpret_response(self, question: Question, response: HttpAnswer) -> ArbiterAnswer:
         origin = self._client.origin
-        if answer.status == 401:
-            self._read_token_again()
-        if answer.status not in (200, 409):
-            return _silent(question, f"{origin}: {answer.status}: {error_message(answer.body)}")
+        if response.status == 401:
+            self._reload_token()
+        if response.status not in (200, 409):
+            return _silent_answer(question, f"{origin}: {response.status}: {error_message(response.body)}")
         try:
-            lock_answer = decode_lock_answer(answer.body)
+            lock_answer = decode_lock_answer(response.body)
         except msgspec.DecodeError:
-            return _silent(question, f"{origin}: the response is not from a lock service")
+            return _silent_answer(question, f"{origin}: the response is not from a lock service")
         verdict = verdict_of(lock_answer, question)
         if verdict is None or f"/v1/locks/{lock_answer.lock}" != self._path:
-            return _silent(
+            return _silent_answer(
                 question,
                 f"{origin}: its answer ({lock_answer.outcome!r} for {lock_answer.owner!r}) does not match the request",
             )
@@ -158,7 +160,7 @@ class Driver:
             detail=lock_answer.message[:200],
         )
 
-    def _read_token_again(self) -> None:
+    def _reload_token(self) -> None:
         """Reload the token file, which may have changed since startup."""
         try:
             self._token = read_token(self._arbiter.options["token_file"])
@@ -171,11 +173,11 @@ class Driver:
 
 def verdict_of(lock_answer: LockAnswer, question: Question) -> Verdict | None:
     """Return the verdict in the lock service's response, or None if the response does not match the question."""
-    is_mine = lock_answer.owner == question.holder
+    is_owner = lock_answer.owner == question.holder
     if lock_answer.outcome == "granted":
         is_requested = question.operation in (Operation.ACQUIRE, Operation.RENEW)
         token_matches = question.operation is not Operation.RENEW or lock_answer.token == question.token
-        return Verdict.GRANTED if is_requested and is_mine and lock_answer.token > 0 and token_matches else None
+        return Verdict.GRANTED if is_requested and is_owner and lock_answer.token > 0 and token_matches else None
     if lock_answer.outcome in ("released", "free"):
         return Verdict.FREE if question.operation in (Operation.RELEASE, Operation.LOOK) else None
     if lock_answer.outcome in ("held", "settling"):
@@ -185,7 +187,7 @@ def verdict_of(lock_answer: LockAnswer, question: Question) -> Verdict | None:
     return Verdict.STALE if lock_answer.outcome == "stale" else None
 
 
-def _body(question: Question) -> bytes:
+def _request_body(question: Question) -> bytes:
     return msgspec.json.encode(
         {
             "operation": question.operation.value,
@@ -198,5 +200,5 @@ def _body(question: Question) -> bytes:
     )
 
 
-def _silent(question: Question, detail: str) -> ArbiterAnswer:
+def _silent_answer(question: Question, detail: str) -> ArbiterAnswer:
     return ArbiterAnswer(arbiter=question.arbiter, key=question.key, verdict=Verdict.SILENT, detail=detail)

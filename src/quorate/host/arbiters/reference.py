@@ -29,14 +29,14 @@ _OPTIONS = ("addresses", "need", "method", "interface", "reboot")
 _SHARE_OF_TIMEOUT = 0.9  # the rest covers event loop delays, so that the answer arrives in time
 
 
-class References(msgspec.Struct, frozen=True, kw_only=True):
+class ReferenceOptions(msgspec.Struct, frozen=True, kw_only=True):
     addresses: tuple[str, ...]
     need: int  # how many of the addresses must respond
     method: str
     interface: str
 
 
-def read_options(name: str, options: Mapping[str, str]) -> References:
+def read_options(name: str, options: Mapping[str, str]) -> ReferenceOptions:
     """Parse the options of an arbiter of the kind `reference`. Raises ValueError with one sentence that includes the
     remedy.
     """
@@ -62,28 +62,28 @@ def read_options(name: str, options: Mapping[str, str]) -> References:
         raise ValueError(f"arbiter {name}: need = {need} of {len(addresses)} addresses; use 1 to {len(addresses)}")
     if method not in METHODS:
         raise ValueError(f"arbiter {name}: method {method}; use one of {', '.join(METHODS)}")
-    return References(addresses=addresses, need=int(need), method=method, interface=options.get("interface", ""))
+    return ReferenceOptions(addresses=addresses, need=int(need), method=method, interface=options.get("interface", ""))
 
 
 class Driver:
     def __init__(self, arbiter: Arbiter, surroundings: Surroundings) -> None:
-        self._references = read_options(arbiter.name, arbiter.options)
+        self._options = read_options(arbiter.name, arbiter.options)
         self._timeout_s = arbiter.timeout_ms / 1000 * _SHARE_OF_TIMEOUT
 
     async def ask(self, question: Question) -> ArbiterAnswer:
-        references = self._references
-        own = [address for address in references.addresses if echo.is_own(address)]
-        targets = [address for address in references.addresses if address not in own]
+        options = self._options
+        local_addresses = [address for address in options.addresses if echo.is_own(address)]
+        targets = [address for address in options.addresses if address not in local_addresses]
         try:
             responders = await self._probe(targets)
         except ProbeError as error:
             return ArbiterAnswer(arbiter=question.arbiter, key=question.key, verdict=Verdict.SILENT, detail=str(error))
-        verdict = Verdict.CLEAR if len(responders) >= references.need else Verdict.OBJECTS
+        verdict = Verdict.CLEAR if len(responders) >= options.need else Verdict.OBJECTS
         return ArbiterAnswer(
             arbiter=question.arbiter,
             key=question.key,
             verdict=verdict,
-            detail=_format_detail(references, responders, own),
+            detail=_format_detail(options, responders, local_addresses),
         )
 
     async def close(self) -> None:
@@ -93,13 +93,13 @@ class Driver:
         """Probe the addresses and return those that responded, in the configured order. Raises ProbeError if no method
         could be used.
         """
-        need = self._references.need
+        need = self._options.need
         if not addresses:
             return []
         probes = []
-        if self._references.method in ("icmp", "either"):
+        if self._options.method in ("icmp", "either"):
             probes.append(self._probe_by_echo(addresses, need))
-        if self._references.method in ("arp", "either"):
+        if self._options.method in ("arp", "either"):
             probes.append(self._probe_by_neighbour(addresses))
         outcomes = await asyncio.gather(*probes, return_exceptions=True)
         reachable: set[str] = set()
@@ -116,12 +116,12 @@ class Driver:
         return [address for address in addresses if address in reachable]
 
     async def _probe_by_echo(self, addresses: list[str], need: int) -> set[str]:
-        results = await echo.ask(addresses, self._timeout_s, enough=need, interface=self._references.interface)
+        results = await echo.ask(addresses, self._timeout_s, enough=need, interface=self._options.interface)
         return {address for address, result in results.items() if result.answered_us is not None}
 
     async def _probe_by_neighbour(self, addresses: list[str]) -> set[str]:
         probes = [
-            neighbour.holders(address, self._timeout_s, interface_name=self._references.interface, until_first=True)
+            neighbour.holders(address, self._timeout_s, interface_name=self._options.interface, until_first=True)
             for address in addresses
         ]
         outcomes = await asyncio.gather(*probes, return_exceptions=True)
@@ -138,13 +138,15 @@ class Driver:
         }
 
 
-def _format_detail(references: References, responders: list[str], own: list[str]) -> str:
-    silent = [address for address in references.addresses if address not in responders and address not in own]
+def _format_detail(options: ReferenceOptions, responders: list[str], local_addresses: list[str]) -> str:
+    unresponsive_addresses = [
+        address for address in options.addresses if address not in responders and address not in local_addresses
+    ]
     parts = []
     if responders:
         parts.append(f"{', '.join(responders)} answered")
-    if silent:
-        parts.append(f"no answer from {', '.join(silent)}")
-    if own:
-        parts.append(f"{', '.join(own)} is this node's own and proves nothing")
-    return f"{'; '.join(parts)} ({references.need} needed)"
+    if unresponsive_addresses:
+        parts.append(f"no answer from {', '.join(unresponsive_addresses)}")
+    if local_addresses:
+        parts.append(f"{', '.join(local_addresses)} is this node's own and proves nothing")
+    return f"{'; '.join(parts)} ({options.need} needed)"

@@ -22,7 +22,9 @@ def _check_readable(path: str, label: str) -> None:
         with open(path, "rb") as file:
             file.read(1)
     except OSError as error:
-        raise TlsError(f"{label} {path}: cannot be read: {error.strerror}; correct its path or its permissions") from None
+        raise TlsError(
+            f"{label} {path}: cannot be read: {error.strerror}; correct its path or its permissions"
+        ) from None
 
 
 def server_context(certificate: str, key: str, *, checks_time: bool = True) -> ssl.SSLContext:
@@ -99,16 +101,14 @@ def validity_problem(certificate: str, *, soon_days: int = 0) -> str:
     except ValueError:
         return f"certificate {certificate}: is not a certificate in PEM form; give another"
     now = clock.wall()
-    begin = int(parsed.not_valid_before_utc.astimezone(UTC).timestamp())
-    end = int(parsed.not_valid_after_utc.astimezone(UTC).timestamp())
-    if now < begin:
-        begins = f"{parsed.not_valid_before_utc:%F}"
-        return (
-            f"certificate {certificate}: is not valid before {begins}; correct this machine's clock or the certificate"
-        )
-    if now >= end:
+    valid_from = int(parsed.not_valid_before_utc.astimezone(UTC).timestamp())
+    valid_until = int(parsed.not_valid_after_utc.astimezone(UTC).timestamp())
+    if now < valid_from:
+        start_date = f"{parsed.not_valid_before_utc:%F}"
+        return f"certificate {certificate}: is not valid before {start_date}; correct this machine's clock or the certificate"
+    if now >= valid_until:
         return f"certificate {certificate}: has expired on {parsed.not_valid_after_utc:%F}; renew it"
-    if now >= end - soon_days * 86_400:
+    if now >= valid_until - soon_days * 86_400:
         return f"certificate {certificate}: expires on {parsed.not_valid_after_utc:%F}; renew it before then"
     return ""
 

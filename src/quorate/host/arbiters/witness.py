@@ -27,7 +27,7 @@ from quorate.model.messages import protocol
 
 REPORT_MS_DEFAULT = 1_000
 _OPTIONS = ("url", "server_ca", "token_file", "insecure", "report_ms")
-_SERVICES_EVERY = 3  # the active resources are recounted once in this many reports
+_REPORTS_PER_RECOUNT = 3  # the active resources are recounted once in this many reports
 _LEAVING_SECONDS = 1.0  # the timeout for the final report, which says that this node is leaving
 _ACTIVE_CODES = frozenset({"0", "8", "190", "191"})  # OCF exit codes of an active resource
 
@@ -36,21 +36,21 @@ class NodeFacts(msgspec.Struct, frozen=True, kw_only=True):
     """The state that a node reports to the witness, apart from its name and boot ID."""
 
     members: tuple[str, ...]
-    serves: int = 0  # the number of active resources
+    active_resources: int = 0  # the number of active resources
     faulty_links: int = 0
 
 
 class Driver:
     def __init__(self, arbiter: Arbiter, surroundings: Surroundings) -> None:
         options = arbiter.options
-        unknown = sorted(set(options) - set(_OPTIONS))
-        if unknown:
+        unknown_options = sorted(set(options) - set(_OPTIONS))
+        if unknown_options:
             raise ValueError(
-                f"arbiter {arbiter.name}: there is no option {unknown[0]}; there are {', '.join(_OPTIONS)}"
+                f"arbiter {arbiter.name}: there is no option {unknown_options[0]}; there are {', '.join(_OPTIONS)}"
             )
-        for needed in ("url", "token_file"):
-            if not options.get(needed):
-                raise ValueError(f"arbiter {arbiter.name}: option {needed} is missing")
+        for required_option in ("url", "token_file"):
+            if not options.get(required_option):
+                raise ValueError(f"arbiter {arbiter.name}: option {required_option} is missing")
         if not options["url"].startswith("https://") and options.get("insecure") != "true":
             raise ValueError(
                 f"arbiter {arbiter.name}: {options['url']} is not https: the token could be read in transit; "
@@ -64,39 +64,39 @@ class Driver:
             raise ValueError(f"arbiter {arbiter.name}: {error}") from None
         self._arbiter = arbiter
         self._surroundings = surroundings
-        self._report_s = int(options.get("report_ms", str(REPORT_MS_DEFAULT))) / 1000
+        self._report_interval_s = int(options.get("report_ms", str(REPORT_MS_DEFAULT))) / 1000
         self._path = f"/v1/clusters/{surroundings.cluster}"
         self._facts_source = ManagerFactsSource(surroundings)
         self._highest_token = 0  # the highest grant number that the witness has returned
-        self._reporting: asyncio.Task[None] | None = None
-        self.begin()
+        self._report_task: asyncio.Task[None] | None = None
+        self.start_reporting()
 
-    def begin(self) -> None:
+    def start_reporting(self) -> None:
         """Start the periodic state reports, if an event loop is running."""
         with contextlib.suppress(RuntimeError):
-            self._reporting = asyncio.get_running_loop().create_task(self._report_periodically())
+            self._report_task = asyncio.get_running_loop().create_task(self._report_periodically())
 
     async def ask(self, question: Question) -> ArbiterAnswer:
         origin = self._client.origin
         try:
             async with asyncio.timeout(self._arbiter.timeout_ms / 1000):
-                answer = await self._post("grant", _body(question))
-            return self._interpret_response(question, answer)
+                response = await self._post("grant", _request_body(question))
+            return self._interpret_response(question, response)
         except TimeoutError:
-            return _silent(question, f"{origin}: no answer in {self._arbiter.timeout_ms} ms")
+            return _silent_answer(question, f"{origin}: no answer in {self._arbiter.timeout_ms} ms")
         except (OSError, UnicodeError) as error:
             tls.reload_authority(self._context, self._arbiter.options.get("server_ca", ""), error)
-            return _silent(question, tls.format_connection_error(error, origin))
+            return _silent_answer(question, tls.format_connection_error(error, origin))
         except HttpError as error:
-            return _silent(question, str(error))
+            return _silent_answer(question, str(error))
 
     async def close(self) -> None:
         """Stop reporting, and notify the witness that this node is leaving, so that it is not considered lost."""
-        if self._reporting is not None:
-            self._reporting.cancel()
+        if self._report_task is not None:
+            self._report_task.cancel()
             with contextlib.suppress(asyncio.CancelledError):
-                await self._reporting
-            self._reporting = None
+                await self._report_task
+            self._report_task = None
             with contextlib.suppress(TimeoutError, OSError, UnicodeError, HttpError):
                 async with asyncio.timeout(_LEAVING_SECONDS):
                     await self._send_state(NodeFacts(members=(self._surroundings.node,)), leaving=True)
@@ -109,13 +109,13 @@ class Driver:
                     facts = await self._facts_source.query()
                     if facts is not None:
                         await self._send_state(facts)
-            await asyncio.sleep(self._report_s)
+            await asyncio.sleep(self._report_interval_s)
 
     async def _send_state(self, facts: NodeFacts, *, leaving: bool = False) -> None:
         state = {
             "boot_id": self._surroundings.boot_id,
             "members": facts.members,
-            "serves": facts.serves,
+            "serves": facts.active_resources,
             "faulty_links": facts.faulty_links,
             "leaving": leaving,
         }
@@ -123,26 +123,28 @@ class Driver:
 
     async def _post(self, endpoint: str, body: bytes) -> HttpAnswer:
         headers = {"Authorization": f"Bearer {self._token}", "Content-Type": "application/json"}
-        answer = await self._client.ask("POST", f"{self._path}/{endpoint}", headers, body)
-        if answer.status == 401:
+        response = await self._client.ask("POST", f"{self._path}/{endpoint}", headers, body)
+        if response.status == 401:
             with contextlib.suppress(ValueError):
                 # the file may have changed since it was read
                 self._token = read_token(self._arbiter.options["token_file"])
-        return answer
+        return response
 
-    def _interpret_response(self, question: Question, answer: HttpAnswer) -> ArbiterAnswer:
+    def _interpret_response(self, question: Question, response: HttpAnswer) -> ArbiterAnswer:
         origin = self._client.origin
-        if answer.status not in (200, 409):
-            return _silent(question, f"{origin}: {answer.status}: {error_message(answer.body)}")
+        if response.status not in (200, 409):
+            return _silent_answer(question, f"{origin}: {response.status}: {error_message(response.body)}")
         try:
-            lock_answer = decode_lock_answer(answer.body)
+            lock_answer = decode_lock_answer(response.body)
         except msgspec.DecodeError:
-            return _silent(question, f"{origin}: the response is not from a witness")
+            return _silent_answer(question, f"{origin}: the response is not from a witness")
         verdict = verdict_of(lock_answer, question)
         if verdict is None or lock_answer.lock != self._surroundings.cluster:
-            return _silent(question, f"{origin}: its answer ({lock_answer.outcome!r}) does not match the request")
+            return _silent_answer(
+                question, f"{origin}: its answer ({lock_answer.outcome!r}) does not match the request"
+            )
         if verdict is Verdict.GRANTED and lock_answer.token < self._highest_token:
-            return _silent(
+            return _silent_answer(
                 question,
                 f"{origin}: its token has gone back from {self._highest_token} to {lock_answer.token}: it has lost its store, or two "
                 "witnesses answer there; it is not trusted",
@@ -167,27 +169,27 @@ class ManagerFactsSource:
         self._socket = surroundings.run_dir / "manager.sock"
         self._node = surroundings.node
         self._addresses = surroundings.addresses
-        self._serves = 0
-        self._count = 0
+        self._active_resources = 0
+        self._query_count = 0
 
     async def query(self) -> NodeFacts | None:
         """Ask the manager for the facts about this node. Return None if it sends no status. Raises OSError, ValueError."""
         status = await ask_async(self._socket, protocol.StatusQuery(serial=1, cib=False))
         if not isinstance(status, protocol.StatusReply):
             return None
-        if self._count % _SERVICES_EVERY == 0:
+        if self._query_count % _REPORTS_PER_RECOUNT == 0:
             xpath = f"//node_state[@uname='{self._node}']"
             reply = await ask_async(self._socket, protocol.CibQuery(serial=1, xpath=xpath))
             if isinstance(reply, protocol.Reply):
-                self._serves = (
+                self._active_resources = (
                     count_active_resources(reply.data) if reply.rc == 0 and isinstance(reply.data, bytes) else 0
                 )
-        self._count += 1
+        self._query_count += 1
         members = tuple(node.name for node in status.nodes if node.in_view)
         return NodeFacts(
             members=members if self._node in members else (self._node, *members),
-            serves=self._serves,
-            faulty_links=await asyncio.to_thread(lambda: sum(bool(fault_of(own)) for own in self._addresses)),
+            active_resources=self._active_resources,
+            faulty_links=await asyncio.to_thread(lambda: sum(bool(fault_of(address)) for address in self._addresses)),
         )
 
 
@@ -204,9 +206,9 @@ def count_active_resources(node_state: bytes) -> int:
     for resource in root.iter("lrm_resource"):
         if resource.get("class") == "stonith":
             continue
-        newest = max(resource.iter("lrm_rsc_op"), key=_call_id, default=None)
-        if newest is not None and newest.get("operation") not in ("stop", "migrate_to"):
-            count += newest.get("rc-code", "") in _ACTIVE_CODES
+        last_operation = max(resource.iter("lrm_rsc_op"), key=_call_id, default=None)
+        if last_operation is not None and last_operation.get("operation") not in ("stop", "migrate_to"):
+            count += last_operation.get("rc-code", "") in _ACTIVE_CODES
     return count
 
 
@@ -215,7 +217,7 @@ def _call_id(record: etree._Element) -> int:
     return int(text) if text.isdigit() else -1
 
 
-def _body(question: Question) -> bytes:
+def _request_body(question: Question) -> bytes:
     wants_lease = question.operation in (Operation.ACQUIRE, Operation.RENEW)
     return msgspec.json.encode(
         {
@@ -229,5 +231,5 @@ def _body(question: Question) -> bytes:
     )
 
 
-def _silent(question: Question, detail: str) -> ArbiterAnswer:
+def _silent_answer(question: Question, detail: str) -> ArbiterAnswer:
     return ArbiterAnswer(arbiter=question.arbiter, key=question.key, verdict=Verdict.SILENT, detail=detail)

@@ -21,7 +21,15 @@ from urllib.parse import quote
 import h11
 import msgspec
 
-from quorate.core.detector import AddressObservation, Judgement, NodeObservation, Observation, ProbeFailure, Role, Truth
+from quorate.core.detector import (
+    AddressObservation,
+    DetectorFinding,
+    NodeObservation,
+    Observation,
+    ProbeFailure,
+    Role,
+    Truth,
+)
 from quorate.core.detector import keepalived as mismatches
 from quorate.host.arbiters import tls
 from quorate.host.detector.programs import ProbePrograms
@@ -35,9 +43,9 @@ from quorate.model.patterns import lazy_pattern
 # Service probes: a TCP connection, or an HTTP request with an expected response.
 
 
-ANSWER_BYTES_MAX = 64 * 1024
+RESPONSE_BYTES_MAX = 64 * 1024
 _READ_BYTES = 16 * 1024
-_PORTS = {"http": 80, "https": 443}
+_DEFAULT_PORTS = {"http": 80, "https": 443}
 
 
 async def probe_service(service: WatchedService, address: str, timeout_s: float) -> tuple[bool, str]:
@@ -48,7 +56,7 @@ async def probe_service(service: WatchedService, address: str, timeout_s: float)
     if service.kind == "icmp":
         result = (await echo.ask([target], timeout_s))[target]
         return result.answered_us is not None, result.cause or "no answer"
-    port = service.port or _PORTS[service.kind]
+    port = service.port or _DEFAULT_PORTS[service.kind]
     try:
         async with asyncio.timeout(timeout_s):
             if service.kind == "tcp":
@@ -74,7 +82,7 @@ async def _probe_http(service: WatchedService, target: str, port: int) -> tuple[
         target, port, ssl=context, server_hostname=name if context else None, limit=_READ_BYTES
     )
     try:
-        exchange = h11.Connection(our_role=h11.CLIENT, max_incomplete_event_size=_READ_BYTES)
+        connection = h11.Connection(our_role=h11.CLIENT, max_incomplete_event_size=_READ_BYTES)
         host_header = f"[{name}]" if ":" in name else name
         headers = [
             (b"Host", host_header.encode("ascii", "replace")),
@@ -82,10 +90,10 @@ async def _probe_http(service: WatchedService, target: str, port: int) -> tuple[
             (b"Connection", b"close"),
         ]
         target = quote(service.path, safe=string.punctuation)
-        writer.write(exchange.send(h11.Request(method="GET", target=target, headers=headers)) or b"")
-        exchange.send(h11.EndOfMessage())
+        writer.write(connection.send(h11.Request(method="GET", target=target, headers=headers)) or b"")
+        connection.send(h11.EndOfMessage())
         await writer.drain()
-        status, body = await _read_response(exchange, reader, is_body_wanted=bool(service.text))
+        status, body = await _read_response(connection, reader, is_body_wanted=bool(service.text))
         if status != service.status if service.status else status >= 400:
             return False, f"HTTP status {status}"
         if service.text.encode() not in body:
@@ -98,25 +106,25 @@ async def _probe_http(service: WatchedService, target: str, port: int) -> tuple[
 
 
 async def _read_response(
-    exchange: h11.Connection, reader: asyncio.StreamReader, *, is_body_wanted: bool
+    connection: h11.Connection, reader: asyncio.StreamReader, *, is_body_wanted: bool
 ) -> tuple[int, bytes]:
     """Return the status and as much of the start of the body as arrived. Raises h11.RemoteProtocolError."""
     status, body = 0, b""
-    while len(body) < ANSWER_BYTES_MAX:
+    while len(body) < RESPONSE_BYTES_MAX:
         try:
-            event = exchange.next_event()
+            event = connection.next_event()
         except h11.RemoteProtocolError:
             if not status:
                 raise
             break  # the body is truncated
         match event:
             case h11.NEED_DATA:
-                exchange.receive_data(await reader.read(_READ_BYTES))
+                connection.receive_data(await reader.read(_READ_BYTES))
             case h11.Response(status_code=status):
                 if not is_body_wanted:
                     break
-            case h11.Data(data=part):
-                body += part
+            case h11.Data(data=chunk):
+                body += chunk
             case h11.InformationalResponse():
                 pass
             case _:
@@ -133,17 +141,17 @@ _T = TypeVar("_T")
 class ProbeRound(msgspec.Struct, frozen=True, kw_only=True):
     """The result of one round of probes."""
 
-    seen: Observation
+    observation: Observation
     # differences between the nodes' keepalived.conf files; these need no confirmation by further rounds
-    mismatches: tuple[Judgement, ...]
+    mismatches: tuple[DetectorFinding, ...]
 
 
 class Prober:
     """Probes everything that the detector's configuration file lists."""
 
-    def __init__(self, file: detector_file.DetectorFile) -> None:
-        self._file = file
-        self._timeout_s = file.timeout_ms / 1000
+    def __init__(self, config: detector_file.DetectorFile) -> None:
+        self._config = config
+        self._timeout_s = config.timeout_ms / 1000
         self._programs = ProbePrograms()
         # the last seen MAC addresses by node, so that a dead node's NIC is still recognized
         self._macs: dict[str, frozenset[str]] = {}
@@ -151,17 +159,17 @@ class Prober:
     async def run_round(self) -> ProbeRound:
         failures: list[ProbeFailure] = []
         configurations = await self._load_keepalived_configurations(failures)
-        addresses = self._addresses(configurations)
+        addresses = self._virtual_ips(configurations)
         address_probes = [self._probe_address(address, failures) for address in addresses]
         nodes, address_results = await asyncio.gather(
             self._probe_nodes(failures, addresses), asyncio.gather(*address_probes)
         )
         observation = Observation(nodes=nodes, addresses=tuple(address_results), failures=tuple(failures))
-        return ProbeRound(seen=observation, mismatches=mismatches.compare(configurations))
+        return ProbeRound(observation=observation, mismatches=mismatches.check_configurations(configurations))
 
-    def _addresses(self, configurations: dict[str, KeepalivedConf]) -> list[detector_file.Address]:
+    def _virtual_ips(self, configurations: dict[str, KeepalivedConf]) -> list[detector_file.Address]:
         """Return the virtual IPs: those in the detector's file, plus those that the keepalived configurations name."""
-        by_address = {str(ip_address(entry.address)): entry for entry in self._file.addresses}
+        by_address = {str(ip_address(entry.address)): entry for entry in self._config.addresses}
         for address, primary in mismatches.primaries(configurations).items():
             by_address.setdefault(address, detector_file.Address(address=address, primary=primary))
         return list(by_address.values())
@@ -170,37 +178,39 @@ class Prober:
         self, failures: list[ProbeFailure], addresses: Sequence[detector_file.Address]
     ) -> tuple[NodeObservation, ...]:
         echoes = await _await_or_record(
-            echo.ask([node.address for node in self._file.nodes], self._timeout_s), "echo", failures
+            echo.ask([node.address for node in self._config.nodes], self._timeout_s), "echo", failures
         )
         return tuple(
-            await asyncio.gather(*(self._probe_node(node, echoes, failures, addresses) for node in self._file.nodes))
+            await asyncio.gather(*(self._probe_node(node, echoes, failures, addresses) for node in self._config.nodes))
         )
 
     async def _probe_node(
         self,
         node: detector_file.WatchedNode,
-        echoes: dict[str, echo.Echo] | None,
+        echoes: dict[str, echo.PingResult] | None,
         failures: list[ProbeFailure],
         addresses: Sequence[detector_file.Address],
     ) -> NodeObservation:
-        outcomes, macs, (command_succeeded, holds, dc, locks) = await asyncio.gather(
+        outcomes, macs, (command_succeeded, held_addresses, dc, locks) = await asyncio.gather(
             asyncio.gather(*(self._probe_service(node, service, failures) for service in node.services)),
-            self._macs_of(node),
+            self._probe_macs(node),
             self._query_node(node, failures, addresses),
         )
         services = {service.name: truth for service, truth in zip(node.services, outcomes, strict=True)}
         virtual_ips = {ip_address(entry.address) for entry in addresses}
-        shared = {
+        services_on_virtual_ips = {
             service.name for service in node.services if service.address and ip_address(service.address) in virtual_ips
         }
-        own_results = {truth for name, truth in services.items() if name not in shared}
+        node_service_results = {truth for name, truth in services.items() if name not in services_on_virtual_ips}
         is_local = echo.is_own(node.address)
         if is_local:
-            holds = {entry.address: Truth.YES if echo.is_own(entry.address) else Truth.NO for entry in addresses}
+            held_addresses = {
+                entry.address: Truth.YES if echo.is_own(entry.address) else Truth.NO for entry in addresses
+            }
         has_answered = echoes is not None and echoes[node.address].answered_us is not None
-        if is_local or command_succeeded or has_answered or macs.answered or Truth.YES in own_results:
+        if is_local or command_succeeded or has_answered or macs.has_responded or Truth.YES in node_service_results:
             alive = Truth.YES
-        elif echoes is None and not macs.asked and Truth.NO not in own_results:
+        elif echoes is None and not macs.was_probed and Truth.NO not in node_service_results:
             alive = Truth.UNKNOWN
         else:
             alive = Truth.NO
@@ -210,8 +220,8 @@ class Prober:
             alive=alive,
             macs=macs.macs,
             services=services,
-            has_shared=bool(shared),
-            holds=holds,
+            has_virtual_ip_service=bool(services_on_virtual_ips),
+            holds=held_addresses,
             dc=dc,
             locks=locks,
         )
@@ -224,19 +234,21 @@ class Prober:
         )
         return Truth.UNKNOWN if result is None else Truth.YES if result[0] else Truth.NO
 
-    async def _macs_of(self, node: detector_file.WatchedNode) -> _Macs:
+    async def _probe_macs(self, node: detector_file.WatchedNode) -> _MacProbeResult:
         if echo.is_own(node.address):
-            return _Macs(macs=frozenset(node.macs), asked=False, answered=False)
+            return _MacProbeResult(macs=frozenset(node.macs), was_probed=False, has_responded=False)
         try:
             macs = await neighbour.holders(node.address, self._timeout_s, until_first=bool(node.macs))
         except ProbeError:
-            return _Macs(
-                macs=frozenset(node.macs) or self._macs.get(node.name, frozenset()), asked=False, answered=False
+            return _MacProbeResult(
+                macs=frozenset(node.macs) or self._macs.get(node.name, frozenset()),
+                was_probed=False,
+                has_responded=False,
             )
         if macs:
             self._macs[node.name] = macs
-        known = frozenset(node.macs) or macs or self._macs.get(node.name, frozenset())
-        return _Macs(macs=known, asked=True, answered=bool(macs))
+        known_macs = frozenset(node.macs) or macs or self._macs.get(node.name, frozenset())
+        return _MacProbeResult(macs=known_macs, was_probed=True, has_responded=bool(macs))
 
     async def _query_node(
         self, node: detector_file.WatchedNode, failures: list[ProbeFailure], addresses: Sequence[detector_file.Address]
@@ -245,50 +257,50 @@ class Prober:
         which locks it holds.
         """
         commands = [command for command in node.commands if command.what != "keepalived"]
-        timeout_s = self._file.command_timeout_ms / 1000
-        runs = await asyncio.gather(
+        timeout_s = self._config.command_timeout_ms / 1000
+        results = await asyncio.gather(
             *(
                 _await_or_record(self._programs.run(c.argv, timeout_s), f"{node.name}/{c.what}", failures)
                 for c in commands
             )
         )
-        holds: dict[str, Truth] = {}
+        held_addresses: dict[str, Truth] = {}
         dc: str | None = None
         locks: dict[str, Truth] = {}
-        for command, run in zip(commands, runs, strict=True):
-            text = "" if run is None else run.output.decode("utf-8", "replace")
+        for command, result in zip(commands, results, strict=True):
+            text = "" if result is None else result.output.decode("utf-8", "replace")
             if command.what == "lock":
-                code = None if run is None else run.code
+                code = None if result is None else result.code
                 locks[command.name] = {0: Truth.YES, 1: Truth.NO}.get(-1 if code is None else code, Truth.UNKNOWN)
-                if run is not None and code not in (0, 1):
+                if result is not None and code not in (0, 1):
                     failures.append(_exit_failure(node.name, command, code))
-            elif run is None:
+            elif result is None:
                 continue
-            elif run.code != 0:
-                failures.append(_exit_failure(node.name, command, run.code))
+            elif result.code != 0:
+                failures.append(_exit_failure(node.name, command, result.code))
             elif command.what == "addresses":
-                own = parse_addresses(text)
-                holds = {
-                    entry.address: Truth.YES if str(ip_address(entry.address)) in own else Truth.NO
+                node_addresses = parse_addresses(text)
+                held_addresses = {
+                    entry.address: Truth.YES if str(ip_address(entry.address)) in node_addresses else Truth.NO
                     for entry in addresses
                 }
             else:
                 dc = parse_dc(text)
-        return any(run is not None and run.code == 0 for run in runs), holds, dc, locks
+        return any(result is not None and result.code == 0 for result in results), held_addresses, dc, locks
 
     async def _probe_address(
         self, virtual_ip: detector_file.Address, failures: list[ProbeFailure]
     ) -> AddressObservation:
         address, is_local = virtual_ip.address, echo.is_own(virtual_ip.address)
         try:
-            name = virtual_ip.interface or (self._interface_of_nodes() if is_local else "")
-            macs = await neighbour.holders(address, self._timeout_s, interface_name=name)
+            interface_name = virtual_ip.interface or (self._interface_of_nodes() if is_local else "")
+            macs = await neighbour.holders(address, self._timeout_s, interface_name=interface_name)
             if is_local:
-                macs |= {interface.state_of(name).mac.hex(":")}
+                macs |= {interface.state_of(interface_name).mac.hex(":")}
         except ProbeError as error:
-            if not all(_reports_own_addresses(node) for node in self._file.nodes):
-                failures.append(ProbeFailure(subject=address, what=str(error)))
-            return AddressObservation(address=address, could_ask=False, primary=virtual_ip.primary)
+            if not all(_reports_own_addresses(node) for node in self._config.nodes):
+                failures.append(ProbeFailure(subject=address, problem=str(error)))
+            return AddressObservation(address=address, was_probed=False, primary=virtual_ip.primary)
         return AddressObservation(address=address, macs=macs, primary=virtual_ip.primary)
 
     def _interface_of_nodes(self) -> str:
@@ -297,7 +309,7 @@ class Prober:
 
         Raises ProbeError.
         """
-        for node in self._file.nodes:
+        for node in self._config.nodes:
             try:
                 route = interface.route_to(node.address)
             except ProbeError:
@@ -310,33 +322,35 @@ class Prober:
 
     async def _load_keepalived_configurations(self, failures: list[ProbeFailure]) -> dict[str, KeepalivedConf]:
         configurations: dict[str, KeepalivedConf] = {}
-        timeout_s = self._file.command_timeout_ms / 1000
-        for node in self._file.nodes:
+        timeout_s = self._config.command_timeout_ms / 1000
+        for node in self._config.nodes:
             if node.keepalived:
                 try:
                     configurations[node.name] = read_keepalived(Path(node.keepalived), node.name)
                 except ProbeError as error:
-                    failures.append(ProbeFailure(subject=f"{node.name}/keepalived", what=str(error)))
+                    failures.append(ProbeFailure(subject=f"{node.name}/keepalived", problem=str(error)))
                     continue
             for command in node.commands:
                 if command.what != "keepalived":
                     continue
-                run = await _await_or_record(
+                result = await _await_or_record(
                     self._programs.run(command.argv, timeout_s), f"{node.name}/keepalived", failures
                 )
-                if run is not None and run.code == 0:
-                    configurations[node.name] = keepalived_conf.parse(run.output.decode("utf-8", "replace"), node.name)
-                elif run is not None:
-                    failures.append(_exit_failure(node.name, command, run.code))
+                if result is not None and result.code == 0:
+                    configurations[node.name] = keepalived_conf.parse(
+                        result.output.decode("utf-8", "replace"), node.name
+                    )
+                elif result is not None:
+                    failures.append(_exit_failure(node.name, command, result.code))
         return configurations
 
 
-class _Macs(msgspec.Struct, frozen=True, kw_only=True):
+class _MacProbeResult(msgspec.Struct, frozen=True, kw_only=True):
     """The result of an ARP or Neighbour Discovery probe of a node."""
 
     macs: frozenset[str]  # the node's MAC addresses: configured, just seen, or remembered
-    asked: bool  # whether a probe was sent
-    answered: bool  # whether the node responded
+    was_probed: bool = msgspec.field(name="asked")  # whether a probe was sent
+    has_responded: bool = msgspec.field(name="answered")  # whether the node responded
 
 
 def _reports_own_addresses(node: detector_file.WatchedNode) -> bool:
@@ -349,12 +363,12 @@ async def _await_or_record(probe: Awaitable[_T], subject: str, failures: list[Pr
     try:
         return await probe
     except ProbeError as error:
-        failures.append(ProbeFailure(subject=subject, what=str(error)))
+        failures.append(ProbeFailure(subject=subject, problem=str(error)))
         return None
 
 
 def _exit_failure(node: str, command: detector_file.Command, code: int | None) -> ProbeFailure:
-    return ProbeFailure(subject=f"{node}/{command.what}", what=f"{' '.join(command.argv)[:200]}: exit {code}")
+    return ProbeFailure(subject=f"{node}/{command.what}", problem=f"{' '.join(command.argv)[:200]}: exit {code}")
 
 
 def parse_addresses(text: str) -> frozenset[str]:

@@ -34,7 +34,7 @@ class ProbePrograms:
         async with self._slots:
             exit_future: asyncio.Future[Exit] = asyncio.get_running_loop().create_future()
             try:
-                running = RunningProcess(
+                process = RunningProcess(
                     asyncio.get_running_loop(),
                     [path, *argv[1:]],
                     {**os.environ, **(extra_environment or {})},
@@ -47,7 +47,7 @@ class ProbePrograms:
             try:
                 outcome = await exit_future
             except asyncio.CancelledError:
-                running.kill()
+                process.kill()
                 raise
         if outcome.timed_out or outcome.survives:
             raise ProbeError(f"{' '.join(argv)[:200]} did not exit within {timeout_s:g} s")

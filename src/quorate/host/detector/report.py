@@ -1,7 +1,7 @@
 """Formats the findings of the split-brain detector (`quorate detect`) as text, as JSON, as a monitoring plugin's status
 line, or as Prometheus metrics.
 
-An `Observation` holds the raw results of one round of probes, and a `Judgement` is one finding that was derived from
+An `Observation` holds the raw results of one round of probes, and a `DetectorFinding` is one finding that was derived from
 them.
 """
 
@@ -10,8 +10,8 @@ from __future__ import annotations
 import json
 from collections.abc import Sequence
 
-from quorate.core.detector import Judgement, Observation, PluginState, Truth, holders, worst
-from quorate.model.escaping import one_line
+from quorate.core.detector import DetectorFinding, Observation, PluginState, Truth, holders, worst_state
+from quorate.model.escaping import escape_one_line
 from quorate.model.words import in_words
 
 STATE_LABELS = {
@@ -30,26 +30,26 @@ _METRIC_VALUES = {Truth.YES: "1", Truth.NO: "0", Truth.UNKNOWN: "NaN"}
 _PLUGIN_FINDINGS_MAX = 3
 
 
-def text(findings: Sequence[Judgement], observation: Observation) -> str:
+def format_text(findings: Sequence[DetectorFinding], observation: Observation) -> str:
     """Format the findings, the addresses and the nodes as text for people."""
-    lines = [STATE_LABELS[worst(findings)]]
+    lines = [STATE_LABELS[worst_state(findings)]]
     for finding in findings:
         remedy = f"; {in_words(finding.remedy)}" if finding.remedy else ""
-        lines.append(f"{_PLUGIN_LABELS[finding.state].lower()} {finding.code}: {in_words(finding.what)}{remedy}")
+        lines.append(f"{_PLUGIN_LABELS[finding.state].lower()} {finding.code}: {in_words(finding.problem)}{remedy}")
     for address in observation.addresses:
         holder_names = ", ".join(holders(address, observation.nodes)) or (
-            "nobody" if address.could_ask and not address.macs else "unknown"
+            "nobody" if address.was_probed and not address.macs else "unknown"
         )
         mac_note = f" (answered by {', '.join(sorted(address.macs))})" if address.macs else ""
         lines.append(f"address {address.address}: {holder_names}{mac_note}")
     for node in observation.nodes:
         services = "".join(f", {name} {truth.value}" for name, truth in node.services.items())
         lines.append(f"node {node.name} ({node.role.value}): alive {node.alive.value}{services}")
-    return "\n".join(map(one_line, lines))
+    return "\n".join(map(escape_one_line, lines))
 
 
-def as_json(findings: Sequence[Judgement], observation: Observation) -> str:
-    state = worst(findings)
+def format_json(findings: Sequence[DetectorFinding], observation: Observation) -> str:
+    state = worst_state(findings)
     document = {
         "state": state.name.lower().replace("_", "-"),
         "exit_code": int(state),
@@ -59,7 +59,7 @@ def as_json(findings: Sequence[Judgement], observation: Observation) -> str:
                 "code": finding.code,
                 "subject": finding.subject,
                 "nodes": list(finding.nodes),
-                "text": in_words(finding.what),
+                "text": in_words(finding.problem),
                 "remedy": in_words(finding.remedy),
             }
             for finding in findings
@@ -69,7 +69,7 @@ def as_json(findings: Sequence[Judgement], observation: Observation) -> str:
                 "address": address.address,
                 "holders": list(holders(address, observation.nodes)),
                 "macs": sorted(address.macs),
-                "asked": address.could_ask,
+                "asked": address.was_probed,
             }
             for address in observation.addresses
         ],
@@ -88,21 +88,21 @@ def as_json(findings: Sequence[Judgement], observation: Observation) -> str:
     return json.dumps(document, separators=(",", ":"))
 
 
-def plugin(findings: Sequence[Judgement], observation: Observation) -> str:
+def format_plugin_line(findings: Sequence[DetectorFinding], observation: Observation) -> str:
     """Format one status line with performance data, as monitoring plugins print it."""
-    state = worst(findings)
-    named = [f"{finding.code}: {in_words(finding.what)}" for finding in findings if finding.state == state][
+    state = worst_state(findings)
+    descriptions = [f"{finding.code}: {in_words(finding.problem)}" for finding in findings if finding.state == state][
         :_PLUGIN_FINDINGS_MAX
     ]
-    summary = "; ".join(named).replace("|", "/") or STATE_LABELS[state]
-    alive = sum(node.alive is Truth.YES for node in observation.nodes)
-    return one_line(
-        f"DETECT {_PLUGIN_LABELS[state]} - {summary} | nodes_alive={alive};;;0;{len(observation.nodes)} "
+    summary = "; ".join(descriptions).replace("|", "/") or STATE_LABELS[state]
+    alive_count = sum(node.alive is Truth.YES for node in observation.nodes)
+    return escape_one_line(
+        f"DETECT {_PLUGIN_LABELS[state]} - {summary} | nodes_alive={alive_count};;;0;{len(observation.nodes)} "
         f"split_brains={_count(findings, PluginState.SPLIT_BRAIN)};;1;0; warnings={_count(findings, PluginState.WARNING)};1;;0;"
     )
 
 
-def metrics(findings: Sequence[Judgement], observation: Observation, wall_s: int) -> str:
+def format_metrics(findings: Sequence[DetectorFinding], observation: Observation, wall_s: int) -> str:
     """Format the findings as metrics in Prometheus' text format."""
     lines: list[str] = []
 
@@ -111,7 +111,7 @@ def metrics(findings: Sequence[Judgement], observation: Observation, wall_s: int
         lines.append(f"# TYPE quorate_detect_{name} gauge")
         lines.extend(f"quorate_detect_{name}{_format_labels(labels)} {value}" for labels, value in values)
 
-    add_metric("state", "0 all well, 1 warning, 2 split brain, 3 unknown.", [({}, str(int(worst(findings))))])
+    add_metric("state", "0 all well, 1 warning, 2 split brain, 3 unknown.", [({}, str(int(worst_state(findings))))])
     add_metric("look_timestamp_seconds", "When the last round of probes ran.", [({}, str(wall_s))])
     add_metric(
         "split_brain", "Findings that are a split brain.", [({}, str(_count(findings, PluginState.SPLIT_BRAIN)))]
@@ -147,16 +147,16 @@ def metrics(findings: Sequence[Judgement], observation: Observation, wall_s: int
     add_metric(
         "address_cards",
         "How many NICs answer for the address.",
-        [({"address": a.address}, str(len(a.macs))) for a in observation.addresses if a.could_ask],
+        [({"address": a.address}, str(len(a.macs))) for a in observation.addresses if a.was_probed],
     )
     return "\n".join(lines) + "\n"
 
 
-def _distinct(findings: Sequence[Judgement]) -> list[Judgement]:
+def _distinct(findings: Sequence[DetectorFinding]) -> list[DetectorFinding]:
     return list({finding.key: finding for finding in findings}.values())
 
 
-def _count(findings: Sequence[Judgement], state: PluginState) -> int:
+def _count(findings: Sequence[DetectorFinding], state: PluginState) -> int:
     return sum(finding.state == state for finding in findings)
 
 

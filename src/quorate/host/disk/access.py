@@ -92,13 +92,13 @@ class DiskFile:
 def _open(path: Path, writable: bool) -> int:
     flags = (os.O_RDWR if writable else os.O_RDONLY) | os.O_CLOEXEC | os.O_DSYNC
     try:
-        kind = os.stat(path).st_mode
-        if not stat.S_ISBLK(kind) and not stat.S_ISREG(kind):
+        mode = os.stat(path).st_mode
+        if not stat.S_ISBLK(mode) and not stat.S_ISREG(mode):
             raise DiskError(f"{path}: is neither a block device nor a file; name the shared disk")
         try:
             return os.open(path, flags | os.O_DIRECT)
         except OSError as error:
-            if error.errno != errno.EINVAL or not stat.S_ISREG(kind):
+            if error.errno != errno.EINVAL or not stat.S_ISREG(mode):
                 raise
             return os.open(path, flags)
     except FileNotFoundError:
@@ -120,14 +120,14 @@ class QuorumDisk:
         self._failures = 0  # consecutive failures
         # the keys with which the header is assumed to be authenticated; with a single key it is unknown whether a key
         # rotation is in progress
-        self._sealed_for = keys[:1]
+        self._header_keys = keys[:1]
 
     def write_record(self, slot: int, copy: int, record: Record) -> None:
         with self._device() as file:
             keys = self.keys
-            if keys != self._sealed_for:
+            if keys != self._header_keys:
                 write_header(file, self.header, keys)
-                self._sealed_for = keys
+                self._header_keys = keys
             file.write(
                 form.record_at(self.header.block_bytes, slot, copy), form.encode_record(record, slot, self.header)
             )
@@ -137,16 +137,16 @@ class QuorumDisk:
 
         The header is read too, because a node whose slot was added in the meantime may hold the lease.
         """
-        block, nodes = self.header.block_bytes, self.header.nodes
+        block_bytes, nodes = self.header.block_bytes, self.header.nodes
         with self._device() as file:
-            data = file.read(0, form.record_at(block, len(nodes), 0))
+            data = file.read(0, form.record_at(block_bytes, len(nodes), 0))
         self.header = form.read_again(data, self.header) or self.header
         if len(self.header.nodes) > len(nodes):
             return self.read_records()
         records: list[Record | Fault] = []
         for slot, node in enumerate(nodes):
-            offsets = [form.record_at(block, slot, copy) for copy in (0, 1)]
-            copies = [data[offset : offset + block] for offset in offsets]
+            offsets = [form.record_at(block_bytes, slot, copy) for copy in (0, 1)]
+            copies = [data[offset : offset + block_bytes] for offset in offsets]
             if node:
                 records.append(form.read_record(copies, slot, node, self.header))
             else:
@@ -166,27 +166,29 @@ class QuorumDisk:
         """Reopen the disk by its path. The kernel treats a device that was removed and has returned as a new one, and
         the old descriptor fails forever.
         """
-        fresh = DiskFile(self.file.path)
+        new_file = DiskFile(self.file.path)
         try:
-            header = form.read_again(fresh.read(0, 8192), self.header)
+            header = form.read_again(new_file.read(0, 8192), self.header)
             if header is None:
                 raise DiskError(
-                    f"{fresh.path}: is not the quorum disk that was here before; connect that one, or restart quorate on this node"
+                    f"{new_file.path}: is not the quorum disk that was here before; connect that one, or restart quorate on this node"
                 )
         except (OSError, DiskError):
-            fresh.close()
+            new_file.close()
             raise
-        self.header, self.file, former = header, fresh, self.file
-        former.close()
+        self.header, self.file, old_file = header, new_file, self.file
+        old_file.close()
 
     def read_letter(self, slot: int) -> Letter | Fault | None:
         """Read the poison pill in a slot. Return None if there is none."""
-        block = self.header.block_bytes
-        return form.read_letter(self.file.read(form.letter_at(block, slot), block), slot, self.header)
+        block_bytes = self.header.block_bytes
+        return form.read_letter(self.file.read(form.letter_at(block_bytes, slot), block_bytes), slot, self.header)
 
-    def write_letter(self, slot: int, letter: Letter) -> None:
+    def write_letter(self, slot: int, poison_pill: Letter) -> None:
         """Write a poison pill to a slot."""
-        self.file.write(form.letter_at(self.header.block_bytes, slot), form.encode_letter(letter, slot, self.header))
+        self.file.write(
+            form.letter_at(self.header.block_bytes, slot), form.encode_letter(poison_pill, slot, self.header)
+        )
 
     def read_all(self, slot: int) -> tuple[tuple[Record | Fault, ...], Letter | Fault | None]:
         """Return the records of all slots, and the poison pill in `slot`."""
@@ -202,10 +204,10 @@ def open_disk(path: Path, cluster: str, keys: tuple[bytes, ...], *, writable: bo
         header = form.read_header(file.read(0, 8192), cluster, keys, file.size)
         if isinstance(header, Fault):
             raise DiskError(f"{path}: {header.text}")
-        logical, _ = file.sector_bytes()
-        if header.block_bytes < logical:
+        logical_sector_bytes, _ = file.sector_bytes()
+        if header.block_bytes < logical_sector_bytes:
             raise DiskError(
-                f"{path}: was made with blocks of {header.block_bytes} bytes, and this device writes {logical} at a time; "
+                f"{path}: was made with blocks of {header.block_bytes} bytes, and this device writes {logical_sector_bytes} at a time; "
                 "recreate it with `quorate disk init --force`"
             )
     except OSError as error:
@@ -235,11 +237,11 @@ class DiskThread:
 
     def __init__(self, name: str) -> None:
         self._jobs: queue.SimpleQueue[tuple[int, Callable[[], object]] | None] = queue.SimpleQueue()
-        self._outcomes: queue.SimpleQueue[tuple[int, object]] = queue.SimpleQueue()
+        self._results: queue.SimpleQueue[tuple[int, object]] = queue.SimpleQueue()
         self.readable, self._waker = socket.socketpair()
         self.readable.setblocking(False)
         self._waker.setblocking(False)
-        self._thread = threading.Thread(target=self._work, name=name, daemon=True)
+        self._thread = threading.Thread(target=self._run_jobs, name=name, daemon=True)
         self._thread.start()
 
     def put(self, key: int, job: Callable[[], object]) -> None:
@@ -251,10 +253,10 @@ class DiskThread:
                 pass
         except BlockingIOError:
             pass  # the socket is drained
-        finished = []
-        while not self._outcomes.empty():
-            finished.append(self._outcomes.get())
-        return finished
+        results = []
+        while not self._results.empty():
+            results.append(self._results.get())
+        return results
 
     def close(self, timeout_s: float = 1.0) -> None:
         """Stop the thread and wait for at most `timeout_s`. A thread that hangs on the disk is abandoned."""
@@ -264,14 +266,14 @@ class DiskThread:
             self._waker.close()
         self.readable.close()
 
-    def _work(self) -> None:
+    def _run_jobs(self) -> None:
         while (next_job := self._jobs.get()) is not None:
             key, job = next_job
             try:
                 result: object = job()
             except (OSError, DiskError) as error:
                 result = error
-            self._outcomes.put((key, result))
+            self._results.put((key, result))
             try:
                 self._waker.send(b".")
             except BlockingIOError:

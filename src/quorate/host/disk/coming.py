@@ -34,10 +34,10 @@ def noted(run_dir: Path) -> tuple[Arbiter, ...]:
 
 def note(run_dir: Path, arbiter: Arbiter) -> None:
     """Record a quorum disk that is being added. Raises OSError."""
-    known = noted(run_dir)
-    if arbiter not in known:
-        others = tuple(disk for disk in known if disk.name != arbiter.name)
-        run_reserve.write(list_path(run_dir), msgspec.msgpack.encode((*others, arbiter)), 0o600)
+    recorded_disks = noted(run_dir)
+    if arbiter not in recorded_disks:
+        other_disks = tuple(disk for disk in recorded_disks if disk.name != arbiter.name)
+        run_reserve.write(list_path(run_dir), msgspec.msgpack.encode((*other_disks, arbiter)), 0o600)
 
 
 def clear_pending(run_dir: Path) -> None:

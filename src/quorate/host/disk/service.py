@@ -60,8 +60,8 @@ FRAME_BYTES_MAX = 64 * 1024
 CLIENTS_MAX = QUORUM_DISK.limits[CONNECTIONS].root
 _OPEN_RETRY_NS = SECOND
 _LOCK_RETRY_NS = 100 * MILLISECOND
-_STAMP_NS = disk_timing.STAMP_MS * MILLISECOND
-_QUESTION = msgspec.msgpack.Decoder(Question)
+_TICK_INTERVAL_NS = disk_timing.STAMP_MS * MILLISECOND
+_QUESTION_DECODER = msgspec.msgpack.Decoder(Question)
 _OPEN_JOB, _SELF_FENCE_JOB = -1, -2  # keys of the disk-thread jobs that do not come from the state machine
 _STACK_BYTES = 512 * 1024  # stack size per thread; all of it is locked in memory
 
@@ -75,7 +75,7 @@ def stamp_of(run_dir: Path, arbiter: str) -> Path:
     return run_dir / f"disk-{arbiter}.stamp"
 
 
-def lock_of(run_dir: Path, header: disk_format.Header) -> Path:
+def disk_lock_path(run_dir: Path, header: disk_format.Header) -> Path:
     """Return the path of the lock file that this node's writer to the disk holds. It depends on the disk's ID, not on
     its device path.
     """
@@ -93,37 +93,37 @@ class DiskService:
     """
 
     def __init__(self, local_settings: settings.Settings, paths: places.Places, arbiter: Arbiter, log: Log) -> None:
-        for part in ("disk", "flaws"):
-            table(LANGUAGES[0], part)  # load the message tables now: while a disk hangs, no file can be read
+        for table_name in ("disk", "flaws"):
+            table(LANGUAGES[0], table_name)  # load the message tables now: while a disk hangs, no file can be read
         self._settings = local_settings
         self._arbiter = arbiter
         self._log = log
         self._device = Path(arbiter.options.get("device", ""))
-        self._times = disk_timing.times_of(local_settings, arbiter)
+        self._timing = disk_timing.times_of(local_settings, arbiter)
         self._key_file = Path(local_settings.key_file)
         self._keys = disk_keys(self._key_file)
         self._keys_mtime_ns = self._key_file.stat().st_mtime_ns
-        self._boot = disk_format.boot_digest(clock.boot_id())
+        self._boot_digest = disk_format.boot_digest(clock.boot_id())
         self._run_dir = paths.run
-        self._lock = -1  # descriptor of the lock file, once this process may write
+        self._lock_fd = -1  # descriptor of the lock file, once this process may write
         self._thread = DiskThread(f"disk-{arbiter.name}")
         self._disk: QuorumDisk | None = None
         self._machine: disk.DiskNode | None = None
         self._slot = -1
         self._problem = "the disk is not open yet"  # why the disk cannot be used; "" once it is open
-        self._open_at = 0
-        self._opening = False
+        self._next_open_at = 0
+        self._is_opening = False
         self._timers = Timers()
-        self._manager = StampReader(paths.stamp)
-        self._watchdog = StampReader(watchdog_stamp_of(paths.run))
-        self._stamp = StampWriter(stamp_of(paths.run, arbiter.name), 0)
-        self._stamp_at = 0
+        self._manager_liveness = StampReader(paths.stamp)
+        self._watchdog_liveness = StampReader(watchdog_stamp_of(paths.run))
+        self._liveness_writer = StampWriter(stamp_of(paths.run, arbiter.name), 0)
+        self._next_tick_at = 0
         self._listener = sockets.listen(socket_of(paths.run, arbiter.name), backlog=CLIENTS_MAX)
         self._clients: dict[int, tuple[socket.socket, frames.FrameReader]] = {}
         self._deadlines = Deadlines()
         # question number -> descriptor of the connection that waits for the answer
         self._pending: dict[int, int] = {}
-        self._last_question = 0
+        self._last_question_number = 0
         self._poll = select.poll()
         for file in (self._thread.readable, self._listener):
             self._poll.register(file, select.POLLIN)
@@ -131,49 +131,51 @@ class DiskService:
 
     def run(self) -> None:
         while not self.stopped:
-            self.turn()
+            self.run_once()
 
     def close(self) -> None:
         for connection, _ in self._clients.values():
             connection.close()
         self._listener.close()
         self._thread.close()
-        if self._lock >= 0:
-            os.close(self._lock)
+        if self._lock_fd >= 0:
+            os.close(self._lock_fd)
 
     @property
     def machine(self) -> disk.DiskNode | None:
         return self._machine
 
-    def turn(self) -> None:
+    def run_once(self) -> None:
         """Run one iteration of the main loop."""
         now = clock.now()
-        self._open(now)
-        opens_at = None if self._disk is not None or self._opening else self._open_at
-        due = min(at for at in (self._timers.next_at(), self._stamp_at, opens_at) if at is not None)
-        ready = {descriptor for descriptor, _ in self._poll.poll(max(0, -((now - due) // MILLISECOND)))}
+        self._open_disk_if_due(now)
+        opens_at = None if self._disk is not None or self._is_opening else self._next_open_at
+        deadline = min(at for at in (self._timers.next_at(), self._next_tick_at, opens_at) if at is not None)
+        ready_descriptors = {
+            descriptor for descriptor, _ in self._poll.poll(max(0, -((now - deadline) // MILLISECOND)))
+        }
         for key, outcome in self._thread.outcomes():
             self._on_job_done(key, outcome)
-        if self._listener.fileno() in ready:
+        if self._listener.fileno() in ready_descriptors:
             self._accept()
-        for descriptor in sorted(ready & self._clients.keys()):
+        for descriptor in sorted(ready_descriptors & self._clients.keys()):
             if descriptor in self._clients:  # otherwise a reply in this same iteration found it disconnected
                 self._receive(descriptor)
         now = clock.now()
         while (name := self._timers.pop_due(now)) is not None:
             self._dispatch(disk.TimerFired(name=name))
-        if now >= self._stamp_at:
+        if now >= self._next_tick_at:
             self._tick(now)
 
-    def _open(self, now: int) -> None:
-        if self._disk is not None or self._opening or now < self._open_at:
+    def _open_disk_if_due(self, now: int) -> None:
+        if self._disk is not None or self._is_opening or now < self._next_open_at:
             return
-        self._opening = True
+        self._is_opening = True
         self._thread.put(_OPEN_JOB, lambda: open_disk(self._device, self._settings.cluster, self._keys))
 
     def _acquire_lock(self, header: disk_format.Header) -> bool:
         """Try to become this node's only writer to the disk. Return False if the previous process still holds the lock."""
-        path = lock_of(self._run_dir, header)
+        path = disk_lock_path(self._run_dir, header)
         lock = run_reserve.with_room(path, lambda: os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600))
         try:
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
@@ -181,12 +183,12 @@ class DiskService:
             os.close(lock)
             self._problem = f"{self._device}: the process that used it before has not exited yet"
             return False
-        self._lock = lock
+        self._lock_fd = lock
         return True
 
     def _on_opened(self, outcome: object) -> None:
-        self._opening = False
-        self._open_at = clock.now() + _OPEN_RETRY_NS
+        self._is_opening = False
+        self._next_open_at = clock.now() + _OPEN_RETRY_NS
         if isinstance(outcome, QuorumDisk):
             slot = outcome.header.slot_of(self._settings.node_id)
             if slot is not None and self._acquire_lock(outcome.header):
@@ -194,7 +196,7 @@ class DiskService:
                 return
             outcome.file.close()
             if slot is not None:
-                self._open_at = clock.now() + _LOCK_RETRY_NS
+                self._next_open_at = clock.now() + _LOCK_RETRY_NS
                 return
             outcome = DiskError(
                 f"{self._device}: has no slot for {self._settings.node} (id {self._settings.node_id}); give it one with "
@@ -208,21 +210,21 @@ class DiskService:
     def _start_machine(self, quorum_disk: QuorumDisk, slot: int) -> None:
         self._disk, self._slot, self._problem = quorum_disk, slot, ""
         name_of = self._settings.name_of
-        times = self._times
+        timing = self._timing
         self._machine = disk.DiskNode(
             disk.Setup(
                 arbiter=self._arbiter.name,
                 header=quorum_disk.header,
                 slot=slot,
-                boot=self._boot,
+                boot=self._boot_digest,
                 names=tuple((name_of(node) or f"node {node}") if node else "" for node in quorum_disk.header.nodes),
-                interval_ms=times.interval_ms,
+                interval_ms=timing.interval_ms,
                 # leave time for the answer to reach the manager
-                timeout_ms=max(50, times.timeout_ms * 9 // 10),
-                watch_ms=times.watch_ms,
-                drift_ppm=times.drift_ppm,
-                watchdog_ms=times.watchdog_ms,
-                death_ms=disk_timing.death_ms(times),
+                timeout_ms=max(50, timing.timeout_ms * 9 // 10),
+                watch_ms=timing.watch_ms,
+                drift_ppm=timing.drift_ppm,
+                watchdog_ms=timing.watchdog_ms,
+                death_ms=disk_timing.death_ms(timing),
                 end_ms=COMMAND_MS if self._settings.self_fence_command else 0,
             )
         )
@@ -289,7 +291,7 @@ class DiskService:
         """Do the periodic work: drop stalled clients, reload the keys, read the manager's status, and update the
         liveness timestamp if healthy.
         """
-        self._stamp_at = now + _STAMP_NS
+        self._next_tick_at = now + _TICK_INTERVAL_NS
         for descriptor in self._deadlines.late(now):
             self._disconnect(descriptor)
         self._reload_keys()
@@ -300,24 +302,24 @@ class DiskService:
             self._dispatch(status)
             is_healthy = self._machine.is_healthy(now)
         if is_healthy:
-            self._stamp.stamp(now)
+            self._liveness_writer.stamp(now)
 
     def _manager_status(self, now: int) -> disk.ManagerStatus:
         """Return the manager's membership view and the watchdog's state, as both are published in shared memory."""
-        published = self._manager.read_all()
-        if published is None:
+        manager_state = self._manager_liveness.read_all()
+        if manager_state is None:
             return disk.ManagerStatus()
-        _, at, view = published
+        _, updated_at, member_bitmap = manager_state
         nodes = self._settings.nodes
-        members = [node for index, node in enumerate(nodes) if view >> index & 1]
+        members = [node for index, node in enumerate(nodes) if member_bitmap >> index & 1]
         slots = [] if self._disk is None else [self._disk.header.slot_of(node.id) for node in members]
-        watchdog = self._watchdog.read_all()
-        armed = watchdog is not None and watchdog[2] == ARMED
+        watchdog = self._watchdog_liveness.read_all()
+        is_armed = watchdog is not None and watchdog[2] == ARMED
         return disk.ManagerStatus(
             sees=sum(1 << slot for slot in slots if slot is not None),
             majority=2 * sum(node.votes for node in members) > sum(node.votes for node in nodes),
-            at=at,
-            armed=armed,
+            at=updated_at,
+            armed=is_armed,
             wall_ms=clock.wall() * 1000,
         )
 
@@ -356,7 +358,7 @@ class DiskService:
             data = frames.read_available(connection)
             if data is None:
                 return
-            questions = [decoded(_QUESTION, frame) for frame in reader.feed(data)]
+            questions = [decoded(_QUESTION_DECODER, frame) for frame in reader.feed(data)]
         except (OSError, frames.FrameTooLong, msgspec.MsgspecError) as error:
             self._log.write("warning", "client-cut", {"cause": f"its request cannot be decoded: {error}"})
             self._disconnect(descriptor)
@@ -366,24 +368,26 @@ class DiskService:
             return
         self._deadlines.heard(descriptor, reader, clock.now())
         for question in questions:
-            self._last_question += 1
-            self._pending[self._last_question] = descriptor
-            is_ours = question.party is None or question.party.option("device") == self._arbiter.option("device")
-            if self._machine is None or not is_ours:
+            self._last_question_number += 1
+            self._pending[self._last_question_number] = descriptor
+            is_for_this_device = question.party is None or question.party.option("device") == self._arbiter.option(
+                "device"
+            )
+            if self._machine is None or not is_for_this_device:
                 detail = (
                     self._problem
-                    if is_ours
+                    if is_for_this_device
                     else f"this node still uses {self._device}; it changes to the new device in a moment"
                 )
                 self._reply(
-                    self._last_question,
+                    self._last_question_number,
                     ArbiterAnswer(arbiter=question.arbiter, key=question.key, verdict=Verdict.SILENT, detail=detail),
                 )
             else:
-                self._dispatch(disk.QuestionReceived(client=self._last_question, question=question))
+                self._dispatch(disk.QuestionReceived(client=self._last_question_number, question=question))
 
-    def _reply(self, client: int, answer: ArbiterAnswer) -> None:
-        descriptor = self._pending.pop(client, -1)
+    def _reply(self, question_number: int, answer: ArbiterAnswer) -> None:
+        descriptor = self._pending.pop(question_number, -1)
         if descriptor not in self._clients:
             return
         try:
@@ -404,8 +408,8 @@ def arbiter_of(local_settings: settings.Settings, name: str) -> Arbiter:
 
     Raises PathError if no such disk is configured or being added.
     """
-    pending = coming.noted(places.places(local_settings).run) if name.endswith(COMING) else ()
-    for arbiter in (*local_settings.arbiters, *pending):
+    pending_disks = coming.noted(places.places(local_settings).run) if name.endswith(COMING) else ()
+    for arbiter in (*local_settings.arbiters, *pending_disks):
         if arbiter.kind == "disk" and name in ("", arbiter.name):
             return arbiter
     missing = f"no arbiter {name} of kind disk" if name else "no arbiter of kind disk"

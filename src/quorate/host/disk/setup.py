@@ -32,11 +32,11 @@ _FOREIGN_SAMPLE_SECONDS = 6.0  # longer than the slowest heartbeat that the sett
 _BASE_TERM_SHIFT = 20  # so that the terms of a new disk exceed those of any earlier disk
 
 
-def living_slots(disk: QuorumDisk, pause: Callable[[float], None] = time.sleep) -> list[int]:
+def active_slots(disk: QuorumDisk, sleep: Callable[[float], None] = time.sleep) -> list[int]:
     """Return the slots that are currently being written, whether or not their content is valid."""
     intervals_ms = [record.interval_ms for record in disk.read_records() if isinstance(record, Record)]
     before = disk.file.read(0, BUFFER_BYTES)
-    pause(max(_SAMPLE_SECONDS, _SAMPLE_HEARTBEATS * max(intervals_ms, default=0) / 1000))
+    sleep(max(_SAMPLE_SECONDS, _SAMPLE_HEARTBEATS * max(intervals_ms, default=0) / 1000))
     return _changed_slots(disk.header, before, disk.file.read(0, BUFFER_BYTES))
 
 
@@ -45,25 +45,25 @@ def _changed_slots(header: Header, before: bytes, after: bytes) -> list[int]:
     return [slot for slot, (begin, end) in enumerate(pairwise(offsets)) if before[begin:end] != after[begin:end]]
 
 
-def make_disk(
+def create_disk(
     path: Path,
     cluster: str,
     nodes: tuple[int, ...],
     keys: tuple[bytes, ...],
     *,
     force: bool = False,
-    pause: Callable[[float], None] = time.sleep,
+    sleep: Callable[[float], None] = time.sleep,
 ) -> Header:
     """Create a quorum disk on a device. `keys` are the cluster's keys, oldest first. Raises DiskError."""
     _refuse_busy(path)
     file = DiskFile(path)
     try:
-        _refuse_foreign(file, path, cluster, keys, force, pause)
+        _refuse_foreign(file, path, cluster, keys, force, sleep)
         logical, physical = file.sector_bytes()
-        block = 4096 if max(logical, physical) > 512 else 512
+        block_bytes = 4096 if max(logical, physical) > 512 else 512
         if logical > 4096:
             raise DiskError(f"{path}: writes {logical} bytes at a time, more than 4096; use another device")
-        needed_bytes = form.disk_bytes(block)
+        needed_bytes = form.disk_bytes(block_bytes)
         if file.size < needed_bytes:
             raise DiskError(
                 f"{path}: is too small: {file.size} bytes, and a quorum disk needs {needed_bytes}; use a larger one"
@@ -71,7 +71,7 @@ def make_disk(
         header = Header(
             disk=os.urandom(form.ID_BYTES),
             key=os.urandom(form.KEY_BYTES),
-            block_bytes=block,
+            block_bytes=block_bytes,
             cluster=cluster,
             created=clock.wall(),
             base_term=clock.wall() << _BASE_TERM_SHIFT,
@@ -92,18 +92,18 @@ def add_slots(path: Path, cluster: str, nodes: tuple[int, ...], keys: tuple[byte
     """
     disk = open_disk(path, cluster, keys)
     with _closing(disk):
-        missing = [node for node in nodes if node not in disk.header.nodes]
+        new_nodes = [node for node in nodes if node not in disk.header.nodes]
         slots = [*disk.header.nodes]
-        if len(slots) + len(missing) > form.SLOTS_MAX:
-            raise DiskError(f"{path}: has {form.SLOTS_MAX} slots and no room for {len(missing)} more")
-        header = msgspec.structs.replace(disk.header, nodes=(*slots, *missing))
+        if len(slots) + len(new_nodes) > form.SLOTS_MAX:
+            raise DiskError(f"{path}: has {form.SLOTS_MAX} slots and no room for {len(new_nodes)} more")
+        header = msgspec.structs.replace(disk.header, nodes=(*slots, *new_nodes))
         _write_slots(disk.file, header, range(len(slots), len(header.nodes)))
         write_header(disk.file, header, keys)
-        return missing
+        return new_nodes
 
 
-def renew_slot(
-    path: Path, cluster: str, node: int, keys: tuple[bytes, ...], pause: Callable[[float], None] = time.sleep
+def reset_slot(
+    path: Path, cluster: str, node: int, keys: tuple[bytes, ...], sleep: Callable[[float], None] = time.sleep
 ) -> None:
     """Reinitialize a damaged slot. This erases the Paxos promises that its node recorded there, so the node must be
     off.
@@ -113,14 +113,17 @@ def renew_slot(
         slot = disk.header.slot_of(node)
         if slot is None:
             raise DiskError(f"{path}: has no slot for node {node}; give it one with `quorate disk init --add`")
-        if slot in living_slots(disk, pause):
+        if slot in active_slots(disk, sleep):
             raise DiskError(f"{path}: the slot of node {node} is being written: stop quorate there first")
-        newest = max((record.decided for record in disk.read_records() if isinstance(record, Record)), default=0)
-        _write_slots(disk.file, disk.header, [slot], newest)
+        newest_decided = max(
+            (record.decided for record in disk.read_records() if isinstance(record, Record)), default=0
+        )
+        _write_slots(disk.file, disk.header, [slot], newest_decided)
 
 
 class _closing:
     """A context manager that closes a quorum disk's file."""
+
     def __init__(self, disk: QuorumDisk) -> None:
         self._disk = disk
 
@@ -144,7 +147,7 @@ def _refuse_busy(path: Path) -> None:
 
 
 def _refuse_foreign(
-    file: DiskFile, path: Path, cluster: str, keys: tuple[bytes, ...], force: bool, pause: Callable[[float], None]
+    file: DiskFile, path: Path, cluster: str, keys: tuple[bytes, ...], force: bool, sleep: Callable[[float], None]
 ) -> None:
     """Refuse a device that holds data, unless `force` is set. Even then, refuse it if something is writing to it."""
     before = file.read(0, BUFFER_BYTES)
@@ -153,7 +156,7 @@ def _refuse_foreign(
     header = form.read_header(before[:8192], cluster, keys, file.size)
     if not force:
         raise DiskError(f"{path}: {_describe_content(before, header)}")
-    pause(_FOREIGN_SAMPLE_SECONDS)
+    sleep(_FOREIGN_SAMPLE_SECONDS)
     after = file.read(0, BUFFER_BYTES)
     if after != before:
         nodes = (
@@ -173,10 +176,10 @@ def _describe_content(data: bytes, header: Header | Fault) -> str:
 
 
 def _write_slots(file: DiskFile, header: Header, slots: range | list[int], decided: int = 0) -> None:
-    block = header.block_bytes
+    block_bytes = header.block_bytes
     for slot in slots:
         node = header.nodes[slot] if slot < len(header.nodes) else 0
-        blank = form.encode_record(Record(node_id=node, boot=form.NO_BOOT, decided=decided), slot, header)
+        blank_record = form.encode_record(Record(node_id=node, boot=form.NO_BOOT, decided=decided), slot, header)
         for copy in (0, 1):
-            file.write(form.record_at(block, slot, copy), blank)
-        file.write(form.letter_at(block, slot), bytes(block))
+            file.write(form.record_at(block_bytes, slot, copy), blank_record)
+        file.write(form.letter_at(block_bytes, slot), bytes(block_bytes))

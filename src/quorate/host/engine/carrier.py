@@ -18,7 +18,7 @@ from quorate.model.ids import MILLISECOND
 
 POLL_NS = 500 * MILLISECOND
 POLL_GAP_MIN_NS = 10 * MILLISECOND  # minimum time between polls, however often interfaces change
-_GROUPS = 0x1 | 0x10 | 0x100  # linux/rtnetlink.h: RTMGRP_LINK, RTMGRP_IPV4_IFADDR, RTMGRP_IPV6_IFADDR
+_NETLINK_GROUPS = 0x1 | 0x10 | 0x100  # linux/rtnetlink.h: RTMGRP_LINK, RTMGRP_IPV4_IFADDR, RTMGRP_IPV6_IFADDR
 _EVENT_BYTES_MAX = 65_536
 _READS_MAX = 64
 
@@ -34,13 +34,13 @@ class Carriers:
 
     def __init__(self, links: Iterable[AddressedLink]) -> None:
         self._links = tuple(link for link in links if link.own_address())
-        self._poll_at = 0
+        self._next_poll_at = 0
         self._no_carrier: dict[str, bool] = {}
         self._carrier_changes: list[tuple[str, bool]] = []
 
     def changed(self, now: int) -> None:
         """Bring the next poll forward, because some interface has changed."""
-        self._poll_at = min(self._poll_at, max(now, self._poll_at - POLL_NS + POLL_GAP_MIN_NS))
+        self._next_poll_at = min(self._next_poll_at, max(now, self._next_poll_at - POLL_NS + POLL_GAP_MIN_NS))
 
     def faults(self, now: int) -> tuple[tuple[str, str], ...]:
         """Return (link, cause) for each link whose NIC cannot send.
@@ -48,9 +48,9 @@ class Carriers:
         The NICs are polled at most twice a second, or sooner after a call of `on_interface_changed`. Between polls the
         result is empty.
         """
-        if now < self._poll_at or not self._links:
+        if now < self._next_poll_at or not self._links:
             return ()
-        self._poll_at = now + POLL_NS
+        self._next_poll_at = now + POLL_NS
         faults = []
         for link in self._links:
             cause, has_no_carrier = _check_nic(link.own_address())
@@ -95,7 +95,7 @@ def interface_news() -> socket.socket | None:
         socket.AF_NETLINK, socket.SOCK_RAW | socket.SOCK_CLOEXEC | socket.SOCK_NONBLOCK, socket.NETLINK_ROUTE
     )
     try:
-        netlink.bind((0, _GROUPS))
+        netlink.bind((0, _NETLINK_GROUPS))
     except OSError:
         netlink.close()
         return None

@@ -41,24 +41,24 @@ from . import process as engine_process
 from .adapters.corosync import (
     EXIST,
     TRY_AGAIN,
-    CorosyncAbsent,
     CorosyncError,
+    CorosyncNotInstalled,
     GroupHandle,
     MapHandle,
     QuorumHandle,
-    load,
+    load_library,
 )
-from .adapters.corosync_links import LinkWatch
+from .adapters.corosync_links import LinkMonitor
 from .local_socket import LocalSocket, open_socket
-from .process import cannot_start, turn_until_stopped
+from .process import report_start_failure, run_until_stopped
 
 GROUP_PREFIX = "quorate/"
 
 _DISPATCH_MAX = 256
 _RETRY_NS = 50 * MILLISECOND
 _LINK_POLL_NS = SECOND
-_TURNS_MAX = 10_000  # limit on multicasts per loop iteration
-_UNSAFE_NS = SECOND  # time until a Corosync with unsafe settings is checked again
+_EVENT_ROUNDS_MAX = 10_000  # limit on multicasts per loop iteration
+_UNSAFE_RECHECK_NS = SECOND  # time until a Corosync with unsafe settings is checked again
 _PEER_WAIT_NS = 30 * SECOND  # after this time, a node that has not joined is logged once
 _FIRST_WAIT_NS = 15 * SECOND  # after this time, an unresponsive Corosync is logged
 # the stack size of the thread that reconfigures Corosync; all memory of this process is locked
@@ -81,8 +81,8 @@ class CorosyncEngine:
         log: Log,
         first_number: int = 0,
     ) -> None:
-        for part in ("conf", "flaws"):
-            table(LANGUAGES[0], part)  # load the message tables now: an upgrade may replace the files later
+        for table_name in ("conf", "flaws"):
+            table(LANGUAGES[0], table_name)  # load the message tables now: an upgrade may replace the files later
         self._settings = node_settings
         self._log = log
         self._machine = CorosyncGroup(NodeId(node_settings.node_id), node_settings.token_ms, first_number)
@@ -91,63 +91,63 @@ class CorosyncEngine:
         self._poll = select.epoll()
         layer = GroupLayer(NodeId(node_settings.node_id), {NodeId(node.id): node.name for node in node_settings.nodes})
         stall_ns = node_settings.manager_stall_ms * MILLISECOND
-        self._local = LocalSocket(self._poll, listener, stamp, stall_ns, layer, self, log)
+        self._local_socket = LocalSocket(self._poll, listener, stamp, stall_ns, layer, self, log)
         self._group: GroupHandle | None = None
         self._group_descriptor = -1
         self._quorum: QuorumHandle | None = None
         self._quorum_descriptor = -1
         self._wants_group = False
-        self._links = LinkWatch(node_settings)
+        self._links = LinkMonitor(node_settings)
         # since when each configured peer has been absent from the ring; -1 once that is logged
         self._absent_since: dict[int, int] = {}
-        self._signals: socket.socket | None = None
-        self._change: corosync_process.Reconfiguration | None = None
+        self._signal_socket: socket.socket | None = None
+        self._reconfiguration: corosync_process.Reconfiguration | None = None
         self._pending_settings: list[
             Agreed
         ] = []  # settings to apply; while `_reconfiguration` is set, the first is being applied
-        self._problem = ""
+        self._reconfiguration_problem = ""
         self._token_ns = node_settings.token_ms * MILLISECOND
         now = clock.now()
-        self._turn_ended = now
+        self._iteration_ended_at = now
         self._connect_at = now
         self._join_at = 0
-        self._links_at = now
-        self._waited_for = 0
+        self._poll_links_at = now
+        self._poll_timeout_ns = 0
         self._missing_since = now
         self._missing_logged = False
         self._unsafe_logged = False
 
     def watch_signals(self, wakeups: socket.socket) -> None:
-        self._signals = wakeups
+        self._signal_socket = wakeups
         self._poll.register(wakeups.fileno(), select.EPOLLIN)
 
-    def turn(self) -> None:
-        ready = self._poll.poll(self._timeout())
+    def run_once(self) -> None:
+        ready_events = self._poll.poll(self._next_timeout())
         now = clock.now()
-        self._notice_pause(now - self._turn_ended - self._waited_for, now)
-        descriptors = [descriptor for descriptor, _ in ready]
+        self._detect_pause(now - self._iteration_ended_at - self._poll_timeout_ns, now)
+        descriptors = [descriptor for descriptor, _ in ready_events]
         if self._quorum is not None and self._quorum_descriptor in descriptors:
             self._dispatch_quorum()
         if self._group is not None and self._group_descriptor in descriptors:
             self._dispatch_group()
         for descriptor in descriptors:
-            if self._local.serves(descriptor):
-                self._local.serve(descriptor, now)
-            elif self._signals is not None and descriptor == self._signals.fileno():
-                frames.read_available(self._signals)
-        self._advance()
+            if self._local_socket.owns_descriptor(descriptor):
+                self._local_socket.on_ready(descriptor, now)
+            elif self._signal_socket is not None and descriptor == self._signal_socket.fileno():
+                frames.read_available(self._signal_socket)
+        self._process_events()
         self._run_due_work(clock.now())
-        self._local.settle(clock.now())
-        self._turn_ended = clock.now()
+        self._local_socket.flush_output(clock.now())
+        self._iteration_ended_at = clock.now()
         # a library call may have blocked on a stalled Corosync
-        self._notice_pause(self._turn_ended - now, self._turn_ended)
+        self._detect_pause(self._iteration_ended_at - now, self._iteration_ended_at)
 
     def close(self) -> None:
         """Leave the group and close everything. The other nodes learn at once that the manager has left."""
         self._close_group(leave=True)
         if self._quorum is not None:
             self._quorum.close()
-        self._local.close()
+        self._local_socket.close()
         self._poll.close()
 
     def _connect(self, now: int) -> None:
@@ -187,7 +187,7 @@ class CorosyncEngine:
         if not faults:
             self._unsafe_logged = False
             return True
-        self._connect_at = now + _UNSAFE_NS
+        self._connect_at = now + _UNSAFE_RECHECK_NS
         if not self._unsafe_logged:
             self._unsafe_logged = True
             fields: dict[str, Said] = {
@@ -207,7 +207,7 @@ class CorosyncEngine:
         self._links.close()
         self._missing_since = clock.now()
         self._connect_at = self._missing_since + _RETRY_NS
-        self._events.append(interface.Lost(cause=f"Corosync is gone ({error})"))
+        self._events.append(interface.CorosyncLost(cause=f"Corosync is gone ({error})"))
 
     def _unregister(self, descriptor: int) -> None:
         try:
@@ -255,12 +255,12 @@ class CorosyncEngine:
     def _dispatch_group(self) -> None:
         assert self._group is not None
         try:
-            events, emptied = self._group.dispatch(_DISPATCH_MAX)
+            events, is_drained = self._group.dispatch(_DISPATCH_MAX)
         except CorosyncError as error:
             self._on_corosync_error(error)
             return
         self._events += events
-        if emptied:
+        if is_drained:
             self._events.append(interface.Drained())
 
     def _multicast(self, data: bytes) -> None:
@@ -277,7 +277,7 @@ class CorosyncEngine:
         """Ask Corosync for the state of the links. This also detects a frozen Corosync, because the call blocks until
         it answers.
         """
-        self._links_at = now + min(_LINK_POLL_NS, self._token_ns // 2)
+        self._poll_links_at = now + min(_LINK_POLL_NS, self._token_ns // 2)
         if self._quorum is None:
             return
         try:
@@ -288,9 +288,9 @@ class CorosyncEngine:
             self._on_corosync_error(error)
             return
         for change in changes:
-            self._local.send_to_manager(change, now)
+            self._local_socket.send_to_manager(change, now)
         for fault in self._links.faults(now):
-            self._local.send_to_manager(fault, now)
+            self._local_socket.send_to_manager(fault, now)
         self._check_missing_peers(now)
 
     def _check_missing_peers(self, now: int) -> None:
@@ -301,7 +301,7 @@ class CorosyncEngine:
         if ring_nodes is None:
             self._absent_since = {}
             return
-        late: list[str] = []
+        missing_nodes: list[str] = []
         for node in self._settings.nodes:
             if node.id in ring_nodes or node.id == self._settings.node_id:
                 self._absent_since.pop(node.id, None)
@@ -309,75 +309,75 @@ class CorosyncEngine:
             since = self._absent_since.setdefault(node.id, now)
             if since >= 0 and now - since > _PEER_WAIT_NS:
                 self._absent_since[node.id] = -1
-                late.append(node.name)
-        if late:
-            fields = {"nodes": " ".join(late), "seconds": str(_PEER_WAIT_NS // SECOND)}
+                missing_nodes.append(node.name)
+        if missing_nodes:
+            fields = {"nodes": " ".join(missing_nodes), "seconds": str(_PEER_WAIT_NS // SECOND)}
             self._log.write("warning", "peer-missing", fields)
 
-    def _notice_pause(self, gap: int, now: int) -> None:
+    def _detect_pause(self, gap_ns: int, now: int) -> None:
         """Report a pause if this process has not run for more than half the token timeout."""
-        if gap > self._token_ns // 2:
-            self._local.on_pause(now)
-            self._events.append(interface.Paused(gap_ms=gap // MILLISECOND))
+        if gap_ns > self._token_ns // 2:
+            self._local_socket.on_pause(now)
+            self._events.append(interface.Paused(gap_ms=gap_ns // MILLISECOND))
 
-    def manager_asks(self, request: group.EngineRequest) -> None:
+    def on_manager_request(self, request: group.EngineRequest) -> None:
         if isinstance(request, group.StatusAsked):
-            self._advance()
-            self._local.send_to_manager(self._status(), clock.now())
+            self._process_events()
+            self._local_socket.send_to_manager(self._status(), clock.now())
         elif isinstance(request, group.Reconfigure):
             self._pending_settings.append(request.agreed)
         else:
             self._events.append(interface.ManagerRequest(request=request))
 
-    def manager_gone(self, cause: str) -> None:
+    def on_manager_gone(self, cause: str) -> None:
         self._events.append(interface.ManagerGone(cause=cause))
 
-    def manager_back(self) -> None:
+    def on_manager_back(self) -> None:
         self._events.append(interface.ManagerBack())
 
-    def control(self, request: engine_control.ControlRequest) -> engine_control.ControlAnswer:
+    def on_control_request(self, request: engine_control.ControlRequest) -> engine_control.ControlAnswer:
         return engine_control.Unsupported(
             cause="this engine is Corosync, and the key is its own: put the new one on all nodes, then `corosync-cfgtool -R`"
         )
 
     def _apply_pending_settings(self, now: int) -> None:
         """Apply the pending settings one at a time. A separate thread reconfigures Corosync while this loop continues."""
-        if self._change is not None and self._change.is_alive():
+        if self._reconfiguration is not None and self._reconfiguration.is_alive():
             return
-        if self._change is not None:
-            self._finish_change(self._pending_settings.pop(0), self._change)
-            self._change = None
-        while self._pending_settings and self._change is None:
-            agreed = self._pending_settings[0]
-            own_name = agreed.name_of(self._settings.node_id)
-            if agreed.epoch < self._machine.epoch:
-                self._send_reconfigured(self._problem, now)
-            elif own_name is None or agreed.cluster != self._settings.cluster:
-                self._send_reconfigured(_format_mismatch(agreed, self._settings), now)
+        if self._reconfiguration is not None:
+            self._finish_change(self._pending_settings.pop(0), self._reconfiguration)
+            self._reconfiguration = None
+        while self._pending_settings and self._reconfiguration is None:
+            cluster_settings = self._pending_settings[0]
+            own_name = cluster_settings.name_of(self._settings.node_id)
+            if cluster_settings.epoch < self._machine.epoch:
+                self._send_reconfigured(self._reconfiguration_problem, now)
+            elif own_name is None or cluster_settings.cluster != self._settings.cluster:
+                self._send_reconfigured(_format_mismatch(cluster_settings, self._settings), now)
             else:
-                following = msgspec.structs.replace(agreed.apply_to(self._settings), node=own_name)
+                new_settings = msgspec.structs.replace(cluster_settings.apply_to(self._settings), node=own_name)
                 is_running = self._quorum is not None or locations.is_corosync_running()
-                self._change = corosync_process.Reconfiguration(self._settings, following, is_running)
+                self._reconfiguration = corosync_process.Reconfiguration(self._settings, new_settings, is_running)
                 threading.stack_size(STACK_BYTES)
-                self._change.start()
+                self._reconfiguration.start()
                 return
             self._pending_settings.pop(0)
 
-    def _finish_change(self, agreed: Agreed, change: corosync_process.Reconfiguration) -> None:
+    def _finish_change(self, cluster_settings: Agreed, change: corosync_process.Reconfiguration) -> None:
         """Handle a finished reconfiguration. Changes that Corosync refused are tried again with the next settings."""
-        self._problem = change.problem
+        self._reconfiguration_problem = change.problem
         if change.problem:
             self._log.write("error", "corosync-unchanged", {"error": change.problem})
         else:
-            node_settings = self._settings = change.following
+            node_settings = self._settings = change.new_settings
             self._token_ns = node_settings.token_ms * MILLISECOND
             self._links.close()
-            self._links = LinkWatch(node_settings)
-            self._local.follow({NodeId(node.id): node.name for node in node_settings.nodes})
-        self._events.append(interface.ManagerRequest(request=group.Reconfigure(agreed=agreed)))
+            self._links = LinkMonitor(node_settings)
+            self._local_socket.update_names({NodeId(node.id): node.name for node in node_settings.nodes})
+        self._events.append(interface.ManagerRequest(request=group.Reconfigure(agreed=cluster_settings)))
 
     def _send_reconfigured(self, problem: str, now: int) -> None:
-        self._local.send_to_manager(group.Reconfigured(epoch=self._machine.epoch, problem=problem), now)
+        self._local_socket.send_to_manager(group.Reconfigured(epoch=self._machine.epoch, problem=problem), now)
 
     def _status(self) -> group.EngineStatus:
         try:
@@ -395,40 +395,40 @@ class CorosyncEngine:
             epoch=self._machine.epoch,
         )
 
-    def _timeout(self) -> float:
+    def _next_timeout(self) -> float:
         """Return the seconds until the next piece of work is due, and remember that time for pause detection."""
         now = clock.now()
-        due = [self._local.check_at, self._links_at]
+        deadlines = [self._local_socket.check_at, self._poll_links_at]
         if self._pending_settings:
-            due.append(now + _RETRY_NS)
+            deadlines.append(now + _RETRY_NS)
         timer = self._timers.next_at()
         if timer is not None:
-            due.append(timer)
+            deadlines.append(timer)
         if self._quorum is None:
-            due.append(self._connect_at)
+            deadlines.append(self._connect_at)
         elif self._wants_group and self._group is None:
-            due.append(self._join_at)
-        self._waited_for = max(0, min(due) - now)
-        return self._waited_for / SECOND
+            deadlines.append(self._join_at)
+        self._poll_timeout_ns = max(0, min(deadlines) - now)
+        return self._poll_timeout_ns / SECOND
 
     def _run_due_work(self, now: int) -> None:
         while (name := self._timers.pop_due(now)) is not None:
             self._events.append(interface.TimerFired(name=name))
-        if now >= self._local.check_at:
-            self._local.check(now)
+        if now >= self._local_socket.check_at:
+            self._local_socket.check_deadlines(now)
         if self._quorum is None and now >= self._connect_at:
             self._connect(now)
         if self._quorum is not None and self._wants_group and self._group is None and now >= self._join_at:
             self._join(now)
-        if now >= self._links_at:
+        if now >= self._poll_links_at:
             self._poll_links(now)
         if self._pending_settings:
             self._apply_pending_settings(now)
-        self._advance()
+        self._process_events()
 
-    def _advance(self) -> None:
+    def _process_events(self) -> None:
         """Pass the queued events to the state machine and execute its effects, until no event is left."""
-        for _ in range(_TURNS_MAX):
+        for _ in range(_EVENT_ROUNDS_MAX):
             if not self._events:
                 return
             events, self._events = self._events, []
@@ -438,9 +438,9 @@ class CorosyncEngine:
     def _perform(self, effect: interface.Effect) -> None:
         match effect:
             case interface.ToManager(event=group.Reconfigured()):
-                self._send_reconfigured(self._problem, clock.now())
+                self._send_reconfigured(self._reconfiguration_problem, clock.now())
             case interface.ToManager(event=event):
-                self._local.dispatch(event, clock.now())
+                self._local_socket.dispatch(event, clock.now())
             case interface.Multicast(data=data):
                 self._multicast(data)
             case interface.SetTimer(name=name, at=at):
@@ -452,23 +452,23 @@ class CorosyncEngine:
                 self._join(clock.now())
             case interface.LeaveGroup():
                 self._wants_group = False
-                self._local.settle(
+                self._local_socket.flush_output(
                     clock.now()
                 )  # closing blocks on Corosync, so the manager first gets the outcome of its submissions
                 self._close_group(leave=True)
             case interface.EngineReport(code=code, fields=fields):
-                is_logged_by_manager = self._local.has_manager and code in _LOGGED_BY_MANAGER
+                is_logged_by_manager = self._local_socket.has_manager and code in _LOGGED_BY_MANAGER
                 self._log.write("debug" if is_logged_by_manager else "notice", code, dict(fields))
 
 
-def _format_mismatch(agreed: Agreed, present: settings.Settings) -> str:
+def _format_mismatch(cluster_settings: Agreed, current: settings.Settings) -> str:
     """Explain why settings do not apply here: they name another cluster, or do not include this node."""
-    if agreed.cluster != present.cluster:
+    if cluster_settings.cluster != current.cluster:
         return (
-            f"the cluster is {present.cluster} to this node's engine and {agreed.cluster} in these settings; a cluster gets another "
+            f"the cluster is {current.cluster} to this node's engine and {cluster_settings.cluster} in these settings; a cluster gets another "
             "name only while all its nodes are stopped"
         )
-    return f"this node (id {present.node_id}) is not in these settings; it keeps its previous settings"
+    return f"this node (id {current.node_id}) is not in these settings; it keeps its previous settings"
 
 
 def run(node_settings: settings.Settings, is_restart: bool) -> int:
@@ -478,9 +478,9 @@ def run(node_settings: settings.Settings, is_restart: bool) -> int:
     try:
         places.make_places(paths)
         for name in ("libcpg.so.4", "libquorum.so.5", "libcmap.so.4"):
-            load(name)
-    except (places.PlaceError, CorosyncAbsent) as error:
-        return cannot_start(error, log, node_settings)
+            load_library(name)
+    except (places.PlaceError, CorosyncNotInstalled) as error:
+        return report_start_failure(error, log, node_settings)
     process = CorosyncEngine(
         node_settings,
         open_socket(paths.engine_socket),
@@ -488,7 +488,7 @@ def run(node_settings: settings.Settings, is_restart: bool) -> int:
         log,
         clock.wall() if is_restart else 0,
     )
-    turn_until_stopped(process, log)
+    run_until_stopped(process, log)
     process.close()
     return 0
 

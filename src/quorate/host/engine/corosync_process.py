@@ -29,12 +29,12 @@ _RELOAD_SECONDS = 30
 _STEP_PAUSE_SECONDS = 1.0  # pause between reload steps, so that a removed link is gone before it is added again
 
 
-def check(node_settings: settings.Settings) -> None:
+def check_configuration(node_settings: settings.Settings) -> None:
     """Check corosync.conf and the key file. Raises PathError, with one sentence per fault, if this node must not run
     with them.
     """
     path = locations.corosync_conf_path()
-    _activate_next(path)
+    _activate_pending_conf(path)
     try:
         text = path.read_text(encoding="utf-8", errors="replace")
     except FileNotFoundError:
@@ -45,13 +45,13 @@ def check(node_settings: settings.Settings) -> None:
     problems = corosync_conf.check(text, node_settings, str(path))
     faults = [str(problem) for problem in problems if problem.severity == "error"]
     if not faults:
-        fault = key_fault(Path(corosync_conf.key_file(text, str(path))))
+        fault = key_file_problem(Path(corosync_conf.key_file(text, str(path))))
         faults += [fault] if fault else []
     if faults:
         raise PlaceError("\n".join(faults))
 
 
-def next_path(path: Path) -> Path:
+def pending_conf_path(path: Path) -> Path:
     """Return the path of the configuration for Corosync's next start.
 
     It holds what the running Corosync could not apply, or was applying when this node went down.
@@ -60,9 +60,9 @@ def next_path(path: Path) -> Path:
     return real_path.with_name(real_path.name + ".next")
 
 
-def _activate_next(path: Path) -> None:
-    if next_path(path).exists() and not locations.is_corosync_running():
-        os.replace(next_path(path), path.resolve())
+def _activate_pending_conf(path: Path) -> None:
+    if pending_conf_path(path).exists() and not locations.is_corosync_running():
+        os.replace(pending_conf_path(path), path.resolve())
 
 
 def _correct_file(path: Path, text: str, node_settings: settings.Settings) -> str:
@@ -74,7 +74,7 @@ def _correct_file(path: Path, text: str, node_settings: settings.Settings) -> st
     if corrected_text == text or locations.is_corosync_running():
         return text
     try:
-        _write(path, corrected_text)
+        _write_conf(path, corrected_text)
     except OSError:
         return text  # `quorate check` reports what is wrong with the file
     return corrected_text
@@ -86,56 +86,55 @@ class Reconfiguration(threading.Thread):
     `problem` is valid once the thread has finished, and is "" on success.
     """
 
-    def __init__(self, present: settings.Settings, following: settings.Settings, is_running: bool) -> None:
+    def __init__(self, current_settings: settings.Settings, new_settings: settings.Settings, is_running: bool) -> None:
         super().__init__(daemon=True)
-        self.following = following
+        self.new_settings = new_settings
         self.problem = ""
-        self._present = present
+        self._current_settings = current_settings
         self._is_running = is_running
 
     def run(self) -> None:
         path = locations.corosync_conf_path()
         try:
-            self.problem = self._change(path)
+            self.problem = self._apply_settings(path)
         except OSError as error:
             self.problem = f"{path} cannot be changed: {error.strerror}"
         except ValueError as error:
             self.problem = str(error)
 
-    def _change(self, path: Path) -> str:
+    def _apply_settings(self, path: Path) -> str:
         """Update corosync.conf for the new settings. Return the problem, or "" if there is none."""
         text = path.read_text(encoding="utf-8", errors="replace")
-        plan = corosync_change.plan(text, self._present, self.following)
+        plan = corosync_change.plan_reloads(text, self._current_settings, self.new_settings)
         if plan.final == text:
             return ""
         try:
             problem = self._install(path, text, plan)
         except OSError:
-            if plan.is_asked:
+            if plan.is_required:
                 raise
             return ""  # the file stays unchanged; `quorate check` reports the timing values
-        return problem if plan.is_asked else ""
+        return problem if plan.is_required else ""
 
     def _install(self, path: Path, text: str, plan: corosync_change.ReloadPlan) -> str:
-        """Write the new file and, if Corosync is running, reload it step by step. Return the problem, or "" on success.
-        """
+        """Write the new file and, if Corosync is running, reload it step by step. Return the problem, or "" on success."""
         if not self._is_running:
-            _write(path, plan.final)
+            _write_conf(path, plan.final)
             return ""
-        _write(path, plan.final, next_path(path))
+        _write_conf(path, plan.final, pending_conf_path(path))
         for number, step in enumerate(plan.steps):
             time.sleep(_STEP_PAUSE_SECONDS if number else 0)
-            _write(path, step)
+            _write_conf(path, step)
             if problem := _reload():
-                _write(path, text)
+                _write_conf(path, text)
                 return f"Corosync does not accept its new file ({problem}); it is used from the next start on"
         if plan.problem is None:
-            next_path(path).unlink()
+            pending_conf_path(path).unlink()
             return ""
         return in_words(plan.problem)
 
 
-def _write(path: Path, text: str, destination: Path | None = None) -> None:
+def _write_conf(path: Path, text: str, destination: Path | None = None) -> None:
     """Write corosync.conf, or write `destination` with the same owner and permissions.
 
     The file belongs to the administrator, so a symlink to it stays a symlink, and its owner and permissions are
@@ -164,7 +163,7 @@ def _reload() -> str:
     return "" if result.returncode == 0 and lines[-1] == "Done" else lines[-1]
 
 
-def key_fault(key: Path) -> str:
+def key_file_problem(key: Path) -> str:
     """Return the problem with Corosync's key file, including its path, or "" if there is none."""
     try:
         status = os.stat(key)
@@ -176,7 +175,7 @@ def key_fault(key: Path) -> str:
     return f"{key}: {in_words(problem)}" if problem else ""
 
 
-def children() -> list[list[str]]:
+def child_commands() -> list[list[str]]:
     """Return the command that the supervisor must run, as a list of one, or an empty list if Corosync is already
     running.
     """

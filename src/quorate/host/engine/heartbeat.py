@@ -57,20 +57,20 @@ from .adapters import Link, LinkError
 from .carrier import interface_news, read_news
 from .link_set import LinkSet, make_links, open_links
 from .local_socket import LocalSocket, open_socket
-from .process import cannot_start, turn_until_stopped
+from .process import report_start_failure, run_until_stopped
 from .rotation import Rotation
-from .seal import Seal, SealBroken, rehearse
+from .seal import DecryptionError, PacketCipher, warm_up_crypto
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-_PACKETS_PER_TURN = 128  # per link
+_PACKETS_PER_ITERATION = 128  # per link
 _SERIAL_TICK_NS = 5 * MILLISECOND
 # an unexpected gap of this length between two iterations counts as a stall of this process
 _PAUSE_NS = SECOND
-_RENEWALS_NS = 150 * MILLISECOND  # time between updates for the watchdog feeder
-_ADVANCES_MAX = 100  # events that remain after this many rounds wait for the next loop iteration
-_RUN_BITS = 63
+_RENEWALS_INTERVAL_NS = 150 * MILLISECOND  # time between updates for the watchdog feeder
+_EVENT_ROUNDS_MAX = 100  # events that remain after this many rounds wait for the next loop iteration
+_NONCE_BITS = 63
 _PROBLEM_KINDS_MAX = 256
 # the stack size of the thread that writes the view counter; all memory of this process is locked
 _STACK_BYTES = 256 * 1024
@@ -86,25 +86,25 @@ class EngineProcess:
         self,
         config: configuration.EngineConfiguration,
         links: tuple[Link, ...],
-        secret: tuple[authkey.AuthKey, ...],
+        auth_keys: tuple[authkey.AuthKey, ...],
         key_file: Path,
         incarnation: int,
         listener: socket.socket,
         counter_file: Path,
-        stamp_file: Path,
+        liveness_file: Path,
         stall_ms: int,
         log: Log,
         random: Callable[[int], bytes] = os.urandom,
         renewals: RecordWriter | None = None,
     ) -> None:
-        self._renewals = renewals
+        self._renewals_writer = renewals
         self._renewals_at = 0
         self._renewals_view: ViewId | None = None
         self._engine = HeartbeatEngine(config)
-        self._seal = Seal(secret, config.cluster, config.node, incarnation)
+        self._cipher = PacketCipher(auth_keys, config.cluster, config.node, incarnation)
         self._key_file = key_file
         self._incarnation = incarnation
-        self._tag = wire.cluster_tag(config.cluster)
+        self._cluster_tag = wire.cluster_tag(config.cluster)
         self._random = random
         self._log = log
         self._poll = select.epoll()
@@ -112,9 +112,9 @@ class EngineProcess:
         self._pending_settings: Agreed | None = None  # new settings that the state machine has not answered yet
         self._last_reconfigured: group.Reconfigured | None = None  # the state machine's answer to the latest settings
         self._reported_problem = ""
-        self._gatekeeper = replay.Gatekeeper(())
-        self._rotation = Rotation({}, tuple(key.epoch for key in secret))
-        self._seal.send_with(self._rotation.sends)
+        self._replay_guard = replay.Gatekeeper(())
+        self._rotation = Rotation({}, tuple(key.epoch for key in auth_keys))
+        self._cipher.set_send_epoch(self._rotation.send_epoch)
         self._keys_check_at = 0
         self._reported_key_state: group.KeyState | None = None
         self._timers = Timers()
@@ -122,17 +122,19 @@ class EngineProcess:
         self._assembler = parts.Assembler()
         # the second of the last report, by (code, peer, link number)
         self._problem_reported_at: dict[tuple[str, NodeId | None, int], int] = {}
-        self._turn_began = 0
+        self._iteration_began_at = 0
         self._counter_file = counter_file
         self._counter_requested = 0
         self._counter_writer: threading.Thread | None = None
         layer = GroupLayer(config.node, {node.id: node.name for node in config.nodes})
-        stamp = StampReader(stamp_file)
-        self._local = LocalSocket(self._poll, listener, stamp, stall_ms * MILLISECOND, layer, self, log)
+        manager_liveness = StampReader(liveness_file)
+        self._local_socket = LocalSocket(
+            self._poll, listener, manager_liveness, stall_ms * MILLISECOND, layer, self, log
+        )
         self._adopt_configuration(config)
-        self._turn_ended = 0
-        self._waited_for = 0
-        self._signals: socket.socket | None = None
+        self._iteration_ended_at = 0
+        self._poll_timeout_ns = 0
+        self._signal_socket: socket.socket | None = None
         self._netlink = interface_news()
         if self._netlink is not None:
             self._poll.register(self._netlink.fileno(), select.EPOLLIN)
@@ -141,40 +143,40 @@ class EngineProcess:
         """Watch the signal wake-up socket, so that a signal interrupts the wait in `run_once` (see
         signal.set_wakeup_fd).
         """
-        self._signals = wakeups
+        self._signal_socket = wakeups
         self._poll.register(wakeups.fileno(), select.EPOLLIN)
 
     def start(self) -> None:
         now = clock.now()
-        self._turn_ended = now
+        self._iteration_ended_at = now
         self._links.start(now)
         self._enqueue(interface.Started(incarnation=self._incarnation, counter_floor=self._counter_floor()))
-        self._advance(now)
+        self._process_events(now)
 
-    def turn(self) -> None:
-        ready = self._poll.poll(self._timeout())
-        self._turn_began = now = clock.now()
-        if now - self._turn_ended > _PAUSE_NS + self._waited_for:
-            self._local.on_pause(now)
-        others: list[int] = []
-        for descriptor, _ in ready:
-            link = self._links.at(descriptor)
+    def run_once(self) -> None:
+        ready_events = self._poll.poll(self._next_timeout())
+        self._iteration_began_at = now = clock.now()
+        if now - self._iteration_ended_at > _PAUSE_NS + self._poll_timeout_ns:
+            self._local_socket.on_pause(now)
+        other_descriptors: list[int] = []
+        for descriptor, _ in ready_events:
+            link = self._links.link_for_descriptor(descriptor)
             if link is None:
-                others.append(descriptor)
+                other_descriptors.append(descriptor)
             else:
                 self._drain(link, now)
-        for descriptor in others:
+        for descriptor in other_descriptors:
             self._serve(descriptor, now)
-        self._advance(now)
-        self._turn_ended = now = clock.now()
+        self._process_events(now)
+        self._iteration_ended_at = now = clock.now()
         self._run_due_work(now)
         self._flush(now)
 
     def _serve(self, descriptor: int, now: int) -> None:
-        if self._local.serves(descriptor):
-            self._local.serve(descriptor, now)
-        elif self._signals is not None and descriptor == self._signals.fileno():
-            frames.read_available(self._signals)
+        if self._local_socket.owns_descriptor(descriptor):
+            self._local_socket.on_ready(descriptor, now)
+        elif self._signal_socket is not None and descriptor == self._signal_socket.fileno():
+            frames.read_available(self._signal_socket)
         elif self._netlink is not None and descriptor == self._netlink.fileno():
             read_news(self._netlink)
             # with a short token timeout, a node may be declared lost before the next regular poll
@@ -184,54 +186,54 @@ class EngineProcess:
     def stop(self, cause: str) -> None:
         """Notify the peers that this engine is leaving. `run_once` must not be called afterwards."""
         self._enqueue(interface.StopRequested(cause=cause))
-        self._advance(clock.now())
+        self._process_events(clock.now())
         self._flush(clock.now())
 
     def close(self) -> None:
         self._links.close()
-        self._local.close()
+        self._local_socket.close()
         if self._netlink is not None:
             self._netlink.close()
         self._poll.close()
 
     def _drain(self, link: Link, now: int) -> None:
         try:
-            received = link.receive(_PACKETS_PER_TURN)
+            datagrams = link.receive(_PACKETS_PER_ITERATION)
         except OSError as error:
             self._on_link_failed(link, str(error.strerror), now)
             return
-        for datagram, source in received:
+        for datagram, source in datagrams:
             if datagram[:1] != parts.MAGIC:
                 self._on_datagram(link, datagram, source, now)
             elif (packet := self._reassemble(link, datagram, source, now)) is not None:
                 self._on_datagram(link, packet, source, now)
 
-    def _reassemble(self, link: Link, part: bytes, source: str, now: int) -> bytes | None:
+    def _reassemble(self, link: Link, fragment: bytes, source: str, now: int) -> bytes | None:
         """Add a fragment to its packet, and return the packet once it is complete.
 
         Return None while fragments are missing, and for a fragment that no peer sent.
         """
         peer = link.sender_at(source)
-        if peer is None or peer not in self._peers or len(part) > self._mtu_bytes:
+        if peer is None or peer not in self._peers or len(fragment) > self._mtu_bytes:
             return None
         sender = NodeId(peer)
 
-        def is_expected(run: int, sequence: int) -> bool:
-            incarnation = self._gatekeeper.admitted_incarnation(sender)
-            if incarnation is None or not parts.matches_incarnation(incarnation, run):
+        def is_expected(incarnation_suffix: int, sequence: int) -> bool:
+            incarnation = self._replay_guard.admitted_incarnation(sender)
+            if incarnation is None or not parts.matches_incarnation(incarnation, incarnation_suffix):
                 return False
-            return not self._gatekeeper.is_replay(sender, link.number, incarnation, sequence)
+            return not self._replay_guard.is_replay(sender, link.number, incarnation, sequence)
 
-        return self._assembler.take((link.number, peer), part, now, is_expected)
+        return self._assembler.add_fragment((link.number, peer), fragment, now, is_expected)
 
     def _on_datagram(self, link: Link, datagram: bytes, source: str, now: int) -> None:
         """Check, decrypt and decode one datagram, and pass the packet on. Report the reason if it is rejected."""
         try:
             header = wire.unpack_header(datagram)
-        except wire.HeaderFault as fault:
+        except wire.HeaderError as fault:
             self._report_foreign_packet(fault.code, link, source)
             return
-        if header.cluster != self._tag:
+        if header.cluster != self._cluster_tag:
             self._report_problem("foreign-cluster", None, link, source=source)
             return
         sender = NodeId(header.source)
@@ -247,19 +249,19 @@ class EngineProcess:
         if is_peer and not link.is_from(sender, source):
             self._report_problem("address-mismatch", sender, link, source=source, configured=link.address_of(sender))
             return
-        if is_peer and self._gatekeeper.is_replay(sender, header.link, header.incarnation, header.sequence):
+        if is_peer and self._replay_guard.is_replay(sender, header.link, header.incarnation, header.sequence):
             self._report_problem("replay", sender, link, source=source)
             return
         try:
-            body = self._seal.open(header, datagram, now)
-        except SealBroken as broken:
-            if broken.code == "key-epoch":
-                epoch, held = str(header.key_epoch), " and ".join(map(str, self._rotation.accepts))
+            body = self._cipher.open(header, datagram, now)
+        except DecryptionError as error:
+            if error.code == "key-epoch":
+                epoch, accepted_epochs = str(header.key_epoch), " and ".join(map(str, self._rotation.accepted_epochs))
                 self._report_problem(
-                    broken.code, sender if is_peer else None, link, source=source, epoch=epoch, held=held
+                    error.code, sender if is_peer else None, link, source=source, epoch=epoch, held=accepted_epochs
                 )
-            elif broken.code:
-                self._report_problem(broken.code, sender if is_peer else None, link, source=source)
+            elif error.code:
+                self._report_problem(error.code, sender if is_peer else None, link, source=source)
             return
         if not is_peer:
             self._report_problem("duplicate-id", sender, link, source=source)
@@ -272,7 +274,7 @@ class EngineProcess:
         except ValueError:
             self._report_problem("undecodable", sender, link, source=source)
             return
-        if self._rotation.is_past(sender, header.incarnation, header.key_epoch):
+        if self._rotation.is_superseded(sender, header.incarnation, header.key_epoch):
             return  # the sender already uses a newer key, so this packet is late or forged
         self._on_packet(link, header, packet, len(datagram), now)
 
@@ -294,19 +296,19 @@ class EngineProcess:
         the state machine.
         """
         sender = NodeId(header.source)
-        is_admitted = header.incarnation == self._gatekeeper.admitted_incarnation(sender)
-        nonce = 0 if is_admitted else int.from_bytes(self._random(8), "big") >> (64 - _RUN_BITS)
-        outcome = self._gatekeeper.check_packet(
+        is_admitted = header.incarnation == self._replay_guard.admitted_incarnation(sender)
+        nonce = 0 if is_admitted else int.from_bytes(self._random(8), "big") >> (64 - _NONCE_BITS)
+        outcome = self._replay_guard.check_packet(
             sender, header.link, header.incarnation, header.sequence, packet, now, nonce
         )
         if outcome.admitted:
-            self._seal.admit(header)
+            self._cipher.admit(header)
         if outcome.code is not None:
             self._report_problem(outcome.code, sender, link)
-        peer_keys = self._rotation.seen[sender]
-        if (peer_keys.sends != header.key_epoch or peer_keys.incarnation != header.incarnation) and (
+        peer_keys = self._rotation.peer_epochs[sender]
+        if (peer_keys.send_epoch != header.key_epoch or peer_keys.incarnation != header.incarnation) and (
             outcome.admitted
-            or (outcome.code is None and header.incarnation == self._gatekeeper.admitted_incarnation(sender))
+            or (outcome.code is None and header.incarnation == self._replay_guard.admitted_incarnation(sender))
         ):
             is_probe = isinstance(packet, wire.Challenge | wire.ChallengeAnswer)
             self._rotation.on_packet(sender, header.incarnation, header.key_epoch, is_probe)
@@ -330,13 +332,13 @@ class EngineProcess:
         """Report a link problem to the state machine, at most once a second per kind. A flood of garbage must cost
         little more than reading it.
         """
-        kind = (code, peer, link.number)
-        second = self._turn_began // SECOND
-        if self._problem_reported_at.get(kind) == second:
+        problem_key = (code, peer, link.number)
+        second = self._iteration_began_at // SECOND
+        if self._problem_reported_at.get(problem_key) == second:
             return
         if len(self._problem_reported_at) >= _PROBLEM_KINDS_MAX:
             self._problem_reported_at.clear()
-        self._problem_reported_at[kind] = second
+        self._problem_reported_at[problem_key] = second
         self._enqueue(interface.LinkProblem(code=code, peer=peer, link=link.name, fields=tuple(sorted(fields.items()))))
 
     def _send(self, batch: list[interface.SendPacket], now: int, epoch: int = 0) -> None:
@@ -344,23 +346,23 @@ class EngineProcess:
         the previous adapter.
         """
         first = batch[0]
-        configured = self._configured.get(first.link)
-        if configured is None:
+        link_config = self._link_configs.get(first.link)
+        if link_config is None:
             return  # the link was removed in the meantime
-        if fault := self._links.fault_of(configured.number):
-            self._report_not_open(configured, fault)
+        if fault := self._links.open_error(link_config.number):
+            self._report_not_open(link_config, fault)
             return
-        peers = configured.recipients(first.peers, first.packet)
+        peers = link_config.recipients(first.peers, first.packet)
         bodies = [(wire.encode(item.packet), item.version) for item in batch]
-        adapters = self._links.of(configured.number)
+        adapters = self._links.adapters_for(link_config.number)
         causes = []
         for link in adapters:
             datagrams: list[bytes] = []
             for body, version in bodies:
-                sealed = self._seal.seal(configured.number, body, version, epoch)
-                in_parts = version >= wire.LARGE_BLOCKS_SINCE and not configured.is_slow
-                datagram_bytes = first.datagram_bytes or (configured.mtu_bytes if in_parts else len(sealed))
-                datagrams += parts.cut(sealed, datagram_bytes)
+                sealed = self._cipher.seal(link_config.number, body, version, epoch)
+                may_fragment = version >= wire.LARGE_BLOCKS_SINCE and not link_config.is_slow
+                datagram_bytes = first.datagram_bytes or (link_config.mtu_bytes if may_fragment else len(sealed))
+                datagrams += parts.split_packet(sealed, datagram_bytes)
             cause = link.send(peers, datagrams, int(first.priority))
             if cause is not None and link.kind == "serial":
                 self._on_link_failed(link, cause, now)
@@ -369,11 +371,11 @@ class EngineProcess:
         if causes and len(causes) == len(adapters):
             self._enqueue(interface.LinkFault(link=first.link, cause=causes[0]))
 
-    def _report_not_open(self, configured: configuration.LinkConfiguration, fault: str) -> None:
+    def _report_not_open(self, link_config: configuration.LinkConfiguration, fault: str) -> None:
         """Report a link that cannot be opened. The fencing logic must also learn that this node cannot send on it."""
-        cause = fault.removeprefix(f"link {configured.name}: ")
-        self._report_problem("not-open", None, self._links.of(configured.number)[0], cause=cause)
-        self._enqueue(interface.LinkFault(link=configured.name, cause=cause))
+        cause = fault.removeprefix(f"link {link_config.name}: ")
+        self._report_problem("not-open", None, self._links.adapters_for(link_config.number)[0], cause=cause)
+        self._enqueue(interface.LinkFault(link=link_config.name, cause=cause))
 
     def _on_link_failed(self, link: Link, cause: str, now: int) -> None:
         """Close a link whose device has disappeared, and report that once."""
@@ -384,33 +386,33 @@ class EngineProcess:
     def _adopt_configuration(self, config: configuration.EngineConfiguration) -> None:
         """Update the tables of peers, links and names from the configuration that the state machine now uses."""
         self._config = config
-        self._configured = {link.name: link for link in config.links}
+        self._link_configs = {link.name: link for link in config.links}
         self._link_names = {link.number: link.name for link in config.links}
         self._mtu_bytes = max((link.mtu_bytes for link in config.links), default=0)
         names = {node.id: node.name for node in config.nodes}
         peer_names = {int(node): name for node, name in names.items() if node != config.node}
         self._names = {int(node): name for node, name in names.items()}
         self._peers = frozenset(peer_names)
-        self._gatekeeper.set_peers(tuple(NodeId(peer) for peer in peer_names))
-        self._rotation.follow(peer_names)
-        self._local.follow(names)
+        self._replay_guard.set_peers(tuple(NodeId(peer) for peer in peer_names))
+        self._rotation.set_peers(peer_names)
+        self._local_socket.update_names(names)
 
     def _on_configuration_changed(self, now: int) -> None:
         """Update the links after the state machine has adopted new settings or has finished with the previous ones."""
         config = self._engine.configuration
         if self._pending_settings is not None and config.epoch == self._pending_settings.epoch:
-            self._links.change(make_links(self._pending_settings, config.node), now)
+            self._links.reconfigure(make_links(self._pending_settings, config.node), now)
             self._pending_settings = None
         self._adopt_configuration(config)
         if self._engine.is_settled:
-            self._links.settle(now)
+            self._links.finish_reconfiguration(now)
             self._resend_changed_problem(now)
 
     def _send_reconfigured(self, answer: group.Reconfigured, now: int) -> None:
         self._pending_settings = None
         self._last_reconfigured = answer
         self._reported_problem = answer.problem or self._links.problem
-        self._local.send_to_manager(msgspec.structs.replace(answer, problem=self._reported_problem), now)
+        self._local_socket.send_to_manager(msgspec.structs.replace(answer, problem=self._reported_problem), now)
 
     def _resend_changed_problem(self, now: int) -> None:
         """Resend the answer to the latest settings if its problem has changed."""
@@ -424,22 +426,22 @@ class EngineProcess:
         self._links.reopen(now)
         self._resend_changed_problem(now)
 
-    def manager_asks(self, request: group.EngineRequest) -> None:
+    def on_manager_request(self, request: group.EngineRequest) -> None:
         if isinstance(request, group.StatusAsked):
             self._reported_key_state = None
             self._send_key_state()
         elif isinstance(request, group.Reconfigure):
-            self._advance(clock.now())  # finish any earlier reconfiguration first
+            self._process_events(clock.now())  # finish any earlier reconfiguration first
             self._pending_settings = request.agreed
         self._enqueue(interface.ManagerRequest(request=request))
 
-    def manager_gone(self, cause: str) -> None:
+    def on_manager_gone(self, cause: str) -> None:
         self._enqueue(interface.ManagerGone(cause=cause))
 
-    def manager_back(self) -> None:
+    def on_manager_back(self) -> None:
         self._enqueue(interface.ManagerBack())
 
-    def control(self, request: engine_control.ControlRequest) -> engine_control.ControlAnswer:
+    def on_control_request(self, request: engine_control.ControlRequest) -> engine_control.ControlAnswer:
         problem = self.reload_keys() if isinstance(request, engine_control.KeysReload) else ""
         # `quorate keygen --finish` asks the manager, which must be at least as up to date as this answer
         self._send_key_state()
@@ -456,15 +458,17 @@ class EngineProcess:
         except authkey.AuthKeyError as error:
             problem = str(error)
         else:
-            running = self._seal.secrets
-            altered = [key.epoch for key in file_keys if running.get(key.epoch, key.secret) != key.secret]
+            running_secrets = self._cipher.secrets
+            altered_epochs = [
+                key.epoch for key in file_keys if running_secrets.get(key.epoch, key.secret) != key.secret
+            ]
             epochs = tuple(key.epoch for key in file_keys)
-            if altered and not self._engine.detector.heard_peers:  # no peer is in contact, so none can be lost
-                self._seal.accept((), ())
+            if altered_epochs and not self._engine.detector.heard_peers:  # no peer is in contact, so none can be lost
+                self._cipher.set_accepted_epochs((), ())
                 self._rotation.reset(epochs)
-            elif altered:
+            elif altered_epochs:
                 problem = (
-                    f"{self._key_file}: the key of epoch {altered[0]} differs from the one in use; copy the file of a node "
+                    f"{self._key_file}: the key of epoch {altered_epochs[0]} differs from the one in use; copy the file of a node "
                     "where it works, and change a key with `quorate keygen --rotate` only"
                 )
             else:
@@ -473,26 +477,28 @@ class EngineProcess:
         if problem:
             self._log.write("error", "keys-refused", {"error": problem})
             return problem
-        is_same = tuple(running) == self._rotation.accepts and not altered
-        self._seal.accept(file_keys, self._rotation.accepts)
-        self._seal.send_with(self._rotation.sends)
+        is_same = tuple(running_secrets) == self._rotation.accepted_epochs and not altered_epochs
+        self._cipher.set_accepted_epochs(file_keys, self._rotation.accepted_epochs)
+        self._cipher.set_send_epoch(self._rotation.send_epoch)
         self._keys_check_at = now
         self._send_key_state()
         if is_same:
             return ""  # log nothing: SIGHUP is also sent for log rotation
-        epochs_text = " and ".join(map(str, self._rotation.accepts))
-        self._log.write("notice", "keys-read", {"accepts": epochs_text, "sends": str(self._rotation.sends)})
+        epochs_text = " and ".join(map(str, self._rotation.accepted_epochs))
+        self._log.write("notice", "keys-read", {"accepts": epochs_text, "sends": str(self._rotation.send_epoch)})
         return ""
 
     def _send_key_state(self) -> None:
         """Send the key state to the manager if it has changed."""
-        behind = tuple(NodeId(peer) for peer in self._rotation.behind(self._engine.detector.heard_peers))
-        state = group.KeyState(newest=self._rotation.newest, sends=self._rotation.sends, behind=behind)
+        lagging_peers = tuple(NodeId(peer) for peer in self._rotation.lagging_peers(self._engine.detector.heard_peers))
+        state = group.KeyState(
+            newest=self._rotation.newest_epoch, sending_epoch=self._rotation.send_epoch, behind=lagging_peers
+        )
         if state != self._reported_key_state:
             self._reported_key_state = state
-            self._local.send_to_manager(state, clock.now())
+            self._local_socket.send_to_manager(state, clock.now())
 
-    def hang_up(self) -> None:
+    def on_sighup(self) -> None:
         """Reload the key file on SIGHUP, which is also sent when logs are rotated."""
         self.reload_keys()
 
@@ -502,38 +508,38 @@ class EngineProcess:
         for notice in self._rotation.tick(self._engine.detector.heard_peers, now):
             severity = "warning" if notice.code in ("key-waiting", "key-old") else "notice"
             self._log.write(severity, notice.code, notice.fields)
-        self._seal.accept((), self._rotation.accepts)
-        self._seal.send_with(self._rotation.sends)
+        self._cipher.set_accepted_epochs((), self._rotation.accepted_epochs)
+        self._cipher.set_send_epoch(self._rotation.send_epoch)
         self._send_key_state()
         if self._rotation.wants_probe:
-            probe = wire.Challenge(int.from_bytes(self._random(8), "big") >> (64 - _RUN_BITS))
-            for name, link in self._configured.items():
+            probe = wire.Challenge(int.from_bytes(self._random(8), "big") >> (64 - _NONCE_BITS))
+            for name, link in self._link_configs.items():
                 peers = tuple(peer for peer, _ in link.peers)
-                sending = interface.SendPacket(name, peers, probe, interface.Priority.CONTROL, wire.VERSION_OLDEST)
-                self._send([sending], now, self._rotation.newest)
+                send_effect = interface.SendPacket(name, peers, probe, interface.Priority.CONTROL, wire.VERSION_OLDEST)
+                self._send([send_effect], now, self._rotation.newest_epoch)
 
-    def _timeout(self) -> float:
+    def _next_timeout(self) -> float:
         now = clock.now()
-        due = self._local.check_at
+        deadline = self._local_socket.check_at
         timer = self._timers.next_at()
-        if timer is not None and timer < due:
-            due = timer
-        if (reopen_at := self._links.next_at) is not None:
-            due = min(due, reopen_at)
+        if timer is not None and timer < deadline:
+            deadline = timer
+        if (reopen_at := self._links.next_reopen_at) is not None:
+            deadline = min(deadline, reopen_at)
         if self._rotation.is_in_progress:
-            due = min(due, self._keys_check_at)
-        for link in self._links.paced:
+            deadline = min(deadline, self._keys_check_at)
+        for link in self._links.paced_links:
             if link.wants_write:
-                due = min(due, now + _SERIAL_TICK_NS)
-        self._waited_for = max(0, due - now)
-        return self._waited_for / SECOND
+                deadline = min(deadline, now + _SERIAL_TICK_NS)
+        self._poll_timeout_ns = max(0, deadline - now)
+        return self._poll_timeout_ns / SECOND
 
     def _run_due_work(self, now: int) -> None:
         while (name := self._timers.pop_due(now)) is not None:
             self._enqueue(interface.TimerFired(name=name))
-        if now >= self._local.check_at:
-            self._local.check(now)
-        if self._links.next_at is not None:
+        if now >= self._local_socket.check_at:
+            self._local_socket.check_deadlines(now)
+        if self._links.next_reopen_at is not None:
             self._reopen(now)
         self._assembler.expire(now)
         for link, cause in self._links.carriers.faults(now):
@@ -542,27 +548,27 @@ class EngineProcess:
             self._enqueue(interface.CarrierChanged(link=link, has_carrier=has_carrier))
         if self._rotation.is_in_progress and now >= self._keys_check_at:
             self._check_keys(now)
-        self._advance(now)
+        self._process_events(now)
 
     def _flush(self, now: int) -> None:
         """Write pending data: to slow links as much as their pacing allows, and to the manager as much as it accepts."""
-        for link in self._links.paced:
+        for link in self._links.paced_links:
             if link.wants_write:
                 cause = link.flush()
                 if cause is not None:
                     self._on_link_failed(link, cause, now)
-        self._local.settle(now)
+        self._local_socket.flush_output(now)
 
     def _enqueue(self, event: interface.Event) -> None:
         """Queue an event. `_process_events` passes all queued events to the state machine with one timestamp."""
         self._events.append(event)
 
-    def _advance(self, now: int) -> None:
+    def _process_events(self, now: int) -> None:
         """Pass the queued events to the state machine and execute its effects, until no event is left.
 
         Executing an effect may queue further events, for example when a link fails.
         """
-        for _ in range(_ADVANCES_MAX):
+        for _ in range(_EVENT_ROUNDS_MAX):
             if not self._events:
                 return
             events, self._events = self._events, []
@@ -576,20 +582,20 @@ class EngineProcess:
     def _publish_renewals(self, now: int) -> None:
         """Publish the lease renewals for the watchdog feeder. A new view is published before the manager learns of it."""
         renewals = self._engine.renewals
-        if self._renewals is not None and (
-            now >= self._renewals_at + _RENEWALS_NS or renewals.view != self._renewals_view
+        if self._renewals_writer is not None and (
+            now >= self._renewals_at + _RENEWALS_INTERVAL_NS or renewals.view != self._renewals_view
         ):
             self._renewals_at, self._renewals_view = now, renewals.view
-            self._renewals.write(renewals.snapshot())
+            self._renewals_writer.write(renewals.snapshot())
 
-    def _perform(self, effect: list[interface.SendPacket] | interface.Local, now: int) -> None:
+    def _perform(self, effect: list[interface.SendPacket] | interface.LocalEffect, now: int) -> None:
         if isinstance(effect, list):
             self._send(effect, now)
         elif isinstance(effect, interface.ToManager):
             if isinstance(effect.event, group.Reconfigured):
                 self._send_reconfigured(effect.event, now)
             else:
-                self._local.dispatch(effect.event, now)
+                self._local_socket.dispatch(effect.event, now)
         elif isinstance(effect, interface.SetTimer):
             self._timers.set(effect.name, effect.at)
         elif isinstance(effect, interface.CancelTimer):
@@ -606,7 +612,7 @@ class EngineProcess:
         fields = dict(effect.fields)
         if fields.get("peer", "").isdecimal():
             fields["peer"] = self._names.get(int(fields["peer"]), fields["peer"])
-        is_logged_by_manager = self._local.has_manager and effect.code in _LOGGED_BY_MANAGER
+        is_logged_by_manager = self._local_socket.has_manager and effect.code in _LOGGED_BY_MANAGER
         self._log.write("debug" if is_logged_by_manager else "notice", effect.code, fields)
 
     def _counter_floor(self) -> int:
@@ -649,42 +655,42 @@ class EngineProcess:
 
 def run(node_settings: settings.Settings, tolerant: bool) -> int:
     """Run the engine until SIGTERM. Returns the exit code."""
-    for part in ("flaws", "keys"):
+    for table_name in ("flaws", "keys"):
         # load the message tables now: the key file is reloaded at run time, when no other file may be read
-        table(LANGUAGES[0], part)
+        table(LANGUAGES[0], table_name)
     paths = places.places(node_settings)
     log = Log(node_settings.node, "engine", node_settings.log_file)
-    agreed = Agreed.from_settings(node_settings)
-    links = make_links(agreed, node_settings.node_id)
+    cluster_settings = Agreed.from_settings(node_settings)
+    links = make_links(cluster_settings, node_settings.node_id)
     incarnation = int.from_bytes(os.urandom(16), "big")
     try:
         places.make_places(paths)
-        secret = keys.load_keys(Path(node_settings.key_file))
+        auth_keys = keys.load_keys(Path(node_settings.key_file))
         open_links(links, tolerant, log)
     except (places.PlaceError, authkey.AuthKeyError, LinkError) as error:
-        return cannot_start(error, log, node_settings)
+        return report_start_failure(error, log, node_settings)
     process = EngineProcess(
-        configuration_of(agreed, NodeId(node_settings.node_id)),
+        configuration_of(cluster_settings, NodeId(node_settings.node_id)),
         links,
-        secret,
+        auth_keys,
         Path(node_settings.key_file),
         incarnation,
         open_socket(paths.engine_socket),
-        paths.counter,
+        paths.view_counter,
         paths.stamp,
         node_settings.manager_stall_ms,
         log,
         renewals=RecordWriter(paths.renewals),
     )
-    confinement.enter_and_log("engine", _needs(node_settings, paths), log)
-    process.stop(turn_until_stopped(process, log, process.start, process.hang_up, rehearse))
+    confinement.enter_and_log("engine", _needed_paths(node_settings, paths), log)
+    process.stop(run_until_stopped(process, log, process.start, process.on_sighup, warm_up_crypto))
     process.close()
     return 0
 
 
-def _needs(node_settings: settings.Settings, paths: places.Places) -> list[Need]:
+def _needed_paths(node_settings: settings.Settings, paths: places.Places) -> list[Need]:
     """Return the paths that the engine must be able to use under SELinux or AppArmor confinement."""
-    lines = [
+    serial_devices = [
         link.devices[node_settings.node] for link in node_settings.my_links if isinstance(link, settings.SerialLink)
     ]
     return [
@@ -692,8 +698,8 @@ def _needs(node_settings: settings.Settings, paths: places.Places) -> list[Need]
         Need("run", str(paths.run)),
         Need("state", str(paths.state)),
         Need("read", str(paths.stamp)),
-        Need("read", str(paths.counter)),
-        *(Need("device", line) for line in lines),
+        Need("read", str(paths.view_counter)),
+        *(Need("device", device) for device in serial_devices),
     ]
 
 

@@ -23,7 +23,7 @@ from .adapters import Link, LinkError
 from .adapters.udp import UdpLink
 from .carrier import Carriers
 
-REOPEN_NS = SECOND
+REOPEN_INTERVAL_NS = SECOND
 
 
 class LinkSet:
@@ -43,22 +43,22 @@ class LinkSet:
     def _rebuild_indexes(self) -> None:
         """Rebuild the NIC monitor (`carriers`) and the list of links that need paced writing (`paced_links`)."""
         self.carriers = Carriers(link for link in self._current.values() if isinstance(link, UdpLink))
-        self.paced = tuple(link for link in self.all() if link.kind == "serial")
+        self.paced_links = tuple(link for link in self.all_adapters() if link.kind == "serial")
 
-    def all(self) -> list[Link]:
+    def all_adapters(self) -> list[Link]:
         return [*self._current.values(), *(link for links in self._previous.values() for link in links)]
 
-    def of(self, number: int) -> list[Link]:
+    def adapters_for(self, number: int) -> list[Link]:
         """Return the adapters of a link: the current one, if any, and during a reconfiguration also the previous ones."""
-        present = self._current.get(number)
-        return [*([present] if present is not None else []), *self._previous.get(number, ())]
+        current = self._current.get(number)
+        return [*([current] if current is not None else []), *self._previous.get(number, ())]
 
-    def at(self, descriptor: int) -> Link | None:
+    def link_for_descriptor(self, descriptor: int) -> Link | None:
         """Return the link that has this file descriptor, or None."""
         return self._watched.get(descriptor)
 
     @property
-    def next_at(self) -> int | None:
+    def next_reopen_at(self) -> int | None:
         """The next time at which a link is retried, or None."""
         return min(self._reopen_at.values(), default=None)
 
@@ -69,7 +69,7 @@ class LinkSet:
         """
         return "; ".join(fault for number, fault in sorted(self._faults.items()) if not self._previous.get(number))
 
-    def fault_of(self, number: int) -> str:
+    def open_error(self, number: int) -> str:
         """Return why a link cannot be opened, or "" if it is open or only waits for its previous adapter to close."""
         return "" if self._previous.get(number) else self._faults.get(number, "")
 
@@ -81,7 +81,7 @@ class LinkSet:
                 self._open(link, now)
 
     def close(self) -> None:
-        for link in self.all():
+        for link in self.all_adapters():
             link.close()
 
     def on_failure(self, link: Link, now: int) -> bool:
@@ -90,12 +90,12 @@ class LinkSet:
             return False
         self._unwatch(link)
         if link is self._current.get(link.number):
-            self._reopen_at[link.number] = now + REOPEN_NS
+            self._reopen_at[link.number] = now + REOPEN_INTERVAL_NS
         return True
 
     def reopen(self, now: int) -> None:
-        for number, at in list(self._reopen_at.items()):
-            if at <= now and self._open(self._current[number], now):
+        for number, reopen_at in list(self._reopen_at.items()):
+            if reopen_at <= now and self._open(self._current[number], now):
                 self._log.write("notice", "link-open", {"link": self._current[number].name})
 
     def _open(self, link: Link, now: int) -> bool:
@@ -103,7 +103,7 @@ class LinkSet:
             link.open()
         except LinkError as error:
             self._faults[link.number] = str(error)
-            self._reopen_at[link.number] = now + REOPEN_NS
+            self._reopen_at[link.number] = now + REOPEN_INTERVAL_NS
             return False
         self._faults.pop(link.number, None)
         self._reopen_at.pop(link.number, None)
@@ -120,22 +120,22 @@ class LinkSet:
             self._poll.unregister(link.fileno())
             link.close()
 
-    def change(self, links: Iterable[Link], now: int) -> None:
+    def reconfigure(self, links: Iterable[Link], now: int) -> None:
         """Switch to the links of new settings. `links` are unopened adapters that were built from those settings."""
         old_links, self._current = self._current, {}
         self._reopen_at.clear()
         self._faults.clear()
         to_open = []
         for link in links:
-            old = old_links.get(link.number)
-            if old is not None and old.fileno() >= 0 and old.adopt(link):
+            old_link = old_links.get(link.number)
+            if old_link is not None and old_link.fileno() >= 0 and old_link.adopt(link):
                 self._current[link.number] = old_links.pop(link.number)
             else:
                 self._current[link.number] = link
                 to_open.append(link)
-        for old in old_links.values():
-            if old.fileno() >= 0:
-                self._previous.setdefault(old.number, []).append(old)
+        for old_link in old_links.values():
+            if old_link.fileno() >= 0:
+                self._previous.setdefault(old_link.number, []).append(old_link)
         for link in to_open:
             if self._open(link, now):
                 self._log.write("notice", "link-open", {"link": link.name})
@@ -143,10 +143,10 @@ class LinkSet:
                 self._log.write("error", "link-fault", {"link": link.name, "cause": self._faults[link.number]})
         self._rebuild_indexes()
 
-    def settle(self, now: int) -> None:
+    def finish_reconfiguration(self, now: int) -> None:
         """Finish a settings change: close the previous adapters, and open the links that were waiting for that."""
-        former, self._previous = self._previous, {}
-        for links in former.values():
+        previous_adapters, self._previous = self._previous, {}
+        for links in previous_adapters.values():
             for link in links:
                 self._unwatch(link)
         for link in self._current.values():
@@ -156,19 +156,19 @@ class LinkSet:
         self._rebuild_indexes()
 
 
-def make_links(agreed: Agreed, node: int) -> tuple[Link, ...]:
+def make_links(cluster_settings: Agreed, node: int) -> tuple[Link, ...]:
     """Create this node's adapters, unopened. Each adapter module is imported only if it is used, to keep the process
     small.
     """
-    own_name = agreed.name_of(node)
+    own_name = cluster_settings.name_of(node)
     assert own_name is not None, "checked by the engine"
     adapters: list[Link] = []
-    for link in agreed.links:
+    for link in cluster_settings.links:
         if isinstance(link, settings.SerialLink):
             if own_name in link.devices:
-                adapters.append(_serial_link(agreed, link, own_name))
+                adapters.append(_serial_link(cluster_settings, link, own_name))
             continue
-        addresses = {member.id: link.addresses[member.name] for member in agreed.nodes}
+        addresses = {member.id: link.addresses[member.name] for member in cluster_settings.nodes}
         if isinstance(link, settings.UdpLink):
             adapters.append(UdpLink(link.name, link.number, link.port, node, addresses))
             continue
@@ -179,10 +179,10 @@ def make_links(agreed: Agreed, node: int) -> tuple[Link, ...]:
     return tuple(adapters)
 
 
-def _serial_link(agreed: Agreed, link: settings.SerialLink, own_name: str) -> Link:
+def _serial_link(cluster_settings: Agreed, link: settings.SerialLink, own_name: str) -> Link:
     from .adapters.serial import SerialLink
 
-    peer = next(node.id for node in agreed.nodes if node.name in link.devices and node.name != own_name)
+    peer = next(node.id for node in cluster_settings.nodes if node.name in link.devices and node.name != own_name)
     return SerialLink(link.name, link.number, link.devices[own_name], peer, link.baud)
 
 

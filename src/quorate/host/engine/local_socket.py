@@ -51,26 +51,26 @@ PROGRAM_PENDING_MAX = 4 * 1024 * 1024
 _MANAGER_PENDING_MAX = 48 * 1024 * 1024
 _MANAGER_FRAME_MAX = group.MESSAGE_BYTES_MAX + 4096
 _PROGRAM_FRAME_MAX = applications.MESSAGE_BYTES_MAX + 4096
-_STAMP_CHECK_NS = 500 * MILLISECOND
+_LIVENESS_CHECK_NS = 500 * MILLISECOND
 _FINAL_MESSAGE_NS = 5 * SECOND
 
-_FirstValue = group.EngineRequest | applications.GroupRequest | engine_control.ControlRequest
+_FirstMessage = group.EngineRequest | applications.GroupRequest | engine_control.ControlRequest
 _Request = TypeVar("_Request")
-_first_decoder: msgspec.msgpack.Decoder[_FirstValue] = msgspec.msgpack.Decoder(_FirstValue)
+_first_decoder: msgspec.msgpack.Decoder[_FirstMessage] = msgspec.msgpack.Decoder(_FirstMessage)
 
 
-class EngineSide(Protocol):
+class EngineCallbacks(Protocol):
     """The engine process's callbacks for requests from this socket. Both engines queue the requests and act on them in
     the same loop iteration.
     """
 
-    def manager_asks(self, request: group.EngineRequest) -> None: ...
+    def on_manager_request(self, request: group.EngineRequest) -> None: ...
 
-    def manager_gone(self, cause: str) -> None: ...
+    def on_manager_gone(self, cause: str) -> None: ...
 
-    def manager_back(self) -> None: ...
+    def on_manager_back(self) -> None: ...
 
-    def control(self, request: engine_control.ControlRequest) -> engine_control.ControlAnswer: ...
+    def on_control_request(self, request: engine_control.ControlRequest) -> engine_control.ControlAnswer: ...
 
 
 class _Connection(msgspec.Struct):
@@ -84,12 +84,12 @@ class _Connection(msgspec.Struct):
     reader: frames.FrameReader
     writer: frames.FrameWriter
     # "new" until the first message, then "manager", "program" or "operator"; "closing" while the final message is sent
-    part: str = "new"
-    watched: int = select.EPOLLIN  # the registered epoll events
+    state: str = "new"
+    event_mask: int = select.EPOLLIN  # the registered epoll events
     held: bool = False  # reading is paused for flow control
-    ends_at: int = 0  # when a closing connection is dropped
+    drop_at: int = 0  # when a closing connection is dropped
     # random ID of the client as a member of application groups
-    member: int = msgspec.field(default_factory=lambda: int.from_bytes(os.urandom(8), "big") >> 1)
+    member_id: int = msgspec.field(default_factory=lambda: int.from_bytes(os.urandom(8), "big") >> 1)
 
     @property
     def role(self) -> Role:
@@ -106,7 +106,7 @@ def _authorize(connection: _Connection, request: _Request) -> _Request:
         and not connection.is_trusted
         and applications.is_reserved(request.name)
     ):
-        raise ValueError(f"groups whose names begin with {applications.RESERVED} are the cluster's own")
+        raise ValueError(f"groups whose names begin with {applications.RESERVED_PREFIX} are the cluster's own")
     return request
 
 
@@ -121,15 +121,15 @@ class LocalSocket:
         self,
         poll: select.epoll,
         listener: socket.socket,
-        stamp: StampReader,
+        manager_liveness: StampReader,
         stall_ns: int,
         layer: GroupLayer,
-        engine: EngineSide,
+        engine: EngineCallbacks,
         log: Log,
     ) -> None:
         self._poll = poll
         self._listener = listener
-        self._stamp = stamp
+        self._manager_liveness = manager_liveness
         self._stall_ns = stall_ns
         self._layer = layer
         self._engine = engine
@@ -140,13 +140,13 @@ class LocalSocket:
         self._unflushed: dict[int, _Connection] = {}  # connections with queued output
         self._deadlines = Deadlines()  # by descriptor
         self._last_number = 0
-        self._stalled = False
+        self._is_manager_stalled = False
         self._awake_since = clock.now()
         self.check_at = self._awake_since
-        self._group = credentials.group_id(credentials.GROUP)
+        self._client_gid = credentials.group_id(credentials.CLIENT_GROUP)
         poll.register(listener.fileno(), select.EPOLLIN)
 
-    def follow(self, names: Mapping[NodeId, str]) -> None:
+    def update_names(self, names: Mapping[NodeId, str]) -> None:
         """Use these node names from now on."""
         self._layer.update_names(names)
 
@@ -159,17 +159,17 @@ class LocalSocket:
         self._awake_since = now
         self._deadlines.on_pause(now)
 
-    def serves(self, descriptor: int) -> bool:
+    def owns_descriptor(self, descriptor: int) -> bool:
         return descriptor in self._connections or descriptor == self._listener.fileno()
 
-    def serve(self, descriptor: int, now: int) -> None:
+    def on_ready(self, descriptor: int, now: int) -> None:
         if descriptor == self._listener.fileno():
             self._accept(now)
             return
         connection = self._connections.get(descriptor)
         if connection is None:
             return
-        if connection.part == "closing":
+        if connection.state == "closing":
             # discard any input, because unread data would reset the connection before the client has read the final
             # message
             if frames.read_available(connection.socket) == b"":
@@ -182,9 +182,9 @@ class LocalSocket:
 
     def close(self) -> None:
         for connection in list(self._connections.values()):
-            if connection.part == "program":
+            if connection.state == "program":
                 self._close_with_cause(connection, "the engine of this node has stopped", clock.now())
-        self.settle(clock.now())
+        self.flush_output(clock.now())
         for connection in self._connections.values():
             frames.read_available(connection.socket)  # unread data would reset the connection
         for connection in list(self._connections.values()):
@@ -193,7 +193,7 @@ class LocalSocket:
 
     def dispatch(self, event: group.EngineEvent, now: int) -> None:
         """Pass an engine event to the clients that it concerns."""
-        if type(event) is group.Delivered and not event.payload.startswith(applications.ENVELOPE):
+        if type(event) is group.Delivered and not event.payload.startswith(applications.ENVELOPE_PREFIX):
             self._queue_for_manager(event, now)  # fast path for most of the traffic
             return
         self._perform(self._layer.handle(interface.FromEngine(event), now), now)
@@ -202,36 +202,34 @@ class LocalSocket:
         """Send the manager an event that does not concern programs."""
         self._queue_for_manager(event, now)
 
-    def settle(self, now: int) -> None:
+    def flush_output(self, now: int) -> None:
         """Write the queued output, as far as the clients accept it."""
         for connection in list(self._unflushed.values()):
             self._flush(connection, now)
 
-    def check(self, now: int) -> None:
+    def check_deadlines(self, now: int) -> None:
         """Check the deadlines of the connections. Call this at `check_at`.
 
         It drops clients that do not complete a message or do not read their final one, and checks the manager's
         liveness timestamp. Time during which this process itself was stalled does not count.
         """
-        self.check_at = now + _STAMP_CHECK_NS
+        self.check_at = now + _LIVENESS_CHECK_NS
         for connection in list(self._connections.values()):
-            if connection.part == "closing" and now >= connection.ends_at:
+            if connection.state == "closing" and now >= connection.drop_at:
                 self._drop(connection)
         for descriptor in self._deadlines.late(now):
             if descriptor in self._connections:  # otherwise it was closed together with another one
-                self._on_protocol_error(
-                    self._connections[descriptor], "it did not complete a message in time", now
-                )
+                self._on_protocol_error(self._connections[descriptor], "it did not complete a message in time", now)
         if self._manager is None:
             return
-        liveness = self._stamp.read()
-        since = max(liveness[1] if liveness else 0, self._awake_since)
-        stalled = now - since > self._stall_ns
-        if stalled and not self._stalled:
-            self._on_manager_gone(f"no sign of life for {(now - since) // MILLISECOND} ms", now)
-        elif self._stalled and not stalled:
-            self._engine.manager_back()
-        self._stalled = stalled
+        liveness = self._manager_liveness.read()
+        last_alive_at = max(liveness[1] if liveness else 0, self._awake_since)
+        is_stalled = now - last_alive_at > self._stall_ns
+        if is_stalled and not self._is_manager_stalled:
+            self._on_manager_gone(f"no sign of life for {(now - last_alive_at) // MILLISECOND} ms", now)
+        elif self._is_manager_stalled and not is_stalled:
+            self._engine.on_manager_back()
+        self._is_manager_stalled = is_stalled
 
     def _accept(self, now: int) -> None:
         try:
@@ -239,17 +237,17 @@ class LocalSocket:
         except OSError:
             return
         client_socket.setblocking(False)
-        _, user, primary = credentials.peer_of(client_socket)
-        trusted = user in (0, os.geteuid())
+        _, uid, gid = credentials.peer_of(client_socket)
+        is_trusted = uid in (0, os.geteuid())
         role = (
             Role.ROOT
-            if trusted
+            if is_trusted
             else Role.RESTRICTED
-            if credentials.is_in_group(client_socket, primary, self._group)
+            if credentials.is_in_group(client_socket, gid, self._client_gid)
             else Role.OTHER
         )
         if not ENGINE.admits(role):
-            self._log.write("warning", "client-refused", {"uid": str(user), "group": credentials.GROUP})
+            self._log.write("warning", "client-refused", {"uid": str(uid), "group": credentials.CLIENT_GROUP})
             client_socket.close()
             return
         self._last_number += 1
@@ -257,23 +255,23 @@ class LocalSocket:
             self._last_number,
             client_socket,
             client_socket.fileno(),
-            trusted,
-            user,
-            frames.FrameReader(_MANAGER_FRAME_MAX if trusted else _PROGRAM_FRAME_MAX),
+            is_trusted,
+            uid,
+            frames.FrameReader(_MANAGER_FRAME_MAX if is_trusted else _PROGRAM_FRAME_MAX),
             frames.FrameWriter(_MANAGER_PENDING_MAX),
         )
         self._connections[connection.descriptor] = connection
         self._poll.register(connection.descriptor, select.EPOLLIN)
         self._deadlines.heard(connection.descriptor, connection.reader, now)
-        same_trust_count = sum(1 for other in self._connections.values() if other.is_trusted == trusted)
-        if same_trust_count > (2 * CONNECTIONS_MAX if trusted else CONNECTIONS_MAX + _EXCESS_CONNECTIONS_MAX):
+        same_trust_count = sum(1 for other in self._connections.values() if other.is_trusted == is_trusted)
+        if same_trust_count > (2 * CONNECTIONS_MAX if is_trusted else CONNECTIONS_MAX + _EXCESS_CONNECTIONS_MAX):
             self._drop(connection)
-        elif same_trust_count > CONNECTIONS_MAX and not trusted:
+        elif same_trust_count > CONNECTIONS_MAX and not is_trusted:
             self._make_room(connection, now)
 
     def _make_room(self, connection: _Connection, now: int) -> None:
         """Make room for a program's connection. If no other user has more connections, the new one is closed."""
-        programs = [other for other in self._connections.values() if not other.is_trusted and other.part != "closing"]
+        programs = [other for other in self._connections.values() if not other.is_trusted and other.state != "closing"]
         if len(programs) > CONNECTIONS_MAX:
             top_uid = user_with_most(programs, connection, lambda _: 1)
             victim = (
@@ -294,7 +292,7 @@ class LocalSocket:
         try:
             for frame in connection.reader.feed(data):
                 self._on_frame(connection, frame, now)
-            if connection.part != "manager" and connection.reader.held > _PROGRAM_FRAME_MAX:
+            if connection.state != "manager" and connection.reader.held > _PROGRAM_FRAME_MAX:
                 raise ValueError(f"more than {_PROGRAM_FRAME_MAX} bytes")
         except (frames.FrameTooLong, ValueError) as error:  # decoding errors are ValueErrors
             self._on_protocol_error(connection, f"it sent an invalid request: {error}", now)
@@ -306,48 +304,48 @@ class LocalSocket:
         The manager has none, because its liveness timestamp is checked instead. A paused connection has none, because
         it cannot make progress.
         """
-        if connection.part in ("new", "program", "operator") and not connection.held:
+        if connection.state in ("new", "program", "operator") and not connection.held:
             self._deadlines.heard(connection.descriptor, connection.reader, now)
         else:
             self._deadlines.gone(connection.descriptor)
 
     def _on_frame(self, connection: _Connection, frame: bytes, now: int) -> None:
-        if connection.part == "new":
+        if connection.state == "new":
             self._on_first_message(connection, decoded(_first_decoder, frame), now)
-        elif connection.part == "manager":
-            self._from_manager(_authorize(connection, group.decode_request(frame)), now)
-        elif connection.part == "program":
-            self._from_program(connection, _authorize(connection, applications.decode_request(frame)), now)
-        elif connection.part == "operator":
-            self._answer(connection, _authorize(connection, engine_control.decode_request(frame)), now)
+        elif connection.state == "manager":
+            self._on_manager_request(_authorize(connection, group.decode_request(frame)), now)
+        elif connection.state == "program":
+            self._on_program_request(connection, _authorize(connection, applications.decode_request(frame)), now)
+        elif connection.state == "operator":
+            self._on_control_request(connection, _authorize(connection, engine_control.decode_request(frame)), now)
 
-    def _on_first_message(self, connection: _Connection, value: _FirstValue, now: int) -> None:
-        if isinstance(value, applications.GroupJoin | applications.GroupSend):
-            _authorize(connection, value)
-            connection.part = "program"
+    def _on_first_message(self, connection: _Connection, request: _FirstMessage, now: int) -> None:
+        if isinstance(request, applications.GroupJoin | applications.GroupSend):
+            _authorize(connection, request)
+            connection.state = "program"
             self._programs[connection.number] = connection
-            self._from_program(connection, value, now)
-        elif not ENGINE.allows(connection.role, value):
+            self._on_program_request(connection, request, now)
+        elif not ENGINE.allows(connection.role, request):
             self._log.write("warning", "client-refused", {"uid": str(connection.uid), "group": "root"})
             self._drop(connection)
-        elif isinstance(value, engine_control.KeysAsked | engine_control.KeysReload):
-            connection.part = "operator"
-            self._answer(connection, value, now)
+        elif isinstance(request, engine_control.KeysAsked | engine_control.KeysReload):
+            connection.state = "operator"
+            self._on_control_request(connection, request, now)
         else:
             if self._manager is not None:
                 self._on_disconnect(self._manager, "a newer manager has connected", now)
-            connection.part = "manager"
+            connection.state = "manager"
             self._manager = connection
-            self._stalled = False
-            self.check_at = now + _STAMP_CHECK_NS
+            self._is_manager_stalled = False
+            self.check_at = now + _LIVENESS_CHECK_NS
             self._awake_since = now
             self._log.write("info", "manager-joined", {})
-            self._from_manager(value, now)
+            self._on_manager_request(request, now)
 
     def _on_protocol_error(self, connection: _Connection, cause: str, now: int) -> None:
-        if connection.part == "program":
+        if connection.state == "program":
             self._close_with_cause(connection, f"this engine ended the connection: {cause}", now)
-        elif connection.part == "new":
+        elif connection.state == "new":
             self._log.write("notice", "program-ended", {"uid": str(connection.uid), "cause": cause})
             self._close_with_cause(connection, f"this engine ended the connection: {cause}", now)
         else:
@@ -355,12 +353,12 @@ class LocalSocket:
 
     def _on_disconnect(self, connection: _Connection, cause: str, now: int) -> None:
         """Drop a connection that can no longer be read or written."""
-        part = connection.part
+        state = connection.state
         self._drop(connection)
-        if part == "manager":
+        if state == "manager":
             self._manager = None
             self._on_manager_gone(cause, now)
-        elif part == "program":
+        elif state == "program":
             self._perform(self._layer.handle(interface.ClientGone(connection.number), now), now)
 
     def _drop(self, connection: _Connection) -> None:
@@ -371,40 +369,40 @@ class LocalSocket:
         self._unflushed.pop(connection.descriptor, None)
         self._poll.unregister(connection.descriptor)
         connection.socket.close()
-        connection.part = "closed"
+        connection.state = "closed"
 
-    def _watch(self, connection: _Connection) -> None:
+    def _update_event_mask(self, connection: _Connection) -> None:
         event_mask = 0 if connection.held else select.EPOLLIN
         if connection.writer.pending:
             event_mask |= select.EPOLLOUT
-        if event_mask != connection.watched:
-            connection.watched = event_mask
+        if event_mask != connection.event_mask:
+            connection.event_mask = event_mask
             self._poll.modify(connection.descriptor, event_mask)
 
-    def _put(self, connection: _Connection, data: bytes) -> None:
+    def _queue_frame(self, connection: _Connection, data: bytes) -> None:
         """Queue a frame for a connection. Raises FrameTooLong."""
         connection.writer.put(data)
         self._unflushed[connection.descriptor] = connection
 
     def _flush(self, connection: _Connection, now: int) -> None:
         try:
-            done = connection.writer.flush(connection.descriptor)
+            is_drained = connection.writer.flush(connection.descriptor)
         except OSError as error:
             self._on_disconnect(connection, f"its connection broke: {error.strerror}", now)
             return
-        if done:
+        if is_drained:
             self._unflushed.pop(connection.descriptor, None)
-            if connection.part == "closing":
+            if connection.state == "closing":
                 connection.socket.shutdown(socket.SHUT_WR)
-        self._watch(connection)
+        self._update_event_mask(connection)
 
-    def _from_manager(self, request: group.EngineRequest, now: int) -> None:
+    def _on_manager_request(self, request: group.EngineRequest, now: int) -> None:
         if (
             type(request) is group.Submit
             and request.token >= 0
-            and not request.payload.startswith(applications.ENVELOPE)
+            and not request.payload.startswith(applications.ENVELOPE_PREFIX)
         ):
-            self._engine.manager_asks(request)  # fast path for most of the traffic
+            self._engine.on_manager_request(request)  # fast path for most of the traffic
             return
         self._perform(self._layer.handle(interface.ManagerRequest(request), now), now)
 
@@ -413,17 +411,17 @@ class LocalSocket:
         if manager is None:
             return
         try:
-            self._put(manager, group.encode(event))
+            self._queue_frame(manager, group.encode(event))
         except frames.FrameTooLong as error:
             self._on_disconnect(manager, f"it does not read: {error}", now)
 
     def _on_manager_gone(self, cause: str, now: int) -> None:
-        self._engine.manager_gone(cause)
+        self._engine.on_manager_gone(cause)
         message = f"the manager of this node is gone ({cause})"
         self._perform(self._layer.handle(interface.ManagerGone(message), now), now)
 
-    def _from_program(self, connection: _Connection, request: applications.GroupRequest, now: int) -> None:
-        event = interface.ClientAsked(connection.number, connection.member, request)
+    def _on_program_request(self, connection: _Connection, request: applications.GroupRequest, now: int) -> None:
+        event = interface.ClientRequest(connection.number, connection.member_id, request)
         self._perform(self._layer.handle(event, now), now)
 
     def _queue_for_program(self, connection: _Connection, event: applications.GroupEvent, now: int) -> None:
@@ -436,22 +434,22 @@ class LocalSocket:
             self._perform(self._layer.handle(interface.ClientGone(connection.number), now), now)
             self._close_with_cause(connection, f"this engine ended the connection: {cause}", now)
             return
-        self._put(connection, data)
+        self._queue_frame(connection, data)
 
     def _close_with_cause(self, connection: _Connection, cause: str, now: int) -> None:
         """Begin to close a connection: queue a final message with the cause behind its pending output."""
-        if connection.part in ("closing", "closed"):
+        if connection.state in ("closing", "closed"):
             return
-        was_program = connection.part == "program"
-        connection.part = "closing"
+        was_program = connection.state == "program"
+        connection.state = "closing"
         self._deadlines.gone(connection.descriptor)
-        connection.ends_at = now + _FINAL_MESSAGE_NS
+        connection.drop_at = now + _FINAL_MESSAGE_NS
         connection.held = False
         self._programs.pop(connection.number, None)
         if was_program:
             self._log.write("notice", "program-ended", {"uid": str(connection.uid), "cause": cause})
             self._perform(self._layer.handle(interface.ClientGone(connection.number), now), now)
-        self._put(connection, applications.encode(applications.GroupEnded(cause=cause)))
+        self._queue_frame(connection, applications.encode(applications.GroupEnded(cause=cause)))
 
     def _perform(self, effects: list[interface.Effect], now: int) -> None:
         for effect in effects:
@@ -459,21 +457,21 @@ class LocalSocket:
                 case interface.ToManager(event=event):
                     self._queue_for_manager(event, now)
                 case interface.ToEngine(request=request):
-                    self._engine.manager_asks(request)
+                    self._engine.on_manager_request(request)
                 case interface.ToClient(client=number, event=client_event):
                     if number in self._programs:
                         self._queue_for_program(self._programs[number], client_event, now)
-                case interface.EndClient(client=number, cause=cause):
+                case interface.DisconnectClient(client=number, cause=cause):
                     if number in self._programs:
                         self._close_with_cause(self._programs[number], cause, now)
-                case interface.HoldClient(client=number, held=held):
+                case interface.PauseClient(client=number, held=held):
                     if number in self._programs:
                         self._programs[number].held = held
-                        self._watch(self._programs[number])
+                        self._update_event_mask(self._programs[number])
                         self._update_deadline(self._programs[number], now)
 
-    def _answer(self, connection: _Connection, request: engine_control.ControlRequest, now: int) -> None:
-        self._put(connection, engine_control.encode(self._engine.control(request)))
+    def _on_control_request(self, connection: _Connection, request: engine_control.ControlRequest, now: int) -> None:
+        self._queue_frame(connection, engine_control.encode(self._engine.on_control_request(request)))
 
 
 def _is_hung_up(descriptor: int) -> bool:

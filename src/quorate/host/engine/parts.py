@@ -23,35 +23,36 @@ from quorate.model.ids import SECOND
 
 MAGIC = b"P"
 # includes the last bytes of the incarnation, so that leftovers of an earlier run belong to a different packet
-_NAME_BYTES = 8
-_RUN_BYTES = 2
-_HEAD = struct.Struct(f">cBB{_NAME_BYTES}s")
+_PACKET_ID_BYTES = 8
+_INCARNATION_SUFFIX_BYTES = 2
+_FRAGMENT_HEADER = struct.Struct(f">cBB{_PACKET_ID_BYTES}s")
 # enough for the largest packet in the smallest fragments; releases that do not measure the MTU accept 16
-_PARTS_MAX = 40
+_FRAGMENTS_MAX = 40
 INCOMPLETE_MAX = 64  # incomplete packets per sender; more than in a burst, because datagrams may be reordered
 BYTES_MAX = 4 * 1024 * 1024  # across all senders
-LIFE_NS = 2 * SECOND
+REASSEMBLY_TIMEOUT_NS = 2 * SECOND
 
 
-def cut(packet: bytes, datagram_bytes: int) -> list[bytes]:
+def split_packet(packet: bytes, datagram_bytes: int) -> list[bytes]:
     """Split a packet into fragments of at most `datagram_bytes` each. A packet that fits is returned whole."""
     if len(packet) <= datagram_bytes:
         return [packet]
-    name = packet[wire.HEADER_BYTES - _NAME_BYTES : wire.HEADER_BYTES]
-    payload_bytes = datagram_bytes - _HEAD.size
+    packet_id = packet[wire.HEADER_BYTES - _PACKET_ID_BYTES : wire.HEADER_BYTES]
+    payload_bytes = datagram_bytes - _FRAGMENT_HEADER.size
     count = -(-len(packet) // payload_bytes)
     return [
-        _HEAD.pack(MAGIC, index, count, name) + packet[index * payload_bytes : (index + 1) * payload_bytes]
+        _FRAGMENT_HEADER.pack(MAGIC, index, count, packet_id)
+        + packet[index * payload_bytes : (index + 1) * payload_bytes]
         for index in range(count)
     ]
 
 
-def matches_incarnation(incarnation: int, run: int) -> bool:
+def matches_incarnation(incarnation: int, suffix: int) -> bool:
     """Return whether `suffix`, the first bytes of a packet ID, matches the last bytes of the incarnation."""
-    return incarnation & (1 << 8 * _RUN_BYTES) - 1 == run
+    return incarnation & (1 << 8 * _INCARNATION_SUFFIX_BYTES) - 1 == suffix
 
 
-class _Packet:
+class _IncompletePacket:
     """A packet whose fragments have not all arrived."""
 
     __slots__ = ("began_at", "count", "shares", "size")
@@ -63,7 +64,7 @@ class _Packet:
         self.size = 0
 
 
-_NOTHING: dict[bytes, _Packet] = {}
+_NO_PACKETS: dict[bytes, _IncompletePacket] = {}
 
 
 class Assembler:
@@ -73,39 +74,44 @@ class Assembler:
 
     def __init__(self) -> None:
         # each sender's packets by ID, oldest first
-        self._senders: dict[Hashable, dict[bytes, _Packet]] = {}
+        self._senders: dict[Hashable, dict[bytes, _IncompletePacket]] = {}
         self._expire_at = 0
-        self.held = 0
+        self.buffered_bytes = 0
 
-    def take(self, sender: Hashable, part: bytes, now: int, is_expected: Callable[[int, int], bool]) -> bytes | None:
+    def add_fragment(
+        self, sender: Hashable, fragment: bytes, now: int, is_expected: Callable[[int, int], bool]
+    ) -> bytes | None:
         """Add a fragment. Return the whole packet if this was the last missing fragment, and None otherwise.
 
         For the first fragment of each packet, `is_expected` is called with the last bytes of the sender's incarnation
         and the sequence number.
         """
-        if len(part) <= _HEAD.size:
+        if len(fragment) <= _FRAGMENT_HEADER.size:
             return None
-        _, index, count, name = _HEAD.unpack_from(part)
-        incomplete = self._senders.get(sender, _NOTHING)
-        packet = incomplete.get(name)
+        _, index, count, packet_id = _FRAGMENT_HEADER.unpack_from(fragment)
+        incomplete_packets = self._senders.get(sender, _NO_PACKETS)
+        packet = incomplete_packets.get(packet_id)
         if packet is None:
-            run, sequence = int.from_bytes(name[:_RUN_BYTES], "big"), int.from_bytes(name[_RUN_BYTES:], "big")
-            if not 0 < count <= _PARTS_MAX or not is_expected(run, sequence):
+            incarnation_suffix, sequence = (
+                int.from_bytes(packet_id[:_INCARNATION_SUFFIX_BYTES], "big"),
+                int.from_bytes(packet_id[_INCARNATION_SUFFIX_BYTES:], "big"),
+            )
+            if not 0 < count <= _FRAGMENTS_MAX or not is_expected(incarnation_suffix, sequence):
                 return None
-            if len(incomplete) >= INCOMPLETE_MAX:
-                self._drop(sender, next(iter(incomplete)))
-            packet = self._senders.setdefault(sender, {})[name] = _Packet(count, now)
+            if len(incomplete_packets) >= INCOMPLETE_MAX:
+                self._drop(sender, next(iter(incomplete_packets)))
+            packet = self._senders.setdefault(sender, {})[packet_id] = _IncompletePacket(count, now)
         if (
             count != packet.count or index >= count or index in packet.shares
         ):  # the first copy of a fragment wins, so it cannot be replaced by a forgery
             return None
-        packet.shares[index] = part[_HEAD.size :]
-        packet.size += len(part)
-        self.held += len(part)
+        packet.shares[index] = fragment[_FRAGMENT_HEADER.size :]
+        packet.size += len(fragment)
+        self.buffered_bytes += len(fragment)
         if len(packet.shares) == count:
-            self._drop(sender, name)
+            self._drop(sender, packet_id)
             return b"".join(packet.shares[position] for position in range(count))
-        while self.held > BYTES_MAX:
+        while self.buffered_bytes > BYTES_MAX:
             largest_sender = max(self._senders, key=self._size)
             self._drop(largest_sender, next(iter(self._senders[largest_sender])))
         return None
@@ -114,15 +120,19 @@ class Assembler:
         """Drop packets that have been incomplete for too long, because one of their fragments was lost."""
         if now < self._expire_at:
             return
-        self._expire_at = now + LIFE_NS // 2
-        for sender, incomplete in list(self._senders.items()):
-            for name in [name for name, packet in incomplete.items() if now - packet.began_at > LIFE_NS]:
-                self._drop(sender, name)
-            if not incomplete:
+        self._expire_at = now + REASSEMBLY_TIMEOUT_NS // 2
+        for sender, incomplete_packets in list(self._senders.items()):
+            for packet_id in [
+                packet_id
+                for packet_id, packet in incomplete_packets.items()
+                if now - packet.began_at > REASSEMBLY_TIMEOUT_NS
+            ]:
+                self._drop(sender, packet_id)
+            if not incomplete_packets:
                 del self._senders[sender]
 
     def _size(self, sender: Hashable) -> int:
         return sum(packet.size for packet in self._senders[sender].values())
 
-    def _drop(self, sender: Hashable, name: bytes) -> None:
-        self.held -= self._senders[sender].pop(name).size
+    def _drop(self, sender: Hashable, packet_id: bytes) -> None:
+        self.buffered_bytes -= self._senders[sender].pop(packet_id).size

@@ -31,10 +31,10 @@ class EngineLoop(Protocol):
         signal.set_wakeup_fd).
         """
 
-    def turn(self) -> None: ...
+    def run_once(self) -> None: ...
 
 
-def cannot_start(error: Exception, log: Log, local_settings: settings.Settings) -> int:
+def report_start_failure(error: Exception, log: Log, local_settings: settings.Settings) -> int:
     """Log and record a startup error, and return the exit code."""
     log.write("critical", "cannot-start", {"error": str(error)})
     last_exit.record(places.places(local_settings).run, str(error))
@@ -43,12 +43,12 @@ def cannot_start(error: Exception, log: Log, local_settings: settings.Settings) 
     return EXIT_CONFIGURATION
 
 
-def turn_until_stopped(
+def run_until_stopped(
     process: EngineLoop,
     log: Log,
-    begin: Callable[[], None] | None = None,
-    hang_up: Callable[[], None] | None = None,
-    rehearse: Callable[[], None] | None = None,
+    on_ready: Callable[[], None] | None = None,
+    on_sighup: Callable[[], None] | None = None,
+    warm_up: Callable[[], None] | None = None,
 ) -> str:
     """Run the engine's loop until SIGTERM or SIGINT arrives, and return the signal's name.
 
@@ -56,28 +56,28 @@ def turn_until_stopped(
     iterations. `warm_up` exercises everything that the process needs from large libraries (see `host/realtime`).
     """
     realtime.name_process("quorate-engine")
-    stops: list[str] = []
-    hang_ups: list[int] = []
-    for number in (signal.SIGTERM, signal.SIGINT):
-        signal.signal(number, lambda received, _: stops.append(signal.Signals(received).name))
-    signal.signal(signal.SIGHUP, lambda received, _: hang_ups.append(received))
+    stop_signals: list[str] = []
+    pending_sighups: list[int] = []
+    for signal_number in (signal.SIGTERM, signal.SIGINT):
+        signal.signal(signal_number, lambda received, _: stop_signals.append(signal.Signals(received).name))
+    signal.signal(signal.SIGHUP, lambda received, _: pending_sighups.append(received))
     wakeups, waker = socket.socketpair()
     for end in (wakeups, waker):
         end.setblocking(False)
     signal.set_wakeup_fd(waker.fileno(), warn_on_full_buffer=False)
     process.watch_signals(wakeups)
-    for refusal in realtime.become_realtime(rehearse=rehearse):
+    for refusal in realtime.become_realtime(warm_up=warm_up):
         log.write("warning", "realtime-refused", {"what": refusal})
-    if begin is not None:
-        begin()
-    while not stops:
-        process.turn()
-        if hang_ups:
-            hang_ups.clear()
+    if on_ready is not None:
+        on_ready()
+    while not stop_signals:
+        process.run_once()
+        if pending_sighups:
+            pending_sighups.clear()
             log.reopen()
-            if hang_up is not None:
-                hang_up()
-    return stops[0]
+            if on_sighup is not None:
+                on_sighup()
+    return stop_signals[0]
 
 
 def main(run: Callable[[settings.Settings, bool], int], tolerant_help: str, arguments: list[str] | None) -> int:

@@ -32,15 +32,15 @@ from quorate.model.ids import SECOND
 REMINDER_NS = 60 * SECOND  # minimum time between log messages about a rotation that is waiting
 
 
-class SeenEpochs(msgspec.Struct):
+class PeerEpochs(msgspec.Struct):
     """The key epochs seen from a peer's current incarnation. 0 means none yet."""
 
     incarnation: int = 0
-    sends: int = 0  # the epoch of its ordinary packets
-    holds: int = 0  # the newest epoch that it is known to have
+    send_epoch: int = 0  # the epoch of its ordinary packets
+    newest_epoch: int = 0  # the newest epoch that it is known to have
 
 
-class RotationNote(msgspec.Struct, frozen=True, kw_only=True):
+class RotationLogMessage(msgspec.Struct, frozen=True, kw_only=True):
     """A message for the log."""
 
     code: str
@@ -56,75 +56,89 @@ class Rotation:
 
     def __init__(self, peers: Mapping[int, str], epochs: tuple[int, ...]) -> None:
         self._names = dict(peers)
-        self.seen = {peer: SeenEpochs() for peer in peers}
+        self.peer_epochs = {peer: PeerEpochs() for peer in peers}
         self._file_epochs = epochs
-        self.accepts = epochs
-        self.sends = epochs[-1]
+        self.accepted_epochs = epochs
+        self.send_epoch = epochs[-1]
         self._logged_at = 0
 
-    def follow(self, peers: Mapping[int, str]) -> None:
+    def set_peers(self, peers: Mapping[int, str]) -> None:
         """Replace the set of peers."""
         self._names = dict(peers)
-        self.seen = {peer: self.seen.get(peer) or SeenEpochs() for peer in peers}
+        self.peer_epochs = {peer: self.peer_epochs.get(peer) or PeerEpochs() for peer in peers}
 
     @property
-    def newest(self) -> int:
-        return self.accepts[0]
+    def newest_epoch(self) -> int:
+        return self.accepted_epochs[0]
 
     @property
     def is_in_progress(self) -> bool:
-        return len(self.accepts) > 1
+        return len(self.accepted_epochs) > 1
 
     @property
     def wants_probe(self) -> bool:
-        return self.sends != self.newest
+        return self.send_epoch != self.newest_epoch
 
-    def is_past(self, peer: int, incarnation: int, epoch: int) -> bool:
+    def is_superseded(self, peer: int, incarnation: int, epoch: int) -> bool:
         """Return whether this incarnation of the peer already sends with a key newer than `epoch`."""
-        seen = self.seen[peer]
-        return seen.incarnation == incarnation and seen.sends != 0 and authkey.is_newer(seen.sends, epoch)
+        peer_state = self.peer_epochs[peer]
+        return (
+            peer_state.incarnation == incarnation
+            and peer_state.send_epoch != 0
+            and authkey.is_newer(peer_state.send_epoch, epoch)
+        )
 
     def on_packet(self, peer: int, incarnation: int, epoch: int, is_probe: bool) -> None:
         """Record an authentic, fresh packet from a peer.
 
         `is_probe` is true for a Challenge or its answer, which may use a newer epoch than the peer's ordinary packets.
         """
-        seen = self.seen[peer]
-        if seen.incarnation != incarnation:
-            seen.incarnation, seen.sends, seen.holds = incarnation, 0, 0
-        if not seen.holds or authkey.is_newer(epoch, seen.holds):
-            seen.holds = epoch
-        if not is_probe and (not seen.sends or authkey.is_newer(epoch, seen.sends)):
-            seen.sends = epoch
+        peer_state = self.peer_epochs[peer]
+        if peer_state.incarnation != incarnation:
+            peer_state.incarnation, peer_state.send_epoch, peer_state.newest_epoch = incarnation, 0, 0
+        if not peer_state.newest_epoch or authkey.is_newer(epoch, peer_state.newest_epoch):
+            peer_state.newest_epoch = epoch
+        if not is_probe and (not peer_state.send_epoch or authkey.is_newer(epoch, peer_state.send_epoch)):
+            peer_state.send_epoch = epoch
 
-    def tick(self, up: Collection[int], now: int) -> list[RotationNote]:
+    def tick(self, live_peers: Collection[int], now: int) -> list[RotationLogMessage]:
         """Advance the rotation, and return the messages to log. This is called once a second while a rotation is in
         progress.
         """
-        notes: list[RotationNote] = []
-        lacking = self._peers_lacking(self.newest, self._names)
-        if self.wants_probe and (not lacking or any(self.seen[peer].sends == self.newest for peer in up)):
-            self.sends = self.newest
-            notes.append(RotationNote(code="key-sends", fields={"epoch": str(self.sends)}))
-        for epoch in [epoch for epoch in self.accepts if epoch not in self._file_epochs]:
-            users = [name for peer, name in self._names.items() if peer in up and self.seen[peer].sends == epoch]
-            if not users:
-                self.accepts = tuple(other for other in self.accepts if other != epoch)
-                notes.append(RotationNote(code="key-dropped", fields={"epoch": str(epoch)}))
+        messages: list[RotationLogMessage] = []
+        peers_without_key = self._peers_lacking(self.newest_epoch, self._names)
+        if self.wants_probe and (
+            not peers_without_key or any(self.peer_epochs[peer].send_epoch == self.newest_epoch for peer in live_peers)
+        ):
+            self.send_epoch = self.newest_epoch
+            messages.append(RotationLogMessage(code="key-sends", fields={"epoch": str(self.send_epoch)}))
+        for epoch in [epoch for epoch in self.accepted_epochs if epoch not in self._file_epochs]:
+            senders = [
+                name
+                for peer, name in self._names.items()
+                if peer in live_peers and self.peer_epochs[peer].send_epoch == epoch
+            ]
+            if not senders:
+                self.accepted_epochs = tuple(other for other in self.accepted_epochs if other != epoch)
+                messages.append(RotationLogMessage(code="key-dropped", fields={"epoch": str(epoch)}))
             elif self._is_reminder_due(now):
-                notes.append(RotationNote(code="key-old", fields={"epoch": str(epoch), "nodes": " ".join(users)}))
+                messages.append(
+                    RotationLogMessage(code="key-old", fields={"epoch": str(epoch), "nodes": " ".join(senders)})
+                )
         if self.wants_probe and self._is_reminder_due(now):
-            notes.append(
-                RotationNote(code="key-waiting", fields={"epoch": str(self.newest), "nodes": " ".join(lacking)})
+            messages.append(
+                RotationLogMessage(
+                    code="key-waiting", fields={"epoch": str(self.newest_epoch), "nodes": " ".join(peers_without_key)}
+                )
             )
-        if notes:
+        if messages:
             self._logged_at = now
-        return notes
+        return messages
 
     def _is_reminder_due(self, now: int) -> bool:
         return now - self._logged_at >= REMINDER_NS
 
-    def behind(self, up: Collection[int]) -> tuple[int, ...]:
+    def lagging_peers(self, live_peers: Collection[int]) -> tuple[int, ...]:
         """Return the peers that are not known to use the newest key.
 
         Until this node sends with that key, these are all peers not known to hold it. Afterwards they are the live
@@ -133,10 +147,12 @@ class Rotation:
         if not self.is_in_progress:
             return ()
         if self.wants_probe:
-            names = set(self._peers_lacking(self.newest, self._names))
+            names = set(self._peers_lacking(self.newest_epoch, self._names))
             return tuple(peer for peer in sorted(self._names) if self._names[peer] in names)
         return tuple(
-            peer for peer in sorted(self._names) if peer in up and self.seen[peer].sends not in (0, self.newest)
+            peer
+            for peer in sorted(self._names)
+            if peer in live_peers and self.peer_epochs[peer].send_epoch not in (0, self.newest_epoch)
         )
 
     def _peers_lacking(self, epoch: int, peers: Collection[int]) -> list[str]:
@@ -144,57 +160,62 @@ class Rotation:
         return [
             self._names[peer]
             for peer in sorted(peers)
-            if self.seen[peer].holds != epoch and not self._holds_newer(peer, epoch)
+            if self.peer_epochs[peer].newest_epoch != epoch and not self._holds_newer(peer, epoch)
         ]
 
     def _holds_newer(self, peer: int, epoch: int) -> bool:
-        return bool(self.seen[peer].holds) and authkey.is_newer(self.seen[peer].holds, epoch)
+        return bool(self.peer_epochs[peer].newest_epoch) and authkey.is_newer(
+            self.peer_epochs[peer].newest_epoch, epoch
+        )
 
-    def reload(self, epochs: tuple[int, ...], up: Collection[int], now: int) -> str:
+    def reload(self, epochs: tuple[int, ...], live_peers: Collection[int], now: int) -> str:
         """Apply the epochs of a reloaded key file, newest first. Return why the file is refused (the end of a
         sentence), or "" on success.
         """
-        if not set(epochs) & set(self.accepts):
-            if not up:  # no peer is in contact, so none can be lost
+        if not set(epochs) & set(self.accepted_epochs):
+            if not live_peers:  # no peer is in contact, so none can be lost
                 self.reset(epochs)
                 return ""
             return (
-                f"it has no key in common with those in use (epoch {_format_epochs(self.accepts)}): make the next key with "
+                f"it has no key in common with those in use (epoch {_format_epochs(self.accepted_epochs)}): make the next key with "
                 "`quorate keygen --rotate` from the current file"
             )
-        if self.sends not in epochs and authkey.is_newer(self.sends, epochs[0]):
-            return f"it lacks epoch {self.sends}, with which this node sends already: copy the newer file here"
-        if self.sends not in epochs:
-            lacking = self._peers_lacking(epochs[-1], up)
-            if lacking:
+        if self.send_epoch not in epochs and authkey.is_newer(self.send_epoch, epochs[0]):
+            return f"it lacks epoch {self.send_epoch}, with which this node sends already: copy the newer file here"
+        if self.send_epoch not in epochs:
+            peers_without_key = self._peers_lacking(epochs[-1], live_peers)
+            if peers_without_key:
                 return (
-                    f"it finishes the rotation to epoch {epochs[-1]}, and {' '.join(lacking)} has not got that key yet: put the "
+                    f"it finishes the rotation to epoch {epochs[-1]}, and {' '.join(peers_without_key)} has not got that key yet: put the "
                     "file with both keys there, `quorate key reload` there, then again here"
                 )
-            self.sends = epochs[-1]
-        kept = tuple(epoch for epoch in self.accepts if epoch not in epochs)
+            self.send_epoch = epochs[-1]
+        retiring_epochs = tuple(epoch for epoch in self.accepted_epochs if epoch not in epochs)
         self._file_epochs = epochs
-        self.accepts = epochs + kept
+        self.accepted_epochs = epochs + retiring_epochs
         self._logged_at = now
         return ""
 
     def reset(self, epochs: tuple[int, ...]) -> None:
         """Start over with only these keys, as after a restart."""
-        self._file_epochs = self.accepts = epochs
-        self.sends = epochs[-1]
+        self._file_epochs = self.accepted_epochs = epochs
+        self.send_epoch = epochs[-1]
 
-    def status(self, up: Collection[int], problem: str = "") -> engine_control.KeyStatus:
+    def status(self, live_peers: Collection[int], problem: str = "") -> engine_control.KeyStatus:
         return engine_control.KeyStatus(
-            sends=self.sends,
-            accepts=self.accepts,
+            sending_epoch=self.send_epoch,
+            accepted_epochs=self.accepted_epochs,
             peers=tuple(
                 engine_control.PeerKeys(
-                    peer=name, sends=self.seen[peer].sends, holds=self.seen[peer].holds, is_heard=peer in up
+                    peer=name,
+                    sending_epoch=self.peer_epochs[peer].send_epoch,
+                    newest_epoch=self.peer_epochs[peer].newest_epoch,
+                    is_up=peer in live_peers,
                 )
                 for peer, name in sorted(self._names.items())
             ),
             problem=problem,
-            leaving=tuple(epoch for epoch in self.accepts if epoch not in self._file_epochs),
+            retiring_epochs=tuple(epoch for epoch in self.accepted_epochs if epoch not in self._file_epochs),
         )
 
 

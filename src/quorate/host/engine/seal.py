@@ -31,12 +31,12 @@ from quorate.model.ids import SECOND
 
 _UNVERIFIED_MAX = 64
 _DERIVED_PER_SECOND = 200
-_LABEL = b"quorate packet key 1\0"
+_HKDF_LABEL = b"quorate packet key 1\0"
 
 _CipherKey = tuple[int, int, int]  # source, incarnation, key epoch
 
 
-class SealBroken(Exception):
+class DecryptionError(Exception):
     """A packet is damaged, or was not sealed with this cluster's key. `code` is the code for the Diagnosis, or "" if
     none should be reported.
     """
@@ -46,23 +46,23 @@ class SealBroken(Exception):
         self.code = code
 
 
-class Seal:
+class PacketCipher:
     """Encrypts the packets that this node sends, and decrypts those that it receives."""
 
     def __init__(self, keys: Iterable[AuthKey], cluster: str, node: int, incarnation: int) -> None:
-        ordered = tuple(keys)
+        auth_keys = tuple(keys)
         self._cluster = cluster.encode()
-        self._tag = wire.cluster_tag(cluster)
+        self._cluster_tag = wire.cluster_tag(cluster)
         self._node = node
         self._incarnation = incarnation
-        self._secrets = {key.epoch: key.secret for key in ordered}
+        self._secrets = {key.epoch: key.secret for key in auth_keys}
         self._send_ciphers: dict[int, AESGCM] = {}
-        self._epoch = ordered[0].epoch
+        self._send_epoch = auth_keys[0].epoch
         self._sequences: dict[int, int] = {}  # the last sequence number sent, by link number
-        self._admitted: dict[_CipherKey, AESGCM] = {}
+        self._admitted_ciphers: dict[_CipherKey, AESGCM] = {}
         self._incarnations: dict[int, int] = {}  # the admitted incarnation of each peer
         # ciphers of incarnations that are not admitted yet, least recently used first
-        self._unverified: OrderedDict[_CipherKey, AESGCM] = OrderedDict()
+        self._unverified_ciphers: OrderedDict[_CipherKey, AESGCM] = OrderedDict()
         self._second = -1  # the second in which `_derived_count` keys were derived
         self._derived_count = 0
 
@@ -71,34 +71,34 @@ class Seal:
         """The secrets that are accepted, by epoch."""
         return dict(self._secrets)
 
-    def send_with(self, epoch: int) -> None:
+    def set_send_epoch(self, epoch: int) -> None:
         """Send with this epoch from now on. It must be one of the accepted epochs."""
         assert epoch in self._secrets
-        self._epoch = epoch
+        self._send_epoch = epoch
 
-    def accept(self, keys: Iterable[AuthKey], epochs: Iterable[int]) -> None:
+    def set_accepted_epochs(self, keys: Iterable[AuthKey], epochs: Iterable[int]) -> None:
         """Accept only these epochs from now on. Their secrets come from `keys` or are already known."""
-        known = self._secrets | {key.epoch: key.secret for key in keys}
-        self._secrets = {epoch: known[epoch] for epoch in epochs}
+        known_secrets = self._secrets | {key.epoch: key.secret for key in keys}
+        self._secrets = {epoch: known_secrets[epoch] for epoch in epochs}
         self._send_ciphers = {epoch: cipher for epoch, cipher in self._send_ciphers.items() if epoch in self._secrets}
-        for old in [key for key in self._admitted if key[2] not in self._secrets]:
-            del self._admitted[old]
-        for old in [key for key in self._unverified if key[2] not in self._secrets]:
-            del self._unverified[old]
+        for stale_key in [key for key in self._admitted_ciphers if key[2] not in self._secrets]:
+            del self._admitted_ciphers[stale_key]
+        for stale_key in [key for key in self._unverified_ciphers if key[2] not in self._secrets]:
+            del self._unverified_ciphers[stale_key]
 
     def seal(self, link: int, body: bytes, version: int = wire.VERSION_OLDEST, epoch: int = 0) -> bytes:
         """Encrypt `body` and return the datagram for one link. The same bytes may be sent to several peers.
 
         `version` is the wire version in which the body is encoded. `epoch` 0 selects the epoch set by `set_send_epoch`.
         """
-        epoch = epoch or self._epoch
+        epoch = epoch or self._send_epoch
         cipher = self._send_ciphers.get(epoch)
         if cipher is None:
-            cipher = self._send_ciphers[epoch] = self._derive(self._node, self._incarnation, epoch)
+            cipher = self._send_ciphers[epoch] = self._derive_cipher(self._node, self._incarnation, epoch)
         sequence = self._sequences.get(link, 0) + 1
         self._sequences[link] = sequence
         header = wire.Header(
-            cluster=self._tag,
+            cluster=self._cluster_tag,
             source=self._node,
             link=link,
             key_epoch=epoch,
@@ -111,7 +111,7 @@ class Seal:
     def open(self, header: wire.Header, datagram: bytes, now: int) -> bytes:
         """Authenticate and decrypt a datagram, and return its body. Raises DecryptionError."""
         key = (header.source, header.incarnation, header.key_epoch)
-        cipher = self._admitted.get(key)
+        cipher = self._admitted_ciphers.get(key)
         is_admitted = cipher is not None
         if cipher is None:
             cipher = self._unverified_cipher(key, now)
@@ -120,9 +120,11 @@ class Seal:
                 _nonce(header.link, header.sequence), datagram[wire.HEADER_BYTES :], datagram[: wire.HEADER_BYTES]
             )
         except InvalidTag:
-            raise SealBroken("garbage" if is_admitted else "wrong-key") from None
+            raise DecryptionError("garbage" if is_admitted else "wrong-key") from None
         if not is_admitted and self._incarnations.get(header.source) == header.incarnation:
-            self._admitted[key] = self._unverified.pop(key)  # an admitted incarnation with a different epoch
+            self._admitted_ciphers[key] = self._unverified_ciphers.pop(
+                key
+            )  # an admitted incarnation with a different epoch
         return body
 
     def admit(self, header: wire.Header) -> None:
@@ -130,48 +132,50 @@ class Seal:
         predecessor's keys.
         """
         key = (header.source, header.incarnation, header.key_epoch)
-        for old in [old for old in self._admitted if old[0] == key[0] and old[1] != key[1]]:
-            del self._admitted[old]
+        for stale_key in [
+            stale_key for stale_key in self._admitted_ciphers if stale_key[0] == key[0] and stale_key[1] != key[1]
+        ]:
+            del self._admitted_ciphers[stale_key]
         self._incarnations[header.source] = header.incarnation
-        cipher = self._unverified.pop(key, None)
+        cipher = self._unverified_ciphers.pop(key, None)
         if cipher is not None:
-            self._admitted[key] = cipher
+            self._admitted_ciphers[key] = cipher
 
     def _unverified_cipher(self, key: _CipherKey, now: int) -> AESGCM:
         """Return the cipher for a key that is not admitted yet. Derive it if necessary and the rate limit allows."""
-        cipher = self._unverified.get(key)
+        cipher = self._unverified_ciphers.get(key)
         if cipher is not None:
-            self._unverified.move_to_end(key)
+            self._unverified_ciphers.move_to_end(key)
             return cipher
         if key[2] not in self._secrets:
-            raise SealBroken("key-epoch")
+            raise DecryptionError("key-epoch")
         second = now // SECOND
         if second != self._second:
             self._second, self._derived_count = second, 0
         self._derived_count += 1
         if self._derived_count > _DERIVED_PER_SECOND:
-            raise SealBroken("")
-        cipher = self._unverified[key] = self._derive(*key)
-        if len(self._unverified) > _UNVERIFIED_MAX:
-            self._unverified.popitem(last=False)
+            raise DecryptionError("")
+        cipher = self._unverified_ciphers[key] = self._derive_cipher(*key)
+        if len(self._unverified_ciphers) > _UNVERIFIED_MAX:
+            self._unverified_ciphers.popitem(last=False)
         return cipher
 
-    def _derive(self, source: int, incarnation: int, epoch: int) -> AESGCM:
-        info = _LABEL + source.to_bytes(4, "big") + bytes((epoch,)) + self._cluster
+    def _derive_cipher(self, source: int, incarnation: int, epoch: int) -> AESGCM:
+        info = _HKDF_LABEL + source.to_bytes(4, "big") + bytes((epoch,)) + self._cluster
         return AESGCM(HKDF(SHA256(), 32, incarnation.to_bytes(16, "big"), info).derive(self._secrets[epoch]))
 
 
-def rehearse() -> None:
+def warm_up_crypto() -> None:
     """Exercise once everything that a running engine needs from the cryptographic libraries."""
     key = AuthKey(epoch=1, secret=bytes(32))
-    authkey.parse(authkey.render((key,)), "")
-    seal = Seal((key,), "", 1, 1)
+    authkey.parse(authkey.format_key_file((key,)), "")
+    cipher = PacketCipher((key,), "", 1, 1)
     for size in range(1, wire.PACKET_BYTES_MAX, 37):  # long packets and odd lengths take separate code paths
-        packet = seal.seal(0, bytes(size))
+        packet = cipher.seal(0, bytes(size))
         header = wire.unpack_header(packet)
-        assert seal.open(header, packet, 0) == bytes(size)
-    with contextlib.suppress(SealBroken):
-        seal.open(header, packet[:-1] + bytes([packet[-1] ^ 1]), 0)
+        assert cipher.open(header, packet, 0) == bytes(size)
+    with contextlib.suppress(DecryptionError):
+        cipher.open(header, packet[:-1] + bytes([packet[-1] ^ 1]), 0)
 
 
 def _nonce(link: int, sequence: int) -> bytes:

@@ -13,7 +13,7 @@ from collections.abc import Awaitable, Callable, Collection, Iterator
 
 from quorate.core import events
 from quorate.core.manager.engine_restarts import REFUSED
-from quorate.core.manager.signs_of_life import ATTRIBUTE, Sign, encode_signs, kind_of
+from quorate.core.manager.signs_of_life import ATTRIBUTE, SignOfLife, encode_signs, kind_of
 from quorate.host import clock
 from quorate.host.probes import ProbeError, echo
 from quorate.model.engine import group
@@ -23,12 +23,14 @@ from quorate.model.settings import NetworkLink, SerialLink, Settings
 from .own_attributes import OwnAttribute
 
 ECHO_TIMEOUT_SECONDS = 1.0
-PAUSE_SECONDS = 1.5
-REFUSED_NS = 3 * SECOND  # how long a refusal counts as a sign; a kernel may send only one such error per second
-STEADY_NS = SECOND  # wait this long after a membership change, when messages may still be lost
+PROBE_INTERVAL_SECONDS = 1.5
+REFUSAL_LIFETIME_NS = (
+    3 * SECOND
+)  # how long a refusal counts as a sign; a kernel may send only one such error per second
+SETTLE_DELAY_NS = SECOND  # wait this long after a membership change, when messages may still be lost
 REPUBLISH_NS = 20 * SECOND
 # how long a received packet counts as a sign; the engine reports them every ten seconds
-PACKETS_NS = 12 * SECOND
+PACKET_LIFETIME_NS = 12 * SECOND
 _NETWORK_CODES = (  # diagnoses that are not a sign of life from a peer
     "send-error",
     "not-open",
@@ -76,14 +78,16 @@ class AbsentNodeWatch:
         self._now = now
         self._members: tuple[int, ...] | None = None  # None before the first membership view
         self._changed_at = self._published_at = 0
-        self._up: set[tuple[str, str]] = set()  # (node, link) pairs that the engine reports as up
-        self._reported_signs: dict[tuple[str, str], tuple[int, Sign]] = {}  # (expiry time, sign), by node and kind
+        self._links_up: set[tuple[str, str]] = set()  # (node, link) pairs that the engine reports as up
+        self._reported_signs: dict[
+            tuple[str, str], tuple[int, SignOfLife]
+        ] = {}  # (expiry time, sign), by node and kind
         self._task: asyncio.Task[None] | None = None
 
-    def begin(self, previous: AbsentNodeWatch | None = None) -> None:
+    def start(self, previous: AbsentNodeWatch | None = None) -> None:
         """Start watching. `previous` is the instance for the previous settings, whose state is taken over."""
         if previous is not None:
-            self._members, self._up, self._attribute = previous._members, previous._up, previous._attribute
+            self._members, self._links_up, self._attribute = previous._members, previous._links_up, previous._attribute
             self._attribute.forget()
         self._task = asyncio.get_running_loop().create_task(self._watch())
 
@@ -98,9 +102,9 @@ class AbsentNodeWatch:
                 self._members, self._changed_at = event.view.members, self._now()
                 self._attribute.forget()
             case group.EngineGone():
-                self._up.clear()
+                self._links_up.clear()
             case group.LinkChanged() if (name := self._settings.name_of(event.peer)) is not None:
-                (self._up.add if event.up else self._up.discard)((name, event.link))
+                (self._links_up.add if event.up else self._links_up.discard)((name, event.link))
             case group.Diagnosis() if event.code not in _NETWORK_CODES:
                 self._on_diagnosis(event)
 
@@ -113,24 +117,26 @@ class AbsentNodeWatch:
         if name is None or name == self._settings.node or event.link is None:
             return
         address = source or (link.addresses[name] if link is not None else event.link)
-        kind, lifetime_ns = ("refuses", REFUSED_NS) if event.code == REFUSED else (kind_of(event.code), PACKETS_NS)
+        kind, lifetime_ns = (
+            ("refuses", REFUSAL_LIFETIME_NS) if event.code == REFUSED else (kind_of(event.code), PACKET_LIFETIME_NS)
+        )
         self._reported_signs[name, kind] = (
             self._now() + lifetime_ns,
-            Sign(kind=kind, node=name, link=event.link, address=address),
+            SignOfLife(kind=kind, node=name, link=event.link, address=address),
         )
 
     async def _watch(self) -> None:
         while True:
             await self.probe()
-            await asyncio.sleep(PAUSE_SECONDS)
+            await asyncio.sleep(PROBE_INTERVAL_SECONDS)
 
     async def probe(self) -> None:
         """Collect the signs of life of all absent nodes, and publish them."""
         members = self._members
-        if members is None or self._now() < self._changed_at + STEADY_NS:
+        if members is None or self._now() < self._changed_at + SETTLE_DELAY_NS:
             return
-        absent = [node.name for node in self._settings.nodes if node.id not in members]
-        signs = list(await self._collect_signs(absent)) if absent else []
+        absent_nodes = [node.name for node in self._settings.nodes if node.id not in members]
+        signs = list(await self._collect_signs(absent_nodes)) if absent_nodes else []
         if members != self._members:
             return
         if signs and self._now() >= self._published_at + REPUBLISH_NS:
@@ -138,20 +144,24 @@ class AbsentNodeWatch:
             self._attribute.forget()
         self._attribute.publish(encode_signs(signs))
 
-    async def _collect_signs(self, absent: Collection[str]) -> Iterator[Sign]:
-        targets = {link.addresses[name]: (name, link.name) for link in self._links.values() for name in absent}
+    async def _collect_signs(self, absent_nodes: Collection[str]) -> Iterator[SignOfLife]:
+        targets = {link.addresses[name]: (name, link.name) for link in self._links.values() for name in absent_nodes}
         responders = await self._ping(targets) if targets else set()
         now = self._now()
         signs = [
-            Sign(kind="answers", node=targets[responder][0], link=targets[responder][1], address=responder)
+            SignOfLife(kind="answers", node=targets[responder][0], link=targets[responder][1], address=responder)
             for responder in responders
         ]
-        signs += [Sign(kind="heard", node=name, link=link) for name, link in self._up if name in absent]
-        signs += [sign for until, sign in self._reported_signs.values() if sign.node in absent and now < until]
-        own: set[str] = set()  # this machine's own addresses say nothing about another node
+        signs += [
+            SignOfLife(kind="heard", node=name, link=link) for name, link in self._links_up if name in absent_nodes
+        ]
+        signs += [
+            sign for expires_at, sign in self._reported_signs.values() if sign.node in absent_nodes and now < expires_at
+        ]
+        local_addresses: set[str] = set()  # this machine's own addresses say nothing about another node
         for address in {
             candidate.address for candidate in signs if candidate.address and candidate.link in self._links
         }:
             if await asyncio.to_thread(echo.is_own, address):
-                own.add(address)
-        return iter([candidate for candidate in signs if candidate.address not in own])
+                local_addresses.add(address)
+        return iter([candidate for candidate in signs if candidate.address not in local_addresses])

@@ -20,7 +20,7 @@ from quorate.host.timers import Loop
 from quorate.model.state import durations
 
 # time until the first write, between writes, and allowed for the write on exit
-FIRST_S, EVERY_S, LAST_S = 300.0, 3600.0, 1.0
+FIRST_WRITE_DELAY_S, WRITE_INTERVAL_S, FINAL_WRITE_TIMEOUT_S = 300.0, 3600.0, 1.0
 SUCCESS_CODES = (0, 8)  # agent exit codes that mean success; 8 is a monitor's "running promoted"
 
 
@@ -37,8 +37,8 @@ class AgentTimes:
     `post`.
     """
 
-    def __init__(self, loop: Loop, state: Path, post: Callable[[ev.Event], None]) -> None:
-        self._file = state / durations.NAME
+    def __init__(self, loop: Loop, state_dir: Path, post: Callable[[ev.Event], None]) -> None:
+        self._file = state_dir / durations.FILE_NAME
         self._loop, self._post = loop, post
         self._runner: Runner | None = None
         self._in_flight: dict[str, fx.RunAgent] = {}
@@ -50,7 +50,7 @@ class AgentTimes:
     def wrap(self, runner: Runner) -> AgentTimes:
         """Forward effects to `runner` from now on, start the periodic writes, and return this object."""
         self._runner = runner
-        self._loop.call_later(FIRST_S, self._write_periodically)
+        self._loop.call_later(FIRST_WRITE_DELAY_S, self._write_periodically)
         return self
 
     def perform(self, effect: fx.RunAgent | fx.RunFenceAgent | fx.KillAgent | fx.LoadMetadata) -> None:
@@ -65,7 +65,7 @@ class AgentTimes:
         self._post(event)
 
     def _record(self, effect: fx.RunAgent, event: ev.AgentExited) -> None:
-        name = durations.key(effect.resource, effect.operation, effect.interval_ms)
+        name = durations.action_key(effect.resource, effect.operation, effect.interval_ms)
         previous = self._durations.get(name, durations.ActionStats())
         if event.timed_out:
             self._durations[name] = durations.with_timeout(previous, effect.timeout_ms)
@@ -80,15 +80,15 @@ class AgentTimes:
             self._runner.close()
         writer = threading.Thread(target=self._write, args=(dict(self._durations),), name="agent-times", daemon=True)
         writer.start()
-        writer.join(LAST_S)  # a hanging disk must not delay the exit
+        writer.join(FINAL_WRITE_TIMEOUT_S)  # a hanging disk must not delay the exit
 
     def _write_periodically(self) -> None:
         if self._is_changed:
             self._is_changed = False
             threading.Thread(target=self._write, args=(dict(self._durations),), name="agent-times", daemon=True).start()
-        self._loop.call_later(EVERY_S, self._write_periodically)
+        self._loop.call_later(WRITE_INTERVAL_S, self._write_periodically)
 
     def _write(self, snapshot: durations.Durations) -> None:
         # no decision depends on this file, and other code reports a full disk
         with contextlib.suppress(OSError):
-            atomic_file.write(self._file, durations.render(snapshot), 0o644, durable=False)
+            atomic_file.write(self._file, durations.encode_durations(snapshot), 0o644, durable=False)

@@ -34,17 +34,17 @@ import msgspec
 from quorate import __version__
 from quorate.core import effects, events
 from quorate.core.manager import Manager, ManagerConfiguration
-from quorate.core.manager.settings.meeting import Meeting
+from quorate.core.manager.settings.meeting import EngineChangeBarrier
 from quorate.host import clock, last_exit, places, realtime
 from quorate.host.alerts.service import AlertService
-from quorate.host.arbiters.arbiter_client import ArbiterClient, surroundings
+from quorate.host.arbiters.arbiter_client import ArbiterClient, node_context
 from quorate.host.ipc import IpcServer
-from quorate.host.kept_settings import SUPERSEDED, load_agreed, load_engine_switch, matches_agreed, node_settings
+from quorate.host.kept_settings import SUPERSEDED_FILE, load_agreed, load_engine_switch, matches_agreed, node_settings
 from quorate.host.log import Log
 from quorate.host.optional_parts import Guards
 from quorate.host.self_fencing import at_once, end_node
-from quorate.host.stamp import STAMP_EVERY_NS, BusyHeartbeat, StampWriter
-from quorate.host.stop_signals import STOPS, StopSignals
+from quorate.host.stamp import LIVENESS_INTERVAL_NS, BusyHeartbeat, StampWriter
+from quorate.host.stop_signals import STOP_SIGNALS, StopSignals
 from quorate.host.timers import Timers
 from quorate.model import settings
 from quorate.model.cib.remotes import remote_names
@@ -53,26 +53,26 @@ from quorate.model.entries import StopSignal
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import protocol, remote
 from quorate.model.state.history import DIRECTORY as HISTORY
-from quorate.model.state.history import FORKS
+from quorate.model.state.history import FORKS_DIRECTORY
 from quorate.model.state.recording import DIRECTORY as RECORDING
 
 from . import reserve
 from .absent_nodes import AbsentNodeWatch
 from .agent_times import AgentTimes
 from .disabled_parts import DisabledPartsReport
-from .disk_health import DiskHealth, Disks
+from .disk_health import DiskChecker, DiskHealth
 from .engine_client import EngineClient
 from .feeder_client import FeederClient
 from .fencing_record import FencingRecord
 from .history import History
-from .icmp_refusals import Refusals
+from .icmp_refusals import IcmpRefusalListener
 from .inbox import Inbox, remote_requester
 from .link_faults import LinkFaultsReport, NetworkProblems
-from .link_watch import LinkWatch
-from .own_attributes import DiskGuardCheck, LeftRunningReport, LocalCheck, LostChangesCheck, UsageLook, WatchdogCheck
+from .link_watch import LinkDiagnoser
+from .own_attributes import DiskGuardCheck, LeftRunningReport, LocalCheck, LostChangesCheck, UsageMonitor, WatchdogCheck
 from .recorder import Recorder
 from .run_directory import RunDirectoryCheck
-from .scheduler_client import KilledInputs, SchedulerClient
+from .scheduler_client import CrashInputStore, SchedulerClient
 from .settings_follower import SettingsFollower
 from .storage import Storage, StorageError
 from .writer import StateStore, Writer
@@ -81,13 +81,13 @@ if TYPE_CHECKING:
     from quorate.host.remote.calls import Calls
 
 EXIT_LEFT = 0
-EXIT_AGAIN = 1
-EXIT_NOT_EMPTIED = 3  # the node has left, but services may still be running
+EXIT_RESTART = 1
+EXIT_NOT_DRAINED = 3  # the node has left, but services may still be running
 EXIT_INTERNAL = 70
-EXIT_NODE = 75
+EXIT_SELF_FENCE = 75
 EXIT_CONFIGURATION = 78
-_EVENTS_PER_TURN = 200
-_TURN_NS = STAMP_EVERY_NS
+_EVENTS_PER_BATCH = 200
+_BATCH_TIME_LIMIT_NS = LIVENESS_INTERVAL_NS
 _LAST_WRITES_SECONDS = 10.0
 _SELF_FENCE_ACTIONS = ("reboot", "off")
 
@@ -98,7 +98,7 @@ class StateMachine(Protocol):
     def handle(self, event: events.Outer, now: int) -> list[effects.Effect]: ...
 
 
-class RunsAgents(Protocol):
+class AgentExecutor(Protocol):
     """The part of the interface of `host/agents.AgentRunner` that the daemon uses."""
 
     def perform(
@@ -117,8 +117,8 @@ class Daemon:
         local_settings: settings.Settings,
         paths: places.Places,
         log: Log,
-        make_agents: Callable[[asyncio.AbstractEventLoop, Callable[[events.Event], None]], RunsAgents],
-        disk: StateStore,
+        make_agents: Callable[[asyncio.AbstractEventLoop, Callable[[events.Event], None]], AgentExecutor],
+        store: StateStore,
         checks: Iterable[LocalCheck] = (),
         guards: Guards | None = None,
     ) -> None:
@@ -135,41 +135,43 @@ class Daemon:
         self._guards = guards or Guards(self._loop)
         self._disabled_parts = DisabledPartsReport(self._guards, self.post, log.write)
         self._inbox = Inbox()
-        self._pumping = False
-        self._stop_signals = StopSignals(supervisor=os.getppid())
-        self._stops = 0
-        self._wall = -1
+        self._is_processing = False
+        self._stop_signals = StopSignals(supervisor_pid=os.getppid())
+        self._stop_signal_count = 0
+        self._last_wall_seconds = -1
         self._timers = Timers()
-        self._alarm: asyncio.TimerHandle | None = None
-        self._alarm_at = 0
-        self._view = 0  # bitmap of the current members, one bit per node in the order of the settings
+        self._loop_timer: asyncio.TimerHandle | None = None
+        self._loop_timer_at = 0
+        self._member_bitmap = 0  # bitmap of the current members, one bit per node in the order of the settings
         self._facts_file = paths.run / "manager.facts"
         self._unsaved_facts: bytes | None = None
-        self._problems = NetworkProblems()
-        self._link_faults = LinkFaultsReport(self._problems, self.post, clock.now())
+        self._network_problems = NetworkProblems()
+        self._link_faults = LinkFaultsReport(self._network_problems, self.post, clock.now())
         self._fencing_record = FencingRecord(paths.state)
-        self._stamp = StampWriter(paths.stamp, clock.now())
+        self._liveness_writer = StampWriter(paths.stamp, clock.now())
         history = History(paths.state / HISTORY)
-        self._writer = Writer(disk, self._post_from_thread, self._report_from_thread, history)
-        self._losses = LostChangesCheck(paths.state / "cib" / FORKS, self.post)
+        self._storage_writer = Writer(store, self._post_from_thread, self._report_from_thread, history)
+        self._lost_changes = LostChangesCheck(paths.state / "cib" / FORKS_DIRECTORY, self.post)
         self._agents = make_agents(self._loop, self.post)
-        self._arbiters = ArbiterClient(local_settings.arbiters, lambda: surroundings(local_settings, paths), self.post)
-        killed = KilledInputs(paths.state / "pengine", self._report_from_thread)
-        self._scheduler = SchedulerClient(paths.worker_socket, self.post, self._report, keep=killed.keep)
+        self._arbiters = ArbiterClient(local_settings.arbiters, lambda: node_context(local_settings, paths), self.post)
+        crash_inputs = CrashInputStore(paths.state / "pengine", self._report_from_thread)
+        self._scheduler = SchedulerClient(paths.worker_socket, self.post, self._report, save_input=crash_inputs.save)
         self._alerts = AlertService(
             local_settings, paths, self._loop, self.post, self._report_from_thread, self._guards["alerts"]
         )
         self._remotes: Calls | None = None  # created when the first remote node is used
         self._ipc = IpcServer(paths.manager_socket, self._on_request, log)
         # holds back the engine's events while the nodes rejoin after a switch of the engine
-        self._meeting = Meeting()
-        self._engine = EngineClient(paths.engine_socket, self._from_engine)
-        self._following = SettingsFollower(local_settings.source, paths, self._apply_settings, self.post, self._report)
+        self._meeting = EngineChangeBarrier()
+        self._engine = EngineClient(paths.engine_socket, self._receive_engine_event)
+        self._settings_follower = SettingsFollower(
+            local_settings.source, paths, self._apply_settings, self.post, self._report
+        )
         # tasks that close the components of the previous settings
         self._closing_tasks: set[asyncio.Task[None]] = set()
-        self._links = LinkWatch(local_settings, self._report)
+        self._link_watch = LinkDiagnoser(local_settings, self._report)
         self._absent_nodes = AbsentNodeWatch(local_settings, self.post)
-        self._refusals = Refusals(local_settings, self._from_engine)
+        self._icmp_refusals = IcmpRefusalListener(local_settings, self._receive_engine_event)
         self._disk_guard = DiskGuardCheck(self.post)
         self._feeder = FeederClient(paths, self.post)
         self._watchdog = WatchdogCheck(paths.run, self.post) if local_settings.watchdog.device else None
@@ -178,15 +180,15 @@ class Daemon:
             *checks,
             self._run_directory,
             self._disabled_parts,
-            self._losses,
+            self._lost_changes,
             self._link_faults,
             self._disk_guard,
             *((self._watchdog,) if self._watchdog is not None else ()),
         )
-        self._at_work = BusyHeartbeat(self._update_liveness, local_settings.manager_stall_ms * MILLISECOND)
+        self._busy_heartbeat = BusyHeartbeat(self._update_liveness, local_settings.manager_stall_ms * MILLISECOND)
         self._next_tick = self._loop.call_soon(self._tick)
 
-    def record(self, manager: Manager) -> None:
+    def start_recording(self, manager: Manager) -> None:
         """Record all of the manager's events, starting with the first."""
         guard = self._guards["recording"]
         self._recorder = guard.call(
@@ -195,17 +197,19 @@ class Daemon:
 
     def start(self, stored: events.StoredState) -> None:
         self._loop.set_exception_handler(self._on_loop_exception)
-        for number in STOPS:  # for a manager that was not started by a supervisor with these signals blocked
-            self._loop.add_signal_handler(number, self._on_stop_signal, StopSignal(name=number.name))
+        for (
+            signal_number
+        ) in STOP_SIGNALS:  # for a manager that was not started by a supervisor with these signals blocked
+            self._loop.add_signal_handler(signal_number, self._on_stop_signal, StopSignal(name=signal_number.name))
         # signals that arrived since the fork are delivered now
         self._loop.add_reader(self._stop_signals, self._read_stop_signals)
         self._loop.add_signal_handler(signal.SIGHUP, self._log.reopen)
         self._log.write("notice", "started", {"process": "The manager", "version": __version__})
-        self._at_work.begin()
-        self._arbiters.begin()
-        self._links.begin()
-        self._absent_nodes.begin()
-        if problem := self._refusals.begin():
+        self._busy_heartbeat.start()
+        self._arbiters.start()
+        self._link_watch.start()
+        self._absent_nodes.start()
+        if problem := self._icmp_refusals.start():
             self._log.write("info", "refusals-unheard", {"cause": problem})
         self.post(
             events.Started(
@@ -213,7 +217,7 @@ class Daemon:
                 incarnation=int.from_bytes(os.urandom(8), "big") >> 1,
                 stored=stored,
                 wall=clock.wall(),
-                zone=clock.zone(),
+                zone=clock.local_zone(),
                 facts=places.load_facts(self._facts_file),
                 alert_records=self._alerts.load(),
             )
@@ -222,9 +226,9 @@ class Daemon:
     def post(self, event: events.Outer) -> None:
         """Queue an event. It is handled before the loop does anything else, and never inside another event."""
         self._inbox.put(event)
-        if not self._pumping:
-            self._pumping = True
-            self._loop.call_soon(self._pump)
+        if not self._is_processing:
+            self._is_processing = True
+            self._loop.call_soon(self._process_inbox)
 
     async def wait_until_handled(self, remote: str) -> None:
         """Wait until all queued messages of a remote node are handled, so that it may send more."""
@@ -234,24 +238,24 @@ class Daemon:
 
     async def close(self) -> None:
         """Close all components, and finish the pending writes."""
-        self._at_work.end()
+        self._busy_heartbeat.stop()
         self._loop.remove_reader(self._stop_signals)
         self._stop_signals.close()
-        await self._following.close()
+        await self._settings_follower.close()
         await self._arbiters.close()
-        await self._links.close()
+        await self._link_watch.close()
         await self._absent_nodes.close()
-        self._refusals.close()
+        self._icmp_refusals.close()
         if self._remotes is not None:
             await self._remotes.close()
         self._ipc.close()
         self._agents.close()
         self._engine.close()
         self._scheduler.close()
-        if self._alarm is not None:
-            self._alarm.cancel()
+        if self._loop_timer is not None:
+            self._loop_timer.cancel()
         self._next_tick.cancel()
-        await asyncio.wait_for(asyncio.to_thread(self._writer.close), _LAST_WRITES_SECONDS)
+        await asyncio.wait_for(asyncio.to_thread(self._storage_writer.close), _LAST_WRITES_SECONDS)
         await asyncio.wait_for(asyncio.to_thread(self._alerts.close), _LAST_WRITES_SECONDS)
         if self._recorder is not None:
             await asyncio.to_thread(self._recorder.close)
@@ -266,38 +270,38 @@ class Daemon:
         else:
             self.post(result)
 
-    def _pump(self) -> None:
+    def _process_inbox(self) -> None:
         """Handle queued events. After a few hundred events or a time limit, yield so that the loop can poll its sockets
         and update the liveness timestamp.
         """
-        until = clock.now() + _TURN_NS
-        for _ in range(_EVENTS_PER_TURN):
+        deadline = clock.now() + _BATCH_TIME_LIMIT_NS
+        for _ in range(_EVENTS_PER_BATCH):
             if not self._inbox or self.finished.done():
                 break
             started_at = clock.now()
             self._handle(event := self._inbox.take(started_at))
             now = clock.now()
             self._inbox.record_handling(event, started_at, now)
-            if now >= until:
+            if now >= deadline:
                 break
         if self._inbox and not self.finished.done():
-            self._loop.call_soon(self._pump)
+            self._loop.call_soon(self._process_inbox)
         else:
-            self._pumping = False
-        self._arm()
+            self._is_processing = False
+        self._arm_loop_timer()
 
     def _handle(self, event: events.Outer) -> None:
         now = clock.now()
         try:
             wall = clock.wall()
-            if wall != self._wall:
-                self._wall = wall
-                self._decide(events.WallClock(wall=wall, zone=clock.zone()), now)
-            self._decide(event, now)
+            if wall != self._last_wall_seconds:
+                self._last_wall_seconds = wall
+                self._run_state_machine(events.WallClock(wall=wall, zone=clock.local_zone()), now)
+            self._run_state_machine(event, now)
         except Exception as error:
             self._exit_on_error(error, f"handling {type(event).__name__}")
 
-    def _decide(self, event: events.Outer, now: int) -> None:
+    def _run_state_machine(self, event: events.Outer, now: int) -> None:
         """Pass an event to the core and execute its effects. Every event for the core passes here, and is recorded even
         if it crashes the core.
         """
@@ -329,9 +333,9 @@ class Daemon:
                 self._log.write("critical", "internal-error", {"at": line})
         self._finish(EXIT_INTERNAL)
 
-    def _from_engine(self, event: group.EngineEvent) -> None:
-        for released in self._meeting.on_event(event, clock.now()):
-            self._on_engine_event(released)
+    def _receive_engine_event(self, event: group.EngineEvent) -> None:
+        for released_event in self._meeting.on_event(event, clock.now()):
+            self._on_engine_event(released_event)
 
     def _on_engine_event(self, event: group.EngineEvent) -> None:
         if isinstance(event, group.EngineGone):
@@ -341,13 +345,13 @@ class Daemon:
             self._publish_view(event.view.members)
             for check in self._checks:
                 check.forget()
-        self._links.on_event(event)
+        self._link_watch.on_event(event)
         self._absent_nodes.on_event(event)
         self.post(events.FromEngine(event=event))
 
     def _publish_view(self, members: tuple[int, ...]) -> None:
         """Publish this node's membership view at once to the readers of the liveness timestamp."""
-        self._view = sum(1 << index for index, node in enumerate(self._settings.nodes) if node.id in members)
+        self._member_bitmap = sum(1 << index for index, node in enumerate(self._settings.nodes) if node.id in members)
         self._update_liveness()
 
     def _apply_settings(self, local_settings: settings.Settings) -> None:
@@ -356,25 +360,25 @@ class Daemon:
         if (local_settings.arbiters, local_settings.nodes) != (previous.arbiters, previous.nodes):
             self._close_in_background(self._arbiters.close())
             self._arbiters = ArbiterClient(
-                local_settings.arbiters, lambda: surroundings(local_settings, self._paths), self.post
+                local_settings.arbiters, lambda: node_context(local_settings, self._paths), self.post
             )
-            self._arbiters.begin()
+            self._arbiters.start()
         if (local_settings.links, local_settings.nodes) != (previous.links, previous.nodes):
-            self._close_in_background(self._links.close())
+            self._close_in_background(self._link_watch.close())
             self._close_in_background(self._absent_nodes.close())
-            self._refusals.close()
-            self._links, self._refusals = (
-                LinkWatch(local_settings, self._report),
-                Refusals(local_settings, self._from_engine),
+            self._icmp_refusals.close()
+            self._link_watch, self._icmp_refusals = (
+                LinkDiagnoser(local_settings, self._report),
+                IcmpRefusalListener(local_settings, self._receive_engine_event),
             )
             previous_watch, self._absent_nodes = self._absent_nodes, AbsentNodeWatch(local_settings, self.post)
-            self._links.begin()
-            self._absent_nodes.begin(previous_watch)
-            self._refusals.begin()
+            self._link_watch.start()
+            self._absent_nodes.start(previous_watch)
+            self._icmp_refusals.start()
 
     def _switch_engine(self, effect: effects.SwitchEngine) -> None:
         self._meeting.begin([node.id for node in self._settings.nodes], effect.meet_by)
-        self._following.switch_engine(effect)
+        self._settings_follower.switch_engine(effect)
 
     def _close_in_background(self, closing: Coroutine[Any, Any, None]) -> None:
         task = self._loop.create_task(closing)
@@ -394,27 +398,27 @@ class Daemon:
             return
 
     def _read_stop_signals(self) -> None:
-        for received in self._stop_signals.read():
-            self._on_stop_signal(received)
+        for stop_signal in self._stop_signals.read():
+            self._on_stop_signal(stop_signal)
 
-    def _on_stop_signal(self, received: StopSignal) -> None:
-        self._stops += 1
+    def _on_stop_signal(self, stop_signal: StopSignal) -> None:
+        self._stop_signal_count += 1
         self._log.write(
             "notice",
             "stopping",
-            {"process": "The manager", "cause": f"signal number {self._stops}, {received.format()}"},
+            {"process": "The manager", "cause": f"signal number {self._stop_signal_count}, {stop_signal.format()}"},
         )
-        self.post(events.StopAsked(at_once=self._stops > 1, signal=received))
+        self.post(events.StopRequested(at_once=self._stop_signal_count > 1, signal=stop_signal))
 
     def _perform_all(self, effect_list: list[effects.Effect]) -> None:
         """Execute effects in order. If they self-fence the node, wait only briefly for log messages, which may hang on
         a disk.
         """
-        self_fences = any(
+        is_self_fencing = any(
             isinstance(effect, effects.StopNode) and effect.how in _SELF_FENCE_ACTIONS for effect in effect_list
         )
         for effect in effect_list:
-            if self_fences and isinstance(effect, effects.Report):
+            if is_self_fencing and isinstance(effect, effects.Report):
                 at_once(functools.partial(self._perform, effect))
             else:
                 self._perform(effect)
@@ -427,26 +431,26 @@ class Daemon:
                 self._timers.set(effect.name, effect.at)
             case effects.CancelTimer():
                 self._timers.cancel(effect.name)
-            case effects.Answer(answer=protocol.TroublesReply() as empty):
-                problems = self._problems.current(clock.now())
-                self._ipc.answer(effect.client, msgspec.structs.replace(empty, troubles=problems))
+            case effects.Answer(answer=protocol.TroublesReply() as empty_reply):
+                problems = self._network_problems.current(clock.now())
+                self._ipc.answer(effect.client, msgspec.structs.replace(empty_reply, problems=problems))
             case effects.Answer() if effect.client >= remote.FIRST_CLIENT:
-                self._calls().answer(effect.client, effect.answer)
+                self._remote_connections().answer(effect.client, effect.answer)
             case effects.Answer():
                 self._ipc.answer(effect.client, effect.answer)
             case effects.AppendJournal() | effects.SaveState() | effects.SavePromise() | effects.SaveFork():
-                self._writer.put(effect)
+                self._storage_writer.put(effect)
                 # import the code for remote nodes before an upgrade replaces the files
-                if _brings_remotes(effect):
-                    self._calls()
+                if _may_configure_remotes(effect):
+                    self._remote_connections()
             case effects.SavePromiseTable():
-                self._writer.put(effect)
-            case effects.TellFeeder():
+                self._storage_writer.put(effect)
+            case effects.SetFeederTerms():
                 self._feeder.set_terms(effect.terms)
-            case effects.RunAgent() if self._feeder.refuses(effect):
+            case effects.RunAgent() if self._feeder.refuse_if_forbidden(effect):
                 pass
             case effects.SaveSettings():
-                self._following.store(effect.agreed, effect.passed)
+                self._settings_follower.store(effect.agreed, effect.obsolete_edit)
             case effects.SwitchEngine():
                 self._switch_engine(effect)
             case effects.SaveFacts():
@@ -456,8 +460,8 @@ class Daemon:
                     self._disk_guard.add_agent(effect.agent)
                 self._agents.perform(effect)
             case effects.CallRemote() | effects.ToRemote() | effects.HangUp():
-                self._calls().perform(effect)
-            case effects.KeepAlert() | effects.RunAlert():
+                self._remote_connections().perform(effect)
+            case effects.JournalAlert() | effects.RunAlert():
                 self._alerts.perform(effect)
             case effects.RunScheduler():
                 self._scheduler.run(effect)
@@ -470,7 +474,7 @@ class Daemon:
             case _:
                 raise TypeError(f"unknown effect: {type(effect).__name__}")
 
-    def _calls(self) -> Calls:
+    def _remote_connections(self) -> Calls:
         """Return the connections to remote nodes, created on first use.
 
         Most clusters have no remote nodes, and then this process needs no cryptography.
@@ -486,13 +490,13 @@ class Daemon:
         if effect.how in _SELF_FENCE_ACTIONS:
             at_once(lambda: self._log.write(severity, "self-fencing", {"how": effect.how, "cause": effect.cause}))
             end_node(effect.how, self._settings.self_fence_command, self._log)
-            self._finish(EXIT_NODE)
+            self._finish(EXIT_SELF_FENCE)
             return
         self._log.write(severity, "stopping", {"process": "The manager", "cause": effect.cause})
-        if effect.how != "left" and not self._stops:
-            self._finish(EXIT_AGAIN)
+        if effect.how != "left" and not self._stop_signal_count:
+            self._finish(EXIT_RESTART)
         else:
-            self._finish(EXIT_LEFT if effect.is_emptied else EXIT_NOT_EMPTIED)
+            self._finish(EXIT_LEFT if effect.is_emptied else EXIT_NOT_DRAINED)
 
     def _finish(self, code: int) -> None:
         if not self.finished.done():
@@ -502,7 +506,7 @@ class Daemon:
         """Log a report, and pass it to the components that track reports."""
         self._log.write(severity, code, fields)
         self._disabled_parts.on_report(code, fields)
-        self._problems.on_report(code, fields, clock.now(), clock.wall())
+        self._network_problems.on_report(code, fields, clock.now(), clock.wall())
         try:
             self._fencing_record.on_report(code, fields, clock.wall())
         except OSError as error:
@@ -524,29 +528,29 @@ class Daemon:
         else:
             self._unsaved_facts = None
 
-    def _arm(self) -> None:
+    def _arm_loop_timer(self) -> None:
         """Keep one timer of the event loop set for the manager's earliest timer."""
-        at = self._timers.next_at()
-        if self._alarm is not None:
-            if at == self._alarm_at:
+        deadline = self._timers.next_at()
+        if self._loop_timer is not None:
+            if deadline == self._loop_timer_at:
                 return
-            self._alarm.cancel()
-            self._alarm = None
-        if at is not None:
-            self._alarm_at = at
-            self._alarm = self._loop.call_later(max(0, at - clock.now()) / SECOND, self._fire)
+            self._loop_timer.cancel()
+            self._loop_timer = None
+        if deadline is not None:
+            self._loop_timer_at = deadline
+            self._loop_timer = self._loop.call_later(max(0, deadline - clock.now()) / SECOND, self._fire_due_timers)
 
-    def _fire(self) -> None:
-        if self._alarm is not None:
-            self._alarm.cancel()
-        self._alarm = None
+    def _fire_due_timers(self) -> None:
+        if self._loop_timer is not None:
+            self._loop_timer.cancel()
+        self._loop_timer = None
         now = clock.now()
         while (name := self._timers.pop_due(now)) is not None:
             self.post(events.TimerFired(name=name))
-        self._arm()
+        self._arm_loop_timer()
 
     def _update_liveness(self) -> None:
-        self._stamp.stamp(clock.now(), self._view)
+        self._liveness_writer.stamp(clock.now(), self._member_bitmap)
 
     def _tick(self) -> None:
         """Update the liveness timestamp and run the periodic checks.
@@ -555,13 +559,13 @@ class Daemon:
         """
         now = clock.now()
         self._update_liveness()
-        self._at_work.on_loop_iteration()
-        self._next_tick = self._loop.call_later(STAMP_EVERY_NS / SECOND, self._tick)
+        self._busy_heartbeat.on_loop_iteration()
+        self._next_tick = self._loop.call_later(LIVENESS_INTERVAL_NS / SECOND, self._tick)
         if self._watchdog is not None:
             self._watchdog.check(now)
         self._feeder.poll()
         self._disk_guard.check(now)
-        self._losses.check(now)
+        self._lost_changes.check(now)
         self._run_directory.check(now)
         self._disabled_parts.check()
         if self._unsaved_facts is not None:
@@ -570,13 +574,13 @@ class Daemon:
         if self._meeting.until and now >= self._meeting.until:
             for event in self._meeting.finish():
                 self._on_engine_event(event)
-        at = self._timers.next_at()
-        if at is not None and at < now:
-            self._fire()
+        next_timer_at = self._timers.next_at()
+        if next_timer_at is not None and next_timer_at < now:
+            self._fire_due_timers()
         self._ipc.drop_stuck_clients(now)
 
 
-def _brings_remotes(effect: effects.Effect) -> bool:
+def _may_configure_remotes(effect: effects.Effect) -> bool:
     """Return whether the effect stores a configuration that may contain remote nodes or bundles."""
     if isinstance(effect, effects.SaveState):
         return bool(remote_names(effect.cib))
@@ -591,7 +595,7 @@ def manager_configuration(local_settings: settings.Settings) -> ManagerConfigura
 
 def _make_agents(
     local_settings: settings.Settings, paths: places.Places, log: Log, checks: list[LocalCheck], guards: Guards
-) -> Callable[[asyncio.AbstractEventLoop, Callable[[events.Event], None]], RunsAgents]:
+) -> Callable[[asyncio.AbstractEventLoop, Callable[[events.Event], None]], AgentExecutor]:
     """Return a factory for the agent runner.
 
     The factory first kills the actions that a previous manager left running. It adds the checks that monitor services
@@ -609,29 +613,31 @@ def _make_agents(
         bundle_key=lambda container, node: remote_key.render(remote_key_of(local_settings, node)),
     )
 
-    def make(loop: asyncio.AbstractEventLoop, post: Callable[[events.Event], None]) -> RunsAgents:
-        times = AgentTimes(loop, paths.state, post)
-        runner = AgentRunner(loop, times.on_event, agent_settings, guards["events"])
+    def make_runner(loop: asyncio.AbstractEventLoop, post: Callable[[events.Event], None]) -> AgentExecutor:
+        agent_times = AgentTimes(loop, paths.state, post)
+        runner = AgentRunner(loop, agent_times.on_event, agent_settings, guards["events"])
         for orphan in runner.prepare():
             severity = "error" if orphan.outcome == "survives" else "notice"
-            log.write(severity, "orphan", {"what": orphan.what, "pid": str(orphan.pid), "outcome": orphan.outcome})
-        if reason := runner.services.groups.why_not:
+            log.write(
+                severity, "orphan", {"what": orphan.command_line, "pid": str(orphan.pid), "outcome": orphan.outcome}
+            )
+        if reason := runner.services.groups.unavailable_reason:
             log.write("notice", "no-service-groups", {"why": reason})
-        usage = UsageLook(loop, runner.services.locations, post, guard=guards["usage"])
-        disks = DiskHealth(loop, Disks((str(paths.state),)), lambda: runner.services.mounts, post, log.write)
-        usage.begin()
-        disks.begin()
+        usage = UsageMonitor(loop, runner.services.locations, post, guard=guards["usage"])
+        disks = DiskHealth(loop, DiskChecker((str(paths.state),)), lambda: runner.services.mounts, post, log.write)
+        usage.start()
+        disks.start()
         checks.append(usage)
         checks.append(disks)
-        checks.append(LeftRunningReport(loop, runner.services.left, post))
-        return times.wrap(runner)
+        checks.append(LeftRunningReport(loop, runner.services.left_running, post))
+        return agent_times.wrap(runner)
 
-    return make
+    return make_runner
 
 
 async def serve(machine: StateMachine, local_settings: settings.Settings, paths: places.Places, log: Log) -> int:
     """Run the manager until the node has left or the manager cannot continue. Return the exit code."""
-    storage = Storage(paths.state / "cib", reserve.SIZE)
+    storage = Storage(paths.state / "cib", reserve.RESERVE_BYTES)
     try:
         stored = storage.load()
     except StorageError as error:
@@ -651,7 +657,7 @@ async def serve(machine: StateMachine, local_settings: settings.Settings, paths:
         guards,
     )
     if isinstance(machine, Manager):
-        daemon.record(machine)
+        daemon.start_recording(machine)
     gc.collect()
     gc.freeze()
     daemon.start(stored)
@@ -675,14 +681,14 @@ def run(local_settings: settings.Settings) -> int:
     except places.PlaceError as error:
         log.write("critical", "cannot-start", {"error": str(error)})
         return EXIT_CONFIGURATION
-    file = _load_file_settings(local_settings, log)
+    file_settings = _load_file_settings(local_settings, log)
     configuration = msgspec.structs.replace(
-        manager_configuration(file),
-        is_file_written=matches_agreed(file),
-        passed=load_agreed(paths.state, SUPERSEDED),
-        between=load_engine_switch(paths.state),
+        manager_configuration(file_settings),
+        is_file_written=matches_agreed(file_settings),
+        obsolete_edit=load_agreed(paths.state, SUPERSEDED_FILE),
+        engine_change=load_engine_switch(paths.state),
     )
-    for refusal in realtime.go_first():
+    for refusal in realtime.raise_priority():
         log.write("info", "realtime-refused", {"what": refusal})
     return asyncio.run(serve(Manager(configuration), local_settings, paths, log))
 

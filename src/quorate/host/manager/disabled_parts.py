@@ -44,14 +44,14 @@ class DisabledPartsReport:
 
     def on_report(self, code: str, fields: Mapping[str, str]) -> None:
         """Disable this process's side of a part that the core has disabled."""
-        for part in optional_parts.decode(fields.get("part")) if code == optional_parts.REPORT else ():
+        for part in optional_parts.decode(fields.get("part")) if code == optional_parts.LOG_CODE else ():
             self._guards[part].is_disabled = True
 
-    def _on_fault(self, part: optional_parts.OptionalPart, error: str, frames: list[str]) -> None:
+    def _on_fault(self, part: optional_parts.OptionalPart, error: str, traceback_lines: list[str]) -> None:
         fields = {"part": part, "error": error}
-        self._log("error", optional_parts.REPORT, fields)
-        for frame in frames:
-            self._log("error", "internal-error", {"at": frame})
-        text = format_report(optional_parts.REPORT, fields, whole=False)
-        alert = protocol.AlertRaised(serial=0, kind="configuration", task=optional_parts.REPORT, text=text)
+        self._log("error", optional_parts.LOG_CODE, fields)
+        for line in traceback_lines:
+            self._log("error", "internal-error", {"at": line})
+        text = format_report(optional_parts.LOG_CODE, fields, with_unused_fields=False)
+        alert = protocol.AlertRaised(serial=0, kind="configuration", task=optional_parts.LOG_CODE, text=text)
         self._post(events.Asked(client=_NO_CLIENT, uid=0, user="root", request=alert))

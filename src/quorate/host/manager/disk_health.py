@@ -25,16 +25,16 @@ from quorate.core import events
 from quorate.host import clock
 from quorate.host.timers import Loop
 from quorate.model.ids import SECOND
-from quorate.model.mounts import Mount, mount_of, on_disks
+from quorate.model.mounts import Mount, disk_mounts, mount_of
 
 from .own_attributes import OwnAttribute
 
 ATTRIBUTE = "#health-disk"
-EVERY_S = 10.0
+CHECK_INTERVAL_S = 10.0
 FROZEN_NS = (
     30 * SECOND
 )  # a disk that is merely busy may take this long; the kernel itself aborts a SCSI command after this time
-SYSTEM = ("/", "/usr", "/var", "/tmp")
+SYSTEM_PATHS = ("/", "/usr", "/var", "/tmp")
 _READS, _WRITES, _IN_FLIGHT, _DISCARDS, _FLUSHES = 0, 4, 8, 11, 15  # fields of a device's `stat`
 
 Report = Callable[[str, str, dict[str, str]], None]
@@ -43,20 +43,20 @@ Report = Callable[[str, str, dict[str, str]], None]
 class DiskProblem(msgspec.Struct, frozen=True, kw_only=True):
     """A problem with one disk."""
 
-    place: str
-    what: str  # "read-only", "frozen" or "suspended"; also the suffix of the log code
+    mount_point: str = msgspec.field(name="place")
+    condition: str = msgspec.field(name="what")  # "read-only", "frozen" or "suspended"; also the suffix of the log code
     is_needed: bool  # the system or a local service uses the disk
 
 
-class Disks:
+class DiskChecker:
     """Finds disks that are frozen or read-only.
 
     Call `check` repeatedly, because only several samples can show that a disk is frozen. `root` is the machine's root
     directory.
     """
 
-    def __init__(self, needed: Iterable[str], root: Path = Path("/")) -> None:
-        self._needed = (*SYSTEM, *needed)
+    def __init__(self, needed_paths: Iterable[str], root: Path = Path("/")) -> None:
+        self._needed_paths = (*SYSTEM_PATHS, *needed_paths)
         self._root = root
         self._mounts: list[Mount] = []  # as of the last check
         # device -> (completed requests, time since which there was no progress)
@@ -70,25 +70,27 @@ class Disks:
             text = kernel.read_text(self._root / "proc/self/mountinfo")
         except OSError:
             return []
-        self._mounts = mounts = list(on_disks(text, self._mounts))
-        needed = {
-            holder.source for path in (*self._needed, *service_paths) if (holder := mount_of(mounts, path)) is not None
+        self._mounts = mounts = list(disk_mounts(text, self._mounts))
+        needed_sources = {
+            containing_mount.source
+            for path in (*self._needed_paths, *service_paths)
+            if (containing_mount := mount_of(mounts, path)) is not None
         }
         by_disk = {mount.source: mount for mount in reversed(mounts)}  # each disk once, with its first mount
-        frozen = {
+        stalled_disks = {
             source: condition for source, mount in by_disk.items() if (condition := self._stall_state(mount, now))
         }
         for device in self._progress.keys() - {self._device(mount) for mount in by_disk.values()}:
             del self._progress[device]
         return [
-            DiskProblem(place=mount.place, what=condition, is_needed=source in needed)
+            DiskProblem(mount_point=mount.mount_point, condition=condition, is_needed=source in needed_sources)
             for source, mount in sorted(by_disk.items())
-            if (condition := frozen.get(source) or ("read-only" if self._has_failed(source, mounts) else ""))
+            if (condition := stalled_disks.get(source) or ("read-only" if self._has_failed(source, mounts) else ""))
         ]
 
     def _has_failed(self, source: str, mounts: list[Mount]) -> bool:
         return any(
-            mount.has_failed or (mount.kind == "xfs" and _is_shut_down(mount.place))
+            mount.has_failed or (mount.fs_type == "xfs" and _is_shut_down(mount.mount_point))
             for mount in mounts
             if mount.source == source
         )
@@ -101,7 +103,7 @@ class Disks:
             fields = [int(text) for text in kernel.read_text(directory / "stat").split()]
         except (OSError, ValueError):
             return ""
-        is_suspended = _read(directory / "dm/suspended") == "1"
+        is_suspended = _read_sysfs(directory / "dm/suspended") == "1"
         completed = sum(fields[index] for index in (_READS, _WRITES, _DISCARDS, _FLUSHES) if index < len(fields))
         previous = self._progress.get(device)
         if not (is_suspended or fields[_IN_FLIGHT]) or previous is None or previous[0] != completed:
@@ -135,7 +137,7 @@ def _is_shut_down(mount_point: str) -> bool:
     return False
 
 
-def _read(path: Path) -> str:
+def _read_sysfs(path: Path) -> str:
     try:
         return kernel.read_text(path).strip()
     except OSError:
@@ -152,17 +154,17 @@ class DiskHealth:
     def __init__(
         self,
         loop: Loop,
-        disks: Disks,
+        disks: DiskChecker,
         service_mounts: Callable[[], Mapping[str, tuple[str, ...]]],
         post: Callable[[events.Event], None],
         report: Report,
     ) -> None:
         self._loop, self._disks, self._service_mounts, self._report = loop, disks, service_mounts, report
         self._attribute = OwnAttribute(ATTRIBUTE, post)
-        self._known: dict[str, str] = {}  # mount point -> its problem
+        self._reported_problems: dict[str, str] = {}  # mount point -> its problem
 
-    def begin(self) -> None:
-        self._loop.call_later(EVERY_S, self._start_check)
+    def start(self) -> None:
+        self._loop.call_later(CHECK_INTERVAL_S, self._start_check)
 
     def forget(self) -> None:
         """Publish the attribute again with the next result. This is called after each membership change."""
@@ -183,18 +185,18 @@ class DiskHealth:
 
     def on_result(self, problems: list[DiskProblem]) -> None:
         """Report the problems that a check has found, and schedule the next check. This runs in the event loop."""
-        current = {problem.place: problem.what for problem in problems}
+        current = {problem.mount_point: problem.condition for problem in problems}
         for mount_point, condition in current.items():
-            if self._known.get(mount_point) != condition:
+            if self._reported_problems.get(mount_point) != condition:
                 self._report("error", f"disk-{condition}", {"place": mount_point})
-        for mount_point in self._known.keys() - current.keys():
+        for mount_point in self._reported_problems.keys() - current.keys():
             self._report("notice", "disk-well", {"place": mount_point})
-        self._known = current
-        self._attribute.publish(colour(problems))
-        self._loop.call_later(EVERY_S, self._start_check)
+        self._reported_problems = current
+        self._attribute.publish(health_colour(problems))
+        self._loop.call_later(CHECK_INTERVAL_S, self._start_check)
 
 
-def colour(problems: Iterable[DiskProblem]) -> str | None:
+def health_colour(problems: Iterable[DiskProblem]) -> str | None:
     """Return the node's health colour for these problems. None means green, for which no attribute is set."""
-    needed = [problem.is_needed for problem in problems]
-    return None if not needed else "red" if any(needed) else "yellow"
+    needed_flags = [problem.is_needed for problem in problems]
+    return None if not needed_flags else "red" if any(needed_flags) else "yellow"

@@ -34,13 +34,13 @@ class EngineClient:
         self._connection: socket.socket | None = None
         self._reader = frames.FrameReader(_FRAME_MAX)
         self._writer = frames.FrameWriter(_PENDING_MAX)
-        self._writing = False
-        self._flushing = False
-        self._join: group.Join | None = None
-        self._retry: asyncio.TimerHandle | None = None
+        self._is_waiting_to_write = False
+        self._is_flush_scheduled = False
+        self._join_request: group.Join | None = None
+        self._retry_timer: asyncio.TimerHandle | None = None
         self._closed = False
         # the link states already reported to the manager: (peer, link) -> up
-        self._links: dict[tuple[int, str], bool] = {}
+        self._link_states: dict[tuple[int, str], bool] = {}
         self._connect()
 
     @property
@@ -49,9 +49,9 @@ class EngineClient:
 
     def send(self, request: group.EngineRequest) -> None:
         if isinstance(request, group.Join):
-            self._join = request
+            self._join_request = request
         elif isinstance(request, group.Leave):
-            self._join = None
+            self._join_request = None
         if self._connection is None:
             if isinstance(request, group.Submit):
                 self._post(group.SubmissionLost(token=request.token, cause="left"))
@@ -63,32 +63,32 @@ class EngineClient:
         except frames.FrameTooLong as error:
             self._on_connection_lost(f"it does not read: {error}")
             return
-        if not self._flushing:
-            self._flushing = True
+        if not self._is_flush_scheduled:
+            self._is_flush_scheduled = True
             self._loop.call_soon(self._flush)
 
     def close(self) -> None:
         """Send the queued requests, and close the connection."""
         self._closed = True
         self._flush()
-        if self._retry is not None:
-            self._retry.cancel()
-        self._drop()
+        if self._retry_timer is not None:
+            self._retry_timer.cancel()
+        self._disconnect()
 
     def _connect(self) -> None:
-        self._retry = None
+        self._retry_timer = None
         try:
             self._connection = connect(self._path)
         except OSError:
-            self._retry = self._loop.call_later(_RETRY_SECONDS, self._connect)
+            self._retry_timer = self._loop.call_later(_RETRY_SECONDS, self._connect)
             return
         self._reader = frames.FrameReader(_FRAME_MAX)
         self._writer = frames.FrameWriter(_PENDING_MAX)
         self._loop.add_reader(self._connection.fileno(), self._on_readable)
-        self._links = {}
+        self._link_states = {}
         self.send(group.StatusAsked())
-        if self._join is not None:
-            self.send(self._join)
+        if self._join_request is not None:
+            self.send(self._join_request)
 
     def _on_readable(self) -> None:
         if self._connection is None:
@@ -108,50 +108,50 @@ class EngineClient:
     def _on_event(self, event: group.EngineEvent) -> None:
         self._post(event)
         if isinstance(event, group.LinkChanged):
-            self._links[event.peer, event.link] = event.up
+            self._link_states[event.peer, event.link] = event.up
         if isinstance(event, group.EngineStatus):
             self._report_link_states(event)
-        if isinstance(event, group.EngineGone) and self._join is not None:
-            self.send(self._join)
+        if isinstance(event, group.EngineGone) and self._join_request is not None:
+            self.send(self._join_request)
 
     def _report_link_states(self, status: group.EngineStatus) -> None:
         """Report the link changes that happened before this manager was connected."""
         for link in status.links:
-            known = self._links.get((link.peer, link.link))
-            if known is not link.up:
-                self._links[link.peer, link.link] = link.up
-                cause = "as found" if link.up or known else "not up yet"
+            was_up = self._link_states.get((link.peer, link.link))
+            if was_up is not link.up:
+                self._link_states[link.peer, link.link] = link.up
+                cause = "as found" if link.up or was_up else "not up yet"
                 self._post(group.LinkChanged(peer=link.peer, link=link.link, up=link.up, cause=cause))
 
     def _flush(self) -> None:
         """Write all requests of this loop iteration at once, because each write wakes the engine, which has a higher
         scheduling priority.
         """
-        self._flushing = False
+        self._is_flush_scheduled = False
         if self._connection is None:
             return
         try:
-            done = self._writer.flush(self._connection.fileno())
+            is_drained = self._writer.flush(self._connection.fileno())
         except OSError as error:
             self._on_connection_lost(f"its connection broke: {error.strerror}")
             return
-        if done and self._writing:
-            self._writing = False
+        if is_drained and self._is_waiting_to_write:
+            self._is_waiting_to_write = False
             self._loop.remove_writer(self._connection.fileno())
-        elif not done and not self._writing:
-            self._writing = True
+        elif not is_drained and not self._is_waiting_to_write:
+            self._is_waiting_to_write = True
             self._loop.add_writer(self._connection.fileno(), self._flush)
 
     def _on_connection_lost(self, cause: str) -> None:
-        self._drop()
+        self._disconnect()
         if not self._closed:
-            self._retry = self._loop.call_later(_RETRY_SECONDS, self._connect)
+            self._retry_timer = self._loop.call_later(_RETRY_SECONDS, self._connect)
             self._post(group.EngineGone(cause=cause))
 
-    def _drop(self) -> None:
+    def _disconnect(self) -> None:
         if self._connection is not None:
             self._loop.remove_reader(self._connection.fileno())
             self._loop.remove_writer(self._connection.fileno())
-            self._writing = False
+            self._is_waiting_to_write = False
             self._connection.close()
             self._connection = None

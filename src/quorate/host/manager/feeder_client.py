@@ -29,10 +29,10 @@ class FeederClient:
     def __init__(self, places: Places, post: Callable[[events.Outer], None]) -> None:
         self._post = post
         self._writer = RecordWriter(places.feeder_terms)
-        self._feeder = RecordReader(places.feeder_state, FeederState)
-        self._renewals = RecordReader(places.renewals, Renewals)
+        self._state_reader = RecordReader(places.feeder_state, FeederState)
+        self._renewals_reader = RecordReader(places.renewals, Renewals)
         self._terms: FeederTerms | None = None
-        self._report: FeederReport | None = None
+        self._last_report: FeederReport | None = None
 
     def set_terms(self, terms: FeederTerms) -> None:
         self._terms = terms
@@ -40,19 +40,19 @@ class FeederClient:
 
     def poll(self) -> None:
         """Pass the feeder's report to the core if it has changed."""
-        state = self._feeder.read() if self._terms is not None else None
-        if state is not None and state.report != self._report:
-            self._report = state.report
+        state = self._state_reader.read() if self._terms is not None else None
+        if state is not None and state.report != self._last_report:
+            self._last_report = state.report
             self._post(events.FeederReported(report=state.report))
 
-    def refuses(self, effect: effects.RunAgent) -> bool:
+    def refuse_if_forbidden(self, effect: effects.RunAgent) -> bool:
         """Return whether the agent must not be run. In that case the core gets a refusal event instead of the agent's
         exit.
         """
         if self._terms is None or not is_start(effect):
             return False
         refusal = refusal_event(
-            effect.key, self._terms, self._renewals.read() or Renewals(), self._feeder.read(), clock.now()
+            effect.key, self._terms, self._renewals_reader.read() or Renewals(), self._state_reader.read(), clock.now()
         )
         if refusal is not None:
             self._post(refusal)

@@ -10,44 +10,48 @@ from pathlib import Path
 
 from quorate.base import atomic_file
 from quorate.core.fencing.watchdog_fencing import WATCHDOG
-from quorate.core.replication.apply import LAPSE
+from quorate.core.replication.apply import SELF_FENCING_DEVICE
 from quorate.core.replication.refuted import RAN_ON
-from quorate.model.state.fencings import MANUAL, NAME, FencingAttempts, parse, render, with_outcome
+from quorate.model.state.fencings import FILE_NAME, MANUAL_DEVICE, FencingAttempts, encode_record, parse, with_outcome
 
 # the "device" names for a manual confirmation, the watchdog and an expired self-fencing wait
-_NO_DEVICES = frozenset({MANUAL, WATCHDOG, LAPSE})
+_PSEUDO_DEVICES = frozenset({MANUAL_DEVICE, WATCHDOG, SELF_FENCING_DEVICE})
 
 
 class FencingRecord:
     """The file with the latest fencing outcome for each node."""
 
-    def __init__(self, state: Path) -> None:
-        self._file = state / NAME
+    def __init__(self, state_dir: Path) -> None:
+        self._file = state_dir / FILE_NAME
 
-    def on_report(self, code: str, fields: Mapping[str, str], wall: int) -> None:
+    def on_report(self, code: str, fields: Mapping[str, str], wall_seconds: int) -> None:
         """Record the outcome of a fencing. This is called with every log report. Raises OSError if the file cannot be
         written.
         """
         if code == "fencing-refuted":
             reason = f"{fields.get('device', '')}: {RAN_ON}"
             self._write(
-                render(
-                    with_outcome(self._read(), fields.get("target", ""), FencingAttempts(failed_at=wall, reason=reason))
+                encode_record(
+                    with_outcome(
+                        self._read(), fields.get("target", ""), FencingAttempts(failed_at=wall_seconds, reason=reason)
+                    )
                 )
             )
             return
         if code not in ("fenced", "fencing-failed") or fields.get("action") not in ("off", "reboot"):
             return
-        if fields.get("by_hand") == "true" or fields.get("device") in _NO_DEVICES:
+        if fields.get("by_hand") == "true" or fields.get("device") in _PSEUDO_DEVICES:
             return
-        took = fields.get("took_s", "")
+        duration_text = fields.get("took_s", "")
         if code == "fenced":
             outcome = FencingAttempts(
-                worked_at=wall, device=fields.get("device", ""), took_s=int(took) if took.isdecimal() else 0
+                succeeded_at=wall_seconds,
+                device=fields.get("device", ""),
+                took_s=int(duration_text) if duration_text.isdecimal() else 0,
             )
         else:
-            outcome = FencingAttempts(failed_at=wall, reason=fields.get("reason", ""))
-        self._write(render(with_outcome(self._read(), fields.get("target", ""), outcome)))
+            outcome = FencingAttempts(failed_at=wall_seconds, reason=fields.get("reason", ""))
+        self._write(encode_record(with_outcome(self._read(), fields.get("target", ""), outcome)))
 
     def _read(self) -> dict[str, FencingAttempts]:
         try:

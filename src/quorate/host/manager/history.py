@@ -24,11 +24,11 @@ from quorate.model.state.history import (
     FILE_NAME,
     HistorySnapshot,
     HistoryStep,
-    Reaches,
+    Lineages,
     Record,
     Unreadable,
-    frame,
-    parse_reaches_comment,
+    encode_frame,
+    parse_lineages_comment,
     records_with_offsets,
     with_change,
 )
@@ -48,28 +48,30 @@ class History:
     def __init__(self, directory: Path) -> None:
         self._directory = directory
         self._file: Path | None = None
-        self._lineages: Reaches = ()  # the lineages that lead to the last record, and how far each reaches
+        self._lineages: Lineages = ()  # the lineages that lead to the last record, and how far each reaches
         self._document = b""  # the last record's document, if that record is a whole configuration
         self._is_contiguous = False  # the next change follows directly from what is written
 
-    def keep_state(self, position: Position, document: bytes, change: bytes, fork: str, at: int) -> None:
+    def add_snapshot(self, position: Position, document: bytes, change: bytes, fork: str, at: int) -> None:
         """Add a whole configuration to the history, unless the history already ends with it.
 
         `document` is the CIB as it is stored, with status and lineages.
         """
         if self._file is None:
             self._open()
-        lineages, bare = parse_reaches_comment(document), _without_status(document)
-        is_known = bare == self._document or (bool(lineages) and lineages[-1:] == self._lineages[-1:])
+        lineages, configuration = parse_lineages_comment(document), _without_status(document)
+        is_known = configuration == self._document or (bool(lineages) and lineages[-1:] == self._lineages[-1:])
         if self._is_contiguous and is_known and not fork and not change:
             return
         self._is_contiguous = False
         self._append(
-            HistorySnapshot(position=position, at=at, document=bare, lineages=lineages, change=change, fork=fork)
+            HistorySnapshot(
+                position=position, at=at, document=configuration, lineages=lineages, change=change, fork=fork
+            )
         )
-        self._lineages, self._document, self._is_contiguous = lineages, bare, True
+        self._lineages, self._document, self._is_contiguous = lineages, configuration, True
 
-    def keep_changes(self, changes: Sequence[tuple[Position, bytes]]) -> None:
+    def add_changes(self, changes: Sequence[tuple[Position, bytes]]) -> None:
         for position, change in changes:
             if not self._is_contiguous:
                 return
@@ -115,7 +117,7 @@ class History:
             self._drop_old(record.at)
         descriptor = os.open(self._file, os.O_WRONLY | os.O_APPEND | os.O_CREAT | os.O_CLOEXEC, 0o600)
         with open(descriptor, "wb", buffering=0) as file:
-            old_size, data = os.fstat(descriptor).st_size, memoryview(frame(record))
+            old_size, data = os.fstat(descriptor).st_size, memoryview(encode_frame(record))
             try:
                 while data:
                     data = data[file.write(data) :]
@@ -124,16 +126,16 @@ class History:
                 raise
 
     def _drop_old(self, now: int) -> None:
-        *older, newest = self._files()
-        remaining_bytes = HISTORY_BYTES_MAX - newest.stat().st_size
-        for path in reversed(older):
+        *older_files, newest_file = self._files()
+        remaining_bytes = HISTORY_BYTES_MAX - newest_file.stat().st_size
+        for path in reversed(older_files):
             status = path.stat()
             remaining_bytes -= status.st_size
             if remaining_bytes < 0 or status.st_mtime < now - HISTORY_AGE_S_MAX:
                 path.unlink()
 
 
-def _lineages_after(lineages: Reaches, position: Position, change: bytes) -> Reaches:
+def _lineages_after(lineages: Lineages, position: Position, change: bytes) -> Lineages:
     return with_change(lineages, position, entries.decode_change(change).request)
 
 

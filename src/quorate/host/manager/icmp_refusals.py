@@ -20,23 +20,23 @@ from ipaddress import ip_address
 
 from quorate.core.manager.engine_restarts import REFUSED
 from quorate.host import clock
-from quorate.host.probes import only_icmp6
+from quorate.host.probes import icmp6_filter
 from quorate.model.engine import group
 from quorate.model.ids import SECOND, NodeId
 from quorate.model.settings import SerialLink, Settings
 
-GAP_NS = SECOND // 2  # minimum time between reports for one peer
-_UNREACHABLE, _PORT = 3, 3  # RFC 792
-_UNREACHABLE6, _PORT6 = 1, 4  # RFC 4443
+REPORT_INTERVAL_NS = SECOND // 2  # minimum time between reports for one peer
+_UNREACHABLE, _PORT_UNREACHABLE = 3, 3  # RFC 792
+_UNREACHABLE6, _PORT_UNREACHABLE6 = 1, 4  # RFC 4443
 _ICMP_FILTER, _ICMP6_FILTER, _SOL_RAW = 1, 1, 255  # linux/icmp.h, linux/icmpv6.h
 _UDP = 17
-_PACKETS_PER_TURN = 64
+_PACKETS_PER_READ = 64
 _PACKET_MAX = 2048
 
 Flow = tuple[str, str, int]  # local address, peer's address, port
 
 
-class Refusals:
+class IcmpRefusalListener:
     """Listens for the ICMP errors with which a peer's kernel refuses heartbeats.
 
     It runs in the manager's event loop, and calls `post` with a Diagnosis that names the peer.
@@ -53,16 +53,19 @@ class Refusals:
         for link in settings.links:
             if isinstance(link, SerialLink):
                 continue
-            own = _normalize(link.addresses[settings.node])
+            local_address = _normalize(link.addresses[settings.node])
             for node in settings.nodes:
                 if node.name != settings.node:
-                    self._peers_by_flow[own, _normalize(link.addresses[node.name]), link.port] = (node.id, link.name)
+                    self._peers_by_flow[local_address, _normalize(link.addresses[node.name]), link.port] = (
+                        node.id,
+                        link.name,
+                    )
 
-    def begin(self) -> str:
+    def start(self) -> str:
         """Open the raw sockets. Return why that failed, or "" on success."""
-        for version in sorted({ip_address(own).version for own, _, _ in self._peers_by_flow}):
+        for version in sorted({ip_address(local_address).version for local_address, _, _ in self._peers_by_flow}):
             try:
-                sock = _open(version)
+                sock = _open_icmp_socket(version)
             except OSError as error:
                 return str(error.strerror)
             self._sockets.append(sock)
@@ -76,7 +79,7 @@ class Refusals:
         self._sockets.clear()
 
     def _on_readable(self, sock: socket.socket, version: int) -> None:
-        for _ in range(_PACKETS_PER_TURN):
+        for _ in range(_PACKETS_PER_READ):
             try:
                 data, sender = sock.recvfrom(_PACKET_MAX)
             except OSError:
@@ -91,7 +94,7 @@ class Refusals:
             return
         peer, link = entry
         now = self._now()
-        if now - self._reported_at.get(peer, -GAP_NS) >= GAP_NS:
+        if now - self._reported_at.get(peer, -REPORT_INTERVAL_NS) >= REPORT_INTERVAL_NS:
             self._reported_at[peer] = now
             self._post(group.Diagnosis(code=REFUSED, peer=NodeId(peer), link=link, fields={}))
 
@@ -102,32 +105,38 @@ def parse_refusal(packet: bytes) -> Flow | None:
     """
     if len(packet) < 20:
         return None
-    inner = packet[(packet[0] & 15) * 4 :]
-    if len(inner) < 8 + 20 or inner[0] != _UNREACHABLE or inner[1] != _PORT:
+    icmp = packet[(packet[0] & 15) * 4 :]
+    if len(icmp) < 8 + 20 or icmp[0] != _UNREACHABLE or icmp[1] != _PORT_UNREACHABLE:
         return None
-    quoted = inner[8:]
-    udp = quoted[(quoted[0] & 15) * 4 :]
-    if quoted[9] != _UDP or len(udp) < 4:
+    refused_packet = icmp[8:]
+    udp = refused_packet[(refused_packet[0] & 15) * 4 :]
+    if refused_packet[9] != _UDP or len(udp) < 4:
         return None
-    return socket.inet_ntoa(quoted[12:16]), socket.inet_ntoa(quoted[16:20]), struct.unpack("!H", udp[2:4])[0]
+    return (
+        socket.inet_ntoa(refused_packet[12:16]),
+        socket.inet_ntoa(refused_packet[16:20]),
+        struct.unpack("!H", udp[2:4])[0],
+    )
 
 
 def parse_refusal6(packet: bytes) -> Flow | None:
     """Parse an ICMPv6 message as `parse_refusal` does. The message arrives without its IP header."""
-    if len(packet) < 8 + 40 + 4 or packet[0] != _UNREACHABLE6 or packet[1] != _PORT6:
+    if len(packet) < 8 + 40 + 4 or packet[0] != _UNREACHABLE6 or packet[1] != _PORT_UNREACHABLE6:
         return None
-    quoted = packet[8:]
-    if quoted[6] != _UDP:
+    refused_packet = packet[8:]
+    if refused_packet[6] != _UDP:
         return None
-    own, peer = (socket.inet_ntop(socket.AF_INET6, quoted[at : at + 16]) for at in (8, 24))
-    return own, peer, struct.unpack("!H", quoted[42:44])[0]
+    source, destination = (
+        socket.inet_ntop(socket.AF_INET6, refused_packet[offset : offset + 16]) for offset in (8, 24)
+    )
+    return source, destination, struct.unpack("!H", refused_packet[42:44])[0]
 
 
 def _normalize(address: str) -> str:
     return str(ip_address(address.partition("%")[0]))
 
 
-def _open(version: int) -> socket.socket:
+def _open_icmp_socket(version: int) -> socket.socket:
     family, protocol = (
         (socket.AF_INET, socket.IPPROTO_ICMP) if version == 4 else (socket.AF_INET6, socket.IPPROTO_ICMPV6)
     )
@@ -135,5 +144,5 @@ def _open(version: int) -> socket.socket:
     if version == 4:
         sock.setsockopt(_SOL_RAW, _ICMP_FILTER, struct.pack("=I", 0xFFFFFFFF & ~(1 << _UNREACHABLE)))
     else:
-        sock.setsockopt(socket.IPPROTO_ICMPV6, _ICMP6_FILTER, only_icmp6(_UNREACHABLE6))
+        sock.setsockopt(socket.IPPROTO_ICMPV6, _ICMP6_FILTER, icmp6_filter(_UNREACHABLE6))
     return sock

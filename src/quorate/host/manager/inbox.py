@@ -22,9 +22,11 @@ class Inbox:
         self._cluster_events: deque[events.Outer] = deque()
         self._requests: dict[str, deque[events.Asked]] = {}  # by requester; the first is served next
         self._requesters: dict[int, str] = {}  # the requester of each client that has pending requests
-        self._waiting: Counter[int] = Counter()  # the number of pending requests, by client
-        self._gone: dict[int, events.ClientGone] = {}  # disconnects that wait for the client's last request
-        self._in_a_row = 0
+        self._pending_counts: Counter[int] = Counter()  # the number of pending requests, by client
+        self._deferred_disconnects: dict[
+            int, events.ClientGone
+        ] = {}  # disconnects that wait for the client's last request
+        self._consecutive_events = 0
         self._requests_paused_until = 0  # in ns; until then, cluster events always come first
 
     def __bool__(self) -> bool:
@@ -35,20 +37,20 @@ class Inbox:
         if isinstance(event, events.Asked) and event.client >= 0:
             requester = self._requesters.setdefault(event.client, requester_of(event))
             self._requests.setdefault(requester, deque()).append(event)
-            self._waiting[event.client] += 1
+            self._pending_counts[event.client] += 1
         elif isinstance(event, events.ClientGone) and event.client in self._requesters:
-            self._gone[event.client] = event
+            self._deferred_disconnects[event.client] = event
         else:
             self._cluster_events.append(event)
 
     def take(self, now: int) -> events.Outer:
         """Remove and return the next event. The queue must not be empty."""
         if self._cluster_events and (
-            self._in_a_row < CONSECUTIVE_EVENTS_MAX or now < self._requests_paused_until or not self._requests
+            self._consecutive_events < CONSECUTIVE_EVENTS_MAX or now < self._requests_paused_until or not self._requests
         ):
-            self._in_a_row = self._in_a_row + 1 if self._requests else 0
+            self._consecutive_events = self._consecutive_events + 1 if self._requests else 0
             return self._cluster_events.popleft()
-        self._in_a_row = 0
+        self._consecutive_events = 0
         requester = next(iter(self._requests))
         requests = self._requests.pop(requester)
         event = requests.popleft()
@@ -63,11 +65,11 @@ class Inbox:
             self._requests_paused_until = now + 2 * (now - started_at)
 
     def _on_request_taken(self, client: int) -> None:
-        self._waiting[client] -= 1
-        if not self._waiting[client]:
-            del self._waiting[client], self._requesters[client]
-            if (gone := self._gone.pop(client, None)) is not None:
-                self._cluster_events.append(gone)
+        self._pending_counts[client] -= 1
+        if not self._pending_counts[client]:
+            del self._pending_counts[client], self._requesters[client]
+            if (disconnect := self._deferred_disconnects.pop(client, None)) is not None:
+                self._cluster_events.append(disconnect)
 
     def is_drained(self, requester: str) -> bool:
         """Return whether no cluster event and no request of this requester is waiting."""

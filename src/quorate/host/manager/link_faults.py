@@ -13,14 +13,14 @@ from collections.abc import Callable, Mapping
 from quorate.core import events
 from quorate.model.engine import group
 from quorate.model.ids import SECOND
-from quorate.model.messages.protocol import Trouble
+from quorate.model.messages.protocol import NetworkProblem
 from quorate.model.state import link_faults
 from quorate.model.words.reports import format_report
 
 from .own_attributes import OwnAttribute
 
-WIRE_NS = 25 * SECOND  # a diagnosis expires after it has missed two repetitions
-KEPT_MAX = 64
+DIAGNOSIS_LIFETIME_NS = 25 * SECOND  # a diagnosis expires after it has missed two repetitions
+PROBLEMS_MAX = 64
 
 _Key = tuple[str, str, str]  # subject, peer, link
 
@@ -29,17 +29,17 @@ class NetworkProblems:
     """The current network problems, collected from the manager's log reports."""
 
     def __init__(self) -> None:
-        self._problems: dict[_Key, tuple[int, Trouble]] = {}
+        self._problems: dict[_Key, tuple[int, NetworkProblem]] = {}
         # the faults to publish to the other nodes
         self._faults: dict[_Key, tuple[int, link_faults.KnownLinkFault]] = {}
 
-    def on_report(self, code: str, fields: Mapping[str, str], now: int, wall: int) -> None:
+    def on_report(self, code: str, fields: Mapping[str, str], now: int, wall_seconds: int) -> None:
         """Record that a link problem has begun or ended. This is called with every report, and ignores the unrelated
         ones.
         """
         peer, link = fields.get("peer", ""), fields.get("link", "")
         if code.startswith("wire-") and (diagnosis := code.removeprefix("wire-")) in link_faults.CODES:
-            self._faults[code, peer, link] = (now, link_faults.fault_of(diagnosis, link, peer, fields))
+            self._faults[code, peer, link] = (now, link_faults.fault_from_diagnosis(diagnosis, link, peer, fields))
         if code == "link-up":
             self._problems.pop(("cause", peer, link), None)
             self._forget((f"wire-{link_faults.NOT_OPEN}", "", link))
@@ -53,9 +53,15 @@ class NetworkProblems:
             self._problems.pop(key, None)
             self._problems[key] = (
                 now,
-                Trouble(code=code, text=format_report(code, fields, whole=False), at=wall, peer=peer, link=link),
+                NetworkProblem(
+                    code=code,
+                    text=format_report(code, fields, with_unused_fields=False),
+                    at=wall_seconds,
+                    peer=peer,
+                    link=link,
+                ),
             )
-            if len(self._problems) > KEPT_MAX:
+            if len(self._problems) > PROBLEMS_MAX:
                 del self._problems[next(iter(self._problems))]
 
     def _forget(self, key: _Key) -> None:
@@ -64,15 +70,19 @@ class NetworkProblems:
 
     def faults_to_publish(self, now: int) -> list[link_faults.KnownLinkFault]:
         """Return the current faults that the status shows on all nodes."""
-        self._faults = {key: (at, fault) for key, (at, fault) in self._faults.items() if now - at <= WIRE_NS}
+        self._faults = {
+            key: (reported_at, fault)
+            for key, (reported_at, fault) in self._faults.items()
+            if now - reported_at <= DIAGNOSIS_LIFETIME_NS
+        }
         return [fault for _, fault in self._faults.values()]
 
-    def current(self, now: int) -> tuple[Trouble, ...]:
+    def current(self, now: int) -> tuple[NetworkProblem, ...]:
         """Return the current problems, oldest first."""
         return tuple(
             problem
-            for (subject, _, _), (at, problem) in self._problems.items()
-            if subject in ("own", "cause") or now - at <= WIRE_NS
+            for (subject, _, _), (reported_at, problem) in self._problems.items()
+            if subject in ("own", "cause") or now - reported_at <= DIAGNOSIS_LIFETIME_NS
         )
 
 
@@ -84,7 +94,9 @@ class LinkFaultsReport:
     def __init__(self, problems: NetworkProblems, post: Callable[[events.Event], None], now: int) -> None:
         self._problems = problems
         self._attribute = OwnAttribute(link_faults.ATTRIBUTE, post, private=True)
-        self._silent_until = now + WIRE_NS  # A new manager knows no fault before the engine has repeated its diagnoses.
+        self._silent_until = (
+            now + DIAGNOSIS_LIFETIME_NS
+        )  # A new manager knows no fault before the engine has repeated its diagnoses.
 
     def forget(self) -> None:
         self._attribute.forget()

@@ -22,7 +22,7 @@ import msgspec
 
 from quorate.core.membership.causes import LinkCause, LinkEvidence, cause_of
 from quorate.host import clock
-from quorate.host.manager.link_faults import WIRE_NS
+from quorate.host.manager.link_faults import DIAGNOSIS_LIFETIME_NS
 from quorate.host.probes import ProbeError, echo, interface, neighbour
 from quorate.model.engine import group
 from quorate.model.settings import NetworkLink, SerialLink, Settings
@@ -36,7 +36,7 @@ Report = Callable[[str, str, dict[str, str]], None]
 Sleep = Callable[[float], Awaitable[None]]
 
 
-class _Path(msgspec.Struct):
+class _PathState(msgspec.Struct):
     """The state of the path to one peer over one link."""
 
     is_up: bool = False
@@ -45,7 +45,7 @@ class _Path(msgspec.Struct):
     task: asyncio.Task[None] | None = None
 
 
-class LinkWatch:
+class LinkDiagnoser:
     """Finds the cause when a link is down. It runs in the manager's event loop. `on_event` must be called with the
     engine's events.
     """
@@ -60,12 +60,12 @@ class LinkWatch:
         self._links: Mapping[str, NetworkLink] = {
             link.name: link for link in settings.links if not isinstance(link, SerialLink)
         }
-        self._paths: dict[tuple[str, str], _Path] = {}
+        self._paths: dict[tuple[str, str], _PathState] = {}
         self._slots = asyncio.Semaphore(CONCURRENT_MAX)
         self._own_address_task: asyncio.Task[None] | None = None
         self._duplicates: set[str] = set()  # this node's addresses that another machine also uses
 
-    def begin(self) -> None:
+    def start(self) -> None:
         self._own_address_task = asyncio.get_running_loop().create_task(self._watch_own_addresses())
 
     def on_event(self, event: group.EngineEvent) -> None:
@@ -82,7 +82,7 @@ class LinkWatch:
             path = self._path(event.peer, event.link)
             if path is not None:
                 now = self._now()
-                if now - path.one_way_at > WIRE_NS:  # the previous fault has ended
+                if now - path.one_way_at > DIAGNOSIS_LIFETIME_NS:  # the previous fault has ended
                     path.reported_cause = None
                     self._stop_probing(path)
                 path.one_way_at = now
@@ -96,23 +96,23 @@ class LinkWatch:
             task.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)
 
-    def _path(self, peer: int, link: str) -> _Path | None:
+    def _path(self, peer: int, link: str) -> _PathState | None:
         name = self._settings.name_of(peer)
         if name is None or link not in self._links:
             return None
-        return self._paths.setdefault((name, link), _Path())
+        return self._paths.setdefault((name, link), _PathState())
 
-    def _stop_probing(self, path: _Path) -> None:
+    def _stop_probing(self, path: _PathState) -> None:
         if path.task is not None:
             path.task.cancel()
             path.task = None
 
-    def _start_probing(self, peer: int, link: str, path: _Path) -> None:
+    def _start_probing(self, peer: int, link: str, path: _PathState) -> None:
         name = self._settings.name_of(peer)
         assert name is not None
         path.task = asyncio.get_running_loop().create_task(self._diagnose(name, self._links[link], path))
 
-    async def _diagnose(self, peer: str, link: NetworkLink, path: _Path) -> None:
+    async def _diagnose(self, peer: str, link: NetworkLink, path: _PathState) -> None:
         await self._sleep(self._settings.token_ms / 1000)
         while True:
             async with self._slots:
@@ -120,14 +120,14 @@ class LinkWatch:
             cause = cause_of(evidence)
             if cause is not path.reported_cause and cause is not LinkCause.UNKNOWN:
                 path.reported_cause = cause
-                self._report("warning", f"cause-{cause.value}", self._fields(peer, link, evidence))
+                self._report("warning", f"cause-{cause.value}", self._report_fields(peer, link, evidence))
             await self._sleep(REPEAT_SECONDS)
             if path.is_up:
                 path.task = None
                 return
 
-    def _fields(self, peer: str, link: NetworkLink, evidence: LinkEvidence) -> dict[str, str]:
-        elsewhere = sorted(
+    def _report_fields(self, peer: str, link: NetworkLink, evidence: LinkEvidence) -> dict[str, str]:
+        working_links = sorted(
             name for (node, name), path in self._paths.items() if node == peer and path.is_up and name != link.name
         )
         macs = sorted(evidence.own_macs or evidence.peer_macs or ())
@@ -138,34 +138,36 @@ class LinkWatch:
             "own": link.addresses[self._settings.node],
             "port": str(link.port),
             "macs": " ".join(macs),
-            "elsewhere": " ".join(elsewhere),
+            "elsewhere": " ".join(working_links),
         }
 
-    async def _collect_evidence(self, peer: str, link: NetworkLink, path: _Path) -> LinkEvidence:
-        own, address = link.addresses[self._settings.node], link.addresses[peer]
+    async def _collect_evidence(self, peer: str, link: NetworkLink, path: _PathState) -> LinkEvidence:
+        local_address, peer_address = link.addresses[self._settings.node], link.addresses[peer]
         try:
-            nic = await asyncio.to_thread(interface.card_of, own)
+            nic = await asyncio.to_thread(interface.card_of, local_address)
             if not nic or interface.state_of(nic).has_carrier is not True:
                 return LinkEvidence(is_heard=path.is_up, carrier=False)
-            route = await asyncio.to_thread(interface.route_to, address)
+            route = await asyncio.to_thread(interface.route_to, peer_address)
         except ProbeError:
             return LinkEvidence(is_heard=path.is_up, carrier=None)
         is_on_link = route.interface == nic and not route.gateway
-        others = [name for name in link.addresses if name not in (peer, self._settings.node)]
-        targets = [address, *(link.addresses[name] for name in others)]
-        echoes, claiming, peer_macs = await asyncio.gather(
-            _echoes(targets), _macs(own, nic, with_own=True), _macs(address, nic if is_on_link else "")
+        other_nodes = [name for name in link.addresses if name not in (peer, self._settings.node)]
+        targets = [peer_address, *(link.addresses[name] for name in other_nodes)]
+        responders, claiming_macs, peer_macs = await asyncio.gather(
+            _ping(targets),
+            _probe_macs(local_address, nic, with_own=True),
+            _probe_macs(peer_address, nic if is_on_link else ""),
         )
-        claiming, local_macs = claiming or frozenset(), interface.own_macs()
-        others_up = any(self._paths[name, link.name].is_up for name in others if (name, link.name) in self._paths)
+        claiming_macs, local_macs = claiming_macs or frozenset(), interface.local_macs()
+        others_up = any(self._paths[name, link.name].is_up for name in other_nodes if (name, link.name) in self._paths)
         return LinkEvidence(
             is_heard=path.is_up,
             carrier=True,
-            own_macs=claiming - local_macs,
+            own_macs=claiming_macs - local_macs,
             peer_macs=peer_macs,
-            cards=1 + len(claiming & local_macs),
-            echo=None if echoes is None else address in echoes,
-            others_answer=(others_up or bool(echoes and echoes & set(targets[1:]))) if others else None,
+            nic_count=1 + len(claiming_macs & local_macs),
+            answers_ping=None if responders is None else peer_address in responders,
+            others_answer=(others_up or bool(responders and responders & set(targets[1:]))) if other_nodes else None,
         )
 
     async def _watch_own_addresses(self) -> None:
@@ -173,18 +175,18 @@ class LinkWatch:
         await self._sleep(self._settings.token_ms / 1000)
         while True:
             for link in self._links.values():
-                own = link.addresses[self._settings.node]
-                macs = await _macs(own, await asyncio.to_thread(_nic_of, own))
-                if macs and own not in self._duplicates:
-                    fields = {"link": link.name, "own": own, "macs": " ".join(sorted(macs))}
+                local_address = link.addresses[self._settings.node]
+                macs = await _probe_macs(local_address, await asyncio.to_thread(_nic_of, local_address))
+                if macs and local_address not in self._duplicates:
+                    fields = {"link": link.name, "own": local_address, "macs": " ".join(sorted(macs))}
                     self._report("warning", f"cause-{LinkCause.OWN_ADDRESS_TWICE.value}", fields)
-                elif own in self._duplicates and not macs:
-                    self._report("notice", "address-single", {"link": link.name, "own": own})
-                (self._duplicates.add if macs else self._duplicates.discard)(own)
+                elif local_address in self._duplicates and not macs:
+                    self._report("notice", "address-single", {"link": link.name, "own": local_address})
+                (self._duplicates.add if macs else self._duplicates.discard)(local_address)
             await self._sleep(OWN_ADDRESS_CHECK_SECONDS)
 
 
-async def _echoes(addresses: list[str]) -> set[str] | None:
+async def _ping(addresses: list[str]) -> set[str] | None:
     """Return the addresses that reply to a ping, or None if no ping could be sent."""
     try:
         results = await echo.ask(addresses, PROBE_SECONDS)
@@ -193,18 +195,18 @@ async def _echoes(addresses: list[str]) -> set[str] | None:
     return {address for address, result in results.items() if result.answered_us is not None}
 
 
-async def _macs(address: str, nic: str, *, with_own: bool = False) -> frozenset[str] | None:
+async def _probe_macs(address: str, nic: str, *, with_own: bool = False) -> frozenset[str] | None:
     """Return the MAC addresses that answer for an IP address on this NIC, or None if no probe could be sent."""
     if not nic:
         return None
     try:
-        return await neighbour.holders(address, PROBE_SECONDS, interface_name=nic, with_own=with_own)
+        return await neighbour.holders(address, PROBE_SECONDS, interface_name=nic, include_local=with_own)
     except ProbeError:
         return None
 
 
-def _nic_of(own: str) -> str:
+def _nic_of(address: str) -> str:
     try:
-        return interface.card_of(own)
+        return interface.card_of(address)
     except ProbeError:
         return ""

@@ -23,14 +23,14 @@ from quorate.core.fencing.watchdog_fencing import UNARMED
 from quorate.host import clock
 from quorate.host.optional_parts import Guard, GuardedLoop, guarded
 from quorate.host.services.left_running import LeftRunning
-from quorate.host.services.usage import ServiceLocation, Usage, machine_memory, usage_of
+from quorate.host.services.usage import ServiceLocation, Usage, machine_memory, measure_usage
 from quorate.host.stamp import ARMED, StampReader, watchdog_stamp_of
 from quorate.host.timers import Loop
-from quorate.model.fencing.agents import GUARDS, UNGUARDED, WATCHDOG_SCRIPTS
+from quorate.model.fencing.agents import GUARD_SCRIPT_PREFIXES, UNGUARDED_ATTRIBUTE, WATCHDOG_SCRIPTS
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.model.state import left_running
-from quorate.model.state.history import LOST, LOST_REPORTED_MAX, NOTE_SUFFIX, parse_note
+from quorate.model.state.history import LOST_FORKS_ATTRIBUTE, LOST_REPORTED_MAX, NOTE_SUFFIX, parse_note
 from quorate.model.state.usage import ATTRIBUTE, NodeUsage, ServiceUsage, format_usage
 
 _NO_CLIENT = -1  # no client waits for the reply
@@ -68,9 +68,9 @@ class OwnAttribute:
         if self._published == value:
             return
         self._published = value
-        request = f"{self._name.lstrip('#')}-{os.getpid()}-{os.urandom(6).hex()}"
+        request_id = f"{self._name.lstrip('#')}-{os.getpid()}-{os.urandom(6).hex()}"
         update = protocol.AttributeSet(
-            serial=0, request=request, name=self._name, value=value, private=self._private, wait=False
+            serial=0, request=request_id, name=self._name, value=value, private=self._private, wait=False
         )
         self._post(events.Asked(client=_NO_CLIENT, uid=0, user="root", request=update))
 
@@ -79,7 +79,7 @@ class OwnAttribute:
 # armed. Until then they assume that it is armed, because it is armed moments after each start.
 
 
-ARMING_NS = 10 * SECOND
+ARMING_GRACE_NS = 10 * SECOND
 
 
 class WatchdogCheck:
@@ -87,8 +87,8 @@ class WatchdogCheck:
     attribute updates.
     """
 
-    def __init__(self, run: Path, post: Callable[[events.Event], None]) -> None:
-        self._stamp = StampReader(watchdog_stamp_of(run))
+    def __init__(self, run_dir: Path, post: Callable[[events.Event], None]) -> None:
+        self._watchdog_liveness = StampReader(watchdog_stamp_of(run_dir))
         self._attribute = OwnAttribute(UNARMED, post)
         self._unarmed_since = 0
 
@@ -96,13 +96,13 @@ class WatchdogCheck:
         self._attribute.forget()
 
     def check(self, now: int) -> None:
-        state = self._stamp.read_all()
+        state = self._watchdog_liveness.read_all()
         if state is not None and state[2] == ARMED:
             self._unarmed_since = 0
             self._attribute.publish(None)
         elif not self._unarmed_since:
             self._unarmed_since = now
-        elif now - self._unarmed_since >= ARMING_NS:
+        elif now - self._unarmed_since >= ARMING_GRACE_NS:
             self._attribute.publish("1")
 
 
@@ -112,8 +112,8 @@ class WatchdogCheck:
 # for that script once such a device is configured.
 
 
-GUARD_EVERY_NS = 10 * SECOND
-PID_FILE = "/run/watchdog.pid"
+DISK_GUARD_INTERVAL_NS = 10 * SECOND
+WATCHDOG_PID_FILE = "/run/watchdog.pid"
 
 
 class DiskGuardCheck:
@@ -123,32 +123,34 @@ class DiskGuardCheck:
     """
 
     def __init__(self, post: Callable[[events.Event], None], root: Path = Path("/")) -> None:
-        self._attribute = OwnAttribute(UNGUARDED, post)
+        self._attribute = OwnAttribute(UNGUARDED_ATTRIBUTE, post)
         self._root = root
         self._agents: set[str] = set()
-        self._next_at = 0
+        self._next_check_at = 0
 
     def add_agent(self, agent: str) -> None:
         """Record that a fence agent is configured. `agent` has the core's form, such as stonith:fence_scsi."""
         name = agent.removeprefix("stonith:")
-        if name in GUARDS:
+        if name in GUARD_SCRIPT_PREFIXES:
             self._agents.add(name)
-            self._next_at = 0
+            self._next_check_at = 0
 
     def forget(self) -> None:
         self._attribute.forget()
 
     def check(self, now: int) -> None:
-        if not self._agents or now < self._next_at:
+        if not self._agents or now < self._next_check_at:
             return
-        self._next_at = now + GUARD_EVERY_NS
-        unguarded = [agent for agent in sorted(self._agents) if not self._is_guarded(GUARDS[agent])]
-        self._attribute.publish(" ".join(unguarded) or None)
+        self._next_check_at = now + DISK_GUARD_INTERVAL_NS
+        unguarded_agents = [
+            agent for agent in sorted(self._agents) if not self._is_guarded(GUARD_SCRIPT_PREFIXES[agent])
+        ]
+        self._attribute.publish(" ".join(unguarded_agents) or None)
 
     def _is_guarded(self, script: str) -> bool:
         """Return whether the watchdog daemon is running and has this script installed."""
         try:
-            pid = int((self._root / PID_FILE.lstrip("/")).read_text(errors="replace"))
+            pid = int((self._root / WATCHDOG_PID_FILE.lstrip("/")).read_text(errors="replace"))
             scripts = list((self._root / WATCHDOG_SCRIPTS.lstrip("/")).iterdir())
         except (OSError, ValueError):
             return False
@@ -162,7 +164,7 @@ class DiskGuardCheck:
 # manager.
 
 
-LOSSES_EVERY_NS = 2 * SECOND
+LOST_CHANGES_INTERVAL_NS = 2 * SECOND
 
 
 class LostChangesCheck:
@@ -170,10 +172,10 @@ class LostChangesCheck:
     updates.
     """
 
-    def __init__(self, forks: Path, post: Callable[[events.Event], None]) -> None:
-        self._forks = forks
-        self._attribute = OwnAttribute(LOST, post)
-        self._next_at = 0
+    def __init__(self, forks_dir: Path, post: Callable[[events.Event], None]) -> None:
+        self._forks_dir = forks_dir
+        self._attribute = OwnAttribute(LOST_FORKS_ATTRIBUTE, post)
+        self._next_check_at = 0
         self._reader: threading.Thread | None = None
         self._unreviewed: str | None = (
             None  # names of the unreviewed forks; None if nothing was ever lost or the notes are not read yet
@@ -188,35 +190,35 @@ class LostChangesCheck:
             self._reader = None
             if self._unreviewed is not None:
                 self._attribute.publish(self._unreviewed or None)
-        if self._reader is None and now >= self._next_at:
-            self._next_at = now + LOSSES_EVERY_NS
-            self._reader = threading.Thread(target=self._read, name="losses", daemon=True)
+        if self._reader is None and now >= self._next_check_at:
+            self._next_check_at = now + LOST_CHANGES_INTERVAL_NS
+            self._reader = threading.Thread(target=self._read_notes, name="losses", daemon=True)
             self._reader.start()
 
-    def _read(self) -> None:
+    def _read_notes(self) -> None:
         try:
-            notes = sorted(path for path in self._forks.iterdir() if path.name.endswith(NOTE_SUFFIX))
-            unseen = [path.stem for path in notes if not parse_note(path.read_bytes()).seen_by]
+            notes = sorted(path for path in self._forks_dir.iterdir() if path.name.endswith(NOTE_SUFFIX))
+            unreviewed_forks = [path.stem for path in notes if not parse_note(path.read_bytes()).reviewed_by]
         except OSError:  # there are no forks, or one is just being deleted, which the next check will see
             return
         if notes:
-            self._unreviewed = " ".join(unseen[-LOST_REPORTED_MAX:])
+            self._unreviewed = " ".join(unreviewed_forks[-LOST_REPORTED_MAX:])
 
 
 class LeftRunningReport:
     """Publishes the processes that stop actions on this node have left running. `post` receives the attribute updates."""
 
-    def __init__(self, loop: Loop, left: LeftRunning, post: Callable[[events.Event], None]) -> None:
-        self._loop, self._left = loop, left
+    def __init__(self, loop: Loop, left_processes: LeftRunning, post: Callable[[events.Event], None]) -> None:
+        self._loop, self._left_processes = loop, left_processes
         self._attribute = OwnAttribute(left_running.ATTRIBUTE, post, private=True)
-        left.on_change = self._report
+        left_processes.on_change = self._report
 
     def forget(self) -> None:
         self._attribute.forget()
         self._loop.call_soon(self._report)
 
     def _report(self) -> None:
-        self._attribute.publish(self._left.attribute())
+        self._attribute.publish(self._left_processes.attribute_value())
 
 
 # The measurement of the memory and CPU that this node's services use, published to all members (`model/state/usage`).
@@ -225,27 +227,27 @@ class LeftRunningReport:
 # yet.
 
 
-FIRST_S, EVERY_S = 10.0, 60.0
-HOUR_NS, HOURS = 3600 * SECOND, 24
-SMALL_MIB, SMALL_PERCENT = 64, 25  # smaller changes are not published
+FIRST_MEASUREMENT_S, MEASUREMENT_INTERVAL_S = 10.0, 60.0
+HOUR_NS, PEAK_WINDOW_HOURS = 3600 * SECOND, 24
+MIN_CHANGE_MIB, MIN_CHANGE_PERCENT = 64, 25  # smaller changes are not published
 _SMOOTHING = 0.7  # weight of the previous CPU usage in the moving average; a single sample says little
 
 
-class Peak:
+class DailyPeak:
     """The maximum of a value over the last day, in hourly buckets."""
 
     def __init__(self) -> None:
-        self._hours: deque[tuple[int, int]] = deque(maxlen=HOURS)
+        self._hours: deque[tuple[int, int]] = deque(maxlen=PEAK_WINDOW_HOURS)
 
     def update(self, value: int, now: int) -> int:
         """Add a sample, and return the current peak."""
         hour = now // HOUR_NS
         hour_max = self._hours.pop()[1] if self._hours and self._hours[-1][0] == hour else 0
         self._hours.append((hour, max(value, hour_max)))
-        return max(maximum for bucket, maximum in self._hours if hour - bucket < HOURS)
+        return max(maximum for bucket, maximum in self._hours if hour - bucket < PEAK_WINDOW_HOURS)
 
 
-class UsageLook:
+class UsageMonitor:
     """Measures the memory and CPU time that this node's services use.
 
     `locations` returns where each of this node's services runs. `post` receives the attribute updates.
@@ -256,7 +258,7 @@ class UsageLook:
         loop: Loop,
         locations: Callable[[], Mapping[str, ServiceLocation]],
         post: Callable[[events.Event], None],
-        measure: Callable[[ServiceLocation], Usage | None] = usage_of,
+        measure: Callable[[ServiceLocation], Usage | None] = measure_usage,
         guard: Guard | None = None,
     ) -> None:
         self.guard = guard or Guard("usage")
@@ -266,10 +268,10 @@ class UsageLook:
         self._cpu_samples: dict[
             str, tuple[int, float, float | None]
         ] = {}  # by service: time of the last sample, CPU time then, and smoothed CPU usage
-        self._peaks: dict[str, Peak] = {}
+        self._peaks: dict[str, DailyPeak] = {}
 
-    def begin(self) -> None:
-        self._loop.call_later(FIRST_S, self._start_measurement)
+    def start(self) -> None:
+        self._loop.call_later(FIRST_MEASUREMENT_S, self._start_measurement)
 
     def forget(self) -> None:
         self._published = None
@@ -290,32 +292,34 @@ class UsageLook:
                     memory_mib=subtotal.memory_mib + usage.memory_mib, cpu_s=subtotal.cpu_s + usage.cpu_s
                 )
         try:
-            self._loop.call_soon_threadsafe(self.measured, usages, *machine_memory())
+            self._loop.call_soon_threadsafe(self.on_measurement, usages, *machine_memory())
         except (RuntimeError, OSError):
             return  # the event loop is closed, or the machine's memory figures cannot be read
 
-    def measured(self, usages: Mapping[str, Usage], total_mib: int, used_mib: int) -> None:
+    def on_measurement(self, usages: Mapping[str, Usage], total_mib: int, used_mib: int) -> None:
         """Publish a measurement if it differs from the last published one. This runs in the event loop."""
         now = clock.now()
         services = tuple(
-            self._service(name, usages.get(name), now) for name in sorted(usages.keys() | self._peaks.keys())
+            self._service_usage(name, usages.get(name), now) for name in sorted(usages.keys() | self._peaks.keys())
         )
         services = tuple(service for service in services if service.name in usages or service.peak_mib)
         for name in self._peaks.keys() - {service.name for service in services}:
             del self._peaks[name]
-        others = max(0, used_mib - sum(service.memory_mib for service in services))
-        usage = NodeUsage(node="", total_mib=total_mib, others_mib=others, cpus=os.cpu_count() or 1, services=services)
-        if self._published is None or differs(self._published, usage):
+        others_mib = max(0, used_mib - sum(service.memory_mib for service in services))
+        usage = NodeUsage(
+            node="", total_mib=total_mib, others_mib=others_mib, cpus=os.cpu_count() or 1, services=services
+        )
+        if self._published is None or differs_significantly(self._published, usage):
             self._published = usage
             self._attribute.publish(format_usage(usage))
-        self._loop.call_later(EVERY_S, self._start_measurement)
+        self._loop.call_later(MEASUREMENT_INTERVAL_S, self._start_measurement)
 
-    def _service(self, name: str, usage: Usage | None, now: int) -> ServiceUsage:
+    def _service_usage(self, name: str, usage: Usage | None, now: int) -> ServiceUsage:
         """Return a service's usage. A service that no longer runs here is reported for another day, to show what a node
         needs to run it.
         """
         memory = 0 if usage is None else usage.memory_mib
-        peak = self._peaks.setdefault(name, Peak()).update(memory, now)
+        peak = self._peaks.setdefault(name, DailyPeak()).update(memory, now)
         return ServiceUsage(
             name=name, memory_mib=memory, peak_mib=peak, cpu_percent=self._cpu_percent(name, usage, now)
         )
@@ -324,22 +328,29 @@ class UsageLook:
         if usage is None:
             self._cpu_samples.pop(name, None)
             return 0
-        at, previous_cpu_s, busy = self._cpu_samples.get(name, (now, usage.cpu_s, None))
-        if now > at:
-            latest = max(0.0, usage.cpu_s - previous_cpu_s) * SECOND / (now - at)
-            busy = latest if busy is None else _SMOOTHING * busy + (1 - _SMOOTHING) * latest
-        self._cpu_samples[name] = now, usage.cpu_s, busy
-        return round(100 * (busy or 0.0))
+        sampled_at, previous_cpu_s, cpu_average = self._cpu_samples.get(name, (now, usage.cpu_s, None))
+        if now > sampled_at:
+            cpu_latest = max(0.0, usage.cpu_s - previous_cpu_s) * SECOND / (now - sampled_at)
+            cpu_average = (
+                cpu_latest if cpu_average is None else _SMOOTHING * cpu_average + (1 - _SMOOTHING) * cpu_latest
+            )
+        self._cpu_samples[name] = now, usage.cpu_s, cpu_average
+        return round(100 * (cpu_average or 0.0))
 
 
-def differs(old: NodeUsage, new: NodeUsage) -> bool:
+def differs_significantly(old: NodeUsage, new: NodeUsage) -> bool:
     """Return whether two measurements differ enough to matter to an operator."""
     if [service.name for service in old.services] != [
         service.name for service in new.services
     ] or old.total_mib != new.total_mib:
         return True
-    pairs = [(old.others_mib, new.others_mib, SMALL_MIB)]
+    comparisons = [(old.others_mib, new.others_mib, MIN_CHANGE_MIB)]
     for before, after in zip(old.services, new.services, strict=True):
-        pairs += [(before.memory_mib, after.memory_mib, SMALL_MIB), (before.peak_mib, after.peak_mib, SMALL_MIB)]
-        pairs.append((before.cpu_percent, after.cpu_percent, SMALL_PERCENT))
-    return any(abs(was - now) > max(small, was // 10) for was, now, small in pairs)
+        comparisons += [
+            (before.memory_mib, after.memory_mib, MIN_CHANGE_MIB),
+            (before.peak_mib, after.peak_mib, MIN_CHANGE_MIB),
+        ]
+        comparisons.append((before.cpu_percent, after.cpu_percent, MIN_CHANGE_PERCENT))
+    return any(
+        abs(old_value - new_value) > max(threshold, old_value // 10) for old_value, new_value, threshold in comparisons
+    )

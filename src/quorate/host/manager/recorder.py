@@ -2,7 +2,7 @@
 directory.
 
 The event loop only puts events into a queue. A thread encodes and writes them once a second. Every file begins with an
-`Opening`, a header with a checkpoint of the manager's state. When the thread reports that the current file is full, the
+`RecordingHeader`, a header with a checkpoint of the manager's state. When the thread reports that the current file is full, the
 loop takes the next checkpoint between two events.
 
 Nothing depends on the recording, so any failure stops it with one warning. It resumes when the disk has room for a full
@@ -28,19 +28,19 @@ from quorate.core.recording import checkpoint, moments
 from quorate.host import clock
 from quorate.host.optional_parts import Guard, guarded
 from quorate.model.ids import SECOND
-from quorate.model.state.recording import FILE_NAME, Frames, Opening
+from quorate.model.state.recording import FILE_NAME, FrameEncoder, RecordingHeader
 
 from . import reserve
 
 BYTES_MAX = 64 * 1024 * 1024  # all files together
 FILE_BYTES = 4 * 1024 * 1024  # the events in one file
-FILE_NS = 3600 * SECOND
-FREE_BYTES_MIN = reserve.SIZE  # disk space that the recording always leaves free
-WAITING_MAX = 50_000  # events that are not written yet
-_EVERY_S = 1.0
+FILE_AGE_NS = 3600 * SECOND
+FREE_BYTES_MIN = reserve.RESERVE_BYTES  # disk space that the recording always leaves free
+QUEUED_EVENTS_MAX = 50_000  # events that are not written yet
+_WRITE_INTERVAL_S = 1.0
 _RETRY_S = 600.0
-_CLOSE_S = 2.0
-_QUIET = frozenset({"debug", "info"})
+_CLOSE_TIMEOUT_S = 2.0
+_QUIET_SEVERITIES = frozenset({"debug", "info"})
 
 
 class Recorder:
@@ -58,13 +58,13 @@ class Recorder:
         self.guard = guard or Guard("recording")
         self._manager = manager
         self._report = report
-        self._ring = _Ring(directory)
-        self._waiting: deque[moments.HandledEvent | Opening] = deque()
+        self._ring = _FileRing(directory)
+        self._queue: deque[moments.HandledEvent | RecordingHeader] = deque()
         self._is_full = False  # the current file is full, so a new one must begin
         self._is_stopped = False
         self._lock = threading.Lock()
         self._closing = threading.Event()
-        self._thread = threading.Thread(target=self._work, name="recorder", daemon=True)
+        self._thread = threading.Thread(target=self._run_writer, name="recorder", daemon=True)
         self._begin_file(clock.now())
         self._thread.start()
 
@@ -73,22 +73,22 @@ class Recorder:
         """Record an event and its effects. The manager must have just handled it, and no other event since."""
         if self._is_stopped:
             return
-        self._waiting.append((now, event, effects))
+        self._queue.append((now, event, effects))
         if self._is_full:
             self._begin_file(now)
-        if len(self._waiting) > WAITING_MAX:
-            self._stop(f"the disk is too slow: {WAITING_MAX} events are queued")
+        if len(self._queue) > QUEUED_EVENTS_MAX:
+            self._stop(f"the disk is too slow: {QUEUED_EVENTS_MAX} events are queued")
 
     @guarded(None)
     def record_failure(self, now: int, event: ev.Outer) -> None:
         """Record an event during which the manager crashed."""
         if not self._is_stopped:
-            self._waiting.append((now, event, []))
+            self._queue.append((now, event, []))
 
     def close(self) -> None:
         """Write the remaining events, unless the disk hangs."""
         self._closing.set()
-        self._thread.join(_CLOSE_S)
+        self._thread.join(_CLOSE_TIMEOUT_S)
 
     def _begin_file(self, now: int) -> None:
         self._is_full = False
@@ -100,8 +100,8 @@ class Recorder:
             self.guard.disable(error)
             self._stop(f"the manager's state cannot be saved: {type(error).__name__}: {error}")
             return
-        self._waiting.append(
-            Opening(
+        self._queue.append(
+            RecordingHeader(
                 release=__version__,
                 cluster=configuration.cluster,
                 node=configuration.node,
@@ -117,15 +117,15 @@ class Recorder:
             if self._is_stopped:
                 return
             self._is_stopped = True
-        self._waiting.clear()
+        self._queue.clear()
         self._report("warning", "recording-ended", {"error": reason})
 
-    def _work(self) -> None:
+    def _run_writer(self) -> None:
         while True:
             try:
                 while not self._is_stopped:
-                    is_last = self._closing.wait(_EVERY_S)
-                    self._write()
+                    is_last = self._closing.wait(_WRITE_INTERVAL_S)
+                    self._write_queued()
                     if is_last:
                         break
             except OSError as error:
@@ -146,76 +146,79 @@ class Recorder:
                 return True
         return False
 
-    def _write(self) -> None:
+    def _write_queued(self) -> None:
         batch: list[moments.HandledEvent] = []
-        for _ in range(len(self._waiting)):
+        for _ in range(len(self._queue)):
             try:
-                item = self._waiting.popleft()
+                item = self._queue.popleft()
             except IndexError:  # `_stop` cleared the queue while the disk was hanging
                 return
-            if isinstance(item, Opening):
+            if isinstance(item, RecordingHeader):
                 self._ring.add(batch)
-                self._ring.begin(item)
+                self._ring.begin_file(item)
                 batch = []
             else:
                 batch.append(item)
         if self._ring.add(batch):
             self._is_full = True
         if any(
-            isinstance(effect, fx.Report) and effect.severity not in _QUIET
+            isinstance(effect, fx.Report) and effect.severity not in _QUIET_SEVERITIES
             for _, _, effects in batch
             for effect in effects
         ):
             self._ring.flush()
 
 
-class _Ring:
+class _FileRing:
     """The ring of recording files. The oldest are deleted when the total size exceeds the limit. Methods raise OSError."""
 
     def __init__(self, directory: Path) -> None:
         self._directory = directory
-        self._file = -1
-        self._frames = Frames()
-        self._older: dict[Path, int] = {}
-        self._began_at = self._opening = self._written = 0
+        self._descriptor = -1
+        self._frames = FrameEncoder()
+        self._older_file_sizes: dict[Path, int] = {}
+        self._began_at = self._header_bytes = self._written_bytes = 0
 
-    def begin(self, opening: Opening) -> None:
+    def begin_file(self, opening: RecordingHeader) -> None:
         self.close()
         directories.own(self._directory, 0o700)
         files = sorted(path for path in self._directory.iterdir() if FILE_NAME.fullmatch(path.name))
-        self._older = {path: path.stat().st_size for path in files}
+        self._older_file_sizes = {path: path.stat().st_size for path in files}
         number = int(files[-1].stem) + 1 if files else 1
         path = self._directory / f"{number:08}.rec"
-        self._file = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600)
-        self._frames = Frames()
-        self._began_at, self._written = opening.at, 0
-        self._put(self._frames.begin(opening))
-        self._opening = self._written
+        self._descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600)
+        self._frames = FrameEncoder()
+        self._began_at, self._written_bytes = opening.at, 0
+        self._write(self._frames.begin(opening))
+        self._header_bytes = self._written_bytes
 
     def add(self, batch: list[moments.HandledEvent]) -> bool:
         """Append a batch of events, and return whether the file is now full. Events before the first file are
         discarded.
         """
-        if not batch or self._file < 0:
+        if not batch or self._descriptor < 0:
             return False
-        self._put(self._frames.frame(moments.encode(batch)))
-        events = self._written - self._opening
-        is_old = batch[-1][0] - self._began_at >= FILE_NS and events >= self._opening
-        return is_old or events >= FILE_BYTES
+        self._write(self._frames.encode_frame(moments.encode(batch)))
+        event_bytes = self._written_bytes - self._header_bytes
+        is_old = batch[-1][0] - self._began_at >= FILE_AGE_NS and event_bytes >= self._header_bytes
+        return is_old or event_bytes >= FILE_BYTES
 
-    def _put(self, data: bytes) -> None:
+    def _write(self, data: bytes) -> None:
         """Write to the current file, and first delete the oldest files if the total size would exceed the limit."""
-        while self._older and sum(self._older.values()) + self._written + len(data) > BYTES_MAX:
-            oldest = next(iter(self._older))
+        while (
+            self._older_file_sizes
+            and sum(self._older_file_sizes.values()) + self._written_bytes + len(data) > BYTES_MAX
+        ):
+            oldest = next(iter(self._older_file_sizes))
             oldest.unlink(missing_ok=True)
-            del self._older[oldest]
-        filesystem = os.fstatvfs(self._file)
+            del self._older_file_sizes[oldest]
+        filesystem = os.fstatvfs(self._descriptor)
         if filesystem.f_bavail * filesystem.f_frsize < FREE_BYTES_MIN + len(data):
             raise OSError(0, f"the disk has less than {FREE_BYTES_MIN // 2**20} MiB left")
         rest = memoryview(data)
         while rest:
-            rest = rest[os.write(self._file, rest) :]
-        self._written += len(data)
+            rest = rest[os.write(self._descriptor, rest) :]
+        self._written_bytes += len(data)
 
     def has_room(self) -> bool:
         """Return whether the disk has room for a full ring of files."""
@@ -227,10 +230,10 @@ class _Ring:
         return filesystem.f_bavail * filesystem.f_frsize >= FREE_BYTES_MIN + BYTES_MAX - used_bytes
 
     def flush(self) -> None:
-        if self._file >= 0:
-            os.fdatasync(self._file)
+        if self._descriptor >= 0:
+            os.fdatasync(self._descriptor)
 
     def close(self) -> None:
-        if self._file >= 0:
-            os.close(self._file)
-            self._file = -1
+        if self._descriptor >= 0:
+            os.close(self._descriptor)
+            self._descriptor = -1

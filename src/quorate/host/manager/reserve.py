@@ -14,9 +14,9 @@ import contextlib
 import os
 from pathlib import Path
 
-SIZE = 8 * 1024 * 1024  # a few thousand changes, or a few complete configurations of a large cluster
+RESERVE_BYTES = 8 * 1024 * 1024  # a few thousand changes, or a few complete configurations of a large cluster
 _INODES = 16  # few are needed, because replacing a file frees its old inode
-_STEP = 128 * 1024  # released at a time, because whatever fills the disk also takes the freed space
+_RELEASE_STEP_BYTES = 128 * 1024  # released at a time, because whatever fills the disk also takes the freed space
 
 
 class Reserve:
@@ -25,16 +25,16 @@ class Reserve:
     `directory` must exist when `fill` is called. No method raises: without a reserve, everything else works as usual.
     """
 
-    def __init__(self, directory: Path, size: int = SIZE) -> None:
+    def __init__(self, directory: Path, size: int = RESERVE_BYTES) -> None:
         self._path = directory / "reserve"
         self._size = size
-        self._held = 0
-        self._inodes = [directory / f".reserve-{number}" for number in range(_INODES if size else 0)]
+        self._reserved_bytes = 0
+        self._inode_files = [directory / f".reserve-{number}" for number in range(_INODES if size else 0)]
         self._has_all_inodes = False
 
     @property
     def is_complete(self) -> bool:
-        return self._held >= self._size
+        return self._reserved_bytes >= self._size
 
     def fill(self) -> None:
         """Grow the reserve to its full size, if the same amount would still be free afterwards."""
@@ -46,17 +46,17 @@ class Reserve:
         except OSError:
             return
         try:
-            self._held = min(self._size, os.fstat(descriptor).st_size)
+            self._reserved_bytes = min(self._size, os.fstat(descriptor).st_size)
             filesystem = os.fstatvfs(descriptor)
-            missing = self._size - self._held
-            if missing and filesystem.f_bavail * filesystem.f_frsize >= missing + self._size:
+            missing_bytes = self._size - self._reserved_bytes
+            if missing_bytes and filesystem.f_bavail * filesystem.f_frsize >= missing_bytes + self._size:
                 try:
-                    os.posix_fallocate(descriptor, self._held, missing)
-                    self._held = self._size
+                    os.posix_fallocate(descriptor, self._reserved_bytes, missing_bytes)
+                    self._reserved_bytes = self._size
                 except OSError:
-                    os.ftruncate(descriptor, self._held)
+                    os.ftruncate(descriptor, self._reserved_bytes)
         except OSError:
-            self._held = 0
+            self._reserved_bytes = 0
         finally:
             os.close(descriptor)
 
@@ -66,7 +66,7 @@ class Reserve:
         with contextlib.suppress(OSError):
             filesystem = os.statvfs(self._path.parent)
             if not filesystem.f_files or filesystem.f_ffree >= 2 * _INODES:
-                for path in self._inodes:
+                for path in self._inode_files:
                     path.touch(0o600)
                 self._has_all_inodes = True
 
@@ -76,8 +76,8 @@ class Reserve:
             filesystem = os.statvfs(self._path.parent)
             if (
                 filesystem.f_files and not filesystem.f_ffree
-            ) or not self._held:  # an exhausted quota does not show in these figures
-                for path in filter(Path.exists, self._inodes):
+            ) or not self._reserved_bytes:  # an exhausted quota does not show in these figures
+                for path in filter(Path.exists, self._inode_files):
                     path.unlink()
                     self._has_all_inodes = False
                     return True
@@ -87,13 +87,13 @@ class Reserve:
         """Release a part of the reserve. Return False if nothing is left."""
         if self._release_inode():
             return True
-        if not self._held:
+        if not self._reserved_bytes:
             return False
-        new_size = max(0, self._held - _STEP)
+        new_size = max(0, self._reserved_bytes - _RELEASE_STEP_BYTES)
         try:
             os.truncate(self._path, new_size)
         except OSError:
             new_size = 0
             self._path.unlink(missing_ok=True)
-        self._held = new_size
+        self._reserved_bytes = new_size
         return True

@@ -20,20 +20,20 @@ from quorate.model.words.reports import format_report
 
 from .own_attributes import OwnAttribute
 
-EVERY_NS = 5 * SECOND
+CHECK_INTERVAL_NS = 5 * SECOND
 RECOVERED_NS = (
     15 * SECOND
 )  # time without a problem before it counts as resolved; a rotating journal frees space only briefly
-_PROBE = "write-probe"
+_PROBE_FILE = "write-probe"
 _NO_CLIENT = -1  # no client waits for the reply
 
 
-def find_problem(run: Path) -> str:
+def find_problem(run_dir: Path) -> str:
     """Return why the run directory cannot take more files, or "" if it can."""
     try:
-        atomic_file.write(run / _PROBE, b"\n", 0o600, durable=False)
-        (run / _PROBE).unlink()
-        filesystem = os.statvfs(run)
+        atomic_file.write(run_dir / _PROBE_FILE, b"\n", 0o600, durable=False)
+        (run_dir / _PROBE_FILE).unlink()
+        filesystem = os.statvfs(run_dir)
     except OSError as error:
         return error.strerror or str(error)
     if is_nearly_full(
@@ -52,37 +52,39 @@ class RunDirectoryCheck:
     """
 
     def __init__(
-        self, run: Path, post: Callable[[events.Event], None], log: Callable[[str, str, dict[str, str]], None]
+        self, run_dir: Path, post: Callable[[events.Event], None], log: Callable[[str, str, dict[str, str]], None]
     ) -> None:
-        self._run, self._post, self._log = run, post, log
+        self._run_dir, self._post, self._log = run_dir, post, log
         self._attribute = OwnAttribute(RUN_DIRECTORY_FULL, post)
-        self._next_at = 0
+        self._next_check_at = 0
         # time of the last check that found a problem; None once it is resolved
         self._failed_at: int | None = None
-        run_reserve.fill(run)
+        run_reserve.fill(run_dir)
 
     def forget(self) -> None:
         self._attribute.forget()
 
     def check(self, now: int) -> None:
-        self._next_at = (
-            self._next_at or now + EVERY_NS
+        self._next_check_at = (
+            self._next_check_at or now + CHECK_INTERVAL_NS
         )  # the first check waits until the manager has joined the cluster
-        if now < self._next_at:
+        if now < self._next_check_at:
             return
-        self._next_at = now + EVERY_NS
-        if problem := find_problem(self._run):
+        self._next_check_at = now + CHECK_INTERVAL_NS
+        if problem := find_problem(self._run_dir):
             if self._failed_at is None:
-                self._report("warning", "run-directory-full", {"directory": str(self._run), "error": problem})
+                self._report("warning", "run-directory-full", {"directory": str(self._run_dir), "error": problem})
             self._failed_at = now
         else:
-            run_reserve.fill(self._run)
+            run_reserve.fill(self._run_dir)
             if self._failed_at is not None and now - self._failed_at >= RECOVERED_NS:
                 self._failed_at = None
-                self._report("notice", "run-directory-room", {"directory": str(self._run)})
-        self._attribute.publish(None if self._failed_at is None else str(self._run))
+                self._report("notice", "run-directory-room", {"directory": str(self._run_dir)})
+        self._attribute.publish(None if self._failed_at is None else str(self._run_dir))
 
     def _report(self, severity: str, code: str, fields: dict[str, str]) -> None:
         self._log(severity, code, fields)
-        alert = protocol.AlertRaised(serial=0, kind="storage", task=code, text=format_report(code, fields, whole=False))
+        alert = protocol.AlertRaised(
+            serial=0, kind="storage", task=code, text=format_report(code, fields, with_unused_fields=False)
+        )
         self._post(events.Asked(client=_NO_CLIENT, uid=0, user="root", request=alert))

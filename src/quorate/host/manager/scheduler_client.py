@@ -30,7 +30,7 @@ from quorate.model.cib.private import without_private
 from quorate.model.messages import protocol
 from quorate.model.untrusted import decode_msgpack
 
-LIMIT_SECONDS = 120.0
+RUN_TIMEOUT_SECONDS = 120.0
 _RETRY_SECONDS = 0.05
 _PENDING_MAX = 2 * protocol.FRAME_BYTES_MAX
 
@@ -49,54 +49,54 @@ class SchedulerClient:
         path: Path,
         post: Callable[[events.Event], None],
         report: Report,
-        limit_seconds: float = LIMIT_SECONDS,
-        keep: Callable[[bytes], str] = lambda cib: "",
+        limit_seconds: float = RUN_TIMEOUT_SECONDS,
+        save_input: Callable[[bytes], str] = lambda cib: "",
     ) -> None:
         self._path = path
         self._post = post
         self._report = report
-        self._limit = limit_seconds
-        self._keep = keep
+        self._timeout_seconds = limit_seconds
+        self._save_input = save_input
         self._loop = asyncio.get_running_loop()
         self._connection: socket.socket | None = None
         self._reader = frames.FrameReader(protocol.FRAME_BYTES_MAX)
         self._writer = frames.FrameWriter(_PENDING_MAX)
         self._worker_pid = 0
-        self._waiting: deque[SchedulerJob] = deque()
-        self._running: SchedulerJob | None = None
+        self._queued_jobs: deque[SchedulerJob] = deque()
+        self._current_job: SchedulerJob | None = None
         self._deadline: asyncio.TimerHandle | None = None
-        self._retry: asyncio.TimerHandle | None = None
+        self._retry_timer: asyncio.TimerHandle | None = None
 
     def run(self, effect: effects.RunScheduler) -> None:
         """Queue a scheduler run. The CIB is serialized before this returns."""
         wall = clock.wall()
         series_max = options_at(effect.cib, wall).pe_input_series_max
         with without_private(effect.cib):
-            self._waiting.append(SchedulerJob(effect.key, wall, effect.cib.serialize(), series_max))
+            self._queued_jobs.append(SchedulerJob(effect.key, wall, effect.cib.serialize(), series_max))
         self._start_next()
 
     def close(self) -> None:
-        for handle in (self._deadline, self._retry):
+        for handle in (self._deadline, self._retry_timer):
             if handle is not None:
                 handle.cancel()
-        self._drop()
+        self._disconnect()
 
     def _start_next(self) -> None:
-        if self._running is not None or not self._waiting:
+        if self._current_job is not None or not self._queued_jobs:
             return
-        self._running = self._waiting.popleft()
-        self._deadline = self._loop.call_later(self._limit, self._on_timeout)
+        self._current_job = self._queued_jobs.popleft()
+        self._deadline = self._loop.call_later(self._timeout_seconds, self._on_timeout)
         self._submit()
 
     def _submit(self) -> None:
         """Send the current job to the worker, once it is connected and has sent its PID."""
-        self._retry = None
-        if self._running is None:
+        self._retry_timer = None
+        if self._current_job is None:
             return
         if self._connection is None and not self._connect():
-            self._retry = self._loop.call_later(_RETRY_SECONDS, self._submit)
+            self._retry_timer = self._loop.call_later(_RETRY_SECONDS, self._submit)
         elif self._worker_pid:
-            self._writer.put(msgspec.msgpack.encode(self._running))
+            self._writer.put(msgspec.msgpack.encode(self._current_job))
             self._flush()
 
     def _connect(self) -> bool:
@@ -105,7 +105,7 @@ class SchedulerClient:
         except OSError:
             return False
         if peer_of(self._connection)[1] not in (0, os.geteuid()):
-            self._drop()
+            self._disconnect()
             return False
         self._reader = frames.FrameReader(protocol.FRAME_BYTES_MAX)
         self._writer = frames.FrameWriter(_PENDING_MAX)
@@ -130,7 +130,7 @@ class SchedulerClient:
         if self._worker_pid:
             self._on_result(decode_msgpack(data, SchedulerResult))
         else:
-            self._worker_pid = decode_msgpack(data, WorkerHello).process
+            self._worker_pid = decode_msgpack(data, WorkerHello).pid
             self._submit()
 
     def _flush(self) -> None:
@@ -138,17 +138,17 @@ class SchedulerClient:
             return
         descriptor = self._connection.fileno()
         try:
-            done = self._writer.flush(descriptor)
+            is_drained = self._writer.flush(descriptor)
         except OSError as error:
             self._on_worker_lost(str(error.strerror))
             return
-        if done:
+        if is_drained:
             self._loop.remove_writer(descriptor)
         else:
             self._loop.add_writer(descriptor, self._flush)
 
     def _on_result(self, outcome: SchedulerResult) -> None:
-        if self._running is None or outcome.key != self._running.key:
+        if self._current_job is None or outcome.key != self._current_job.key:
             return
         self._finish(
             events.Scheduled(
@@ -166,48 +166,48 @@ class SchedulerClient:
         If it already had the job, the input may be what killed it, so the run fails and is not retried here.
         """
         was_submitted = bool(self._worker_pid)
-        self._drop()
-        if self._running is None:
+        self._disconnect()
+        if self._current_job is None:
             return
         if not was_submitted:
-            self._retry = self._loop.call_later(_RETRY_SECONDS, self._submit)
+            self._retry_timer = self._loop.call_later(_RETRY_SECONDS, self._submit)
         else:
             self._report("error", "scheduler-died", {"cause": cause})
-            self._fail_and_save_input(self._running, f"the scheduler's process ended: {cause}")
+            self._fail_and_save_input(self._current_job, f"the scheduler's process ended: {cause}")
 
     def _on_timeout(self) -> None:
-        assert self._running is not None
+        assert self._current_job is not None
         if not self._worker_pid:
-            if self._retry is not None:
-                self._retry.cancel()
-                self._retry = None
-            self._drop()
-            error = f"there has been no scheduler process for {self._limit:g} s"
+            if self._retry_timer is not None:
+                self._retry_timer.cancel()
+                self._retry_timer = None
+            self._disconnect()
+            error = f"there has been no scheduler process for {self._timeout_seconds:g} s"
             self._report("error", "scheduler-died", {"cause": error})
-            self._finish(events.Scheduled(key=self._running.key, graph=None, error=error))
+            self._finish(events.Scheduled(key=self._current_job.key, graph=None, error=error))
         else:
-            error = f"the run took more than {self._limit:g} s and was killed"
+            error = f"the run took more than {self._timeout_seconds:g} s and was killed"
             pid = self._worker_pid
-            self._drop()
+            self._disconnect()
             try:
                 os.kill(pid, signal.SIGKILL)
             except ProcessLookupError:
                 pass  # it has just exited by itself
             self._report("error", "scheduler-died", {"cause": error})
-            self._fail_and_save_input(self._running, error)
+            self._fail_and_save_input(self._current_job, error)
 
     def _fail_and_save_input(self, job: SchedulerJob, error: str) -> None:
         """Fail the run and save its input, which may be the cause."""
-        self._finish(events.Scheduled(key=job.key, graph=None, error=error, input_name=self._keep(job.cib)))
+        self._finish(events.Scheduled(key=job.key, graph=None, error=error, input_name=self._save_input(job.cib)))
 
     def _finish(self, answer: events.Scheduled) -> None:
-        self._running = None
+        self._current_job = None
         if self._deadline is not None:
             self._deadline.cancel()
         self._post(answer)
         self._start_next()
 
-    def _drop(self) -> None:
+    def _disconnect(self) -> None:
         self._worker_pid = 0
         if self._connection is not None:
             self._loop.remove_reader(self._connection.fileno())
@@ -222,7 +222,7 @@ class SchedulerClient:
 KILLED_INPUTS_MAX = 8
 
 
-class KilledInputs:
+class CrashInputStore:
     """Saves the inputs on which the scheduler process died. `report(severity, code, fields)` writes to the log, from
     any thread.
     """
@@ -231,10 +231,10 @@ class KilledInputs:
         self._directory = directory
         self._report = report
         self._lock = threading.Lock()
-        self._waiting: dict[Path, bytes] = {}  # not written yet, newest last
+        self._unwritten: dict[Path, bytes] = {}  # not written yet, newest last
         self._is_writing = False
 
-    def keep(self, cib: bytes) -> str:
+    def save(self, cib: bytes) -> str:
         """Save an input and return its path. The same input always gets the same path.
 
         The file is written in a thread with a bounded queue, so a hanging disk neither blocks the manager nor fills the
@@ -242,24 +242,24 @@ class KilledInputs:
         """
         path = self._directory / f"pe-error-{zlib.crc32(cib):08x}.bz2"
         with self._lock:
-            self._waiting.pop(path, None)
-            self._waiting[path] = cib
-            if len(self._waiting) > KILLED_INPUTS_MAX:
-                del self._waiting[next(iter(self._waiting))]
+            self._unwritten.pop(path, None)
+            self._unwritten[path] = cib
+            if len(self._unwritten) > KILLED_INPUTS_MAX:
+                del self._unwritten[next(iter(self._unwritten))]
             if not self._is_writing:
                 self._is_writing = True
-                threading.Thread(target=self._work, name="killed-input", daemon=True).start()
+                threading.Thread(target=self._run_writer, name="killed-input", daemon=True).start()
         return str(path)
 
-    def _work(self) -> None:
+    def _run_writer(self) -> None:
         while (item := self._pop_next()) is not None:
             self._write(*item)
 
     def _pop_next(self) -> tuple[Path, bytes] | None:
         with self._lock:
-            path = next(iter(self._waiting), None)
+            path = next(iter(self._unwritten), None)
             self._is_writing = path is not None
-            return None if path is None else (path, self._waiting.pop(path))
+            return None if path is None else (path, self._unwritten.pop(path))
 
     def _write(self, path: Path, cib: bytes) -> None:
         try:
@@ -269,8 +269,8 @@ class KilledInputs:
             files = sorted(
                 self._directory.glob("pe-error-*.bz2"), key=lambda file: (file == path, file.stat().st_mtime_ns)
             )
-            for old in files[:-KILLED_INPUTS_MAX]:
-                old.unlink()
+            for old_file in files[:-KILLED_INPUTS_MAX]:
+                old_file.unlink()
         except OSError as error:
             self._report(
                 "warning", "storage-failed", {"what": "The scheduler's last input", "error": str(error.strerror)}

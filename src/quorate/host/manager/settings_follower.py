@@ -44,9 +44,9 @@ class SettingsFollower:
         self._on_change = on_change
         self._post = post
         self._report = report
-        self._last_mark = places.change_mark(self._config)
+        self._last_file_version = places.file_version(self._config)
         self._next_poll = asyncio.get_running_loop().call_later(POLL_SECONDS, self._poll_file)
-        file_state = self._read()
+        file_state = self._read_config_file()
         self._is_edited = file_state is None or file_state[1]
         self._stored_engines: tuple[str, ...] | None = None  # the engines of a switch, as last stored; None if unknown
         self._is_stored = True  # the latest agreed settings are on disk
@@ -72,9 +72,9 @@ class SettingsFollower:
     async def _switch_engine(self, effect: effects.SwitchEngine) -> None:
         async with self._write_lock:
             try:
-                if effect.between != self._stored_engines and (effect.between or self._is_stored):
-                    await asyncio.to_thread(kept_settings.store_engine_switch, self._paths.state, effect.between)
-                    self._stored_engines = effect.between
+                if effect.engine_change != self._stored_engines and (effect.engine_change or self._is_stored):
+                    await asyncio.to_thread(kept_settings.store_engine_switch, self._paths.state, effect.engine_change)
+                    self._stored_engines = effect.engine_change
                 wanted_engine.request_engine(self._paths.run, wanted_engine.EngineRequest(effect.engine, effect.at))
             except OSError as error:
                 advice = f"{self._paths.state} or {self._paths.run} cannot be written, so the engine stays: {error}"
@@ -85,7 +85,7 @@ class SettingsFollower:
             try:
                 is_edited = await asyncio.to_thread(kept_settings.apply_agreed, self._config, self._paths.state, agreed)
                 await asyncio.to_thread(
-                    kept_settings.store_agreed, self._paths.state, superseded, kept_settings.SUPERSEDED
+                    kept_settings.store_agreed, self._paths.state, superseded, kept_settings.SUPERSEDED_FILE
                 )
                 new_settings = await asyncio.to_thread(kept_settings.node_settings, self._config)
                 self._is_stored = True
@@ -99,27 +99,27 @@ class SettingsFollower:
 
     def _poll_file(self) -> None:
         self._next_poll = asyncio.get_running_loop().call_later(POLL_SECONDS, self._poll_file)
-        if (mark := places.change_mark(self._config)) == self._last_mark or self._write_lock.locked():
+        if (file_version := places.file_version(self._config)) == self._last_file_version or self._write_lock.locked():
             return
-        self._last_mark = mark
-        if (file_state := self._read()) is None:
+        self._last_file_version = file_version
+        if (file_state := self._read_config_file()) is None:
             return
-        file, is_edited = file_state
+        file_settings, is_edited = file_state
         if is_edited or self._is_edited:
-            self._post(events.FileRead(file=file))
+            self._post(events.FileRead(file=file_settings))
         self._is_edited = is_edited
 
-    def _read(self) -> tuple[Agreed, bool] | None:
+    def _read_config_file(self) -> tuple[Agreed, bool] | None:
         """Return the settings in quorate.toml and whether the file was edited, or None if it cannot be read."""
         try:
-            file, stored = (
+            file_settings, stored_settings = (
                 Agreed.from_settings(places.load_settings(self._config)),
                 kept_settings.load_agreed(self._paths.state),
             )
         except (places.PlaceError, SettingsError) as error:
             self._report("warning", "settings", {"advice": str(error)})
             return None
-        return file, stored is None or not file.is_equivalent(stored)
+        return file_settings, stored_settings is None or not file_settings.is_equivalent(stored_settings)
 
     async def close(self) -> None:
         self._next_poll.cancel()

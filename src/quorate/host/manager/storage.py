@@ -34,7 +34,7 @@ from quorate.model.state.files import (
     GENERATION_NAME,
     HEADER_BYTES,
     JOURNAL_NAME,
-    NOWHERE,
+    NO_POSITION,
     Generation,
     Promise,
     decode_generation,
@@ -45,7 +45,7 @@ from quorate.model.state.files import (
     parse_journal,
     parse_promise,
 )
-from quorate.model.state.history import FORKS, NOTE_SUFFIX
+from quorate.model.state.history import FORKS_DIRECTORY, NOTE_SUFFIX
 
 from .reserve import Reserve
 
@@ -54,10 +54,10 @@ DAMAGED_MAX = 10
 FORKS_MAX = 50
 PROMISE_GAP = MAJORITY_STEP  # added when a promise may have been lost to damage
 
-_FULL = (errno.ENOSPC, errno.EDQUOT)
+_DISK_FULL_ERRNOS = (errno.ENOSPC, errno.EDQUOT)
 
 
-PROMISE_TABLE = "self-fencing"
+PROMISE_TABLE_FILE = "self-fencing"
 
 
 class StorageError(Exception):
@@ -75,51 +75,51 @@ class Storage:
         # absolute, because the agent runner sometimes changes the working directory
         self.directory = Path(directory).absolute()
         self._reserve = Reserve(self.directory, reserve_bytes)
-        self._lock: int | None = None
+        self._lock_fd: int | None = None
         self._generation = 0
-        self._position = NOWHERE
-        self._promised = Promise()
-        self._journal: int | None = None
+        self._position = NO_POSITION
+        self._promise = Promise()
+        self._journal_fd: int | None = None
         self._journal_bytes = 0
-        self._broken = ""  # after a failed append, the error with which further appends are refused
+        self._append_error = ""  # after a failed append, the error with which further appends are refused
 
     def load(self) -> StoredState:
         """Read the stored state, repair any damage, and report it. Call this once, before any other method."""
         self._open_directory()
         self._reserve.fill()
-        report: list[str] = []
-        generations = self._numbers(GENERATION_NAME)
-        base = self._newest_valid(generations, report)
-        promise, promise_lost = self._read_promise(report)
-        newest = max([*generations, *self._numbers(JOURNAL_NAME), 0])
-        records, position, journal, is_intact = self._replay(base, newest, report)
+        problems: list[str] = []
+        generations = self._file_numbers(GENERATION_NAME)
+        base = self._newest_valid_generation(generations, problems)
+        promise, promise_lost = self._read_promise(problems)
+        newest_generation = max([*generations, *self._file_numbers(JOURNAL_NAME), 0])
+        records, position, journal_bytes, is_intact = self._replay(base, newest_generation, problems)
         promised = max(promise.promised, base.promised if base else 0, position.lineage)
         promise_matches = promise.generation == (base.number if base else 0)
-        if promise_matches and is_intact and journal < promise.journal_bytes:
-            lost = promise.journal_bytes - journal
-            path = self.directory / f"journal-{newest}"
-            report.append(f"{path} lacks {lost} bytes that were there once; check the disk")
+        if promise_matches and is_intact and journal_bytes < promise.journal_bytes:
+            lost_bytes = promise.journal_bytes - journal_bytes
+            path = self.directory / f"journal-{newest_generation}"
+            problems.append(f"{path} lacks {lost_bytes} bytes that were there once; check the disk")
             is_intact = False
-        suspect = promise_lost or not is_intact
-        if suspect:
+        is_damaged = promise_lost or not is_intact
+        if is_damaged:
             promised += PROMISE_GAP
         elif promise_matches and promise.lineage > position.lineage:
             position = Position(promise.lineage, 0)
-        self._generation, self._position = newest, position
-        self._promised = msgspec.structs.replace(
-            promise, promised=promised, lineage=position.lineage, generation=newest, journal_bytes=0
+        self._generation, self._position = newest_generation, position
+        self._promise = msgspec.structs.replace(
+            promise, promised=promised, lineage=position.lineage, generation=newest_generation, journal_bytes=0
         )
-        if suspect:
+        if is_damaged:
             self._rewrite(promised, base, records, position)
         else:
-            self._journal_bytes = journal
+            self._journal_bytes = journal_bytes
         return StoredState(
             promised=promised,
             position=position,
             cib=base.xml if base else None,
             journal=records,
-            report="; ".join(report),
-            base=base.position if base else NOWHERE,
+            report="; ".join(problems),
+            base=base.position if base else NO_POSITION,
             dirty=promise.dirty,
             forked=promise.forked,
             promises=self._read_promise_table(),
@@ -128,12 +128,12 @@ class Storage:
     def save_state(self, promised: int, position: Position, xml: bytes) -> None:
         """Store a new generation, and start an empty journal."""
         number = self._generation + 1
-        promised = max(promised, self._promised.promised)
+        promised = max(promised, self._promise.promised)
         self._write_atomically(f"cib-{number}.xml", encode_generation(number, promised, position, xml))
         self._close_journal()
-        self._generation, self._position, self._broken = number, position, ""
-        self._promised = msgspec.structs.replace(
-            self._promised, promised=promised, lineage=position.lineage, generation=number, journal_bytes=0
+        self._generation, self._position, self._append_error = number, position, ""
+        self._promise = msgspec.structs.replace(
+            self._promise, promised=promised, lineage=position.lineage, generation=number, journal_bytes=0
         )
         self._drop_old()
 
@@ -144,12 +144,12 @@ class Storage:
         """
         if not records:
             return
-        if self._broken:
-            raise StorageError(self._broken)
+        if self._append_error:
+            raise StorageError(self._append_error)
         try:
             self._append(records)
         except StorageError as failure:
-            self._broken = f"{failure}; refusing further changes until the whole state is stored again"
+            self._append_error = f"{failure}; refusing further changes until the whole state is stored again"
             raise
 
     def _append(self, records: Sequence[tuple[Position, bytes]]) -> None:
@@ -176,7 +176,7 @@ class Storage:
         state is a fork.
         """
         promise = Promise(
-            promised=max(promised, self._promised.promised),
+            promised=max(promised, self._promise.promised),
             lineage=lineage,
             generation=self._generation,
             journal_bytes=self._journal_bytes,
@@ -184,7 +184,7 @@ class Storage:
             forked=forked,
         )
         self._write_atomically("promise", encode_promise(promise))
-        self._promised = promise
+        self._promise = promise
         if lineage > self._position.lineage:
             self._position = Position(lineage, 0)
 
@@ -194,18 +194,18 @@ class Storage:
         """
         try:
             if binds_release:
-                self._retry_with_reserve(lambda: state_format.bind(self.directory.parent, is_bound=True))
-            self._write_atomically(PROMISE_TABLE, data)
+                self._retry_with_reserve(lambda: state_format.set_bound(self.directory.parent, is_bound=True))
+            self._write_atomically(PROMISE_TABLE_FILE, data)
             if not binds_release:
-                self._retry_with_reserve(lambda: state_format.bind(self.directory.parent, is_bound=False))
+                self._retry_with_reserve(lambda: state_format.set_bound(self.directory.parent, is_bound=False))
         except OSError as error:
-            raise _storage_error("write", self.directory.parent / state_format.NAME, error) from error
+            raise _storage_error("write", self.directory.parent / state_format.FILE_NAME, error) from error
 
     def _read_promise_table(self) -> bytes:
         """Return the stored table. If it is missing although this node has made a promise, return bytes that the core
         rejects as invalid.
         """
-        return self._read(PROMISE_TABLE) or (b"missing" if state_format.is_bound(self.directory.parent) else b"")
+        return self._read(PROMISE_TABLE_FILE) or (b"missing" if state_format.is_bound(self.directory.parent) else b"")
 
     def save_fork(self, name: str, xml: bytes, note: bytes = b"") -> Path:
         """Save a configuration that the cluster did not choose, and return the file's path. The newest FORKS_MAX are
@@ -213,7 +213,7 @@ class Storage:
 
         `note` accompanies a fork whose changes would otherwise be lost, for the operator who reviews the history.
         """
-        forks = self.directory / FORKS
+        forks = self.directory / FORKS_DIRECTORY
         try:
             directories.own(forks, 0o700)
         except OSError as error:
@@ -223,9 +223,9 @@ class Storage:
         while (forks / _fork_name(safe_name, number)).exists():
             number += 1
         path = forks / _fork_name(safe_name, number)
-        self._write_atomically(f"{FORKS}/{path.name}", xml)
+        self._write_atomically(f"{FORKS_DIRECTORY}/{path.name}", xml)
         if note:
-            self._write_atomically(f"{FORKS}/{path.stem}{NOTE_SUFFIX}", note)
+            self._write_atomically(f"{FORKS_DIRECTORY}/{path.stem}{NOTE_SUFFIX}", note)
         _keep_newest(forks, "*.xml", FORKS_MAX, path.name)
         _keep_newest(forks, f"*{NOTE_SUFFIX}", FORKS_MAX, f"{path.stem}{NOTE_SUFFIX}")
         return path
@@ -247,9 +247,9 @@ class Storage:
 
     def close(self) -> None:
         self._close_journal()
-        if self._lock is not None:
-            os.close(self._lock)
-            self._lock = None
+        if self._lock_fd is not None:
+            os.close(self._lock_fd)
+            self._lock_fd = None
 
     def _open_directory(self) -> None:
         path = self.directory
@@ -258,21 +258,21 @@ class Storage:
         except OSError as error:
             raise _storage_error("create", path, error) from error
         try:
-            self._lock = os.open(path / "lock", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
+            self._lock_fd = os.open(path / "lock", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
         except OSError as error:
             raise _storage_error("write to", path, error) from error
         try:
-            fcntl.flock(self._lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            fcntl.flock(self._lock_fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except OSError:
-            os.close(self._lock)
-            self._lock = None
+            os.close(self._lock_fd)
+            self._lock_fd = None
             message = f"{path} is in use by another manager; stop it first, or give this node its own directory"
             raise StorageError(message) from None
         for entry in path.iterdir():
             if atomic_file.is_unfinished(entry.name):
                 entry.unlink(missing_ok=True)
 
-    def _numbers(self, pattern: re.Pattern[str]) -> list[int]:
+    def _file_numbers(self, pattern: re.Pattern[str]) -> list[int]:
         """Return the generation numbers of the files whose names match `pattern`, highest first."""
         try:
             names = os.listdir(self.directory)
@@ -280,20 +280,20 @@ class Storage:
             raise _storage_error("read", self.directory, error) from error
         return sorted((int(match[1]) for name in names if (match := pattern.fullmatch(name))), reverse=True)
 
-    def _newest_valid(self, generations: list[int], report: list[str]) -> Generation | None:
+    def _newest_valid_generation(self, generations: list[int], problems: list[str]) -> Generation | None:
         for number in generations:
             name = f"cib-{number}.xml"
             generation = decode_generation(number, self._read(name) or b"")
             if generation is not None:
                 return generation
             damaged_name = self._set_aside(name)
-            report.append(
+            problems.append(
                 f"{self.directory / name} is damaged: it was skipped in favour of the previous generation "
                 f"and kept as {damaged_name}; check the disk"
             )
         return None
 
-    def _read_promise(self, report: list[str]) -> tuple[Promise, bool]:
+    def _read_promise(self, problems: list[str]) -> tuple[Promise, bool]:
         """Return the stored promise, and whether it was lost to damage."""
         data = self._read("promise")
         if data is None:
@@ -303,18 +303,18 @@ class Storage:
             return promise, False
         damaged_name = self._set_aside("promise")
         path = self.directory / "promise"
-        report.append(f"{path} is damaged and kept as {damaged_name}; epochs continue after a gap; check the disk")
+        problems.append(f"{path} is damaged and kept as {damaged_name}; epochs continue after a gap; check the disk")
         return Promise(), True
 
     def _replay(
-        self, base: Generation | None, newest: int, report: list[str]
+        self, base: Generation | None, newest: int, problems: list[str]
     ) -> tuple[tuple[tuple[Position, bytes], ...], Position, int, bool]:
         """Read the journals that follow from the generation `base`.
 
         Return the records, the position after them, the valid bytes of the newest journal, and whether nothing was
         lost.
         """
-        position = base.position if base else NOWHERE
+        position = base.position if base else NO_POSITION
         first = base.number if base else 0
         records: list[tuple[Position, bytes]] = []
         valid_bytes, is_intact = 0, first == newest
@@ -327,7 +327,7 @@ class Storage:
                 break
             journal = parse_journal(number, data)
             if number != first and journal.base != position:
-                report.append(f"{self.directory / name} does not follow from generation {first} and was not used")
+                problems.append(f"{self.directory / name} does not follow from generation {first} and was not used")
                 is_intact = False
                 break
             records.extend(journal.records)
@@ -335,16 +335,16 @@ class Storage:
             valid_bytes = journal.valid_bytes
             if journal.damaged:
                 damaged_name = self._set_aside(name)
-                lost = journal.file_bytes - journal.valid_bytes
-                report.append(
+                lost_bytes = journal.file_bytes - journal.valid_bytes
+                problems.append(
                     f"{self.directory / name} is damaged at byte {journal.valid_bytes}: the {len(journal.records)} "
-                    f"changes before it are used, {lost} bytes are not; kept as {damaged_name}; check the disk"
+                    f"changes before it are used, {lost_bytes} bytes are not; kept as {damaged_name}; check the disk"
                 )
                 is_intact = False
                 break
             if journal.file_bytes != journal.valid_bytes:
                 path = self.directory / name
-                report.append(f"{path} ended in the middle of a change that was never acknowledged; cut off")
+                problems.append(f"{path} ended in the middle of a change that was never acknowledged; cut off")
                 self._truncate(name, journal.valid_bytes)
         return tuple(records), position, valid_bytes, is_intact
 
@@ -356,9 +356,9 @@ class Storage:
             self.save_state(promised, base.position, base.xml)
         else:
             self._generation += 1
-            self._position = NOWHERE
+            self._position = NO_POSITION
         self.append(records)
-        self.save_promise(promised, position.lineage, dirty=self._promised.dirty, forked=self._promised.forked)
+        self.save_promise(promised, position.lineage, dirty=self._promise.dirty, forked=self._promise.forked)
 
     def _read(self, name: str) -> bytes | None:
         try:
@@ -404,26 +404,26 @@ class Storage:
             try:
                 return write()
             except OSError as error:
-                if error.errno not in _FULL or not self._reserve.release():
+                if error.errno not in _DISK_FULL_ERRNOS or not self._reserve.release():
                     raise
 
     def _open_journal(self) -> int:
-        if self._journal is not None:
-            return self._journal
+        if self._journal_fd is not None:
+            return self._journal_fd
         path = self.directory / f"journal-{self._generation}"
         try:
             if self._journal_bytes < HEADER_BYTES:
                 self._write_atomically(path.name, journal_header(self._generation, self._position))
                 self._journal_bytes = HEADER_BYTES
-            self._journal = os.open(path, os.O_RDWR | os.O_CLOEXEC)
+            self._journal_fd = os.open(path, os.O_RDWR | os.O_CLOEXEC)
         except OSError as error:
             raise _storage_error("open", path, error) from error
-        return self._journal
+        return self._journal_fd
 
     def _close_journal(self) -> None:
-        if self._journal is not None:
-            os.close(self._journal)
-            self._journal = None
+        if self._journal_fd is not None:
+            os.close(self._journal_fd)
+            self._journal_fd = None
         self._journal_bytes = 0
 
     def _roll_back(self, descriptor: int) -> None:
@@ -436,10 +436,10 @@ class Storage:
             return  # the caller reports the original error
 
     def _drop_old(self) -> None:
-        oldest = self._generation - GENERATIONS_MAX
+        last_expired = self._generation - GENERATIONS_MAX
         for pattern, template in ((GENERATION_NAME, "cib-{}.xml"), (JOURNAL_NAME, "journal-{}")):
-            for number in self._numbers(pattern):
-                if number <= oldest:
+            for number in self._file_numbers(pattern):
+                if number <= last_expired:
                     (self.directory / template.format(number)).unlink(missing_ok=True)
 
 
@@ -458,12 +458,12 @@ def _write_all(descriptor: int, data: bytes, offset: int) -> None:
 def _keep_newest(directory: Path, pattern: str, count: int, latest: str) -> None:
     """Delete all but `count` files. The file `latest` was just written, and stays even if the clock was set back."""
     try:
-        aged = sorted(
+        files_newest_first = sorted(
             directory.glob(pattern),
             key=lambda path: (path.name == latest, path.stat().st_mtime_ns, path.name),
             reverse=True,
         )
-        for path in aged[count:]:
+        for path in files_newest_first[count:]:
             path.unlink(missing_ok=True)
     except OSError:
         return  # keeping a file too long is harmless

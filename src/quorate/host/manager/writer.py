@@ -52,12 +52,12 @@ class StateStore(Protocol):
 class HistoryStore(Protocol):
     """The interface of `History`. Every method may raise; the stored state does not depend on the history."""
 
-    def keep_state(self, position: Position, document: bytes, change: bytes, fork: str, at: int) -> None: ...
+    def add_snapshot(self, position: Position, document: bytes, change: bytes, fork: str, at: int) -> None: ...
 
-    def keep_changes(self, changes: Sequence[tuple[Position, bytes]]) -> None: ...
+    def add_changes(self, changes: Sequence[tuple[Position, bytes]]) -> None: ...
 
 
-class _State(msgspec.Struct, frozen=True):
+class _StateJob(msgspec.Struct, frozen=True):
     key: int
     promised: int
     position: Position
@@ -65,14 +65,14 @@ class _State(msgspec.Struct, frozen=True):
     change: bytes
 
 
-class _Fork(msgspec.Struct, frozen=True):
+class _ForkJob(msgspec.Struct, frozen=True):
     name: str
     xml: bytes
     lost: bool  # the fork contains changes that would otherwise be lost
     base: Position | None
 
 
-_Job = _State | _Fork | effects.AppendJournal | effects.SavePromise | effects.SavePromiseTable | None
+_Job = _StateJob | _ForkJob | effects.AppendJournal | effects.SavePromise | effects.SavePromiseTable | None
 
 
 class Writer:
@@ -81,16 +81,16 @@ class Writer:
     `post` and `report(severity, code, fields)` are called from that thread, so they must hand over to the event loop.
     """
 
-    def __init__(self, disk: StateStore, post: Post, report: Report, history: HistoryStore | None = None) -> None:
-        self._disk = disk
+    def __init__(self, store: StateStore, post: Post, report: Report, history: HistoryStore | None = None) -> None:
+        self._store = store
         self._history = history
         self._history_error = ""
         # name of the fork under which the last configuration was saved, until the next one is stored
-        self._fork = ""
+        self._last_fork_name = ""
         self._post = post
         self._report = report
         self._jobs: queue.SimpleQueue[_Job] = queue.SimpleQueue()
-        self._thread = threading.Thread(target=self._work, name="storage", daemon=True)
+        self._thread = threading.Thread(target=self._run_jobs, name="storage", daemon=True)
         self._thread.start()
 
     def put(
@@ -104,10 +104,12 @@ class Writer:
         """Queue a write. A configuration in the effect is serialized before this returns."""
         if isinstance(effect, effects.SaveState):
             with without_private(effect.cib):
-                self._jobs.put(_State(effect.key, effect.promised, effect.position, effect.document(), effect.change))
+                self._jobs.put(
+                    _StateJob(effect.key, effect.promised, effect.position, effect.document(), effect.change)
+                )
         elif isinstance(effect, effects.SaveFork):
             with without_private(effect.cib):
-                self._jobs.put(_Fork(effect.name, effect.cib.serialize(pretty=True), effect.lost, effect.base))
+                self._jobs.put(_ForkJob(effect.name, effect.cib.serialize(pretty=True), effect.lost, effect.base))
         else:
             self._jobs.put(effect)
 
@@ -116,7 +118,7 @@ class Writer:
         self._jobs.put(None)
         self._thread.join()
 
-    def _work(self) -> None:
+    def _run_jobs(self) -> None:
         while True:
             jobs = [self._jobs.get()]
             while not self._jobs.empty():
@@ -125,20 +127,20 @@ class Writer:
                 if group[0] is None:
                     return
                 self._write(group)
-                if isinstance(group[0], _State) and len(group[0].xml) >= memory.LARGE:
-                    memory.give_back()
+                if isinstance(group[0], _StateJob) and len(group[0].xml) >= memory.LARGE_BYTES:
+                    memory.trim_heap()
 
     def _write(self, group: list[_Job]) -> None:
         error = shortage = ""
         try:
             self._save(group)
-            shortage = self._disk.shortage
+            shortage = self._store.shortage
         except Exception as failure:  # whatever the cause, the data is not durable, and the manager must know
             error = str(failure) or type(failure).__name__
             self._report("error", "storage-failed", {"what": _describe_job(group[0]), "error": error})
         # acknowledge the oldest last, so that all of them take effect together and one acknowledgement covers them
         for job in reversed(group):
-            if isinstance(job, (_State, effects.AppendJournal, effects.SavePromise, effects.SavePromiseTable)):
+            if isinstance(job, (_StateJob, effects.AppendJournal, effects.SavePromise, effects.SavePromiseTable)):
                 self._post(events.Saved(key=job.key, error=error, shortage=shortage))
         if not error and self._history is not None:
             self._add_to_history(group, self._history)
@@ -151,12 +153,12 @@ class Writer:
         job = group[0]
         error = ""
         try:
-            if isinstance(job, _State):
-                history.keep_state(job.position, job.xml, job.change, self._fork, clock.wall())
-                self._fork = ""
+            if isinstance(job, _StateJob):
+                history.add_snapshot(job.position, job.xml, job.change, self._last_fork_name, clock.wall())
+                self._last_fork_name = ""
             elif isinstance(job, effects.AppendJournal):
                 appends = [append_job for append_job in group if isinstance(append_job, effects.AppendJournal)]
-                history.keep_changes([record for append_job in appends for record in append_job.records])
+                history.add_changes([record for append_job in appends for record in append_job.records])
             else:
                 return
         except Exception as failure:
@@ -169,17 +171,17 @@ class Writer:
         job = group[0]
         if isinstance(job, effects.AppendJournal):
             appends = [append_job for append_job in group if isinstance(append_job, effects.AppendJournal)]
-            self._disk.append([record for append_job in appends for record in append_job.records])
-        elif isinstance(job, _State):
-            self._disk.save_state(job.promised, job.position, job.xml)
+            self._store.append([record for append_job in appends for record in append_job.records])
+        elif isinstance(job, _StateJob):
+            self._store.save_state(job.promised, job.position, job.xml)
         elif isinstance(job, effects.SavePromise):
-            self._disk.save_promise(job.promised, job.lineage, dirty=job.dirty, forked=job.forked)
+            self._store.save_promise(job.promised, job.lineage, dirty=job.dirty, forked=job.forked)
         elif isinstance(job, effects.SavePromiseTable):
-            self._disk.save_promise_table(job.data, binds_release=job.binds_release)
-        elif isinstance(job, _Fork):
+            self._store.save_promise_table(job.data, binds_release=job.binds_release)
+        elif isinstance(job, _ForkJob):
             note = encode_note(LossNote(at=clock.wall(), base=job.base)) if job.lost else b""
-            path = self._disk.save_fork(job.name, job.xml, note)
-            self._fork = path.stem if job.lost else ""
+            path = self._store.save_fork(job.name, job.xml, note)
+            self._last_fork_name = path.stem if job.lost else ""
             self._report("warning", "fork-kept", {"file": str(path)})
 
 
@@ -195,9 +197,9 @@ def _group_jobs(jobs: list[_Job]) -> list[list[_Job]]:
 
 
 def _describe_job(job: _Job) -> str:
-    if isinstance(job, _State):
+    if isinstance(job, _StateJob):
         return "The configuration"
-    if isinstance(job, _Fork):
+    if isinstance(job, _ForkJob):
         return f"The fork {job.name}"
     return (
         "A promise"

@@ -17,18 +17,18 @@ from ipaddress import ip_address
 import msgspec
 
 from quorate.host import clock
-from quorate.host.probes import ProbeError, only_icmp6
+from quorate.host.probes import ProbeError, icmp6_filter
 from quorate.host.probes.interface import route_to
 from quorate.model import network
 
-TRIES = 3
+ATTEMPTS = 3
 _PACKET_MAX = 2048
-_PACKETS_PER_TURN = 64
+_PACKETS_PER_READ = 64
 _ICMP_FILTER, _ICMP6_FILTER = 1, 1  # linux/icmp.h, linux/icmpv6.h
 _SOL_RAW = 255
 
 
-class Echo(msgspec.Struct, frozen=True, kw_only=True):
+class PingResult(msgspec.Struct, frozen=True, kw_only=True):
     """The result of pinging one address."""
 
     address: str
@@ -51,7 +51,7 @@ def is_own(address: str) -> bool:
 
 async def ask(
     addresses: Sequence[str], timeout_s: float, *, enough: int | None = None, interface: str = ""
-) -> dict[str, Echo]:
+) -> dict[str, PingResult]:
     """Ping the addresses and return the result for each.
 
     Return after `timeout_s`, or as soon as `enough` addresses (by default all) have replied. Raises ProbeError.
@@ -65,33 +65,33 @@ async def ask(
                 pingers.append(_Pinger(version, family_targets, interface))
         countdown = _Countdown(len(targets) if enough is None else min(enough, len(targets)))
         for pinger in pingers:
-            pinger.begin(countdown)
+            pinger.open(countdown)
         await _send_and_wait(countdown, pingers, timeout_s)
     finally:
         for pinger in pingers:
-            pinger.end()
-    return {address: pinger.outcomes[address] for pinger in pingers for address in pinger.outcomes}
+            pinger.close()
+    return {address: pinger.results[address] for pinger in pingers for address in pinger.results}
 
 
 class _Countdown:
     """Sets `reached` once the needed number of replies has arrived."""
 
     def __init__(self, needed: int) -> None:
-        self.left = needed
+        self.remaining = needed
         self.reached = asyncio.Event()
 
     def count_reply(self) -> None:
-        self.left -= 1
-        if self.left <= 0:
+        self.remaining -= 1
+        if self.remaining <= 0:
             self.reached.set()
 
 
 async def _send_and_wait(countdown: _Countdown, pingers: Sequence[_Pinger], timeout_s: float) -> None:
-    for _ in range(TRIES):
+    for _ in range(ATTEMPTS):
         for pinger in pingers:
             pinger.send()
         try:
-            async with asyncio.timeout(timeout_s / TRIES):
+            async with asyncio.timeout(timeout_s / ATTEMPTS):
                 await countdown.reached.wait()
             return
         except TimeoutError:
@@ -104,24 +104,24 @@ class _Pinger(msgspec.Struct):
     version: int
     addresses: list[str]
     interface: str
-    outcomes: dict[str, Echo] = msgspec.field(default_factory=dict)
+    results: dict[str, PingResult] = msgspec.field(default_factory=dict)
     _payload: bytes = b""
     _identifier: int = 0
     # (address, send time), by sequence number
-    _sent: dict[int, tuple[str, int]] = msgspec.field(default_factory=dict)
+    _sent_requests: dict[int, tuple[str, int]] = msgspec.field(default_factory=dict)
     _sequence: int = 0
-    _raw: bool = False
+    _is_raw: bool = False
     _socket: socket.socket | None = None
-    _done: _Countdown | None = None
+    _countdown: _Countdown | None = None
 
-    def begin(self, countdown: _Countdown) -> None:
-        self._done = countdown
+    def open(self, countdown: _Countdown) -> None:
+        self._countdown = countdown
         self._payload = os.urandom(network.PAYLOAD_BYTES)
         self._identifier = int.from_bytes(os.urandom(2), "big")
         self._sequence = int.from_bytes(os.urandom(2), "big")
-        self.outcomes = {address: Echo(address=address) for address in self.addresses}
-        self._socket, self._raw = _open(self.version, self.interface)
-        if not self._raw:
+        self.results = {address: PingResult(address=address) for address in self.addresses}
+        self._socket, self._is_raw = _open_icmp_socket(self.version, self.interface)
+        if not self._is_raw:
             # the kernel uses the socket's port number as the identifier
             self._identifier = self._socket.getsockname()[1]
         asyncio.get_running_loop().add_reader(self._socket.fileno(), self._on_readable)
@@ -129,24 +129,24 @@ class _Pinger(msgspec.Struct):
     def send(self) -> None:
         assert self._socket is not None
         for address in self.addresses:
-            if self.outcomes[address].answered_us is not None:
+            if self.results[address].answered_us is not None:
                 continue
             self._sequence = (self._sequence + 1) & 0xFFFF
             packet = network.echo_request(self.version, self._identifier, self._sequence, self._payload)
-            self._sent[self._sequence] = (address, clock.now())
+            self._sent_requests[self._sequence] = (address, clock.now())
             try:
                 self._socket.sendto(packet, (address, 0))
             except OSError as error:
-                self.outcomes[address] = Echo(address=address, cause=str(error.strerror))
+                self.results[address] = PingResult(address=address, cause=str(error.strerror))
 
-    def end(self) -> None:
+    def close(self) -> None:
         if self._socket is not None:
             asyncio.get_running_loop().remove_reader(self._socket.fileno())
             self._socket.close()
             self._socket = None
 
     def _on_readable(self) -> None:
-        for _ in range(_PACKETS_PER_TURN):
+        for _ in range(_PACKETS_PER_READ):
             if self._socket is None:
                 return
             try:
@@ -158,30 +158,30 @@ class _Pinger(msgspec.Struct):
             self._on_packet(packet, str(source[0]))
 
     def _on_packet(self, packet: bytes, source: str) -> None:
-        reply = network.parse_echo_reply(self.version, packet, has_ip_header=self._raw and self.version == 4)
+        reply = network.parse_echo_reply(self.version, packet, has_ip_header=self._is_raw and self.version == 4)
         if reply is None or reply.identifier != self._identifier or reply.payload != self._payload:
             return
-        address, sent_at = self._sent.get(reply.sequence, ("", 0))
+        address, sent_at = self._sent_requests.get(reply.sequence, ("", 0))
         if not address or ip_address(source.partition("%")[0]) != ip_address(address.partition("%")[0]):
             return
-        if self.outcomes[address].answered_us is None:
-            self.outcomes[address] = Echo(address=address, answered_us=(clock.now() - sent_at) // 1000)
-            assert self._done is not None
-            self._done.count_reply()
+        if self.results[address].answered_us is None:
+            self.results[address] = PingResult(address=address, answered_us=(clock.now() - sent_at) // 1000)
+            assert self._countdown is not None
+            self._countdown.count_reply()
 
 
-def _open(version: int, interface: str) -> tuple[socket.socket, bool]:
+def _open_icmp_socket(version: int, interface: str) -> tuple[socket.socket, bool]:
     """Open an ICMP socket. Return it, and whether it is a raw socket."""
     family = socket.AF_INET if version == 4 else socket.AF_INET6
     protocol = socket.IPPROTO_ICMP if version == 4 else socket.IPPROTO_ICMPV6
-    for kind in (socket.SOCK_DGRAM, socket.SOCK_RAW):
+    for socket_type in (socket.SOCK_DGRAM, socket.SOCK_RAW):
         try:
-            sock = socket.socket(family, kind | socket.SOCK_NONBLOCK | socket.SOCK_CLOEXEC, protocol)
+            sock = socket.socket(family, socket_type | socket.SOCK_NONBLOCK | socket.SOCK_CLOEXEC, protocol)
         except OSError as error:
             cause = str(error.strerror)
             continue
         try:
-            if kind == socket.SOCK_RAW:
+            if socket_type == socket.SOCK_RAW:
                 _set_filter(sock, version)
             else:
                 sock.bind(("", 0) if version == 4 else ("::", 0))
@@ -193,7 +193,7 @@ def _open(version: int, interface: str) -> tuple[socket.socket, bool]:
                 raise ProbeError(f"interface {interface}: {error.strerror}") from None
             cause = str(error.strerror)
             continue
-        return sock, kind == socket.SOCK_RAW
+        return sock, socket_type == socket.SOCK_RAW
     raise ProbeError(f"no socket for ICMP over IPv{version}: {cause}; run as root or widen net.ipv4.ping_group_range")
 
 
@@ -202,4 +202,4 @@ def _set_filter(sock: socket.socket, version: int) -> None:
     if version == 4:
         sock.setsockopt(_SOL_RAW, _ICMP_FILTER, struct.pack("=I", ~1 & 0xFFFFFFFF))
     else:
-        sock.setsockopt(socket.IPPROTO_ICMPV6, _ICMP6_FILTER, only_icmp6(129))
+        sock.setsockopt(socket.IPPROTO_ICMPV6, _ICMP6_FILTER, icmp6_filter(129))

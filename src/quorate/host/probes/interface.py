@@ -22,7 +22,7 @@ _NLMSG_ERROR = 2
 _RTA_DST, _RTA_OIF, _RTA_GATEWAY, _RTA_PREFSRC = 1, 4, 5, 7
 _RTN_LOCAL = 2
 _RTM_F_FIB_MATCH = 0x2000  # return the table entry itself: for a local address, its interface instead of lo
-_ANSWER_MAX = 8192
+_REPLY_BYTES_MAX = 8192
 _SIOCGIFFLAGS, _SIOCGIFHWADDR = 0x8913, 0x8927  # linux/sockios.h
 _IFF_UP, _IFF_RUNNING = 0x1, 0x40  # linux/if.h; RUNNING follows the carrier
 
@@ -58,19 +58,19 @@ def card_of(address: str) -> str:
 
     Raises ProbeError if the kernel cannot be queried.
     """
-    answer = _query_route(address, _RTM_F_FIB_MATCH)
+    reply = _query_route(address, _RTM_F_FIB_MATCH)
     with suppress(ProbeError):
-        entry = _parse_route(answer, address)
+        entry = _parse_route(reply, address)
         return entry.interface if entry.is_local else ""
     return ""
 
 
-def own_macs() -> frozenset[str]:
+def local_macs() -> frozenset[str]:
     """Return the MAC addresses of all interfaces. This machine may answer through any of them for any of its addresses."""
     macs = set()
     for _, name in socket.if_nameindex():
         with suppress(ProbeError):
-            macs.add(network.mac_text(state_of(name).mac))
+            macs.add(network.format_mac(state_of(name).mac))
     return frozenset(macs)
 
 
@@ -85,42 +85,46 @@ def _query_route(address: str, flags: int) -> bytes:
         try:
             netlink.bind((0, 0))
             netlink.send(request)
-            return netlink.recv(_ANSWER_MAX)
+            return netlink.recv(_REPLY_BYTES_MAX)
         except OSError as error:
             raise ProbeError(f"the kernel's routes cannot be read: {error.strerror or error}") from None
 
 
-def _parse_route(answer: bytes, address: str) -> Route:
-    if len(answer) < 28:
+def _parse_route(reply: bytes, address: str) -> Route:
+    if len(reply) < 28:
         raise ProbeError(f"no route to {address}")
-    kind = int.from_bytes(answer[4:6], "little" if struct.pack("=H", 1)[0] else "big")
-    if kind == _NLMSG_ERROR:
-        code = -struct.unpack("=i", answer[16:20])[0]
+    message_type = int.from_bytes(reply[4:6], "little" if struct.pack("=H", 1)[0] else "big")
+    if message_type == _NLMSG_ERROR:
+        code = -struct.unpack("=i", reply[16:20])[0]
         raise ProbeError(f"no route to {address}: {os.strerror(code) if code in errno.errorcode else f'error {code}'}")
-    if kind != _RTM_NEWROUTE:
+    if message_type != _RTM_NEWROUTE:
         raise ProbeError(f"no route to {address}")
     attributes: dict[int, bytes] = {}
     offset = 28
-    while offset + 4 <= len(answer):
-        size, name = struct.unpack("=HH", answer[offset : offset + 4])
+    while offset + 4 <= len(reply):
+        size, attribute_type = struct.unpack("=HH", reply[offset : offset + 4])
         if size < 4:
             break
-        attributes[name] = answer[offset + 4 : offset + size]
+        attributes[attribute_type] = reply[offset + 4 : offset + size]
         offset += (size + 3) & ~3
     if len(attributes.get(_RTA_OIF, b"")) != 4:
         raise ProbeError(f"no route to {address}: the kernel names no interface")
-    if any(len(attributes[name]) not in (4, 16) for name in (_RTA_PREFSRC, _RTA_GATEWAY) if name in attributes):
+    if any(
+        len(attributes[attribute_type]) not in (4, 16)
+        for attribute_type in (_RTA_PREFSRC, _RTA_GATEWAY)
+        if attribute_type in attributes
+    ):
         raise ProbeError(f"no route to {address}: the kernel's answer has a malformed address")
-    number = struct.unpack("=I", attributes[_RTA_OIF])[0]
+    interface_index = struct.unpack("=I", attributes[_RTA_OIF])[0]
     try:
-        interface = socket.if_indextoname(number)
+        interface = socket.if_indextoname(interface_index)
     except OSError:
-        raise ProbeError(f"no route to {address}: interface {number} has just disappeared") from None
+        raise ProbeError(f"no route to {address}: interface {interface_index} has just disappeared") from None
     return Route(
         interface=interface,
         source=str(ip_address(attributes[_RTA_PREFSRC])) if _RTA_PREFSRC in attributes else "",
         gateway=str(ip_address(attributes[_RTA_GATEWAY])) if _RTA_GATEWAY in attributes else "",
-        is_local=answer[23] == _RTN_LOCAL,
+        is_local=reply[23] == _RTN_LOCAL,
     )
 
 

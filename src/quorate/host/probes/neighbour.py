@@ -16,12 +16,12 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from ipaddress import ip_address
 
-from quorate.host.probes import ProbeError, interface, only_icmp6
+from quorate.host.probes import ProbeError, icmp6_filter, interface
 from quorate.model import network
 
-TRIES = 3
+ATTEMPTS = 3
 _HOLDERS_MAX = 16
-_PACKETS_PER_TURN = 64
+_PACKETS_PER_READ = 64
 _IPV6_RECVHOPLIMIT, _IPV6_HOPLIMIT = 51, 52
 _ICMP6_FILTER = 1
 
@@ -32,8 +32,8 @@ async def holders(
     *,
     interface_name: str = "",
     until_first: bool = False,
-    own_address: str = "",
-    with_own: bool = False,
+    source_address: str = "",
+    include_local: bool = False,
 ) -> frozenset[str]:
     """Return the MACs that claim `address`, excluding this machine's own.
 
@@ -44,40 +44,40 @@ async def holders(
         route = interface.route_to(address)
         if route.gateway:
             raise ProbeError(f"{address} is behind the gateway {route.gateway}: it cannot be probed on a local network")
-        interface_name, own_address = route.interface, own_address or route.source
+        interface_name, source_address = route.interface, source_address or route.source
     state = interface.state_of(interface_name)
     if not state.is_up or state.has_carrier is False:
         raise ProbeError(f"interface {interface_name} has no carrier: check the cable and the switch port")
-    probe_class = _Arp if ip_address(address).version == 4 else _Discovery
-    probe = probe_class(address, state, own_address)
+    probe_class = _ArpProbe if ip_address(address).version == 4 else _NeighbourDiscoveryProbe
+    probe = probe_class(address, state, source_address)
     try:
-        for _ in range(TRIES):
+        for _ in range(ATTEMPTS):
             probe.send()
-            if await probe.wait(timeout_s / TRIES, until_first):
+            if await probe.wait(timeout_s / ATTEMPTS, until_first):
                 break
     finally:
         probe.close()
-    return frozenset(probe.macs if with_own else probe.macs - interface.own_macs())
+    return frozenset(probe.macs if include_local else probe.macs - interface.local_macs())
 
 
 class _NeighbourProbe(abc.ABC):
     """One probe for an address: the socket, and the MACs that have replied."""
 
-    def __init__(self, address: str, state: interface.Interface, own_address: str) -> None:
+    def __init__(self, address: str, state: interface.Interface, source_address: str) -> None:
         self.macs: set[str] = set()
         self.replied = asyncio.Event()
         self._address = address
-        self._state = state
-        self._own_address = own_address or "0.0.0.0"
+        self._interface = state
+        self._source_address = source_address or "0.0.0.0"
         with _as_probe_error(state.name):
             self._socket = self._open()
         asyncio.get_running_loop().add_reader(self._socket.fileno(), self._on_readable)
 
-    async def wait(self, seconds: float, until_first: bool) -> bool:
+    async def wait(self, seconds: float, stop_at_first: bool) -> bool:
         """Wait for replies, and return whether the probe can stop. Without `stop_at_first`, always wait the full time,
         since other hosts may hold the address too.
         """
-        if not until_first:
+        if not stop_at_first:
             await asyncio.sleep(seconds)
             return False
         try:
@@ -101,7 +101,7 @@ class _NeighbourProbe(abc.ABC):
         self._socket.close()
 
     def _on_readable(self) -> None:
-        for _ in range(_PACKETS_PER_TURN):
+        for _ in range(_PACKETS_PER_READ):
             try:
                 holder = self._receive()
             except BlockingIOError:
@@ -113,21 +113,21 @@ class _NeighbourProbe(abc.ABC):
                 and holder.address == str(ip_address(self._address))
                 and len(self.macs) < _HOLDERS_MAX
             ):
-                if holder.mac != network.mac_text(self._state.mac):
+                if holder.mac != network.format_mac(self._interface.mac):
                     self.macs.add(holder.mac)
                     self.replied.set()
 
 
-class _Arp(_NeighbourProbe):
+class _ArpProbe(_NeighbourProbe):
     def _open(self) -> socket.socket:
         kind = socket.SOCK_RAW | socket.SOCK_NONBLOCK | socket.SOCK_CLOEXEC
         sock = socket.socket(socket.AF_PACKET, kind, socket.htons(network.ETHERTYPE_ARP))
-        sock.bind((self._state.name, network.ETHERTYPE_ARP))
+        sock.bind((self._interface.name, network.ETHERTYPE_ARP))
         return sock
 
     def send(self) -> None:
-        with _as_probe_error(self._state.name):
-            self._socket.send(network.arp_request(self._state.mac, self._own_address, self._address))
+        with _as_probe_error(self._interface.name):
+            self._socket.send(network.arp_request(self._interface.mac, self._source_address, self._address))
 
     def _receive(self) -> network.AddressHolder | None:
         frame, source = self._socket.recvfrom(network.FRAME_MAX)
@@ -136,21 +136,23 @@ class _Arp(_NeighbourProbe):
         return network.parse_arp(frame)
 
 
-class _Discovery(_NeighbourProbe):
+class _NeighbourDiscoveryProbe(_NeighbourProbe):
     def _open(self) -> socket.socket:
         kind = socket.SOCK_RAW | socket.SOCK_NONBLOCK | socket.SOCK_CLOEXEC
         sock = socket.socket(socket.AF_INET6, kind, socket.IPPROTO_ICMPV6)
-        sock.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, self._state.name.encode())
+        sock.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, self._interface.name.encode())
         sock.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_MULTICAST_HOPS, network.HOP_LIMIT)
         sock.setsockopt(socket.IPPROTO_IPV6, _IPV6_RECVHOPLIMIT, 1)
-        sock.setsockopt(socket.IPPROTO_ICMPV6, _ICMP6_FILTER, only_icmp6(136))
+        sock.setsockopt(socket.IPPROTO_ICMPV6, _ICMP6_FILTER, icmp6_filter(136))
         return sock
 
     def send(self) -> None:
         group = network.solicited_node(self._address)
-        with _as_probe_error(self._state.name):
-            number = socket.if_nametoindex(self._state.name)
-            self._socket.sendto(network.solicitation(self._state.mac, self._address), (group, 0, 0, number))
+        with _as_probe_error(self._interface.name):
+            interface_index = socket.if_nametoindex(self._interface.name)
+            self._socket.sendto(
+                network.solicitation(self._interface.mac, self._address), (group, 0, 0, interface_index)
+            )
 
     def _receive(self) -> network.AddressHolder | None:
         message, ancillary, _, _ = self._socket.recvmsg(network.FRAME_MAX, 256)

@@ -16,7 +16,7 @@ from quorate.checks.programs import NotChecked
 from quorate.model.readiness import PATHS_MAX
 from quorate.model.sentences import say
 
-from .paths import Reach, is_below, kind_of, text_of
+from .paths import PathFinder, file_type, is_below, read_text_file
 
 _CODE_PARAMETER = re.compile(
     r"bin|exe|prog|script|cmd|command|ctl$|conf|cfg|cnf|env|rc$|httpd|daemon|plugin|module|hook", re.IGNORECASE
@@ -28,14 +28,14 @@ _DIRECTIVE = re.compile(
     re.IGNORECASE | re.MULTILINE,
 )
 _ABSOLUTE = re.compile(r"""(?<![\w./:-])/[^\s"';,]+""")
-_OUTPUT = re.compile(r"[._](?:log|err|out|pid|lock|sock|state)$")
-_RUNTIME = ("/run", "/var/run", "/var/lock", "/var/log", "/var/cache", "/var/spool")
+_OUTPUT_SUFFIX = re.compile(r"[._](?:log|err|out|pid|lock|sock|state)$")
+_RUNTIME_DIRECTORIES = ("/run", "/var/run", "/var/lock", "/var/log", "/var/cache", "/var/spool")
 _CONFIGURATION_SUFFIXES = (".cfg", ".conf", ".cnf")
 _LIBRARY = re.compile(r"\.so(?:\.\d+)*$")
 
 
 def is_program(path: str) -> bool:
-    return kind_of(path) == "file" and (os.access(path, os.X_OK) or _LIBRARY.search(path) is not None)
+    return file_type(path) == "file" and (os.access(path, os.X_OK) or _LIBRARY.search(path) is not None)
 
 
 def parameter_paths(parameters: Mapping[str, str]) -> Iterator[str]:
@@ -43,28 +43,32 @@ def parameter_paths(parameters: Mapping[str, str]) -> Iterator[str]:
     for name, value in parameters.items():
         for path in _ABSOLUTE.findall(value):
             if is_program(path) or (
-                _CODE_PARAMETER.search(name) and not _is_output(path) and kind_of(path) in ("", "file", "folder")
+                _CODE_PARAMETER.search(name) and not _is_output(path) and file_type(path) in ("", "file", "folder")
             ):
                 yield path
 
 
-def loaded_paths(parameters: Mapping[str, str], reach: Reach, default_files: Iterable[str] = ()) -> tuple[str, ...]:
+def loaded_paths(
+    parameters: Mapping[str, str], path_finder: PathFinder, default_files: Iterable[str] = ()
+) -> tuple[str, ...]:
     """Return the service's programs and configuration files. `default_files` are files that its test reads by default.
     Raises NotChecked.
     """
-    named = [*parameter_paths(parameters), *default_files]
-    reached = [
+    named_paths = [*parameter_paths(parameters), *default_files]
+    discovered_paths = [
         path
-        for path, origin in reach.paths.items()
+        for path, origin in path_finder.paths.items()
         if is_program(path)
-        or (path in reach.texts and not _is_output(path) and (origin.depth == 0 or is_below(path, ("/etc",))))
+        or (path in path_finder.texts and not _is_output(path) and (origin.depth == 0 or is_below(path, ("/etc",))))
     ]
-    patterns = [_directory_of(pattern) for pattern in reach.patterns if is_below(pattern, ("/etc",))]
-    return tuple(dict.fromkeys((*_with_includes([*named, *reached]), *patterns)))
+    pattern_directories = [_directory_of(pattern) for pattern in path_finder.patterns if is_below(pattern, ("/etc",))]
+    return tuple(dict.fromkeys((*_with_includes([*named_paths, *discovered_paths]), *pattern_directories)))
 
 
 def _is_output(path: str) -> bool:
-    return _OUTPUT.search(path) is not None or (is_below(path, _RUNTIME) and kind_of(path) != "file")
+    return _OUTPUT_SUFFIX.search(path) is not None or (
+        is_below(path, _RUNTIME_DIRECTORIES) and file_type(path) != "file"
+    )
 
 
 def _directory_of(pattern: str) -> str:
@@ -74,27 +78,27 @@ def _directory_of(pattern: str) -> str:
 
 def _with_includes(paths: list[str]) -> dict[str, None]:
     """Return the paths with everything that they include or load, wherever it is. Raises NotChecked."""
-    collected: dict[str, None] = {}
+    all_paths: dict[str, None] = {}
     # (path, directory of the main file that included it)
     stack = [(path, os.path.dirname(path)) for path in reversed(paths)]
     while stack:
         path, base = stack.pop()
-        if path in collected or "\0" in path:
+        if path in all_paths or "\0" in path:
             continue
-        if len(collected) >= PATHS_MAX:
+        if len(all_paths) >= PATHS_MAX:
             raise NotChecked(say("drill.too-many-includes", most=PATHS_MAX))
-        collected[path] = None
+        all_paths[path] = None
         if is_program(path):
             continue
         for suffix in _CONFIGURATION_SUFFIXES:  # the files in a directory, as with `haproxy -f DIRECTORY`
             stack += [(match, base) for match in glob.glob(os.path.join(glob.escape(path), f"*{suffix}"))]
-        for target in _DIRECTIVE.findall(text_of(path) or ""):
+        for target in _DIRECTIVE.findall(read_text_file(path) or ""):
             for name in dict.fromkeys(os.path.join(directory, target) for directory in (base, os.path.dirname(path))):
                 pattern = os.path.join(name, "*") if os.path.isdir(name) else name
                 if re.search(r"[*?\[$]", pattern):
                     matches = glob.glob(pattern)
-                    collected |= dict.fromkeys((_directory_of(pattern), *glob.glob(os.path.dirname(pattern))))
+                    all_paths |= dict.fromkeys((_directory_of(pattern), *glob.glob(os.path.dirname(pattern))))
                     stack += [(match, base) for match in matches]
                 else:
                     stack.append((name, base))
-    return collected
+    return all_paths

@@ -24,49 +24,58 @@ from quorate.model.untrusted import decode_msgpack
 from quorate.model.values import boolean
 
 from . import machine, network, packages, permissions, sandboxed_tests
-from .paths import Contents, Reach, all_facts, facts, is_below, kind_of, parent_directory_facts, text_of
+from .paths import (
+    FileDigester,
+    PathFinder,
+    all_facts,
+    file_type,
+    is_below,
+    parent_directory_facts,
+    path_facts,
+    read_text_file,
+)
 
 _PROGRAMS_MAX = 20
 _REQUIRED_BINARY = re.compile(r"\b(?:check_binary|have_binary)\s+[\"']?(\$?\{?[\w./-]+\}?)")
 _ASSIGNMENT = re.compile(r"""^\s*(?::\s*\$\{)?(\w+)(?::?=)["']?([\w./-]+)["']?\}?\s*$""", re.MULTILINE)
 _PID = re.compile(r"\s*(\d+)\s*")
 _PROGRAM_DIRECTORIES = ("/usr/sbin", "/usr/bin", "/sbin", "/bin", "/usr/local/sbin", "/usr/local/bin")
-BINARIES = "/usr/lib/ocf/lib/heartbeat/ocf-binaries"
+OCF_BINARIES_FILE = "/usr/lib/ocf/lib/heartbeat/ocf-binaries"
 
 
 def collect_readiness(request: Look) -> Readiness:
     """Collect the facts about the request's candidates. If `request.also` is set, collect only the items that it names."""
     started_at = time.clock_gettime(time.CLOCK_BOOTTIME)
-    contents = Contents(request.salt, request.marks)
+    digester = FileDigester(request.salt, request.marks)
     if request.also:
         reports = {
-            name: PrimitiveReport(facts=_encodable(_requested_facts(paths, contents)))
+            name: PrimitiveReport(facts=_encodable(_requested_facts(paths, digester)))
             for name, paths in request.also.items()
         }
         return Readiness(node=request.node, services=reports)
     node_facts = _NodeFacts()
     services = {
-        candidate.id: _service_report(request, candidate, contents, node_facts) for candidate in request.candidates
+        candidate.id: _service_report(request, candidate, digester, node_facts) for candidate in request.candidates
     }
     versions = {name: package.version for name, package in node_facts.packages.items()}
     took_ms = int((time.clock_gettime(time.CLOCK_BOOTTIME) - started_at) * 1000)
     return Readiness(node=request.node, packages=versions, services=services, took_ms=took_ms)
 
 
-def _requested_facts(items: Iterable[tuple[str, str]], contents: Contents) -> Iterator[Fact]:
+def _requested_facts(items: Iterable[tuple[str, str]], digester: FileDigester) -> Iterator[Fact]:
     """Yield the facts for (kind, name) items. An item that does not exist gets a fact with an empty value."""
     for kind, name in items:
         if kind == "path":
-            yield from facts(name, "", contents, in_detail=True)
+            yield from path_facts(name, "", digester, in_detail=True)
             continue
         item_facts: list[Fact] = []
         if kind in ("user", "group"):
             item_facts += permissions.user_facts((name,), ())
-            item_facts += permissions.limits((name,))
+            item_facts += permissions.limit_facts((name,))
         elif kind == "host":
-            item_facts += network.names((name,))
+            item_facts += network.host_name_facts((name,))
         elif kind == "locale":
-            item_facts += machine.locales((name,))
+            item_facts += machine.locale_facts((name,))
         yield from item_facts
         if not any((fact.kind, fact.name) == (kind, name) for fact in item_facts):
             yield Fact(kind, name, "")
@@ -76,80 +85,87 @@ class _NodeFacts:
     """The facts about the whole node, collected once for all services."""
 
     def __init__(self) -> None:
-        self.sockets = network.sockets()
+        self.sockets = network.listening_sockets()
         self.nics = network.nics()
-        self.settings = tuple(machine.settings())
-        self.firewall = tuple(permissions.firewall())
-        self.default_route = tuple(network.default_route())
+        self.settings = tuple(machine.sysctl_facts())
+        self.firewall = tuple(permissions.firewall_facts())
+        self.default_route = tuple(network.default_route_facts())
         self.packages = packages.list_installed()
 
 
-def _service_report(request: Look, candidate: Candidate, contents: Contents, node_facts: _NodeFacts) -> PrimitiveReport:
+def _service_report(
+    request: Look, candidate: Candidate, digester: FileDigester, node_facts: _NodeFacts
+) -> PrimitiveReport:
     """Collect all facts about one service, and the list of what could not be checked."""
-    collected: list[Fact] = []
-    unseen: list[Sentence | str] = []
+    service_facts: list[Fact] = []
+    skipped_checks: list[Sentence | str] = []
     parameters = candidate.all_parameters
     disks = tuple(request.disks)
-    reach, processes = Reach(), _processes(candidate)
+    path_finder, pids = PathFinder(), _cgroup_pids(candidate)
     units = machine.unit_files(candidate.agent) if candidate.standard in ("systemd", "service") else ()
-    reach.follow({**parameters, **network.commands(processes)}, units)
-    if reach.is_truncated:
-        unseen.append(say("drill.too-many-paths", most=len(reach.paths)))
-    collected += all_facts(reach, disks, contents)
-    collected += parent_directory_facts(reach, disks, contents)
-    programs = tuple(_programs(reach, candidate))
-    collected += _agent(candidate)
-    collected += (Fact("secret", candidate.id, candidate.no_secret),) if candidate.no_secret else ()
-    collected += _binaries(candidate)
-    local_files = [path for path in reach.paths if kind_of(path) == "file" and not is_below(path, disks)]
-    collected += packages.facts(
+    path_finder.follow({**parameters, **network.process_command_lines(pids)}, units)
+    if path_finder.is_truncated:
+        skipped_checks.append(say("drill.too-many-paths", most=len(path_finder.paths)))
+    service_facts += all_facts(path_finder, disks, digester)
+    service_facts += parent_directory_facts(path_finder, disks, digester)
+    programs = tuple(_programs(path_finder, candidate))
+    service_facts += _agent_facts(candidate)
+    service_facts += (Fact("secret", candidate.id, candidate.no_secret),) if candidate.no_secret else ()
+    service_facts += _required_binary_facts(candidate)
+    local_files = [path for path in path_finder.paths if file_type(path) == "file" and not is_below(path, disks)]
+    service_facts += packages.package_facts(
         node_facts.packages, local_files, [*programs, *((candidate.program,) if candidate.program else ())]
     )
     libraries: list[str] = []
     results = list(sandboxed_tests.library_facts(candidate, programs, libraries))
-    texts = [*reach.texts.values()]
-    owners = dict.fromkeys(fact.value for fact in collected if fact.kind == "owner")
+    texts = [*path_finder.texts.values()]
+    owners = dict.fromkeys(fact.value for fact in service_facts if fact.kind == "owner")
     users = permissions.named_users(parameters, texts)
-    collected += permissions.user_facts(users, owners)
-    collected += permissions.limits(users)
-    collected += permissions.confinement(programs)
-    collected += _network(candidate, reach, processes, programs, node_facts, texts)
+    service_facts += permissions.user_facts(users, owners)
+    service_facts += permissions.limit_facts(users)
+    service_facts += permissions.confinement_facts(programs)
+    service_facts += _network_facts(candidate, path_finder, pids, programs, node_facts, texts)
     if candidate.agent == "Filesystem":
-        collected += machine.file_system(parameters)
-        collected += machine.unmanaged_mounts(parameters, candidate.is_active)
-    collected += (*node_facts.firewall, *node_facts.default_route) if candidate.agent in network.ADDRESS_AGENTS else ()
-    collected += machine.modules(parameters)
-    collected += machine.locales(texts)
-    collected += machine.space_facts(machine.written_directories(collected))
-    collected += machine.at_boot(programs)
-    collected += node_facts.settings
+        service_facts += machine.file_system_facts(parameters)
+        service_facts += machine.unmanaged_mount_facts(parameters, candidate.is_active)
+    service_facts += (
+        (*node_facts.firewall, *node_facts.default_route) if candidate.agent in network.ADDRESS_AGENTS else ()
+    )
+    service_facts += machine.kernel_module_facts(parameters)
+    service_facts += machine.locale_facts(texts)
+    service_facts += machine.space_facts(machine.written_directories(service_facts))
+    service_facts += machine.started_at_boot_facts(programs)
+    service_facts += node_facts.settings
     if candidate.standard in ("systemd", "service"):
-        collected += machine.unit(candidate.agent)
+        service_facts += machine.unit_facts(candidate.agent)
     elif request.with_agents and candidate.standard == "ocf" and candidate.program:
-        results += sandboxed_tests.facts(request, candidate, reach, (*programs, *libraries))
-    collected += (result for result in results if isinstance(result, Fact))
-    unseen += (result for result in results if not isinstance(result, Fact))
-    collected += (
+        results += sandboxed_tests.validation_facts(request, candidate, path_finder, (*programs, *libraries))
+    service_facts += (result for result in results if isinstance(result, Fact))
+    skipped_checks += (result for result in results if not isinstance(result, Fact))
+    service_facts += (
         Fact("on-disk", disk, "present")
         for disk in disks
-        if any(path != disk and is_below(path, (disk,)) for path in reach.paths)
+        if any(path != disk and is_below(path, (disk,)) for path in path_finder.paths)
     )
-    unmounted = [mount_point for mount_point, is_mounted in request.disks.items() if not is_mounted]
-    if any(is_below(path, unmounted) and path not in unmounted for path in reach.paths):
-        unseen.append(say("drill.on-other-node", places=tuple(unmounted)))
+    unmounted_disks = [mount_point for mount_point, is_mounted in request.disks.items() if not is_mounted]
+    if any(is_below(path, unmounted_disks) and path not in unmounted_disks for path in path_finder.paths):
+        skipped_checks.append(say("drill.on-other-node", places=tuple(unmounted_disks)))
     return PrimitiveReport(
-        facts=_encodable(collected), is_active=candidate.is_active, unseen=tuple(dict.fromkeys(unseen))
+        facts=_encodable(service_facts),
+        is_active=candidate.is_active,
+        not_inspected=tuple(dict.fromkeys(skipped_checks)),
     )
 
 
-def _encodable(collected: Iterable[Fact]) -> tuple[Fact, ...]:
+def _encodable(raw_facts: Iterable[Fact]) -> tuple[Fact, ...]:
     """Return the facts without duplicates, at most `FACTS_MAX`, with file names that are not UTF-8 made encodable."""
     return tuple(
-        Fact(fact.kind, *map(kernel.decode_name, (fact.name, fact.value, fact.by))) for fact in dict.fromkeys(collected)
+        Fact(fact.kind, *map(kernel.decode_name, (fact.name, fact.value, fact.referenced_by)))
+        for fact in dict.fromkeys(raw_facts)
     )[:FACTS_MAX]
 
 
-def _processes(candidate: Candidate) -> set[int]:
+def _cgroup_pids(candidate: Candidate) -> set[int]:
     """Return the PIDs in a service's control group."""
     if not candidate.is_active or not candidate.group:
         return set()
@@ -160,16 +176,16 @@ def _processes(candidate: Candidate) -> set[int]:
         return set()
 
 
-def _agent(candidate: Candidate) -> Iterator[Fact]:
+def _agent_facts(candidate: Candidate) -> Iterator[Fact]:
     if candidate.standard in ("ocf", "lsb"):
         yield Fact("agent", f"{candidate.standard}:{candidate.agent}", "present" if candidate.program else "")
 
 
-def _programs(reach: Reach, candidate: Candidate) -> Iterator[str]:
+def _programs(path_finder: PathFinder, candidate: Candidate) -> Iterator[str]:
     """Yield the programs that the service runs, with symlinks resolved."""
     real_paths: dict[str, None] = {}
-    for path in reach.paths:
-        if is_below(path, ("/usr", "/bin", "/sbin", "/opt")) and kind_of(path) == "file" and os.access(path, os.X_OK):
+    for path in path_finder.paths:
+        if is_below(path, ("/usr", "/bin", "/sbin", "/opt")) and file_type(path) == "file" and os.access(path, os.X_OK):
             real_paths[os.path.realpath(path)] = None
     for value in candidate.all_parameters.values():  # a program name without a directory
         if re.fullmatch(r"[\w.-]+", value) and boolean(value) is None:
@@ -179,13 +195,13 @@ def _programs(reach: Reach, candidate: Candidate) -> Iterator[str]:
     yield from list(real_paths)[:_PROGRAMS_MAX]
 
 
-def _binaries(candidate: Candidate) -> Iterator[Fact]:
+def _required_binary_facts(candidate: Candidate) -> Iterator[Fact]:
     """Yield a fact for each program that the agent requires with `check_binary` or `have_binary`."""
-    text = text_of(candidate.program) if candidate.program else None
+    text = read_text_file(candidate.program) if candidate.program else None
     if text is None:
         return
     variables = (
-        dict(_ASSIGNMENT.findall(text_of(BINARIES) or ""))
+        dict(_ASSIGNMENT.findall(read_text_file(OCF_BINARIES_FILE) or ""))
         | dict(_ASSIGNMENT.findall(text))
         | {f"OCF_RESKEY_{name}": value for name, value in candidate.all_parameters.items()}
     )
@@ -203,24 +219,24 @@ def _binaries(candidate: Candidate) -> Iterator[Fact]:
             )
 
 
-def _network(
+def _network_facts(
     candidate: Candidate,
-    reach: Reach,
-    processes: set[int],
+    path_finder: PathFinder,
+    cgroup_pids: set[int],
     programs: tuple[str, ...],
     node_facts: _NodeFacts,
     texts: list[str],
 ) -> Iterator[Fact]:
     """Yield the facts about a service's ports, virtual IP and host names."""
-    pids = set(processes)
+    pids = set(cgroup_pids)
     if candidate.is_active:
-        for path in reach.paths:
-            if path.endswith(".pid") and (match := _PID.match(text_of(path) or "")):
+        for path in path_finder.paths:
+            if path.endswith(".pid") and (match := _PID.match(read_text_file(path) or "")):
                 pids.add(int(match[1]))
         pids = network.with_descendants(pids)
-    yield from network.ports(node_facts.sockets, programs, pids)
-    yield from network.addresses(candidate.agent, candidate.all_parameters, node_facts.nics)
-    yield from network.names([*texts, *candidate.parameters.values()])
+    yield from network.port_facts(node_facts.sockets, programs, pids)
+    yield from network.address_facts(candidate.agent, candidate.all_parameters, node_facts.nics)
+    yield from network.host_name_facts([*texts, *candidate.parameters.values()])
 
 
 def main() -> int:

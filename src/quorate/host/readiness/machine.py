@@ -16,7 +16,7 @@ from quorate.checks.programs import output, run
 from quorate.model.readiness import Fact
 
 # The few sysctl settings that can stop a service or change its behaviour.
-SETTINGS = (
+SYSCTL_NAMES = (
     "fs.aio-max-nr",
     "kernel.sem",
     "kernel.shmall",
@@ -42,11 +42,11 @@ UNIT_DIRECTORIES = (
 )
 _LOCALE = re.compile(r"\b[a-z]{2,3}_[A-Z]{2}(?:\.[\w-]+)?(?:@\w+)?\b")
 _LOW_SPACE_BYTES, _LOW_SPACE_FRACTION = 64 * 1024**2, 0.01
-_TAG = re.compile(r"(?:(UUID|LABEL|PARTUUID|PARTLABEL)=|-([UL])\s*)(\S+)")
+_DEVICE_TAG = re.compile(r"(?:(UUID|LABEL|PARTUUID|PARTLABEL)=|-([UL])\s*)(\S+)")
 
 
-def settings() -> Iterator[Fact]:
-    for name in SETTINGS:
+def sysctl_facts() -> Iterator[Fact]:
+    for name in SYSCTL_NAMES:
         try:
             text = Path("/proc/sys", *name.split(".")).read_text(errors="replace")
         except OSError:
@@ -54,27 +54,27 @@ def settings() -> Iterator[Fact]:
         yield Fact("setting", name, " ".join(text.split()))
 
 
-def file_system(parameters: Mapping[str, str]) -> Iterator[Fact]:
+def file_system_facts(parameters: Mapping[str, str]) -> Iterator[Fact]:
     """Yield the facts for a Filesystem resource: its device, and what the kernel needs to mount it."""
-    kind, device = parameters.get("fstype", ""), parameters.get("device", "")
-    if kind and kind not in ("auto", "none", "bind"):
-        yield Fact("module", kind, "present" if _is_supported(kind) else "", "fstype")
-        if os.path.exists(f"/sbin/mount.{kind}") or os.path.exists(f"/usr/sbin/mount.{kind}"):
-            yield Fact("program", f"mount.{kind}", "present", "fstype")
-    tag = _TAG.fullmatch(device.strip())
+    fstype, device = parameters.get("fstype", ""), parameters.get("device", "")
+    if fstype and fstype not in ("auto", "none", "bind"):
+        yield Fact("module", fstype, "present" if _is_supported(fstype) else "", "fstype")
+        if os.path.exists(f"/sbin/mount.{fstype}") or os.path.exists(f"/usr/sbin/mount.{fstype}"):
+            yield Fact("program", f"mount.{fstype}", "present", "fstype")
+    tag = _DEVICE_TAG.fullmatch(device.strip())
     if tag is not None:
         directory = {"U": "uuid", "L": "label"}.get(tag[2] or "", (tag[1] or "").lower())
         device = f"/dev/disk/by-{directory}/{tag[3]}"
     if device.startswith("/dev/"):
         exists = os.path.exists(device)
         yield Fact("disk", device, "present" if exists else "", "device")
-        if exists and kind:
+        if exists and fstype:
             result = run(["blkid", "-p", "-o", "value", "-s", "TYPE", device])
             if result.code == 0 and result.out.strip():
                 yield Fact("disk-kind", device, result.out.strip(), "device")
 
 
-def unmanaged_mounts(parameters: Mapping[str, str], is_active: bool) -> Iterator[Fact]:
+def unmanaged_mount_facts(parameters: Mapping[str, str], is_active: bool) -> Iterator[Fact]:
     """Yield a fact if the machine mounts a cluster-managed disk outside the cluster, either at boot or now."""
     directory = parameters.get("directory", "").rstrip("/")
     device = parameters.get("device", "")
@@ -100,20 +100,20 @@ def unmanaged_mounts(parameters: Mapping[str, str], is_active: bool) -> Iterator
                 yield Fact(kind, directory or row[1], row[0])
 
 
-def _is_supported(kind: str) -> bool:
+def _is_supported(fstype: str) -> bool:
     """Return whether the running kernel supports a file system or has a module for it."""
     try:
-        if kind in Path("/proc/filesystems").read_text(errors="replace").split():
+        if fstype in Path("/proc/filesystems").read_text(errors="replace").split():
             return True
     except OSError:
         pass
     return (
-        run(["modprobe", "--dry-run", "--quiet", f"fs-{kind}"]).code == 0
-        or run(["modprobe", "--dry-run", "--quiet", kind]).code == 0
+        run(["modprobe", "--dry-run", "--quiet", f"fs-{fstype}"]).code == 0
+        or run(["modprobe", "--dry-run", "--quiet", fstype]).code == 0
     )
 
 
-def modules(parameters: Mapping[str, str]) -> Iterator[Fact]:
+def kernel_module_facts(parameters: Mapping[str, str]) -> Iterator[Fact]:
     """Yield a fact for each kernel module that a parameter names."""
     for name, value in parameters.items():
         if "module" in name.lower() and re.fullmatch(r"[\w-]+", value):
@@ -129,23 +129,23 @@ def written_directories(facts: Iterable[Fact]) -> list[str]:
 
     On a node where it has never run, only its log directory exists, which may be a separate file system.
     """
-    existing = [
+    existing_paths = [
         fact for fact in facts if fact.kind == "path" and fact.value and fact.name.startswith(("/var/", "/run/"))
     ]
-    return sorted({fact.name if fact.value == "folder" else os.path.dirname(fact.name) for fact in existing})
+    return sorted({fact.name if fact.value == "folder" else os.path.dirname(fact.name) for fact in existing_paths})
 
 
 def space_facts(directories: Iterable[str]) -> Iterator[Fact]:
     """Yield a fact for each file system of these directories that is full, read-only or out of inodes."""
-    seen = set()
+    checked_devices = set()
     for directory in directories:
         try:
             device, filesystem = os.stat(directory).st_dev, os.statvfs(directory)
         except OSError:
             continue
-        if device in seen:
+        if device in checked_devices:
             continue
-        seen.add(device)
+        checked_devices.add(device)
         if filesystem.f_flag & os.ST_RDONLY:
             yield Fact("room", directory, "read-only")
         elif filesystem.f_blocks and filesystem.f_bavail * filesystem.f_frsize < min(
@@ -156,17 +156,19 @@ def space_facts(directories: Iterable[str]) -> Iterator[Fact]:
             yield Fact("room", directory, "no-inodes")
 
 
-def locales(texts: Iterable[str]) -> Iterator[Fact]:
+def locale_facts(texts: Iterable[str]) -> Iterator[Fact]:
     """Yield, for each locale that the texts name, whether it is installed."""
     names = dict.fromkeys(word for text in texts for word in _LOCALE.findall(text))
     if not names:
         return
-    installed = {_normalize(line) for line in output(["locale", "-a"]).splitlines()}
+    installed_locales = {_normalize(line) for line in output(["locale", "-a"]).splitlines()}
     for name in names:
         yield Fact(
             "locale",
             name,
-            "present" if _normalize(name) in installed or _normalize(name.partition(".")[0]) in installed else "",
+            "present"
+            if _normalize(name) in installed_locales or _normalize(name.partition(".")[0]) in installed_locales
+            else "",
         )
 
 
@@ -178,11 +180,11 @@ def unit_files(name: str) -> tuple[str, ...]:
     """Return the files of a systemd unit: the effective unit file and its drop-ins."""
     if "." not in name:
         name += ".service"
-    generic = re.sub(r"^([^@]*+@).*(?=\.\w+$)", r"\1", name)
-    main = next(
+    template_name = re.sub(r"^([^@]*+@).*(?=\.\w+$)", r"\1", name)
+    main_file = next(
         (
             path
-            for candidate in (name, generic)
+            for candidate in (name, template_name)
             for directory in UNIT_DIRECTORIES
             if os.path.lexists(path := f"{directory}/{candidate}")
         ),
@@ -191,10 +193,10 @@ def unit_files(name: str) -> tuple[str, ...]:
     drop_ins = [
         str(path) for directory in UNIT_DIRECTORIES for path in sorted(Path(directory, f"{name}.d").glob("*.conf"))
     ]
-    return (*((main,) if main else ()), *dict.fromkeys(drop_ins))
+    return (*((main_file,) if main_file else ()), *dict.fromkeys(drop_ins))
 
 
-def unit(name: str) -> Iterator[Fact]:
+def unit_facts(name: str) -> Iterator[Fact]:
     files = unit_files(name)
     if files and os.path.realpath(files[0]) == "/dev/null":
         yield Fact("unit", name, "masked")
@@ -205,7 +207,7 @@ def unit(name: str) -> Iterator[Fact]:
 _INTERPRETER = re.compile(r"(?:ba|da|k|z)?sh|env|true|java|node|perl[\d.]*|php[\d.]*|python[\d.]*|ruby[\d.]*")
 
 
-def at_boot(programs: Iterable[str]) -> Iterator[Fact]:
+def started_at_boot_facts(programs: Iterable[str]) -> Iterator[Fact]:
     """Yield the units that start one of these programs at boot, outside the cluster.
 
     Interpreters are ignored, because their name does not show what they run.
@@ -216,6 +218,8 @@ def at_boot(programs: Iterable[str]) -> Iterator[Fact]:
             text = link.read_text(errors="replace")
         except OSError:
             continue
-        started = {os.path.realpath(match) for match in re.findall(r"^ExecStart=[-@:+!]*(/\S+)", text, re.MULTILINE)}
-        if started & binaries:
+        started_programs = {
+            os.path.realpath(match) for match in re.findall(r"^ExecStart=[-@:+!]*(/\S+)", text, re.MULTILINE)
+        }
+        if started_programs & binaries:
             yield Fact("at-boot", link.name, "enabled")

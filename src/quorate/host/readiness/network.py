@@ -19,13 +19,13 @@ from quorate.checks.programs import output
 from quorate.model.readiness import Fact
 from quorate.model.untrusted import decode_json
 
-_HOLDER = re.compile(r'\("([^"]+)",pid=(\d+)')
+_SOCKET_OWNER = re.compile(r'\("([^"]+)",pid=(\d+)')
 _INTERPRETERS = re.compile(
     r"/(?:python|perl|ruby|php|node|java|bash|dash|sh)[\d.]*$"
 )  # an interpreter's other scripts listen on ports too
 _COMMANDS_MAX = 20
 ADDRESS_AGENTS = ("IPaddr2", "IPaddr", "SharedAddress", "IPsrcaddr")
-HOSTS = "/etc/hosts"
+HOSTS_FILE = "/etc/hosts"
 
 
 class Socket(msgspec.Struct, frozen=True):
@@ -47,16 +47,16 @@ class Nic(msgspec.Struct, frozen=True):
     mtu: int = 0
 
 
-def sockets() -> tuple[Socket, ...]:
+def listening_sockets() -> tuple[Socket, ...]:
     listeners = []
     for line in output(["ss", "-Hlntup"]).splitlines():
         fields = line.split()
         if len(fields) < 5 or fields[0] not in ("tcp", "udp"):
             continue
         address, _, port = fields[4].rpartition(":")
-        holder = _HOLDER.search(line)
+        owner = _SOCKET_OWNER.search(line)
         if port.isdigit():
-            program, pid = (holder[1], int(holder[2])) if holder else ("", 0)
+            program, pid = (owner[1], int(owner[2])) if owner else ("", 0)
             listeners.append(Socket(fields[0], address.partition("%")[0].strip("[]"), int(port), program, pid))
     return tuple(listeners)
 
@@ -81,26 +81,26 @@ def nics() -> tuple[Nic, ...]:
     return tuple(interfaces)
 
 
-def ports(listeners: Sequence[Socket], programs: Collection[str], pids: Collection[int]) -> Iterator[Fact]:
+def port_facts(listeners: Sequence[Socket], programs: Collection[str], pids: Collection[int]) -> Iterator[Fact]:
     """Yield a `serves` fact for each port of the service, identified by its processes or programs, and a `taken` fact
     for every port in use.
     """
-    own = () if pids else [program for program in programs if not _INTERPRETERS.search(program)]
+    service_programs = () if pids else [program for program in programs if not _INTERPRETERS.search(program)]
     for listener in listeners:
         name = f"{listener.protocol} {listener.address} {listener.port}"
-        if listener.pid in pids or _program(listener.pid) in own:
+        if listener.pid in pids or _executable_of(listener.pid) in service_programs:
             yield Fact("serves", name, listener.program)
         yield Fact("taken", name, listener.program or "?")
 
 
-def _program(pid: int) -> str:
+def _executable_of(pid: int) -> str:
     try:
         return os.path.realpath(f"/proc/{pid}/exe") if pid else ""
     except OSError:
         return ""
 
 
-def commands(pids: Iterable[int]) -> dict[str, str]:
+def process_command_lines(pids: Iterable[int]) -> dict[str, str]:
     """Return the program and command line of each of the service's processes. They reveal settings that no parameter
     names.
     """
@@ -110,7 +110,7 @@ def commands(pids: Iterable[int]) -> dict[str, str]:
             command_line = Path(f"/proc/{pid}/cmdline").read_bytes().replace(b"\0", b" ").decode(errors="replace")
         except OSError:
             continue
-        command_lines[f"process {pid}"] = f"{_program(pid)} {command_line}"
+        command_lines[f"process {pid}"] = f"{_executable_of(pid)} {command_line}"
     return command_lines
 
 
@@ -131,12 +131,12 @@ def with_descendants(pids: Iterable[int]) -> set[int]:
     return result
 
 
-def addresses(agent: str, parameters: Mapping[str, str], interfaces: Sequence[Nic]) -> Iterator[Fact]:
+def address_facts(agent: str, parameters: Mapping[str, str], interfaces: Sequence[Nic]) -> Iterator[Fact]:
     """Yield the facts for a virtual (floating) IP: the local subnet that contains it, and whether that subnet's NIC has
     a link.
     """
     if nic := parameters.get("nic", "").partition(":")[0]:
-        yield Fact("card", nic, _state([candidate for candidate in interfaces if candidate.name == nic]), "nic")
+        yield Fact("card", nic, _link_state([candidate for candidate in interfaces if candidate.name == nic]), "nic")
     if agent not in ADDRESS_AGENTS:
         return
     try:
@@ -146,38 +146,38 @@ def addresses(agent: str, parameters: Mapping[str, str], interfaces: Sequence[Ni
     matches = []
     for interface in interfaces:
         for text in interface.networks:
-            own = ipaddress.ip_interface(text)
+            local_address = ipaddress.ip_interface(text)
             if (
-                own.version == address.version
-                and address in own.network
-                and own.ip != address
-                and own.network.prefixlen < own.max_prefixlen
+                local_address.version == address.version
+                and address in local_address.network
+                and local_address.ip != address
+                and local_address.network.prefixlen < local_address.max_prefixlen
             ):
-                matches.append((interface, str(own.network)))
+                matches.append((interface, str(local_address.network)))
     yield Fact("network-of", str(address), matches[0][1] if matches else "", "ip")
     if matches:
         yield Fact("link-of", str(address), "up" if any(interface.is_up for interface, _ in matches) else "down", "ip")
         yield Fact("mtu-of", str(address), str(matches[0][0].mtu), "ip")
 
 
-def default_route() -> Iterator[Fact]:
+def default_route_facts() -> Iterator[Fact]:
     """Yield whether there is a default route, which clients in other networks need."""
     routes = output(["ip", "-o", "route", "show", "default"]).strip()
     yield Fact("way-out", "default", "present" if routes else "")
 
 
-def _state(matches: Sequence[Nic]) -> str:
+def _link_state(matches: Sequence[Nic]) -> str:
     return ("up" if matches[0].is_up else "down") if matches else ""
 
 
-def names(texts: Iterable[str]) -> Iterator[Fact]:
+def host_name_facts(texts: Iterable[str]) -> Iterator[Fact]:
     """Yield the names in /etc/hosts that the service's files and parameters use, with their addresses."""
     try:
-        rows = [line.partition("#")[0].split() for line in Path(HOSTS).read_text(errors="replace").splitlines()]
+        rows = [line.partition("#")[0].split() for line in Path(HOSTS_FILE).read_text(errors="replace").splitlines()]
     except OSError:
         return
     hosts = {name: row[0] for row in reversed(rows) for name in row[1:]}
-    used = {word for text in texts for word in re.findall(r"[A-Za-z0-9][\w.-]*", text)}
-    for name in sorted(hosts.keys() & used):
+    used_words = {word for text in texts for word in re.findall(r"[A-Za-z0-9][\w.-]*", text)}
+    for name in sorted(hosts.keys() & used_words):
         if name != "localhost" and not name.startswith("ip6-"):
-            yield Fact("host", name, hosts[name], HOSTS)
+            yield Fact("host", name, hosts[name], HOSTS_FILE)

@@ -20,10 +20,16 @@ from quorate.model.readiness import Fact
 _QUERY_PATHS_MAX = 1000  # paths in one call
 _CHECKED_MAX = 12  # packages that are verified, and paths that are looked up with rpm
 _DEPTH_MAX = 4  # levels of dependencies that are followed
-_IGNORED = ("/usr/share/doc", "/usr/share/man", "/usr/share/info", "/usr/share/locale", "/usr/share/lintian")
-_DAMAGED = re.compile(r"^(?P<marks>\S+)\s+(?:(?P<kind>[a-z])\s+)?(?P<path>/.*)$")
-_UNFINISHED = ("H", "U", "F")  # half installed, unpacked, half configured
-_MERGED = ("/bin/", "/sbin/", "/lib/", "/lib64/")
+_IGNORED_DIRECTORIES = (
+    "/usr/share/doc",
+    "/usr/share/man",
+    "/usr/share/info",
+    "/usr/share/locale",
+    "/usr/share/lintian",
+)
+_VERIFY_LINE = re.compile(r"^(?P<marks>\S+)\s+(?:(?P<kind>[a-z])\s+)?(?P<path>/.*)$")
+_UNFINISHED_STATES = ("H", "U", "F")  # half installed, unpacked, half configured
+_USR_MERGED_DIRECTORIES = ("/bin/", "/sbin/", "/lib/", "/lib64/")
 
 
 class Package(msgspec.Struct, frozen=True, kw_only=True):
@@ -31,7 +37,7 @@ class Package(msgspec.Struct, frozen=True, kw_only=True):
 
     version: str
     state: str = "ii"  # dpkg's status abbreviation; "ii" if it is properly installed
-    needs: tuple[str, ...] = ()
+    dependencies: tuple[str, ...] = ()
 
 
 def list_installed() -> Mapping[str, Package]:
@@ -40,7 +46,7 @@ def list_installed() -> Mapping[str, Package]:
         query_format = "${Package}\\t${db:Status-Abbrev}\\t${Version}\\t${Pre-Depends},${Depends}\\n"
         rows = (line.split("\t") for line in output(["dpkg-query", "-W", "-f", query_format]).splitlines())
         return {
-            row[0]: Package(version=row[2], state=row[1].strip(), needs=_names(row[3]))
+            row[0]: Package(version=row[2], state=row[1].strip(), dependencies=_dependency_names(row[3]))
             for row in rows
             if len(row) == 4 and row[1][1:2] not in ("n", "c")
         }
@@ -53,7 +59,7 @@ def list_installed() -> Mapping[str, Package]:
     return {}
 
 
-def _names(text: str) -> tuple[str, ...]:
+def _dependency_names(text: str) -> tuple[str, ...]:
     """Return the package names in a dependency field, including all alternatives. Those that are not installed are
     filtered out later.
     """
@@ -62,20 +68,20 @@ def _names(text: str) -> tuple[str, ...]:
     )
 
 
-def owners(paths: Iterable[str]) -> dict[str, str]:
+def owning_packages(paths: Iterable[str]) -> dict[str, str]:
     """Return the owning package, by path, for the paths that belong to one."""
     if not shutil.which("dpkg-query"):
         return _owners_by_rpm(paths)
     aliases: dict[str, str] = {}
     for path in list(paths)[:_QUERY_PATHS_MAX]:
-        real = os.path.realpath(path)
+        real_path = os.path.realpath(path)
         for alias in (
             path,
-            real,
+            real_path,
             *(
                 variant.removeprefix("/usr")
-                for variant in (path, real)
-                if variant.removeprefix("/usr").startswith(_MERGED)
+                for variant in (path, real_path)
+                if variant.removeprefix("/usr").startswith(_USR_MERGED_DIRECTORIES)
             ),
         ):
             aliases.setdefault(alias, path)
@@ -98,22 +104,24 @@ def _owners_by_rpm(paths: Iterable[str]) -> dict[str, str]:
     return by_path
 
 
-def with_needed(names: Iterable[str], installed_packages: Mapping[str, Package]) -> tuple[str, ...]:
+def with_dependencies(names: Iterable[str], installed_packages: Mapping[str, Package]) -> tuple[str, ...]:
     """Return these packages and their dependencies."""
     result = dict.fromkeys(name for name in names if name in installed_packages)
     frontier = tuple(result)
     for _ in range(_DEPTH_MAX):
         frontier = tuple(
-            need
+            dependency
             for name in frontier
-            for need in installed_packages[name].needs
-            if need in installed_packages and need not in result
+            for dependency in installed_packages[name].dependencies
+            if dependency in installed_packages and dependency not in result
         )
         result |= dict.fromkeys(frontier)
     return tuple(result)
 
 
-def facts(installed_packages: Mapping[str, Package], files: Iterable[str], programs: Iterable[str]) -> Iterator[Fact]:
+def package_facts(
+    installed_packages: Mapping[str, Package], files: Iterable[str], programs: Iterable[str]
+) -> Iterator[Fact]:
     """Yield the facts about the packages that own a service's files.
 
     `installed_packages` are all packages of this node. `files` are all existing files that the service refers to.
@@ -121,15 +129,15 @@ def facts(installed_packages: Mapping[str, Package], files: Iterable[str], progr
     """
     if not installed_packages:
         return
-    owner_of = owners(dict.fromkeys((*programs, *files)))
+    owner_of = owning_packages(dict.fromkeys((*programs, *files)))
     for path, name in owner_of.items():
         yield Fact("from", path, name)
-    for name in with_needed(owner_of.values(), installed_packages):
+    for name in with_dependencies(owner_of.values(), installed_packages):
         yield Fact("package", name, installed_packages[name].version)
-        if installed_packages[name].state[1:2] in _UNFINISHED:
+        if installed_packages[name].state[1:2] in _UNFINISHED_STATES:
             yield Fact("unfinished", name, installed_packages[name].state)
-    direct = tuple(dict.fromkeys(owner_of[path] for path in programs if path in owner_of))[:_CHECKED_MAX]
-    yield from _damaged_files(direct)
+    program_packages = tuple(dict.fromkeys(owner_of[path] for path in programs if path in owner_of))[:_CHECKED_MAX]
+    yield from _damaged_files(program_packages)
 
 
 def _damaged_files(names: tuple[str, ...]) -> Iterator[Fact]:
@@ -138,8 +146,8 @@ def _damaged_files(names: tuple[str, ...]) -> Iterator[Fact]:
         return
     argv = ["dpkg", "--verify", *names] if shutil.which("dpkg") else ["rpm", "--verify", *names]
     for line in output(argv).splitlines():
-        match = _DAMAGED.match(line.strip())
-        if match is None or match["kind"] is not None or match["path"].startswith(_IGNORED):
+        match = _VERIFY_LINE.match(line.strip())
+        if match is None or match["kind"] is not None or match["path"].startswith(_IGNORED_DIRECTORIES):
             continue
         if match["marks"] == "missing":
             yield Fact("damaged", match["path"], "missing")

@@ -32,12 +32,12 @@ DEPTH_MAX = 5
 FILE_BYTES_MAX = 1024 * 1024
 DIRECTORY_ENTRIES_MAX = 100
 _WORDS_MAX = 20_000  # per file
-_IGNORED = ("/proc", "/sys", "/dev", "/tmp", "/var/tmp")
+_IGNORED_DIRECTORIES = ("/proc", "/sys", "/dev", "/tmp", "/var/tmp")
 # files here are listed, but not searched for further paths
-_NOT_READ = ("/usr", "/bin", "/sbin", "/lib", "/lib64", "/run", "/var/run", "/var/log", "/var/cache", "/boot")
+_UNREAD_DIRECTORIES = ("/usr", "/bin", "/sbin", "/lib", "/lib64", "/run", "/var/run", "/var/log", "/var/cache", "/boot")
 _ABSOLUTE = re.compile(r"""(?<![\w./}$)*-])/[^\s"'`<>|;,(){}\[\]\\]*""")
 _RELATIVE = re.compile(r"""(?<![\w./$\\{*-])[\w*][\w.+@*?-]*(?:/[\w.+@*?-]+)*""")
-_ASSIGNED = re.compile(r"""^\s*(?:export\s+|Define\s+)?([A-Za-z_]\w*)(?:=|\s+)["']?([^\s"'$]+)""", re.MULTILINE)
+_ASSIGNMENT = re.compile(r"""^\s*(?:export\s+|Define\s+)?([A-Za-z_]\w*)(?:=|\s+)["']?([^\s"'$]+)""", re.MULTILINE)
 _VARIABLE = re.compile(r"\$\{?([A-Za-z_]\w*)\}?")
 _COMMENT = re.compile(r"^\s*(?:[#;].*|//.*)$", re.MULTILINE)
 _PEM = re.compile(r"-----BEGIN [A-Z ]+-----(?:(?!-----BEGIN ).)*?-----END [A-Z ]+-----", re.DOTALL)
@@ -46,7 +46,7 @@ _PEM = re.compile(r"-----BEGIN [A-Z ]+-----(?:(?!-----BEGIN ).)*?-----END [A-Z ]
 class PathOrigin(msgspec.Struct, frozen=True, kw_only=True):
     """How a path was found."""
 
-    by: str  # the parameter or file that names it
+    named_by: str  # the parameter or file that names it
     depth: int = 0  # 0 if a parameter names it
 
 
@@ -54,7 +54,7 @@ def is_below(path: str, directories: Iterable[str]) -> bool:
     return any(path == directory or path.startswith(directory.rstrip("/") + "/") for directory in directories)
 
 
-def text_of(path: str) -> str | None:
+def read_text_file(path: str) -> str | None:
     """Return the text of a file, or None if it is binary, too long or unreadable."""
     try:
         if not os.path.isfile(path) or os.path.getsize(path) > FILE_BYTES_MAX:
@@ -68,7 +68,7 @@ def text_of(path: str) -> str | None:
     return data.decode(errors="replace")
 
 
-class Reach:
+class PathFinder:
     """Finds the files that a service needs, starting from its parameters and following the files that they name."""
 
     def __init__(self) -> None:
@@ -95,9 +95,9 @@ class Reach:
 
     def _drain(self) -> None:
         while self._queue:
-            text, by, directories, depth = self._queue.popleft()
+            text, named_by, directories, depth = self._queue.popleft()
             for path in self._paths_in(text, directories):
-                self._add_path(path, by, directories, depth)
+                self._add_path(path, named_by, directories, depth)
 
     def _paths_in(self, text: str, directories: tuple[str, ...]) -> Iterator[str]:
         text = _VARIABLE.sub(lambda match: self._variables.get(match[1], match[0]), text)
@@ -131,27 +131,27 @@ class Reach:
             self.patterns[path] = matches
         yield from matches[:DIRECTORY_ENTRIES_MAX]
 
-    def _add_path(self, path: str, by: str, directories: tuple[str, ...], depth: int) -> None:
-        if path == "/" or path in self.paths or is_below(path, _IGNORED):
+    def _add_path(self, path: str, named_by: str, directories: tuple[str, ...], depth: int) -> None:
+        if path == "/" or path in self.paths or is_below(path, _IGNORED_DIRECTORIES):
             return
         if len(self.paths) >= PATHS_MAX:
             self.is_truncated = True
             return
-        self.paths[path] = PathOrigin(by=by, depth=depth)
-        if depth >= DEPTH_MAX or is_below(path, _NOT_READ):
+        self.paths[path] = PathOrigin(named_by=named_by, depth=depth)
+        if depth >= DEPTH_MAX or is_below(path, _UNREAD_DIRECTORIES):
             return
         if os.path.isdir(path):
             self._add_directory(path, directories, depth)
             return
-        text = text_of(path)
+        text = read_text_file(path)
         if text is None:
             return
-        stripped = _COMMENT.sub("", _PEM.sub("", text))
-        self.texts[path] = stripped
-        for match in _ASSIGNED.finditer(stripped):
+        stripped_text = _COMMENT.sub("", _PEM.sub("", text))
+        self.texts[path] = stripped_text
+        for match in _ASSIGNMENT.finditer(stripped_text):
             self._variables.setdefault(match[1], match[2])
         parent = os.path.dirname(path)
-        self._queue.append((stripped, path, tuple(dict.fromkeys((parent, *directories)))[:3], depth + 1))
+        self._queue.append((stripped_text, path, tuple(dict.fromkeys((parent, *directories)))[:3], depth + 1))
 
     def _add_directory(self, path: str, directories: tuple[str, ...], depth: int) -> None:
         """Add the entries of a configuration directory below /etc."""
@@ -164,19 +164,19 @@ class Reach:
         if len(names) > DIRECTORY_ENTRIES_MAX:
             return
         for name in names:
-            inner = os.path.join(path, name)
-            if depth and os.path.isdir(inner):
+            entry_path = os.path.join(path, name)
+            if depth and os.path.isdir(entry_path):
                 continue
-            self._add_path(inner, path, directories, depth + 1)
+            self._add_path(entry_path, path, directories, depth + 1)
 
 
 _LINES_MAX = 5000
 _CERTIFICATES_MAX = 8  # per file; a file with more is a CA bundle
 _NODE_SPECIFIC_LINE = re.compile(r"^\W*(?:server|node|broker)[-_. ]?id\b|^\W*report[-_]host\b", re.IGNORECASE)
-_LOGIN = re.compile(r"://[^/@\s]*@")
+_URL_CREDENTIALS = re.compile(r"://[^/@\s]*@")
 _NAME = re.compile(r"[\w.-]+")
 _CERTIFICATE = b"-----BEGIN CERTIFICATE-----"
-_KINDS = (
+_FILE_TYPES = (
     (stat.S_ISREG, "file"),
     (stat.S_ISDIR, "folder"),
     (stat.S_ISBLK, "device"),
@@ -187,55 +187,65 @@ _KINDS = (
 
 
 @cache
-def user_name(number: int) -> str:
+def user_name(uid: int) -> str:
     try:
-        return pwd.getpwuid(number).pw_name
+        return pwd.getpwuid(uid).pw_name
     except KeyError:
-        return str(number)
+        return str(uid)
 
 
 @cache
-def group_name(number: int) -> str:
+def group_name(gid: int) -> str:
     try:
-        return grp.getgrgid(number).gr_name
+        return grp.getgrgid(gid).gr_name
     except KeyError:
-        return str(number)
+        return str(gid)
 
 
-def kind_of(path: str) -> str:
+def file_type(path: str) -> str:
     """Return the type of the file at a path, following symlinks, or "" if there is none."""
     try:
         mode = os.stat(path).st_mode
     except OSError:
         return ""
-    return next((name for has_type, name in _KINDS if has_type(mode)), "")
+    return next((name for has_type, name in _FILE_TYPES if has_type(mode)), "")
 
 
-class Contents:
+class FileDigester:
     """Computes salted digests with which nodes compare files. `node_specific_words` are words that naturally differ
     between nodes, such as names and addresses.
     """
 
-    def __init__(self, salt: bytes, marks: Sequence[str]) -> None:
+    def __init__(self, salt: bytes, node_specific_words: Sequence[str]) -> None:
         self._salt = salt[:64]
-        names = sorted({mark for mark in marks if len(mark) > 1}, key=lambda mark: (-len(mark), mark))
+        names = sorted({word for word in node_specific_words if len(word) > 1}, key=lambda word: (-len(word), word))
         self._node_specific = (
-            re.compile("|".join(rf"(?<![\w.:]){re.escape(mark)}(?![\w:]|\.\w)" for mark in names)) if names else None
+            re.compile("|".join(rf"(?<![\w.:]){re.escape(word)}(?![\w:]|\.\w)" for word in names)) if names else None
         )
 
-    def _lines(self, text: str) -> Iterator[tuple[int, str]]:
+    def _normalized_lines(self, text: str) -> Iterator[tuple[int, str]]:
         """Yield (line number, normalized line) for the lines that are compared, without secrets and node-specific
         words.
         """
         for number, line in enumerate(text.splitlines()[:_LINES_MAX], 1):
-            plain = " ".join(line.split())
-            if not plain or plain[0] in "#;" or plain.startswith("//") or _NODE_SPECIFIC_LINE.match(plain):
+            normalized_line = " ".join(line.split())
+            if (
+                not normalized_line
+                or normalized_line[0] in "#;"
+                or normalized_line.startswith("//")
+                or _NODE_SPECIFIC_LINE.match(normalized_line)
+            ):
                 continue
-            plain = _LOGIN.sub("://@", plain)
-            secret = next((match for match in _NAME.finditer(plain) if names_a_secret(match[0])), None)
+            normalized_line = _URL_CREDENTIALS.sub("://@", normalized_line)
+            secret = next((match for match in _NAME.finditer(normalized_line) if names_a_secret(match[0])), None)
             if secret is not None:
-                plain = plain[: secret.end()]
-            yield number, self._node_specific.sub("(own)", plain) if self._node_specific is not None else plain
+                normalized_line = normalized_line[: secret.end()]
+            yield (
+                number,
+                self._node_specific.sub("(own)", normalized_line)
+                if self._node_specific is not None
+                else normalized_line,
+            )
 
     def is_node_specific(self, name: str) -> bool:
         """Return whether `name` contains the name or an address of a node."""
@@ -247,46 +257,46 @@ class Contents:
         return hashlib.blake2b(text.encode(), key=self._salt, digest_size=size).hexdigest()
 
     def digest(self, text: str) -> str:
-        return self._digest("\n".join(line for _, line in self._lines(text)), 16)
+        return self._digest("\n".join(line for _, line in self._normalized_lines(text)), 16)
 
-    def by_line(self, text: str) -> str:
+    def line_digests(self, text: str) -> str:
         """Return `NUMBER:DIGEST` for each compared line, so that the first differing line can be found."""
-        return " ".join(f"{number}:{self._digest(line, 4)}" for number, line in self._lines(text))
+        return " ".join(f"{number}:{self._digest(line, 4)}" for number, line in self._normalized_lines(text))
 
 
-def facts(path: str, by: str, contents: Contents, *, in_detail: bool = False) -> Iterator[Fact]:
+def path_facts(path: str, named_by: str, digester: FileDigester, *, in_detail: bool = False) -> Iterator[Fact]:
     """Yield the facts about one path. With `in_detail`, the content has a digest per line."""
-    kind = kind_of(path)
-    yield Fact("path", path, kind, by)
+    kind = file_type(path)
+    yield Fact("path", path, kind, named_by)
     if not kind:
         return
     status = os.stat(path)
-    yield Fact("mode", path, f"{stat.S_IMODE(status.st_mode):04o}", by)
-    yield Fact("owner", path, f"{user_name(status.st_uid)}:{group_name(status.st_gid)}", by)
+    yield Fact("mode", path, f"{stat.S_IMODE(status.st_mode):04o}", named_by)
+    yield Fact("owner", path, f"{user_name(status.st_uid)}:{group_name(status.st_gid)}", named_by)
     if kind != "file" or is_below(path, ("/usr", "/bin", "/sbin", "/lib", "/lib64", "/var", "/run", "/boot")):
         return
-    text = text_of(path)
+    text = read_text_file(path)
     if text is None:
         return
     if "-----BEGIN " in text:
-        yield from _pem_facts(path, text, by, contents)
+        yield from _pem_facts(path, text, named_by, digester)
     else:
         yield Fact(
             "lines" if in_detail else "content",
             path,
-            contents.by_line(text) if in_detail else contents.digest(text),
-            by,
+            digester.line_digests(text) if in_detail else digester.digest(text),
+            named_by,
         )
 
 
-def _pem_facts(path: str, text: str, by: str, contents: Contents) -> Iterator[Fact]:
+def _pem_facts(path: str, text: str, named_by: str, digester: FileDigester) -> Iterator[Fact]:
     """Yield the facts about a PEM file.
 
     Keys and certificates differ between nodes, so their content is not compared. A certificate must be valid, and must
     cover the names that clients use.
     """
     if "PRIVATE KEY" in text:
-        yield Fact("key", path, "present", by)
+        yield Fact("key", path, "present", named_by)
     if 0 < text.count(_CERTIFICATE.decode()) <= _CERTIFICATES_MAX:
         from cryptography import x509  # a large library
 
@@ -300,51 +310,51 @@ def _pem_facts(path: str, text: str, by: str, contents: Contents) -> Iterator[Fa
                 if isinstance(extension.value, x509.SubjectAlternativeName)
             ]
         except (ValueError, x509.DuplicateExtension, x509.UnsupportedGeneralNameType):
-            yield Fact("certificate", path, "damaged", by)
+            yield Fact("certificate", path, "damaged", named_by)
         else:
-            yield Fact("certificate", path, str(not_after), by)
-            yield Fact("certificate-from", path, str(not_before), by)
+            yield Fact("certificate", path, str(not_after), named_by)
+            yield Fact("certificate-from", path, str(not_before), named_by)
             names = {name.lower() for entry in alternative_names for name in entry.get_values_for_type(x509.DNSName)}
             yield Fact(
                 "certificate-for",
                 path,
-                " ".join(sorted(name for name in names if not contents.is_node_specific(name))),
-                by,
+                " ".join(sorted(name for name in names if not digester.is_node_specific(name))),
+                named_by,
             )
 
 
-def all_facts(reach: Reach, disks: Sequence[str], contents: Contents) -> Iterator[Fact]:
+def all_facts(path_finder: PathFinder, disks: Sequence[str], digester: FileDigester) -> Iterator[Fact]:
     """Yield the facts about all paths that a service needs.
 
     `disks` are the mount points of the cluster's file systems. Their content moves with the service, so it is skipped.
     """
-    for path, origin in reach.paths.items():
+    for path, origin in path_finder.paths.items():
         if path in disks:
-            yield Fact("mount-point", path, kind_of(path), origin.by)
+            yield Fact("mount-point", path, file_type(path), origin.named_by)
         elif not is_below(path, disks):
-            yield from facts(path, origin.by, contents)
-    for pattern, matches in reach.patterns.items():
+            yield from path_facts(path, origin.named_by, digester)
+    for pattern, matches in path_finder.patterns.items():
         if is_below(pattern, ("/etc",)) and not is_below(pattern, disks):
             yield Fact(
-                "pattern", pattern, "\n".join(match for match in matches if not contents.is_node_specific(match))
+                "pattern", pattern, "\n".join(match for match in matches if not digester.is_node_specific(match))
             )
 
 
-def parent_directory_facts(reach: Reach, disks: Sequence[str], contents: Contents) -> Iterator[Fact]:
+def parent_directory_facts(path_finder: PathFinder, disks: Sequence[str], digester: FileDigester) -> Iterator[Fact]:
     """Yield the facts about the parent directories of a service's files.
 
     For a file that the service creates, its directory must exist. For an existing file, every directory on its path
     must grant access.
     """
-    visited = set(reach.paths)
-    for path, origin in reach.paths.items():
+    visited = set(path_finder.paths)
+    for path, origin in path_finder.paths.items():
         if not is_below(path, ("/etc", "/var", "/srv", "/opt", "/home")) or is_below(path, disks):
             continue
         parent = os.path.dirname(path)
         while parent.count("/") >= 2:
             if parent not in visited:
                 visited.add(parent)
-                yield from facts(parent, origin.by, contents)
-            if not kind_of(path):
+                yield from path_facts(parent, origin.named_by, digester)
+            if not file_type(path):
                 break
             parent = os.path.dirname(parent)

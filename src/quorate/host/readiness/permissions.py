@@ -20,14 +20,16 @@ from quorate.host.accounts import group_name
 from quorate.host.sockets.credentials import group_id
 from quorate.model.readiness import Fact
 
-PROFILES = Path("/sys/kernel/security/apparmor/profiles")
-SELINUX = Path("/sys/fs/selinux/enforce")
-LIMITS = ("/etc/security/limits.conf", "/etc/security/limits.d")
-_COUNTED = re.compile(r"(?:(?<!\s)\s++)?counter packets \d+ bytes \d+|\[\d+:\d+\]\s*|(?:(?<!\s)\s++)?# handle \d+")
+APPARMOR_PROFILES = Path("/sys/kernel/security/apparmor/profiles")
+SELINUX_ENFORCE = Path("/sys/fs/selinux/enforce")
+PAM_LIMITS_PATHS = ("/etc/security/limits.conf", "/etc/security/limits.d")
+_RULE_COUNTERS = re.compile(
+    r"(?:(?<!\s)\s++)?counter packets \d+ bytes \d+|\[\d+:\d+\]\s*|(?:(?<!\s)\s++)?# handle \d+"
+)
 _RULES_MAX = 500
 
 
-def firewall() -> Iterator[Fact]:
+def firewall_facts() -> Iterator[Fact]:
     """Yield the rules for incoming packets, one per line and without counters. Sets are not read, because programs fill
     them at run time.
     """
@@ -35,7 +37,7 @@ def firewall() -> Iterator[Fact]:
         rules = list(_nftables_input_rules(output(["nft", "list", "ruleset"])))
     elif shutil.which("iptables-save"):
         lines = output(["iptables-save", "-t", "filter"]).splitlines()
-        rules = [_COUNTED.sub("", line).strip() for line in lines if line.startswith((":INPUT", "-A INPUT"))]
+        rules = [_RULE_COUNTERS.sub("", line).strip() for line in lines if line.startswith((":INPUT", "-A INPUT"))]
     else:
         return
     yield Fact("firewall", "input", "\n".join(rules[:_RULES_MAX]))
@@ -45,35 +47,37 @@ def _nftables_input_rules(text: str) -> Iterator[str]:
     """Yield the rules of all chains that are attached to the input hook."""
     chain: list[str] = []
     for line in text.splitlines():
-        plain = _COUNTED.sub("", line).strip()
-        if plain.startswith("chain "):
+        rule_text = _RULE_COUNTERS.sub("", line).strip()
+        if rule_text.startswith("chain "):
             chain = []
-        elif plain == "}":
+        elif rule_text == "}":
             if any("hook input" in rule for rule in chain):
                 yield from chain
             chain = []
-        elif plain:
-            chain.append(plain)
+        elif rule_text:
+            chain.append(rule_text)
 
 
-def confinement(programs: Iterable[str]) -> Iterator[Fact]:
+def confinement_facts(programs: Iterable[str]) -> Iterator[Fact]:
     """Yield whether AppArmor confines each program, and whether SELinux is enforcing."""
     try:
-        modes = dict(re.findall(r"^(\S+) \((\w+)\)$", PROFILES.read_text(errors="replace"), re.MULTILINE))
+        modes = dict(re.findall(r"^(\S+) \((\w+)\)$", APPARMOR_PROFILES.read_text(errors="replace"), re.MULTILINE))
     except OSError:
         modes = {}
     for program in programs:
         mode = modes.get(program) or modes.get(program.rpartition("/")[2])
         yield Fact("confined", program, "enforce" if mode == "enforce" else "no")
     try:
-        yield Fact("confined", "SELinux", "enforce" if SELINUX.read_text(errors="replace").strip() == "1" else "no")
+        yield Fact(
+            "confined", "SELinux", "enforce" if SELINUX_ENFORCE.read_text(errors="replace").strip() == "1" else "no"
+        )
     except OSError:
         yield Fact("confined", "SELinux", "no")
 
 
-def limits(users: Iterable[str]) -> Iterator[Fact]:
+def limit_facts(users: Iterable[str]) -> Iterator[Fact]:
     """Yield the limits that pam_limits sets for each of the users."""
-    files = [Path(LIMITS[0]), *sorted(Path(LIMITS[1]).glob("*.conf"))]
+    files = [Path(PAM_LIMITS_PATHS[0]), *sorted(Path(PAM_LIMITS_PATHS[1]).glob("*.conf"))]
     rows: list[list[str]] = []
     for file in files:
         try:
@@ -92,16 +96,16 @@ def limits(users: Iterable[str]) -> Iterator[Fact]:
 # The users and groups that a service needs: their existence, IDs, supplementary groups, shell and account expiry.
 
 
-_PARAMETER = re.compile(
+_USER_PARAMETER = re.compile(
     r"(?:^|_)(?:user|runas|pgdba|owner|group)$|^(?:db|os|run)?(?:user|group)(?:name)?$", re.IGNORECASE
 )
-_LINE = re.compile(
+_USER_DIRECTIVE = re.compile(
     r"^\s*(?:user|group|run_?as_?user|run_?as_?group)\b[\s=]+[\"']?([a-z_][\w-]*)(?:\s+([a-z_][\w-]*))?",
     re.IGNORECASE | re.MULTILINE,
 )
 _NAME = re.compile(r"[A-Za-z_][\w.-]*\$?")
 _IGNORED_NAMES = ("root", "nobody", "nogroup")
-_DAY = 86_400
+_DAY_SECONDS = 86_400
 
 
 def named_users(parameters: Mapping[str, str], texts: Iterable[str]) -> tuple[str, ...]:
@@ -109,10 +113,10 @@ def named_users(parameters: Mapping[str, str], texts: Iterable[str]) -> tuple[st
     names = [
         value.partition(":")[0]
         for name, value in parameters.items()
-        if _PARAMETER.search(name) and _NAME.fullmatch(value.partition(":")[0])
+        if _USER_PARAMETER.search(name) and _NAME.fullmatch(value.partition(":")[0])
     ]
     for text in texts:
-        names += [name for match in _LINE.finditer(text) for name in match.groups() if name]
+        names += [name for match in _USER_DIRECTIVE.finditer(text) for name in match.groups() if name]
     return tuple(dict.fromkeys(name for name in names if name not in _IGNORED_NAMES))
 
 
@@ -140,10 +144,10 @@ def user_facts(names: Iterable[str], owners: Iterable[str]) -> Iterator[Fact]:
         yield Fact("user", name, "present")
         yield Fact("user-number", name, str(account.pw_uid))
         yield Fact("shell", name, account.pw_shell)
-        member = sorted(
+        group_names = sorted(
             {grp_name for number in os.getgrouplist(name, account.pw_gid) if (grp_name := group_name(number))}
         )
-        yield Fact("groups-of", name, " ".join(member))
+        yield Fact("groups-of", name, " ".join(group_names))
         if _has_expired(name):
             yield Fact("account-ended", name, "ended")
 
@@ -155,4 +159,4 @@ def _has_expired(name: str) -> bool:
             row = next((fields for line in file if (fields := line.rstrip("\n").split(":"))[0] == name), None)
     except OSError:
         return False
-    return row is not None and len(row) > 7 and row[7].isdigit() and int(row[7]) * _DAY <= time.time()
+    return row is not None and len(row) > 7 and row[7].isdigit() and int(row[7]) * _DAY_SECONDS <= time.time()

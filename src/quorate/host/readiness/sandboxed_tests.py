@@ -21,25 +21,25 @@ from quorate.model.readiness import Candidate, Fact, Look
 from quorate.model.sentences import Said
 
 from .loaded import is_program, loaded_paths, parameter_paths
-from .paths import Reach
+from .paths import PathFinder
 
 # The services' own configuration tests, such as `nginx -t`. They find errors that the agents do not check for.
 
 _TestBuilder = Callable[[Mapping[str, str]], "tuple[str, ...] | None"]
 
 
-def _program(parameters: Mapping[str, str], name: str, *usual: str) -> str:
+def _find_program(parameters: Mapping[str, str], name: str, *fallbacks: str) -> str:
     """Return the path of the program that the parameter `name` gives, or else of the first installed one in
     `fallbacks`, or "".
     """
-    names = (parameters.get(name, ""), *usual)  # an agent's default may be meant for another distribution
+    names = (parameters.get(name, ""), *fallbacks)  # an agent's default may be meant for another distribution
     return next(
         (path for program_name in names if program_name and (path := shutil.which(program_name)) is not None), ""
     )
 
 
-def _nginx(parameters: Mapping[str, str]) -> tuple[str, ...] | None:
-    program = _program(parameters, "httpd", "nginx")
+def _nginx_test(parameters: Mapping[str, str]) -> tuple[str, ...] | None:
+    program = _find_program(parameters, "httpd", "nginx")
     return (
         (program, "-t", "-q", *(("-c", parameters["configfile"]) if parameters.get("configfile") else ()))
         if program
@@ -47,22 +47,22 @@ def _nginx(parameters: Mapping[str, str]) -> tuple[str, ...] | None:
     )
 
 
-def _apache(parameters: Mapping[str, str]) -> tuple[str, ...] | None:
-    control = shutil.which("apache2ctl") or shutil.which("apachectl")
+def _apache_test(parameters: Mapping[str, str]) -> tuple[str, ...] | None:
+    apachectl = shutil.which("apache2ctl") or shutil.which("apachectl")
     return (
-        (control, "-t", *(("-f", parameters["configfile"]) if parameters.get("configfile") else ()))
-        if control
+        (apachectl, "-t", *(("-f", parameters["configfile"]) if parameters.get("configfile") else ()))
+        if apachectl
         else None
     )
 
 
-def _bind(parameters: Mapping[str, str]) -> tuple[str, ...] | None:
+def _bind_test(parameters: Mapping[str, str]) -> tuple[str, ...] | None:
     """Return the test for the agent `named`, the BIND name server."""
     program = shutil.which("named-checkconf")
     return (program, parameters.get("named_conf") or "/etc/named.conf") if program else None
 
 
-def _mysql(parameters: Mapping[str, str]) -> tuple[str, ...] | None:
+def _mysql_test(parameters: Mapping[str, str]) -> tuple[str, ...] | None:
     program = next((path for program_name in ("mariadbd", "mysqld") if (path := shutil.which(program_name))), None)
     return (
         (program, f"--defaults-file={parameters['config']}", "--help", "--verbose")
@@ -71,7 +71,7 @@ def _mysql(parameters: Mapping[str, str]) -> tuple[str, ...] | None:
     )
 
 
-def _anything(parameters: Mapping[str, str]) -> tuple[str, ...] | None:
+def _anything_test(parameters: Mapping[str, str]) -> tuple[str, ...] | None:
     """Return the test for the agent `anything`, which is used to run haproxy when it has no agent of its own."""
     program, options = parameters.get("binfile", ""), parameters.get("cmdline_options", "").split()
     if os.path.basename(program) != "haproxy" or "-f" not in options[:-1]:
@@ -79,12 +79,12 @@ def _anything(parameters: Mapping[str, str]) -> tuple[str, ...] | None:
     return (program, "-c", "-q", "-f", options[options.index("-f") + 1])
 
 
-def _haproxy(parameters: Mapping[str, str]) -> tuple[str, ...] | None:
-    program = _program(parameters, "binpath", "haproxy")
+def _haproxy_test(parameters: Mapping[str, str]) -> tuple[str, ...] | None:
+    program = _find_program(parameters, "binpath", "haproxy")
     return (program, "-c", "-q", "-f", parameters.get("conffile") or "/etc/haproxy/haproxy.cfg") if program else None
 
 
-def _postgres(parameters: Mapping[str, str]) -> tuple[str, ...] | None:
+def _postgres_test(parameters: Mapping[str, str]) -> tuple[str, ...] | None:
     program = os.path.join(os.path.dirname(os.path.realpath(parameters.get("pgctl", ""))), "postgres")
     if not os.path.exists(program) or not os.path.exists(os.path.join(parameters.get("pgdata", ""), "PG_VERSION")):
         return None
@@ -93,18 +93,18 @@ def _postgres(parameters: Mapping[str, str]) -> tuple[str, ...] | None:
 
 
 _TESTS: Mapping[str, _TestBuilder] = {
-    "nginx": _nginx,
-    "apache": _apache,
-    "named": _bind,
-    "mysql": _mysql,
-    "mariadb": _mysql,
-    "anything": _anything,
-    "haproxy": _haproxy,
-    "pgsql": _postgres,
+    "nginx": _nginx_test,
+    "apache": _apache_test,
+    "named": _bind_test,
+    "mysql": _mysql_test,
+    "mariadb": _mysql_test,
+    "anything": _anything_test,
+    "haproxy": _haproxy_test,
+    "pgsql": _postgres_test,
 }
 
 
-def _own_test(candidate: Candidate) -> tuple[str, ...] | None:
+def _config_test_command(candidate: Candidate) -> tuple[str, ...] | None:
     """Return the command with which a service tests its own configuration.
 
     Return None if it has no such test, or if the program is missing, which other facts report.
@@ -182,7 +182,7 @@ def _is_elf(program: str) -> bool:
         return False  # the facts about its path report this
 
 
-CHECK_SECONDS = 20
+CHECK_TIMEOUT_SECONDS = 20
 # Agents that inspect the machine's own NICs, or contact another machine.
 _NEED_THE_NETWORK = (
     "IPaddr2", "IPaddr", "IPsrcaddr", "IPv6addr", "SharedAddress", "Route", "ethmonitor", "ping", "pingd", "SendArp", "iface-vlan",
@@ -193,54 +193,58 @@ _LOG_PREFIX = re.compile(r"^\S*\d{4}[-/]\d\d[-/]\d\d\S*\s+(?:[\d:.]+\s+)?|\[\w+\
 _REASON_CHARACTERS_MAX = 300
 
 
-def facts(request: Look, candidate: Candidate, reach: Reach, libraries: Iterable[str]) -> Iterator[Fact | Said]:
+def validation_facts(
+    request: Look, candidate: Candidate, path_finder: PathFinder, libraries: Iterable[str]
+) -> Iterator[Fact | Said]:
     """Run the agent's `validate-all` and the service's own test, and yield their results. Also yield a message for each
     skipped check.
     """
-    test = _own_test(candidate)
+    test_command = _config_test_command(candidate)
     sandbox = Sandbox(
         user=service_user(candidate),
         has_own_network=candidate.agent not in _NEED_THE_NETWORK,
         disks=tuple(mount_point for mount_point, is_mounted in request.disks.items() if not is_mounted),
-        directories=tuple(path if not os.path.splitext(path)[1] else os.path.dirname(path) for path in reach.paths),
+        directories=tuple(
+            path if not os.path.splitext(path)[1] else os.path.dirname(path) for path in path_finder.paths
+        ),
     )
     defaults = (
         *_DEFAULT_CONFIGURATION.get(candidate.agent, ()),
-        *(word for word in test or () if word.startswith("/")),
+        *(word for word in test_command or () if word.startswith("/")),
     )
     try:
-        loads = (*loaded_paths(candidate.all_parameters, reach, defaults), *libraries)
+        loaded_files = (*loaded_paths(candidate.all_parameters, path_finder, defaults), *libraries)
     except NotChecked as refusal:
         yield refusal.reason
         return
     try:
-        yield from _validate(candidate, sandbox, loads)
+        yield from _validate(candidate, sandbox, loaded_files)
     except NotChecked as refusal:
         yield refusal.reason
-    if test is None:
+    if test_command is None:
         return
     try:
         environ = {"PATH": candidate.environment.get("PATH", ""), "LC_ALL": "C"}
-        result = run(test, loads=loads, sandbox=sandbox, environ=environ, seconds=CHECK_SECONDS)
-        yield Fact("test-says", " ".join(test), _verdict(result.code, result.out))
+        result = run(test_command, loads=loaded_files, sandbox=sandbox, environ=environ, seconds=CHECK_TIMEOUT_SECONDS)
+        yield Fact("test-says", " ".join(test_command), _format_result(result.code, result.out))
     except NotChecked as refusal:
         yield refusal.reason
 
 
-def _validate(candidate: Candidate, sandbox: Sandbox, loads: tuple[str, ...]) -> Iterator[Fact]:
+def _validate(candidate: Candidate, sandbox: Sandbox, loaded_files: tuple[str, ...]) -> Iterator[Fact]:
     """Run `validate-all` as root, like every agent action, unless the agent may load files that another user can write.
 
     In that case it runs as the service's user, and only success counts, because a failure may be due to missing
     privileges. Raises NotChecked.
     """
     argv, environ = (candidate.program, "validate-all"), candidate.environment
-    as_root = loads
+    files_loaded_as_root = loaded_files
     if (
         sandbox.user
         and candidate.agent in _LOAD_NO_CONFIGURATION
         and Path(candidate.program).parent.name == "heartbeat"
     ):
-        as_root = (
+        files_loaded_as_root = (
             ()
             if candidate.agent == "anything"
             else tuple(filter(is_program, parameter_paths(candidate.all_parameters)))
@@ -248,23 +252,23 @@ def _validate(candidate: Candidate, sandbox: Sandbox, loads: tuple[str, ...]) ->
     try:
         result = run(
             argv,
-            loads=as_root,
+            loads=files_loaded_as_root,
             sandbox=msgspec.structs.replace(sandbox, user=""),
             environ=environ,
-            seconds=CHECK_SECONDS,
+            seconds=CHECK_TIMEOUT_SECONDS,
         )
     except NotChecked:
         if not sandbox.user:
             raise
-        result = run(argv, loads=loads, sandbox=sandbox, environ=environ, seconds=CHECK_SECONDS)
+        result = run(argv, loads=loaded_files, sandbox=sandbox, environ=environ, seconds=CHECK_TIMEOUT_SECONDS)
         if result.code != 0:
             raise
-    yield Fact("agent-says", candidate.agent, _verdict(result.code, result.out))
+    yield Fact("agent-says", candidate.agent, _format_result(result.code, result.out))
     if "mkdir" not in Path(candidate.program).read_text(errors="replace"):
         yield from (Fact("made", path, "made") for path in result.created)
 
 
-def _verdict(code: int | None, text: str) -> str:
+def _format_result(code: int | None, text: str) -> str:
     """Return a test's result: "0", "late" after a timeout, or the exit code with the reason.
 
     Timestamps and PIDs are removed, because the result is compared between nodes.

@@ -32,11 +32,11 @@ from quorate.model.settings import SerialLink, Settings
 
 from .link import LinkBroken, RemoteLink, call
 
-QUESTIONS_MAX = 256  # unanswered requests per remote node
+PENDING_REQUESTS_MAX = 256  # unanswered requests per remote node
 CALLER_CHARACTERS_MAX = (
     64 * 1024
 )  # limit on a remote caller's user and group names, because all members store who made a change
-_POKE = remote.encode(remote.Poke())
+_KEEPALIVE = remote.encode(remote.Poke())
 _RC_PERMISSION, _RC_BUSY = 4, 11
 Post = Callable[[events.Outer], None]
 
@@ -69,7 +69,7 @@ class Calls:
     def perform(self, effect: effects.CallRemote | effects.ToRemote | effects.HangUp) -> None:
         match effect:
             case effects.CallRemote():
-                self._hang_up(effect.node)
+                self._disconnect(effect.node)
                 task = self._tasks[effect.node] = asyncio.get_running_loop().create_task(self._run_connection(effect))
                 self._unfinished_tasks.add(task)
                 task.add_done_callback(self._unfinished_tasks.discard)
@@ -78,9 +78,9 @@ class Calls:
                 if link is not None:
                     self._send(link, effect.message)
             case effects.HangUp():
-                self._hang_up(effect.node)
+                self._disconnect(effect.node)
 
-    def _hang_up(self, node: str) -> None:
+    def _disconnect(self, node: str) -> None:
         self._links.pop(node, None)
         task = self._tasks.pop(node, None)
         if task is not None:
@@ -88,7 +88,7 @@ class Calls:
 
     async def close(self) -> None:
         for node in list(self._tasks):
-            self._hang_up(node)
+            self._disconnect(node)
         await asyncio.gather(*self._unfinished_tasks, return_exceptions=True)
 
     async def _run_connection(self, effect: effects.CallRemote) -> None:
@@ -105,7 +105,7 @@ class Calls:
         def on_message(data: bytes) -> None:
             message = remote.decode_from_remote(data)
             if isinstance(message, remote.Question):
-                self._on_question(link, node, message)
+                self._on_remote_request(link, node, message)
             elif isinstance(message, remote.Gone):
                 self._on_client_gone(link, message.client)
             else:
@@ -115,7 +115,9 @@ class Calls:
 
         try:
             await link.serve(
-                on_message, _POKE, None if self._wait_until_handled is None else partial(self._wait_until_handled, node)
+                on_message,
+                _KEEPALIVE,
+                None if self._wait_until_handled is None else partial(self._wait_until_handled, node),
             )
         except (LinkBroken, msgspec.MsgspecError) as error:
             cause = str(error)
@@ -177,7 +179,7 @@ class Calls:
                 )
         return tuple(values)
 
-    def _on_question(self, link: RemoteLink, node: str, question: remote.Question) -> None:
+    def _on_remote_request(self, link: RemoteLink, node: str, question: remote.Question) -> None:
         request, refusal = question.request, None
         if not isinstance(request, rights.OPEN):
             refusal = (
@@ -186,8 +188,8 @@ class Calls:
             )
         elif len(question.user) + sum(map(len, question.groups)) > CALLER_CHARACTERS_MAX:
             refusal = (_RC_PERMISSION, f"the names of the user and their groups on {node} are too long")
-        elif sum(entry[0] is link for entry in self._clients.values()) >= QUESTIONS_MAX:
-            refusal = (_RC_BUSY, f"{QUESTIONS_MAX} commands of {node} wait for an answer; try again later")
+        elif sum(entry[0] is link for entry in self._clients.values()) >= PENDING_REQUESTS_MAX:
+            refusal = (_RC_BUSY, f"{PENDING_REQUESTS_MAX} commands of {node} wait for an answer; try again later")
         if refusal is not None:
             reply = protocol.Reply(serial=request.serial, rc=refusal[0], message=refusal[1])
             link.send(remote.encode(remote.Answered(client=question.client, answer=reply)))

@@ -33,13 +33,13 @@ def boot_id() -> str:
     ]
 
 
-def copy_key(text: str, run: Path) -> Path:
+def copy_key(text: str, run_dir: Path) -> Path:
     """Return the path of a writable copy of the key file, which is updated when the cluster's key changes.
 
     The container cannot write the original. A daemon that restarts inside the container keeps the existing copy. Raises
     OSError.
     """
-    copy = run / f"key-{boot_id()}"
+    copy = run_dir / f"key-{boot_id()}"
     if not copy.exists():
         atomic_file.write(copy, text.encode(), 0o600, durable=False)
     return copy
@@ -54,7 +54,7 @@ def log_file(path: Path = Path(LOG_FILE)) -> str:
     return str(path)
 
 
-def leave_process_one() -> None:
+def fork_from_pid_one() -> None:
     """If this is PID 1, fork and return in the child.
 
     PID 1 stays behind to reap the services' orphans, because an unreaped daemon still looks alive to its agent. When
@@ -64,8 +64,8 @@ def leave_process_one() -> None:
         return
     signal.pthread_sigmask(signal.SIG_BLOCK, _FORWARDED_SIGNALS)
     child = os.fork()
-    for number in _FORWARDED_SIGNALS if child else ():
-        signal.signal(number, lambda number, _: os.kill(child, number))
+    for signal_number in _FORWARDED_SIGNALS if child else ():
+        signal.signal(signal_number, lambda signal_number, _: os.kill(child, signal_number))
     signal.pthread_sigmask(signal.SIG_UNBLOCK, _FORWARDED_SIGNALS)
     while child:
         pid, status = os.wait()

@@ -25,11 +25,11 @@ from quorate.base import atomic_file, directories
 from quorate.core import effects, events
 from quorate.core.remotes import RemoteNode
 from quorate.core.remotes.hosts import port_of
-from quorate.core.remotes.node import LetRemoteStop, Out, SendToHost
+from quorate.core.remotes.node import LetRemoteStop, RemoteOutput, SendToHost
 from quorate.host import builds, clock, places, run_reserve
 from quorate.host.agents import AgentRunner, AgentSettings, bundle_keys
 from quorate.host.ipc import IpcServer
-from quorate.host.keys import read_private
+from quorate.host.keys import read_private_file
 from quorate.host.log import Log
 from quorate.host.optional_parts import Guards
 from quorate.host.secrets import SecretError, SecretStore
@@ -54,13 +54,13 @@ from .link import GREETING_BYTES_MAX, GREETING_S, LinkBroken, RemoteLink, answer
 _ALARM_POLL_S = 1.0  # asyncio's clock stops while the machine is suspended
 
 
-class Alarm:
+class LoopTimers:
     """Named timers on the event loop. `on_due` is called with the name of each due timer, never from inside a method
     call.
     """
 
-    def __init__(self, fire: Callable[[str], None]) -> None:
-        self._fire = fire
+    def __init__(self, on_due: Callable[[str], None]) -> None:
+        self._on_due = on_due
         self._timers = Timers()
         self._loop = asyncio.get_running_loop()
         self._handle: asyncio.TimerHandle | None = None
@@ -77,23 +77,25 @@ class Alarm:
             self._handle.cancel()
 
     def _arm(self) -> None:
-        at = self._timers.next_at()
+        deadline = self._timers.next_at()
         self.close()
-        if at is not None:
-            self._handle = self._loop.call_later(min(_ALARM_POLL_S, max(0, at - clock.now()) / SECOND), self._fire_due)
+        if deadline is not None:
+            self._handle = self._loop.call_later(
+                min(_ALARM_POLL_S, max(0, deadline - clock.now()) / SECOND), self._fire_due
+            )
 
     def _fire_due(self) -> None:
         while (name := self._timers.pop_due(clock.now())) is not None:
-            self._fire(name)
+            self._on_due(name)
         self._arm()
 
 
 KEY_FILE = "/etc/quorate/remotekey"
 RUN_DIR = "/run/quorate"
 SOCKET = "manager.sock"  # where commands expect the cluster's socket
-CALLERS_MAX = 16  # connections
-_POKE = remote.encode(remote.Poke())
-_CHECK_S = 5.0  # time between checks for stuck clients
+UNAUTHENTICATED_MAX = 16  # connections
+_KEEPALIVE = remote.encode(remote.Poke())
+_CHECK_INTERVAL_S = 5.0  # time between checks for stuck clients
 _RC_DISCONNECTED = 102
 _NO_CLIENT = 0  # a client number that is never assigned
 
@@ -101,34 +103,34 @@ _NO_CLIENT = 0  # a client number that is never assigned
 class Daemon:
     """The daemon of a remote node. Create it inside the running event loop. The future `finished` yields the exit code."""
 
-    def __init__(self, key_file: Path, name: str, run: Path, log: Log, boot_id: str = "") -> None:
+    def __init__(self, key_file: Path, name: str, run_dir: Path, log: Log, boot_id: str = "") -> None:
         self.finished: asyncio.Future[int] = asyncio.get_running_loop().create_future()
         self._key_file = key_file
         self._log = log
         self._node = RemoteNode(name, boot_id or clock.boot_id(), os.urandom(8).hex(), __version__)
-        self._alarm = Alarm(lambda name: self._handle(events.TimerFired(name=name)))
-        self._facts_file = run / "remote.facts"
-        self._secrets = SecretStore(run / "secrets")
-        variables = {"QUORATE_RUN": str(run)}
+        self._timers = LoopTimers(lambda name: self._handle(events.TimerFired(name=name)))
+        self._facts_file = run_dir / "remote.facts"
+        self._secrets = SecretStore(run_dir / "secrets")
+        variables = {"QUORATE_RUN": str(run_dir)}
         settings = AgentSettings(
-            run_directory=run,
+            run_directory=run_dir,
             variables=variables,
             secrets=self._secrets.directory,
             bundle_key=lambda container, node: self._secrets.get(container, bundle_keys.SECRET),
         )
         self._guards = Guards(asyncio.get_running_loop())
         self._guards.on_fault = lambda part, error, _: log.write(
-            "error", optional_parts.REPORT, {"part": part, "error": error}
+            "error", optional_parts.LOG_CODE, {"part": part, "error": error}
         )
         self._agents = AgentRunner(asyncio.get_running_loop(), self._handle, settings, self._guards["events"])
         self._session: RemoteLink | None = None
-        self._callers: dict[
+        self._connection_tasks: dict[
             asyncio.Task[None], str
         ] = {}  # oldest first; the peer's address, or "" once it is authenticated
         self._rejection_logged_at = -SECOND
-        self._wall = -1
-        self._reported: dict[str, tuple[RemoteLink, str | None]] = {}  # (session, value), by attribute name
-        self._ipc = IpcServer(run / SOCKET, self._on_local_request, log)
+        self._last_wall_seconds = -1
+        self._published_attributes: dict[str, tuple[RemoteLink, str | None]] = {}  # (session, value), by attribute name
+        self._ipc = IpcServer(run_dir / SOCKET, self._on_local_request, log)
         self._check_task = asyncio.get_running_loop().create_task(self._check_periodically())
 
     async def serve(self, address: str | None, port: int) -> int:
@@ -136,13 +138,13 @@ class Daemon:
         for orphan in self._agents.prepare():
             severity = "error" if orphan.outcome == "survives" else "notice"
             self._log.write(
-                severity, "orphan", {"what": orphan.what, "pid": str(orphan.pid), "outcome": orphan.outcome}
+                severity, "orphan", {"what": orphan.command_line, "pid": str(orphan.pid), "outcome": orphan.outcome}
             )
-        if reason := self._agents.services.groups.why_not:
+        if reason := self._agents.services.groups.unavailable_reason:
             self._log.write("notice", "no-service-groups", {"why": reason})
         loop = asyncio.get_running_loop()
-        for number in (signal.SIGTERM, signal.SIGINT):
-            loop.add_signal_handler(number, self._on_stop_signal)
+        for signal_number in (signal.SIGTERM, signal.SIGINT):
+            loop.add_signal_handler(signal_number, self._on_stop_signal)
         empty_state = events.StoredState(promised=0, position=msgspec.UNSET, cib=None)  # type: ignore[arg-type]
         boot, facts = self._node.greeting.boot_id, places.load_facts(self._facts_file)
         self._handle(events.Started(boot_id=boot, incarnation=0, stored=empty_state, wall=clock.wall(), facts=facts))
@@ -158,13 +160,13 @@ class Daemon:
     async def _close(self) -> None:
         if self._session is not None:
             self._session.close()
-        tasks = [*self._callers, self._check_task]
+        tasks = [*self._connection_tasks, self._check_task]
         for task in tasks:
             task.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)
         self._ipc.close()
         self._agents.close()
-        self._alarm.close()
+        self._timers.close()
 
     def _on_stop_signal(self) -> None:
         if self._node.is_leaving:
@@ -179,17 +181,17 @@ class Daemon:
 
     async def _check_periodically(self) -> None:
         while True:
-            await asyncio.sleep(_CHECK_S)
+            await asyncio.sleep(_CHECK_INTERVAL_S)
             self._ipc.drop_stuck_clients(clock.now())
-            self._publish_attribute(left_running.ATTRIBUTE, self._agents.services.left.attribute())
+            self._publish_attribute(left_running.ATTRIBUTE, self._agents.services.left_running.attribute_value())
             self._publish_attribute(optional_parts.ATTRIBUTE, optional_parts.encode(self._guards.list_disabled()))
 
     def _publish_attribute(self, name: str, value: str | None) -> None:
         """Set a private attribute of this node when its value changes, and again in each new session."""
-        session, reported = self._reported.get(name, (None, None))
-        if self._session is None or (value == reported and (value is None or session is self._session)):
+        session, published_value = self._published_attributes.get(name, (None, None))
+        if self._session is None or (value == published_value and (value is None or session is self._session)):
             return
-        self._reported[name] = self._session, value
+        self._published_attributes[name] = self._session, value
         request = protocol.AttributeSet(
             serial=0,
             request=f"own-{os.urandom(8).hex()}",
@@ -203,12 +205,12 @@ class Daemon:
 
     def _handle(self, event: events.Event) -> None:
         now, wall = clock.now(), clock.wall()
-        if wall != self._wall:
-            self._wall = wall
+        if wall != self._last_wall_seconds:
+            self._last_wall_seconds = wall
             self._perform(self._node.handle(events.WallClock(wall=wall), now))
         self._perform(self._node.handle(event, now))
 
-    def _perform(self, outputs: Sequence[Out]) -> None:
+    def _perform(self, outputs: Sequence[RemoteOutput]) -> None:
         for output in outputs:
             match output:
                 case SendToHost(message=message):
@@ -217,9 +219,9 @@ class Daemon:
                 case LetRemoteStop():
                     self._finish()
                 case effects.SetTimer():
-                    self._alarm.set(output.name, output.at)
+                    self._timers.set(output.name, output.at)
                 case effects.CancelTimer():
-                    self._alarm.cancel(output.name)
+                    self._timers.cancel(output.name)
                 case effects.Report():
                     self._log.write(output.severity, output.code, output.fields)
                 case effects.SaveFacts():
@@ -244,42 +246,42 @@ class Daemon:
         If too many are unauthenticated, the address with the most loses its oldest. A client that connects and stays
         silent therefore cannot lock out a cluster node.
         """
-        unauthenticated = {task: address for task, address in self._callers.items() if address}
-        if len(unauthenticated) >= CALLERS_MAX:
+        unauthenticated = {task: address for task, address in self._connection_tasks.items() if address}
+        if len(unauthenticated) >= UNAUTHENTICATED_MAX:
             top_address = Counter(unauthenticated.values()).most_common(1)[0][0]
             next(task for task, address in unauthenticated.items() if address == top_address).cancel()
         task = asyncio.get_running_loop().create_task(self._run_connection(reader, writer))
-        self._callers[task] = _address_of(writer)
+        self._connection_tasks[task] = _address_of(writer)
         task.add_done_callback(lambda _: writer.close())
-        task.add_done_callback(self._callers.pop)
+        task.add_done_callback(self._connection_tasks.pop)
 
     async def _run_connection(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         peer = _address_of(writer)
         try:
-            link = await answer(reader, writer, self._keys())
+            link = await answer(reader, writer, self._load_keys())
             link.send(remote.encode(self._node.greeting))
-            begin = remote.decode_to_remote(await link.receive(GREETING_S, GREETING_BYTES_MAX))
+            first_message = remote.decode_to_remote(await link.receive(GREETING_S, GREETING_BYTES_MAX))
         except (LinkBroken, AuthKeyError, msgspec.MsgspecError) as error:
             if clock.now() - self._rejection_logged_at > SECOND:  # rate limit: a flood must not fill the disk
                 self._rejection_logged_at = clock.now()
                 self._log.write("warning", "remote-caller", {"peer": peer, "cause": str(error)})
             return
-        if (task := asyncio.current_task()) in self._callers:
-            self._callers[task] = ""
-        if not isinstance(begin, remote.Begin):
+        if (task := asyncio.current_task()) in self._connection_tasks:
+            self._connection_tasks[task] = ""
+        if not isinstance(first_message, remote.Begin):
             link.close()
             return
-        await self._serve(link, begin)
+        await self._serve(link, first_message)
 
     async def _serve(self, link: RemoteLink, begin: remote.Begin) -> None:
         outputs = self._node.on_begin(begin, clock.now())
-        first = outputs[0]
-        if isinstance(first, SendToHost) and isinstance(first.message, remote.CallerRefused):
-            link.send(remote.encode(first.message))
+        first_output = outputs[0]
+        if isinstance(first_output, SendToHost) and isinstance(first_output.message, remote.CallerRefused):
+            link.send(remote.encode(first_output.message))
             link.close()
             return
         if self._session is not None:
-            self._session.send(remote.encode(remote.CallerRefused(why=f"{begin.host} serves this node")))
+            self._session.send(remote.encode(remote.CallerRefused(reason=f"{begin.host} serves this node")))
             self._session.close()
         self._session = link
         self._log.write("notice", "remote-session", {"host": begin.host, "peer": link.peer})
@@ -291,7 +293,7 @@ class Daemon:
                 self._on_message(data)
 
         try:
-            await link.serve(on_data, _POKE)
+            await link.serve(on_data, _KEEPALIVE)
         except (LinkBroken, msgspec.MsgspecError) as error:
             cause = str(error)
         finally:
@@ -301,7 +303,7 @@ class Daemon:
                 self._log.write("warning", "remote-session-ended", {"host": begin.host, "cause": cause})
                 self._perform(self._node.on_session_lost(clock.now()))
 
-    def _keys(self) -> Sequence[AuthKey]:
+    def _load_keys(self) -> Sequence[AuthKey]:
         """Return the keys in the key file. It is read for each connection, so a new file takes effect at once."""
         return load_key(self._key_file).keys
 
@@ -376,49 +378,49 @@ def is_in_use(path: Path) -> bool:
 
 def load_key(path: Path) -> remote_key.RemoteKey:
     """Read this remote node's key. Raises AuthKeyError."""
-    return remote_key.parse(read_private(path, say("keys.make-this-remote")), str(path))
+    return remote_key.parse(read_private_file(path, say("keys.make-this-remote")), str(path))
 
 
 def run_remote_node(key_file: str, address: str | None, port: int, run_dir: str, log_file: str) -> int:
     """Serve the cluster as a remote node until the daemon is stopped, and return the exit code."""
     os.umask(places.UMASK)
-    given = os.environ.pop(bundles.VARIABLE, "")  # set in the container of a bundle
-    if given:
-        container.leave_process_one()
-        key_file, log_file = given, log_file or container.log_file()
+    bundle_key_file = os.environ.pop(bundles.KEY_ENVIRONMENT_VARIABLE, "")  # set in the container of a bundle
+    if bundle_key_file:
+        container.fork_from_pid_one()
+        key_file, log_file = bundle_key_file, log_file or container.log_file()
         port = port_of(os.environ.get("PCMK_remote_port", "")) or port
-    run = Path(os.environ.get("QUORATE_RUN") or run_dir)
+    run_path = Path(os.environ.get("QUORATE_RUN") or run_dir)
     try:
         key = load_key(Path(key_file))
-        directories.own(run, 0o755)
-        run_reserve.fill(run)
-        if given:
-            key_file = str(container.copy_key(remote_key.render(key), run))
-        if is_in_use(run / SOCKET):
-            told = "a node of a cluster, or another remote node, runs here already; stop it (quorate stop), or choose another --run-dir"
-            click.echo(f"error: {run}: {told}", err=True)
+        directories.own(run_path, 0o755)
+        run_reserve.fill(run_path)
+        if bundle_key_file:
+            key_file = str(container.copy_key(remote_key.render(key), run_path))
+        if is_in_use(run_path / SOCKET):
+            message = "a node of a cluster, or another remote node, runs here already; stop it (quorate stop), or choose another --run-dir"
+            click.echo(f"error: {run_path}: {message}", err=True)
             return 1
     except AuthKeyError as error:
         click.echo(f"error: {error}", err=True)
         return 78
     except OSError as error:
-        click.echo(f"error: {run}: cannot be created: {error.strerror}; choose another --run-dir", err=True)
+        click.echo(f"error: {run_path}: cannot be created: {error.strerror}; choose another --run-dir", err=True)
         return 78
     log = Log(key.node, "remote", log_file)
-    if not given and (warning := builds.pin()):  # nobody upgrades a running container
+    if not bundle_key_file and (warning := builds.pin_to_copy()):  # nobody upgrades a running container
         log.write("warning", "settings", {"advice": warning})
 
     async def serve() -> int:
-        daemon = Daemon(Path(key_file), key.node, run, log, container.boot_id() if given else "")
+        daemon = Daemon(Path(key_file), key.node, run_path, log, container.boot_id() if bundle_key_file else "")
         log.write("notice", "started", {"process": f"The remote node {key.node}", "version": __version__})
         return await daemon.serve(address, port)
 
     try:
         return asyncio.run(serve())
     except OSError as error:
-        why = os.strerror(error.errno) if error.errno and error.errno > 0 else str(error)
+        reason = os.strerror(error.errno) if error.errno and error.errno > 0 else str(error)
         click.echo(
-            f"error: {address or 'any address'}, port {port}: cannot listen: {why}; choose another --port or --address",
+            f"error: {address or 'any address'}, port {port}: cannot listen: {reason}; choose another --port or --address",
             err=True,
         )
         return 1

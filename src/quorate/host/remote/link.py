@@ -23,7 +23,7 @@ from quorate.model.messages import protocol
 _PROTOCOL = handshake.ProtocolId(b"quorate-remote-1", b"quorate remote connection 1\0")
 
 
-class ClusterSide(handshake.Initiator):
+class ClusterHandshake(handshake.Initiator):
     """The cluster's side of the handshake, which is the initiator."""
 
     def __init__(self, key: AuthKey) -> None:
@@ -43,8 +43,8 @@ def respond_to_hello(hello: bytes, keys: Sequence[AuthKey]) -> tuple[bytes, Sess
         raise AuthenticationError(
             f"it has the key of epoch {epoch}, and this node has not; bring a new key file here (`quorate remote-key NAME`)"
         )
-    reply, _, seal = handshake.respond(_PROTOCOL, hello, [_secret(key) for key in keys])
-    return reply, seal
+    reply, _, cipher = handshake.respond(_PROTOCOL, hello, [_secret(key) for key in keys])
+    return reply, cipher
 
 
 def _secret(key: AuthKey) -> handshake.Secret:
@@ -52,13 +52,13 @@ def _secret(key: AuthKey) -> handshake.Secret:
 
 
 # a running machine accepts at once, however busy it is; a short timeout soon reaches one that comes back
-CONNECT_S = 2.0
+CONNECT_TIMEOUT_S = 2.0
 GREETING_S = 5.0
 GREETING_BYTES_MAX = 64 * 1024
 KEEPALIVE_S = 1.0  # time between keepalives
-SILENCE_S = 5.0  # after this much silence the peer is considered lost
+IDLE_TIMEOUT_S = 5.0  # after this much silence the peer is considered lost
 FRAME_BYTES_MAX = protocol.FRAME_BYTES_MAX + 4096  # a command's answer is the longest message
-WAITING_BYTES_MAX = 2 * FRAME_BYTES_MAX  # data that the peer has not read yet
+UNSENT_BYTES_MAX = 2 * FRAME_BYTES_MAX  # data that the peer has not read yet
 
 
 class LinkBroken(Exception):
@@ -68,10 +68,10 @@ class LinkBroken(Exception):
 class RemoteLink:
     """An encrypted connection between a cluster node and a remote node. `send` never blocks."""
 
-    def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, seal: SessionCipher) -> None:
+    def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, cipher: SessionCipher) -> None:
         self._reader = reader
         self._writer = writer
-        self._seal = seal
+        self._cipher = cipher
 
     @property
     def peer(self) -> str:
@@ -81,11 +81,11 @@ class RemoteLink:
         transport = self._writer.transport
         if transport.is_closing():
             return  # `serve` reports it
-        if len(data) > FRAME_BYTES_MAX - TAG_BYTES or transport.get_write_buffer_size() > WAITING_BYTES_MAX:
+        if len(data) > FRAME_BYTES_MAX - TAG_BYTES or transport.get_write_buffer_size() > UNSENT_BYTES_MAX:
             transport.abort()  # the peer does not read, and buffering more would fill the memory
             return
-        sealed = self._seal.seal(data)
-        self._writer.write(frames.frame(sealed))
+        ciphertext = self._cipher.seal(data)
+        self._writer.write(frames.frame(ciphertext))
 
     async def serve(
         self,
@@ -98,24 +98,24 @@ class RemoteLink:
         `keepalive` is the message that is sent periodically to show that this side is alive. `wait_until_handled` is
         awaited before each further read, so that the peer cannot send faster than its messages are handled.
         """
-        keepalive_task = asyncio.get_running_loop().create_task(self._poke(keepalive))
+        keepalive_task = asyncio.get_running_loop().create_task(self._send_keepalives(keepalive))
         try:
             while True:
-                on_message(await self.receive(SILENCE_S))
+                on_message(await self.receive(IDLE_TIMEOUT_S))
                 if wait_until_handled is not None:
                     await wait_until_handled()
         finally:
             keepalive_task.cancel()
             self.close()
 
-    async def receive(self, seconds: float, longest: int = FRAME_BYTES_MAX) -> bytes:
+    async def receive(self, seconds: float, max_bytes: int = FRAME_BYTES_MAX) -> bytes:
         """Return the next message. Raises LinkBroken.
 
         `max_bytes` limits its size, which should be small for a peer that may be replaying a recorded handshake.
         """
         try:
             async with asyncio.timeout(seconds):
-                return self._seal.open(await frames.read(self._reader, longest))
+                return self._cipher.open(await frames.read(self._reader, max_bytes))
         except TimeoutError:
             raise LinkBroken(f"it has been silent for {seconds:g} s") from None
         except asyncio.IncompleteReadError:
@@ -123,7 +123,7 @@ class RemoteLink:
         except (OSError, AuthenticationError) as error:
             raise LinkBroken(_format_error(error)) from None
 
-    async def _poke(self, data: bytes) -> None:
+    async def _send_keepalives(self, data: bytes) -> None:
         while True:
             await asyncio.sleep(KEEPALIVE_S)
             self.send(data)
@@ -137,13 +137,13 @@ async def call(address: str, port: int, key: AuthKey) -> RemoteLink:
     """Connect to a remote node. Raises LinkBroken."""
     try:
         async with asyncio.timeout(GREETING_S):
-            async with asyncio.timeout(CONNECT_S):
+            async with asyncio.timeout(CONNECT_TIMEOUT_S):
                 reader, writer = await asyncio.open_connection(address, port)
             try:
                 _set_nodelay(writer)
-                caller = ClusterSide(key)
-                writer.write(caller.hello)
-                return RemoteLink(reader, writer, caller.finish(await reader.readexactly(HELLO_BYTES)))
+                initiator = ClusterHandshake(key)
+                writer.write(initiator.hello)
+                return RemoteLink(reader, writer, initiator.finish(await reader.readexactly(HELLO_BYTES)))
             except BaseException:
                 writer.close()
                 raise
@@ -166,9 +166,9 @@ async def answer(reader: asyncio.StreamReader, writer: asyncio.StreamWriter, key
     try:
         async with asyncio.timeout(GREETING_S):
             _set_nodelay(writer)
-            reply, seal = respond_to_hello(await reader.readexactly(HELLO_BYTES), keys)
+            reply, cipher = respond_to_hello(await reader.readexactly(HELLO_BYTES), keys)
             writer.write(reply)
-            return RemoteLink(reader, writer, seal)
+            return RemoteLink(reader, writer, cipher)
     except (TimeoutError, asyncio.IncompleteReadError):
         writer.close()
         raise LinkBroken("it connected but did not identify itself") from None

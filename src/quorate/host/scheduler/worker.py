@@ -43,8 +43,8 @@ from quorate.model.zones import LocalTime
 
 INPUTS_MAX = 4_000  # upper limit, regardless of the option
 SERIES_MAX_DEFAULT = 400
-WAITING_MAX = 4  # inputs in memory that are not written yet
-NICE = 10
+QUEUED_INPUTS_MAX = 4  # inputs in memory that are not written yet
+WRITER_NICE = 10
 _MEMORY_MAX = 4 * 1024**3
 _READ_BYTES = 1024 * 1024
 
@@ -55,7 +55,9 @@ class SchedulerJob(msgspec.Struct, frozen=True, array_like=True):
     key: int  # identifies the job; the result repeats it
     wall: int
     cib: bytes
-    kept: int = SERIES_MAX_DEFAULT  # how many inputs are kept; negative means as many as possible
+    series_max: int = msgspec.field(
+        default=SERIES_MAX_DEFAULT, name="kept"
+    )  # how many inputs are kept; negative means as many as possible
 
 
 class SchedulerResult(msgspec.Struct, frozen=True, array_like=True):
@@ -70,13 +72,13 @@ class SchedulerResult(msgspec.Struct, frozen=True, array_like=True):
 class WorkerHello(msgspec.Struct, frozen=True, array_like=True):
     """The first frame on each connection. `pid` is the process to kill if a run takes too long."""
 
-    process: int
+    pid: int = msgspec.field(name="process")
 
 
 Schedule = Callable[[bytes, int], tuple[Graph, tuple[str, ...]]]
 
 
-class Inputs:
+class InputArchive:
     """The most recent scheduler inputs, in files whose numbers wrap around.
 
     A thread writes them, because compressing a large input takes several times as long as scheduling it, and a service
@@ -86,26 +88,26 @@ class Inputs:
     def __init__(self, directory: Path) -> None:
         self._directory = directory
         self._last_number_file = directory / "pe-input.last"
-        self._jobs: queue.Queue[tuple[int, int, bytes]] = queue.Queue(WAITING_MAX)
+        self._jobs: queue.Queue[tuple[int, int, bytes]] = queue.Queue(QUEUED_INPUTS_MAX)
         self._thread: threading.Thread | None = None
         try:
             directories.own(directory, 0o750)
-            self._next = int(self._last_number_file.read_text()) + 1
+            self._next_number = int(self._last_number_file.read_text()) + 1
         except (OSError, ValueError):
-            self._next = 0
+            self._next_number = 0
 
-    def name(self, series_max: int = SERIES_MAX_DEFAULT) -> str:
+    def next_file_name(self, series_max: int = SERIES_MAX_DEFAULT) -> str:
         """Return the file name of the next input, or "" if no inputs are kept."""
-        return str(self._path(self._next % limit)) if (limit := _effective_limit(series_max)) else ""
+        return str(self._path(self._next_number % limit)) if (limit := _effective_limit(series_max)) else ""
 
-    def keep(self, cib: bytes, series_max: int = SERIES_MAX_DEFAULT) -> None:
+    def save(self, cib: bytes, series_max: int = SERIES_MAX_DEFAULT) -> None:
         """Queue an input for writing. This blocks only if QUEUED_INPUTS_MAX inputs are already queued."""
         if self._thread is None:
-            self._thread = threading.Thread(target=self._work, name="inputs", daemon=True)
+            self._thread = threading.Thread(target=self._run_writer, name="inputs", daemon=True)
             self._thread.start()
         limit = _effective_limit(series_max)
-        number = self._next % limit if limit else 0
-        self._next = number + 1 if limit else self._next
+        number = self._next_number % limit if limit else 0
+        self._next_number = number + 1 if limit else self._next_number
         self._jobs.put((number, limit, cib))
 
     def wait(self) -> None:
@@ -115,14 +117,14 @@ class Inputs:
     def _path(self, number: int) -> Path:
         return self._directory / f"pe-input-{number}.bz2"
 
-    def _work(self) -> None:
-        os.nice(NICE)  # on Linux this affects only this thread, so scheduling runs have priority
+    def _run_writer(self) -> None:
+        os.nice(WRITER_NICE)  # on Linux this affects only this thread, so scheduling runs have priority
         applied_limit = -1  # no limit has been applied yet
         while True:
             number, limit, cib = self._jobs.get()
             if limit != applied_limit:
                 applied_limit = limit
-                self._drop(limit)
+                self._remove_excess(limit)
             if limit:
                 self._write(number, cib)
             del cib
@@ -136,7 +138,7 @@ class Inputs:
             )  # it contains passwords
             self._last_number_file.write_text(str(number))
 
-    def _drop(self, limit: int) -> None:
+    def _remove_excess(self, limit: int) -> None:
         """Remove the inputs beyond the number that is kept."""
         for path in self._directory.glob("pe-input-*.bz2"):
             number = path.name.removeprefix("pe-input-").removesuffix(".bz2")
@@ -149,7 +151,7 @@ def _effective_limit(series_max: int) -> int:
     return INPUTS_MAX if series_max < 0 else min(series_max, INPUTS_MAX)
 
 
-def serve(listener: socket.socket, schedule: Schedule, inputs: Inputs, log: Log) -> None:
+def serve(listener: socket.socket, schedule: Schedule, inputs: InputArchive, log: Log) -> None:
     """Serve forever, one connection and one job at a time."""
     listener.setblocking(True)
     while True:
@@ -162,27 +164,27 @@ def serve(listener: socket.socket, schedule: Schedule, inputs: Inputs, log: Log)
                 log.write("warning", "scheduler-client", {"error": str(error)})
 
 
-def _serve_connection(connection: socket.socket, schedule: Schedule, inputs: Inputs) -> None:
+def _serve_connection(connection: socket.socket, schedule: Schedule, inputs: InputArchive) -> None:
     connection.setblocking(True)
     connection.sendall(frames.frame(msgspec.msgpack.encode(WorkerHello(os.getpid()))))
     reader = frames.FrameReader(protocol.FRAME_BYTES_MAX)
     while data := connection.recv(_READ_BYTES):
         for frame in reader.feed(data):
-            _answer(connection, decode_msgpack(frame, SchedulerJob), schedule, inputs)
+            _serve_job(connection, decode_msgpack(frame, SchedulerJob), schedule, inputs)
             gc.collect()  # collect between runs only: during a run, collection takes a tenth of the time
-            if len(frame) >= memory.LARGE:
-                memory.give_back()
+            if len(frame) >= memory.LARGE_BYTES:
+                memory.trim_heap()
         # a half-sent job must not block other clients forever
         connection.settimeout(REQUEST_TIMEOUT_NS / SECOND if reader.held else None)
 
 
-def _answer(connection: socket.socket, job: SchedulerJob, schedule: Schedule, inputs: Inputs) -> None:
-    outcome = _run(job, schedule, inputs)
+def _serve_job(connection: socket.socket, job: SchedulerJob, schedule: Schedule, inputs: InputArchive) -> None:
+    outcome = _run_job(job, schedule, inputs)
     connection.sendall(frames.frame(msgspec.msgpack.encode(outcome)))
-    inputs.keep(job.cib, job.kept)
+    inputs.save(job.cib, job.series_max)
 
 
-def _run(job: SchedulerJob, schedule: Schedule, inputs: Inputs) -> SchedulerResult:
+def _run_job(job: SchedulerJob, schedule: Schedule, inputs: InputArchive) -> SchedulerResult:
     started_at = clock.now()
     graph: Graph | None = None
     messages: tuple[str, ...] = ()
@@ -198,7 +200,7 @@ def _run(job: SchedulerJob, schedule: Schedule, inputs: Inputs) -> SchedulerResu
         graph=graph,
         error=error,
         messages=messages,
-        input_name=inputs.name(job.kept),
+        input_name=inputs.next_file_name(job.series_max),
         took_ms=(clock.now() - started_at) // 1_000_000,
     )
 
@@ -208,18 +210,21 @@ def schedule(cib: bytes, wall: int) -> tuple[Graph, tuple[str, ...]]:
 
     Exceptions from the CIB or the scheduler propagate, and the worker turns them into an error result.
     """
-    result = schedule_bytes(cib, LocalTime(wall, clock.zone()))
+    result = schedule_bytes(cib, LocalTime(wall, clock.local_zone()))
     problems = (message for message in result.messages if message.level in ("error", "warning"))
     return result.graph, tuple(
-        f"{message.text} ({message.place})" if message.place else message.text for message in problems
+        f"{message.text} ({message.object_id})" if message.object_id else message.text for message in problems
     )
 
 
-def bound_memory() -> None:
+def limit_memory() -> None:
     physical_bytes = os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES")
-    limit = min(_MEMORY_MAX, max(512 * 1024**2, physical_bytes // 2))
-    _, hard = resource.getrlimit(resource.RLIMIT_AS)
-    resource.setrlimit(resource.RLIMIT_AS, (limit if hard == resource.RLIM_INFINITY else min(limit, hard), hard))
+    limit_bytes = min(_MEMORY_MAX, max(512 * 1024**2, physical_bytes // 2))
+    _, hard_limit = resource.getrlimit(resource.RLIMIT_AS)
+    resource.setrlimit(
+        resource.RLIMIT_AS,
+        (limit_bytes if hard_limit == resource.RLIM_INFINITY else min(limit_bytes, hard_limit), hard_limit),
+    )
 
 
 def run(local_settings: settings.Settings) -> int:
@@ -227,11 +232,11 @@ def run(local_settings: settings.Settings) -> int:
     paths = places.places(local_settings)
     signal.signal(signal.SIGTERM, signal.SIG_DFL)
     signal.signal(signal.SIGINT, signal.SIG_IGN)
-    bound_memory()
+    limit_memory()
     gc.disable()  # see _serve_connection
     log = Log(local_settings.node, "scheduler", local_settings.log_file)
     signal.signal(signal.SIGHUP, lambda *_: log.reopen())
-    serve(listen(paths.worker_socket), schedule, Inputs(paths.state / "pengine"), log)
+    serve(listen(paths.worker_socket), schedule, InputArchive(paths.state / "pengine"), log)
     return 0
 
 

@@ -17,28 +17,28 @@ from quorate.host import clock
 from quorate.model.ids import SECOND
 
 from .processes import Process, ProcessKey
-from .survey import USER_SWITCHES, LivingProcess, Survey
+from .survey import USER_SWITCH_PROGRAMS, LiveProcess, Survey
 
 GRACE_S = 0.2  # for processes that are already exiting
-PATIENCE_S = 2.0  # between SIGTERM and SIGKILL, for a process that has nothing to save
+SHORT_KILL_DELAY_S = 2.0  # between SIGTERM and SIGKILL, for a process that has nothing to save
 TERM_SHARE = 2 / 3  # share of the stop's remaining time between SIGTERM and SIGKILL, for all other processes
 POLL_S = 0.05
 POLL_S_MAX = 0.5
 # minimum time, even if the agent used its whole timeout, because a failed stop gets the node fenced
-LEAST_S = 1.0
+TIME_LIMIT_MIN_S = 1.0
 AFTER_SIGKILL_S = 0.3  # minimum time between sending SIGKILL to all and failing the stop
-NAMED_MAX = 10
+LISTED_PROCESSES_MAX = 10
 
 
-class Remains(msgspec.Struct, frozen=True, kw_only=True):
+class CleanupResult(msgspec.Struct, frozen=True, kw_only=True):
     """The processes that were still running after an agent's stop."""
 
     killed: tuple[Process, ...] = ()
     surviving: tuple[Process, ...] = ()  # they belong to the service and have survived SIGKILL
-    left: tuple[Process, ...] = ()  # left running on purpose
+    left_running: tuple[Process, ...] = ()  # left running on purpose
 
 
-class Clearing:
+class ProcessCleanup:
     """Kills the remaining processes of one service, and calls `on_done` once.
 
     `find` returns the service's processes, given those that were seen earlier. `describe` returns the facts about them.
@@ -47,103 +47,111 @@ class Clearing:
 
     def __init__(
         self,
-        later: Callable[[float, Callable[[], None]], object],
+        call_later: Callable[[float, Callable[[], None]], object],
         find: Callable[[Collection[Process]], Survey],
         describe: Callable[[Survey], list[ServiceProcess]],
         *,
         own_programs: Collection[str],
         worker_programs: Collection[str],
         limit_s: float,
-        on_done: Callable[[Remains], None],
+        on_done: Callable[[CleanupResult], None],
     ) -> None:
-        self._later, self._find, self._describe, self._on_done = later, find, describe, on_done
+        self._call_later, self._find, self._describe, self._on_done = call_later, find, describe, on_done
         self._own_programs, self._worker_programs = own_programs, worker_programs
         self._started_at = clock.now()
-        self._limit = max(limit_s, LEAST_S)
-        self._own: dict[ProcessKey, Process] = {}
-        self._left: dict[ProcessKey, Process] = {}
+        self._limit_s = max(limit_s, TIME_LIMIT_MIN_S)
+        self._to_kill: dict[ProcessKey, Process] = {}
+        self._to_leave: dict[ProcessKey, Process] = {}
         self._found_at: dict[ProcessKey, float] = {}
         self._terminated: set[Process] = set()  # the processes that have been sent SIGTERM
-        self._decided_at: float | None = None
+        self._first_classified_at: float | None = None
         self._killed_at: float | None = None  # the first round in which all processes got SIGKILL
 
     def poll(self) -> None:
         """Signal what is left of the service, and poll again until it is gone. Each round also finds what was forked meanwhile."""
-        living = self._find((*self._own.values(), *self._left.values()))
+        live_processes = self._find((*self._to_kill.values(), *self._to_leave.values()))
         elapsed = (clock.now() - self._started_at) / SECOND
-        if living and self._decided_at is None:
-            if elapsed < GRACE_S or (elapsed < min(PATIENCE_S, self._limit / 4) and self._is_ambiguous(living)):
-                self._later(POLL_S, self.poll)
+        if live_processes and self._first_classified_at is None:
+            if elapsed < GRACE_S or (
+                elapsed < min(SHORT_KILL_DELAY_S, self._limit_s / 4) and self._is_ambiguous(live_processes)
+            ):
+                self._call_later(POLL_S, self.poll)
                 return
-            self._decided_at = elapsed
-        self._classify(living, elapsed)
-        own = [entry for entry in living.values() if entry.process.key in self._own]
-        if self._killed_at is None and elapsed >= self._limit * TERM_SHARE:
+            self._first_classified_at = elapsed
+        self._classify(live_processes, elapsed)
+        targets = [entry for entry in live_processes.values() if entry.process.key in self._to_kill]
+        if self._killed_at is None and elapsed >= self._limit_s * TERM_SHARE:
             self._killed_at = elapsed  # this may be after the limit, if the manager was busy
         deadline = max(
-            self._limit, (self._decided_at or 0.0) + LEAST_S - GRACE_S, (self._killed_at or 0.0) + AFTER_SIGKILL_S
+            self._limit_s,
+            (self._first_classified_at or 0.0) + TIME_LIMIT_MIN_S - GRACE_S,
+            (self._killed_at or 0.0) + AFTER_SIGKILL_S,
         )
-        if own and elapsed < deadline:
-            parents = {entry.stat.parent for entry in own}
-            for entry in own:
+        if targets and elapsed < deadline:
+            parents = {entry.stat.parent_pid for entry in targets}
+            for entry in targets:
                 self._signal(entry, elapsed, has_children=entry.process.pid in parents)
-            self._later(min(max(POLL_S, elapsed / 50), POLL_S_MAX, self._limit / 20), self.poll)
+            self._call_later(min(max(POLL_S, elapsed / 50), POLL_S_MAX, self._limit_s / 20), self.poll)
             return
-        alive = {entry.process.key for entry in own}
+        surviving_keys = {entry.process.key for entry in targets}
         self._on_done(
-            Remains(
-                killed=tuple(process for key, process in self._own.items() if key not in alive),
-                surviving=tuple(entry.process for entry in own),
-                left=tuple(entry.process for entry in living.values() if entry.process.key in self._left),
+            CleanupResult(
+                killed=tuple(process for key, process in self._to_kill.items() if key not in surviving_keys),
+                surviving=tuple(entry.process for entry in targets),
+                left_running=tuple(
+                    entry.process for entry in live_processes.values() if entry.process.key in self._to_leave
+                ),
             )
         )
 
-    def _is_ambiguous(self, living: Survey) -> bool:
+    def _is_ambiguous(self, live_processes: Survey) -> bool:
         """Return whether several main processes live and none has exited. The agent may have signalled one without waiting for it."""
-        mains = [process for process in self._describe(living) if process.is_main]
-        return len(mains) > 1 and not any(main.has_exited for main in mains)
+        main_processes = [process for process in self._describe(live_processes) if process.is_main]
+        return len(main_processes) > 1 and not any(main.has_exited for main in main_processes)
 
-    def _classify(self, living: Survey, elapsed: float) -> None:
+    def _classify(self, live_processes: Survey, elapsed: float) -> None:
         """Classify the new processes. Earlier decisions stand, because killing one process changes the facts about the
         others.
         """
-        keys = {pid: entry.process.key for pid, entry in living.items()}
-        new = [pid for pid, key in keys.items() if key not in self._own and key not in self._left]
-        if not new:
+        keys = {pid: entry.process.key for pid, entry in live_processes.items()}
+        new_pids = [pid for pid, key in keys.items() if key not in self._to_kill and key not in self._to_leave]
+        if not new_pids:
             return
         processes = [
             process
             if process.has_exited
             else msgspec.structs.replace(
                 process,
-                is_member=process.is_member or keys[process.pid] in self._own,
-                was_left=process.was_left or keys[process.pid] in self._left,
+                is_member=process.is_member or keys[process.pid] in self._to_kill,
+                was_left=process.was_left or keys[process.pid] in self._to_leave,
             )
-            for process in self._describe(living)
+            for process in self._describe(live_processes)
         ]
-        own = service_pids(processes, self._own_programs)
-        for pid in new:
-            (self._own if pid in own else self._left)[keys[pid]] = living[pid].process
+        own_pids = service_pids(processes, self._own_programs)
+        for pid in new_pids:
+            (self._to_kill if pid in own_pids else self._to_leave)[keys[pid]] = live_processes[pid].process
             self._found_at[keys[pid]] = elapsed
 
-    def _signal(self, entry: LivingProcess, elapsed: float, *, has_children: bool) -> None:
+    def _signal(self, entry: LiveProcess, elapsed: float, *, has_children: bool) -> None:
         process, found_at = entry.process, self._found_at[entry.process.key]
-        is_newcomer = found_at != self._decided_at  # perhaps a step of the shutdown, such as a script that saves data
+        is_newcomer = (
+            found_at != self._first_classified_at
+        )  # perhaps a step of the shutdown, such as a script that saves data
         has_nothing_to_save = entry.stat.ignores_sigterm or process.program in self._worker_programs
-        if elapsed >= self._limit * TERM_SHARE or (has_nothing_to_save and elapsed >= found_at + PATIENCE_S):
-            process.send(signal.SIGKILL)
-        elif process.name in USER_SWITCHES and has_children:
+        if elapsed >= self._limit_s * TERM_SHARE or (has_nothing_to_save and elapsed >= found_at + SHORT_KILL_DELAY_S):
+            process.send_signal(signal.SIGKILL)
+        elif process.name in USER_SWITCH_PROGRAMS and has_children:
             return  # it exits with its child, and on SIGTERM it would kill that child after two seconds
         elif not (
             process in self._terminated
             or entry.stat.ignores_sigterm
-            or (is_newcomer and elapsed < found_at + PATIENCE_S)
+            or (is_newcomer and elapsed < found_at + SHORT_KILL_DELAY_S)
         ):
             self._terminated.add(process)
-            process.send(signal.SIGTERM)
-            process.send(signal.SIGCONT)
+            process.send_signal(signal.SIGTERM)
+            process.send_signal(signal.SIGCONT)
 
 
 def format_processes(processes: Collection[Process]) -> tuple[str, ...]:
     """Format processes for messages, as in "12 (nginx)". Only the first LISTED_PROCESSES_MAX are included."""
-    return tuple(f"{process.pid} ({process.name or '?'})" for process in list(processes)[:NAMED_MAX])
+    return tuple(f"{process.pid} ({process.name or '?'})" for process in list(processes)[:LISTED_PROCESSES_MAX])

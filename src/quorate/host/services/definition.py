@@ -16,6 +16,6 @@ class ServiceDefinition(msgspec.Struct, frozen=True, kw_only=True):
     checksum: int  # of the agent and the parameters
 
     @classmethod
-    def of(cls, agent: str, parameters: Mapping[str, str]) -> ServiceDefinition:
+    def from_parameters(cls, agent: str, parameters: Mapping[str, str]) -> ServiceDefinition:
         programs = frozenset(PurePath(value).name for value in parameters.values() if value.startswith("/")) | {agent}
         return cls(programs=programs, checksum=zlib.crc32(repr((agent, sorted(parameters.items()))).encode()))

@@ -15,7 +15,7 @@ from .processes import Process, read_stat
 
 _PIDFD_GET_INFO = 0xC040FF0B  # _IOWR(0xFF, 11, 64 bytes)
 _PIDFD_INFO_EXIT = 1 << 3
-_INFO = struct.Struct("=Q52xi")  # the mask, and the wait status
+_PIDFD_INFO = struct.Struct("=Q52xi")  # the mask, and the wait status
 _STOP_SIGNALS = (signal.SIGTERM, signal.SIGINT, signal.SIGQUIT, signal.SIGHUP)
 
 
@@ -26,10 +26,10 @@ def wait_status(process: Process, pidfd: int) -> int | None:
     order.
     """
     stat = read_stat(process.pid)
-    if stat is not None and stat.began == process.began:
+    if stat is not None and stat.start_ticks == process.start_ticks:
         return stat.wait_status
     try:
-        mask, status = _INFO.unpack(fcntl.ioctl(pidfd, _PIDFD_GET_INFO, _INFO.pack(_PIDFD_INFO_EXIT, 0)))
+        mask, status = _PIDFD_INFO.unpack(fcntl.ioctl(pidfd, _PIDFD_GET_INFO, _PIDFD_INFO.pack(_PIDFD_INFO_EXIT, 0)))
     except OSError:
         return None  # an older kernel
     return int(status) if mask & _PIDFD_INFO_EXIT else None

@@ -14,7 +14,7 @@ from pathlib import Path
 
 import msgspec
 
-from quorate.core.events import ServiceNews
+from quorate.core.events import ServiceStopHint
 from quorate.host.optional_parts import Guard, guarded
 from quorate.host.timers import Loop
 
@@ -38,40 +38,40 @@ class ProcessExit(msgspec.Struct, frozen=True, kw_only=True):
 class ExitWatch:
     """Watches the services of this node. `report` is called when a process has exited, or when an address or a mount is gone."""
 
-    def __init__(self, loop: Loop, report: Callable[[ServiceNews], None], guard: Guard) -> None:
+    def __init__(self, loop: Loop, report: Callable[[ServiceStopHint], None], guard: Guard) -> None:
         self.guard = guard
-        self.kernel = KernelWatch(
+        self.kernel_watch = KernelWatch(
             loop,
             self._on_exit,
-            lambda address: report(ServiceNews(about="address", name=address)),
-            lambda mount_point: report(ServiceNews(about="mount", name=mount_point)),
+            lambda address: report(ServiceStopHint(about="address", name=address)),
+            lambda mount_point: report(ServiceStopHint(about="mount", name=mount_point)),
             guard,
         )
         self._report = report
         self._chains: dict[
             str, tuple[tuple[Process, ...], ...]
         ] = {}  # the watched chains of processes; each process is the child of the one before
-        self._changed: set[str] = set()  # services that have had an event since their processes were selected
+        self._changed_services: set[str] = set()  # services that have had an event since their processes were selected
         self._benign_exits: Counter[str] = Counter()  # how often the exit of a descendant had no consequence
         self._exits: dict[str, dict[Process, ProcessExit]] = {}
 
     @guarded(None)
-    def watch(self, service: str, mains: Iterable[Process], group: Path | None) -> None:
+    def watch(self, service: str, main_processes: Iterable[Process], group: Path | None) -> None:
         """Watch the main processes of a service and, below each, the chain of processes that are the only child of
         their parent.
         """
-        oldest = sorted(mains, key=lambda main: (main.began, main.pid))[:WATCHED_MAX]
+        oldest_mains = sorted(main_processes, key=lambda main: (main.start_ticks, main.pid))[:WATCHED_MAX]
         # true for a service such as a script that starts one program after another
         has_churn = self._benign_exits[service] >= BENIGN_EXITS_MAX
-        self._chains[service] = tuple((main,) if has_churn else chain_below(main) for main in oldest)
-        self.kernel.watch(
+        self._chains[service] = tuple((main,) if has_churn else chain_below(main) for main in oldest_mains)
+        self.kernel_watch.watch(
             service, dict.fromkeys(process for chain in self._chains[service] for process in chain), group
         )
 
     @guarded(False)
     def is_current(self, service: str) -> bool:
         """Return whether a service is watched and has had no event since its processes were selected."""
-        return service not in self._changed and self.kernel.watches(service)
+        return service not in self._changed_services and self.kernel_watch.is_watched(service)
 
     @guarded(False)
     def has_exit_within(self, service: str, seconds: float) -> bool:
@@ -80,12 +80,12 @@ class ExitWatch:
     @guarded(False)
     def is_recovering(self, service: str) -> bool:
         """Return whether a supervisor of the service has forked a new child since a watched process below it exited."""
-        watched = {process.pid for chain in self._chains.get(service, ()) for process in chain}
+        watched_pids = {process.pid for chain in self._chains.get(service, ()) for process in chain}
         slack = ticks_ago(0) - ticks_ago(NOTICE_DELAY_S)
         return any(
-            child not in watched
+            child not in watched_pids
             and (child_info := read_process(child)) is not None
-            and child_info[0].began >= exit.noticed_at - slack
+            and child_info[0].start_ticks >= exit.noticed_at - slack
             for exit in self._exits.get(service, {}).values()
             for supervisor in exit.supervisors
             if supervisor.is_alive()
@@ -107,15 +107,15 @@ class ExitWatch:
     @guarded(None)
     def on_survived(self, service: str) -> None:
         """Record that a service still runs in spite of its events."""
-        if service in self._changed and any(chain[0].is_alive() for chain in self._chains.get(service, ())):
+        if service in self._changed_services and any(chain[0].is_alive() for chain in self._chains.get(service, ())):
             self._benign_exits[service] += 1
-        self._changed.discard(service)
+        self._changed_services.discard(service)
 
     def forget(self, service: str) -> None:
         for table in (self._chains, self._benign_exits, self._exits):
             table.pop(service, None)
-        self._changed.discard(service)
-        self.kernel.forget(service)
+        self._changed_services.discard(service)
+        self.kernel_watch.forget(service)
 
     def _on_exit(self, service: str, process: Process | None, status: int | None) -> None:
         has_crashed = is_crash(status)
@@ -125,16 +125,16 @@ class ExitWatch:
             if process
             else []
         )
-        self._changed.add(service)
+        self._changed_services.add(service)
         supervisors = tuple(process for chain in ancestors for process in chain if process.is_alive())
         if process is not None:
             exit = ProcessExit(noticed_at=ticks_ago(0), supervisors=supervisors, has_crashed=has_crashed)
             self._exits.setdefault(service, {})[process] = exit
-        news = ServiceNews(
+        event = ServiceStopHint(
             about="service",
             name=service,
             is_supervised=bool(supervisors),
             has_crashed=has_crashed,
             was_stopped=was_stopped,
         )
-        self._report(news)
+        self._report(event)

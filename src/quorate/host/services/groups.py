@@ -16,55 +16,54 @@ from pathlib import Path
 from quorate.base import directories, kernel
 
 RUN_DIRECTORY = Path("/run/quorate")  # unless the settings name another
-DIRECTORY = "services"
+SERVICES_DIRECTORY = "services"
 PROCESSES_MAX = 2000  # processes read per group
 _BYTES_MAX = 16 * PROCESSES_MAX
 _NAME_BYTES_MAX = 255
 
 
-class NoGroups(Exception):
+class CgroupsUnavailable(Exception):
     """Control groups cannot be used on this machine. The message is the reason, worded as the end of a sentence."""
 
 
-def own_group(process: str = "self") -> Path:
+def cgroup_of_process(process: str = "self") -> Path:
     """Return the control group of a process. Raises CgroupsUnavailable."""
     try:
         lines = kernel.read_lines(f"/proc/{process}/cgroup")
     except OSError as error:
-        raise NoGroups(f"{error.filename} cannot be read: {error.strerror}") from None
+        raise CgroupsUnavailable(f"{error.filename} cannot be read: {error.strerror}") from None
     path = next((line[3:] for line in lines if line.startswith("0::")), None)
     if path is None:
-        raise NoGroups("this kernel has no control groups of version 2")
-    return directory_of(path)
+        raise CgroupsUnavailable("this kernel has no control groups of version 2")
+    return cgroup_directory(path)
 
 
-def directory_of(path: str) -> Path:
-    """Return the directory of a group, given its path as the kernel or systemd reports it. Raises CgroupsUnavailable.
-    """
+def cgroup_directory(path: str) -> Path:
+    """Return the directory of a group, given its path as the kernel or systemd reports it. Raises CgroupsUnavailable."""
     try:
         mounts = kernel.read_lines("/proc/self/mountinfo")
     except OSError as error:
-        raise NoGroups(f"{error.filename} cannot be read: {error.strerror}") from None
+        raise CgroupsUnavailable(f"{error.filename} cannot be read: {error.strerror}") from None
     for mount in mounts:
         mount_fields, _, source_fields = mount.partition(" - ")
         if source_fields.startswith("cgroup2 "):
             root, mount_point = mount_fields.split(" ")[3:5]
             if os.path.commonpath((root, path)) == root and ".." not in path:
                 return Path(mount_point, os.path.relpath(path, root))
-    raise NoGroups("no file system of type cgroup2 is mounted that shows quorate's own group")
+    raise CgroupsUnavailable("no file system of type cgroup2 is mounted that shows quorate's own group")
 
 
-def leave() -> None:
+def leave_service_cgroup() -> None:
     """Move this process out of its service's control group.
 
     This is for a process that one service's agent has started but that serves other services too, so that stopping the
     first does not kill it.
     """
     try:
-        own = own_group()
-        if own.parent.name.partition("-")[0] == DIRECTORY:
-            (own.parent.parent / "cgroup.procs").write_text("0")
-    except (NoGroups, OSError):
+        current_group = cgroup_of_process()
+        if current_group.parent.name.partition("-")[0] == SERVICES_DIRECTORY:
+            (current_group.parent.parent / "cgroup.procs").write_text("0")
+    except (CgroupsUnavailable, OSError):
         pass  # the process stays in the group, and a stop reports it
 
 
@@ -76,24 +75,26 @@ class Groups:
 
     def __init__(self, run_directory: Path) -> None:
         self._directory_name = (
-            DIRECTORY if run_directory == RUN_DIRECTORY else f"{DIRECTORY}-{zlib.crc32(os.fsencode(run_directory)):08x}"
+            SERVICES_DIRECTORY
+            if run_directory == RUN_DIRECTORY
+            else f"{SERVICES_DIRECTORY}-{zlib.crc32(os.fsencode(run_directory)):08x}"
         )
         self._base: Path | None = None
-        self.why_not = ""  # why groups cannot be used, worded as the end of a sentence
+        self.unavailable_reason = ""  # why groups cannot be used, worded as the end of a sentence
 
     def prepare(self) -> None:
         """Check whether groups can be created here, and set `unavailable_reason` if they cannot."""
         try:
-            base = own_group() / self._directory_name
+            base = cgroup_of_process() / self._directory_name
             directories.make(base, 0o755)
             if not os.access(base / "cgroup.procs", os.W_OK):
-                raise NoGroups(f"{base} cannot be written")
-        except NoGroups as error:
-            self.why_not = str(error)
+                raise CgroupsUnavailable(f"{base} cannot be written")
+        except CgroupsUnavailable as error:
+            self.unavailable_reason = str(error)
         except OSError as error:
-            self.why_not = f"{error.filename} cannot be created: {error.strerror}"
+            self.unavailable_reason = f"{error.filename} cannot be created: {error.strerror}"
         else:
-            self._base, self.why_not = base, ""
+            self._base, self.unavailable_reason = base, ""
 
     def of(self, service: str) -> Path | None:
         """Return the path of a service's group, or None if it cannot have one."""
@@ -101,7 +102,7 @@ class Groups:
             return None
         return self._base / service
 
-    def make(self, service: str) -> Path | None:
+    def create(self, service: str) -> Path | None:
         """Create a service's group and return its path, or None if that is not possible.
 
         systemd removes empty groups, so this is done for every start.
@@ -117,7 +118,7 @@ class Groups:
             directory if (directory / "cgroup.procs").exists() else None
         )  # a service may have the same name as one of the kernel's control files
 
-    def processes(self, service: str) -> tuple[int, ...]:
+    def pids_of(self, service: str) -> tuple[int, ...]:
         """Return the PIDs in a service's group, at most PROCESSES_MAX."""
         directory = self.of(service)
         if directory is None:
@@ -138,15 +139,15 @@ class Groups:
     def close(self) -> None:
         """Remove all empty groups."""
         if self._base is not None:
-            for directory in self._services():
+            for directory in self._service_directories():
                 _remove(directory)
             _remove(self._base)
 
     def names(self) -> tuple[str, ...]:
         """Return the names of the services that have a group."""
-        return tuple(directory.name for directory in self._services() if kernel.is_text(directory.name))
+        return tuple(directory.name for directory in self._service_directories() if kernel.is_text(directory.name))
 
-    def _services(self) -> list[Path]:
+    def _service_directories(self) -> list[Path]:
         try:
             return [] if self._base is None else [Path(entry) for entry in os.scandir(self._base) if entry.is_dir()]
         except OSError:

@@ -16,7 +16,7 @@ from quorate.host import run_reserve
 from quorate.model import python
 
 from . import keeper_program
-from .records import Records
+from .records import KeeperRecords
 
 _SOURCE = Path(
     keeper_program.__file__
@@ -27,7 +27,7 @@ _SOURCE = Path(
 class KeeperCopy:
     """Installs the keeper at `path`, and builds the command lines that run it."""
 
-    def __init__(self, path: Path, records: Records) -> None:
+    def __init__(self, path: Path, records: KeeperRecords) -> None:
         self.path = path
         self._records = records
 
@@ -45,7 +45,7 @@ class KeeperCopy:
         """Return the command line that runs an agent under the keeper, or the plain `argv` if the keeper cannot be
         used.
         """
-        file = self._records.file(service)
+        file = self._records.path_of(service)
         command = python.script_argv(str(self.path), group, str(file or ""), *argv)
         can_run = (
             file is not None and self.path.exists() and os.access(command[0], os.X_OK)

@@ -30,8 +30,8 @@ import sys
 from collections.abc import Iterator
 
 PR_SET_DUMPABLE, PR_SET_CHILD_SUBREAPER = 4, 36
-SESSION = ".scope"
-HOLD = "--hold-session"
+SESSION_SUFFIX = ".scope"
+HOLD_OPTION = "--hold-session"
 SESSION_STOP_SIGNALS = (signal.SIGTERM, signal.SIGHUP)  # systemd sends both to a session that it stops
 STOPPING_POLL_MS = 200
 HOLDER_START_MS = 10_000  # far longer than Python needs to start on a busy machine
@@ -52,7 +52,7 @@ def spawn_agent(command: list[str]) -> int:
     )  # a script without "#!"
 
 
-def wait(agent: int) -> int:
+def wait_for_agent(agent_pid: int) -> int:
     """Wait for the agent, and return its exit code, or the negated signal number.
 
     Other children that exit meanwhile are reaped, because a zombie looks alive to anything that checks its PID.
@@ -65,7 +65,7 @@ def wait(agent: int) -> int:
             return code or 0
         if pid == 0:
             return code or 0
-        if pid == agent:
+        if pid == agent_pid:
             code = os.waitstatus_to_exitcode(status)
 
 
@@ -88,10 +88,10 @@ def descendants(roots: list[int]) -> Iterator[int]:
         stack += children(pid)
 
 
-def group_of(process: int | str) -> str:
+def group_of(pid: int | str) -> str:
     """Return the control group of a process as the kernel names it, or "" if the process has exited."""
     try:
-        with open(f"/proc/{process}/cgroup", errors="backslashreplace", newline="\n") as file:
+        with open(f"/proc/{pid}/cgroup", errors="backslashreplace", newline="\n") as file:
             return next((line.strip()[3:] for line in file if line.startswith("0::")), "")
     except OSError:
         return ""
@@ -102,10 +102,10 @@ def is_session(group: str) -> bool:
     stays there.
     """
     unit = group.rpartition("/")[2]
-    return unit.startswith("session-") and unit.endswith(SESSION)
+    return unit.startswith("session-") and unit.endswith(SESSION_SUFFIX)
 
 
-def move(pid: int, group: str) -> bool:
+def move_to_cgroup(pid: int, group: str) -> bool:
     """Move a process into a control group, and return whether that worked. PID 0 means this process."""
     try:
         with open(f"{group}/cgroup.procs", "w") as file:
@@ -131,24 +131,24 @@ def move_out_of_sessions(roots: list[int], group: str) -> None:
             )
         movable = [pid for pid, session in sessions.items() if is_held[session]]
         for pid in movable:
-            move(pid, group)
+            move_to_cgroup(pid, group)
         if not movable:
             return
 
 
 def start_holder(session: str, group: str) -> bool:
     """Start a holder in a session, replacing earlier ones for the same user and service. Return whether it runs there."""
-    events = f"{group}/cgroup.events"
-    earlier = find_holders(os.path.dirname(session), events)
+    events_file = f"{group}/cgroup.events"
+    earlier_holders = find_holders(os.path.dirname(session), events_file)
     try:
-        holder, ready = spawn_holder(events)
+        holder_pid, ready_pipe = spawn_holder(events_file)
     except OSError:
         return False
     poller = select.poll()
-    poller.register(ready, select.POLLIN)
-    is_placed = move(holder, session) and bool(poller.poll(HOLDER_START_MS) and os.read(ready, 1))
-    os.close(ready)
-    for pid in earlier if is_placed else [holder]:
+    poller.register(ready_pipe, select.POLLIN)
+    is_placed = move_to_cgroup(holder_pid, session) and bool(poller.poll(HOLDER_START_MS) and os.read(ready_pipe, 1))
+    os.close(ready_pipe)
+    for pid in earlier_holders if is_placed else [holder_pid]:
         try:
             os.kill(pid, signal.SIGKILL)
         except OSError:
@@ -156,34 +156,39 @@ def start_holder(session: str, group: str) -> bool:
     return is_placed
 
 
-def spawn_holder(events: str) -> tuple[int, int]:
+def spawn_holder(events_file: str) -> tuple[int, int]:
     """Start a holder. Return its PID and a pipe to which it writes when it is ready. Raises OSError.
 
     It gets the service's group as an open file instead of an argument, because agents search command lines for the
     names of their services. It gets none of the agent's variables, which may contain passwords.
     """
-    command = [*sys.orig_argv[: len(sys.orig_argv) - len(sys.argv) + 1], HOLD]
+    command = [*sys.orig_argv[: len(sys.orig_argv) - len(sys.argv) + 1], HOLD_OPTION]
     environment = {
         name: value for name, value in os.environ.items() if name == "LD_LIBRARY_PATH"
     }  # some Python builds need it
-    ready, output = os.pipe()
-    files = [
-        (os.POSIX_SPAWN_OPEN, 0, events, os.O_RDONLY, 0),
+    ready_pipe, output = os.pipe()
+    file_actions = [
+        (os.POSIX_SPAWN_OPEN, 0, events_file, os.O_RDONLY, 0),
         (os.POSIX_SPAWN_DUP2, output, 1),
         (os.POSIX_SPAWN_OPEN, 2, os.devnull, os.O_WRONLY, 0),
     ]
     try:
         return os.posix_spawn(
-            sys.executable, command, environment, file_actions=files, setsid=True, setsigmask=SESSION_STOP_SIGNALS
-        ), ready
+            sys.executable,
+            command,
+            environment,
+            file_actions=file_actions,
+            setsid=True,
+            setsigmask=SESSION_STOP_SIGNALS,
+        ), ready_pipe
     except OSError:
-        os.close(ready)
+        os.close(ready_pipe)
         raise
     finally:
         os.close(output)
 
 
-def find_holders(user_slice: str, events: str) -> list[int]:
+def find_holders(user_slice: str, events_file: str) -> list[int]:
     """Return the holders of a service in the sessions of one user. They would pile up while something that outlives each stop keeps the
     service's group populated."""
     pids: list[int] = []
@@ -193,12 +198,12 @@ def find_holders(user_slice: str, events: str) -> list[int]:
                 pids += map(int, file.read().split())
     except OSError:
         pass  # a session has just closed; an extra holder does no harm
-    return [pid for pid in pids[:PROCESSES_MAX] if standard_input(pid) == events]
+    return [pid for pid in pids[:PROCESSES_MAX] if stdin_path(pid) == events_file]
 
 
-def standard_input(process: int | str) -> str:
+def stdin_path(pid: int | str) -> str:
     try:
-        return os.readlink(f"/proc/{process}/fd/0")
+        return os.readlink(f"/proc/{pid}/fd/0")
     except OSError:
         return ""
 
@@ -217,21 +222,21 @@ def hold_session() -> None:
             file.write("-1000")
     except OSError:
         pass  # a container does not allow it
-    quorate_group = standard_input("self").rsplit("/", 3)[0]  # above services/NAME/cgroup.events
+    quorate_group = stdin_path("self").rsplit("/", 3)[0]  # above services/NAME/cgroup.events
     signals, wakeup = os.pipe2(os.O_NONBLOCK)
     signal.set_wakeup_fd(wakeup)
-    for number in SESSION_STOP_SIGNALS:
-        signal.signal(number, lambda *_: None)
+    for signal_number in SESSION_STOP_SIGNALS:
+        signal.signal(signal_number, lambda *_: None)
     signal.pthread_sigmask(signal.SIG_UNBLOCK, SESSION_STOP_SIGNALS)
-    changes = select.poll()
-    changes.register(0, select.POLLPRI)
-    changes.register(signals, select.POLLIN)
+    poller = select.poll()
+    poller.register(0, select.POLLPRI)
+    poller.register(signals, select.POLLIN)
     os.write(1, b"\n")
     is_stopping = False
     try:
         while b"populated 1" in os.pread(0, 4096, 0) and (not is_stopping or has_processes(quorate_group)):
-            if signals in dict(changes.poll(STOPPING_POLL_MS if is_stopping else None)):
-                changes.unregister(signals)
+            if signals in dict(poller.poll(STOPPING_POLL_MS if is_stopping else None)):
+                poller.unregister(signals)
                 is_stopping = True
     except OSError as error:
         if error.errno not in (errno.ENODEV, errno.ENOENT):  # the group has been removed
@@ -281,18 +286,18 @@ def exit_like_agent(code: int) -> None:
 
 
 def main() -> None:
-    if sys.argv[1:] == [HOLD]:
+    if sys.argv[1:] == [HOLD_OPTION]:
         hold_session()
         return
     group, record_path, *command = sys.argv[1:]
-    is_inside = bool(group) and move(0, group)  # the agent also works outside the group
+    is_inside = bool(group) and move_to_cgroup(0, group)  # the agent also works outside the group
     ctypes.CDLL(None).prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
     try:
-        agent = spawn_agent(command)
+        agent_pid = spawn_agent(command)
     except OSError as error:
         write_record(record_path, {"error": error.errno})
         sys.exit(1)
-    code = wait(agent)
+    code = wait_for_agent(agent_pid)
     roots = children(os.getpid())
     if is_inside:
         move_out_of_sessions(roots, group)

@@ -17,7 +17,7 @@ from quorate.host.timers import Loop
 from .groups import Groups
 from .left_running import LeftRunning
 from .processes import Process, read_process, read_stat
-from .records import FORMAT, KeeperRecord, Records
+from .records import RECORD_FORMAT, KeeperRecord, KeeperRecords
 from .survey import (
     Survey,
     find_pid_files,
@@ -35,69 +35,75 @@ class KnownProcesses:
     have left running.
     """
 
-    def __init__(self, loop: Loop, groups: Groups, records: Records, left_file: Path) -> None:
+    def __init__(self, loop: Loop, groups: Groups, records: KeeperRecords, left_file: Path) -> None:
         self._groups, self._records = groups, records
         self._mains: dict[str, tuple[Process, ...]] = {}
         self._sessions: dict[str, dict[int, int]] = {}  # session IDs of the main processes, by PID
         # the checksum of the agent and the parameters with which each service was started
-        self._definitions: dict[str, int] = {}
+        self._definition_checksums: dict[str, int] = {}
         # the highest ancestor of each process, as of the last survey
         self._roots: dict[str, dict[Process, Process]] = {}
         self._died_before_stop: dict[str, set[str]] = {}  # the programs of main processes
         # the main process that each pid file has named, by path
         self._pid_files: dict[str, dict[str, Process]] = {}
         # the control groups of main processes that were started manually
-        self._adopted: dict[str, set[str]] = {}
-        self.left = LeftRunning(loop, left_file, groups, self._mains.__contains__)
+        self._adopted_cgroups: dict[str, set[str]] = {}
+        self.left_running = LeftRunning(loop, left_file, groups, self._mains.__contains__)
 
     def load(self) -> None:
         """Load the main processes that an earlier manager recorded."""
         for service, record in self._records.load().items():
-            self._mains[service], self._sessions[service], self._definitions[service] = (
-                record.first,
+            self._mains[service], self._sessions[service], self._definition_checksums[service] = (
+                record.main_processes,
                 record.sessions,
                 record.definition,
             )
-            if record.format < FORMAT:
-                self.set_mains(service, record.first)  # adds the session IDs while they can still be read
+            if record.format < RECORD_FORMAT:
+                self.set_main_processes(
+                    service, record.main_processes
+                )  # adds the session IDs while they can still be read
 
     def services(self) -> Collection[str]:
         return self._mains.keys()
 
-    def mains(self, service: str) -> tuple[Process, ...]:
+    def main_processes(self, service: str) -> tuple[Process, ...]:
         """Return the main processes of a service, including those that have exited."""
         return self._mains.get(service, ())
 
-    def living_mains(self, service: str) -> tuple[Process, ...]:
-        return tuple(process for process in self.mains(service) if process.is_alive())
+    def live_main_processes(self, service: str) -> tuple[Process, ...]:
+        return tuple(process for process in self.main_processes(service) if process.is_alive())
 
     def died_before_stop(self, service: str) -> Collection[str]:
         """Return the programs of the main processes that had exited when the stop began."""
         return self._died_before_stop.get(service, ())
 
-    def matches_definition(self, service: str, definition: int) -> bool:
+    def matches_definition(self, service: str, checksum: int) -> bool:
         """Return whether a service was started here with the definition that has this checksum, or with an unknown one."""
-        return self._definitions.get(service) in (0, definition)
+        return self._definition_checksums.get(service) in (0, checksum)
 
-    def on_action(self, service: str, definition: int) -> None:
+    def on_action(self, service: str, checksum: int) -> None:
         """Record the start of an action that may create processes. The action's wrapper process (the keeper) writes a
         new record.
         """
         self._mains.setdefault(service, ())
-        self._definitions[service] = definition
+        self._definition_checksums[service] = checksum
         self._records.remove(service)
 
     def on_stop(self, service: str) -> None:
         """Record the process tree before a stop, because it is lost when the agent kills a parent."""
-        living = self.survey(service)
+        live_processes = self.survey(service)
         # There are no main processes if the manager was restarted during the start, or if the record could not be written.
-        self.set_mains(service, self.mains(service) or tuple(dict.fromkeys(root_of(pid, living) for pid in living)))
-        self._roots[service] = _roots_of(living) | self._orphans(service)
+        self.set_main_processes(
+            service,
+            self.main_processes(service)
+            or tuple(dict.fromkeys(root_of(pid, live_processes) for pid in live_processes)),
+        )
+        self._roots[service] = _roots_of(live_processes) | self._orphans(service)
         self._died_before_stop[service] = {
-            process.program for process in self.mains(service) if process.program and not process.is_alive()
+            process.program for process in self.main_processes(service) if process.program and not process.is_alive()
         }
 
-    def set_mains(self, service: str, mains: tuple[Process, ...]) -> None:
+    def set_main_processes(self, service: str, mains: tuple[Process, ...]) -> None:
         """Replace the main processes of a service, and store them."""
         self._mains[service] = mains
         previous = self._sessions.get(service, {})
@@ -105,16 +111,19 @@ class KnownProcesses:
             main.pid: _session_of(main) or previous.get(main.pid, 0) for main in mains
         }
         self._records.write(
-            service, KeeperRecord(mains, sessions=sessions, definition=self._definitions.get(service, 0), format=FORMAT)
+            service,
+            KeeperRecord(
+                mains, sessions=sessions, definition=self._definition_checksums.get(service, 0), format=RECORD_FORMAT
+            ),
         )
 
-    def note_ancestors(self, service: str) -> None:
+    def record_ancestors(self, service: str) -> None:
         self._roots[service] = _roots_of(self.survey(service))
 
-    def note_pid_files(self, service: str, is_mount: Callable[[str], bool]) -> None:
+    def record_pid_files(self, service: str, is_mount: Callable[[str], bool]) -> None:
         """Record which pid files name the living main processes."""
-        if living := {main.pid: main for main in self.living_mains(service)}:
-            by_path = {path: living[pid] for path, pid in find_pid_files(is_mount).items() if pid in living}
+        if live_mains := {main.pid: main for main in self.live_main_processes(service)}:
+            by_path = {path: live_mains[pid] for path, pid in find_pid_files(is_mount).items() if pid in live_mains}
             self._pid_files.setdefault(service, {}).update(by_path)
 
     def replace_exited(self, service: str) -> None:
@@ -124,40 +133,45 @@ class KnownProcesses:
         replaces it. One that never had a pid file, beside a living one that had, was a side job and is dropped.
         Otherwise either case would look like the exit of the service itself.
         """
-        files, previous = self._pid_files.get(service, {}), self.mains(service)
-        mains = {main.key: main for main in previous}
-        for path, main in files.items():
+        pid_files, previous_mains = self._pid_files.get(service, {}), self.main_processes(service)
+        mains = {main.key: main for main in previous_mains}
+        for path, main in pid_files.items():
             if main.key in mains and not main.is_alive() and (successor := _find_successor(path, main)) is not None:
                 del mains[main.key]
-                mains[successor.key] = files[path] = successor
-                self._adopted.setdefault(service, set()).add(read_control_group(successor.pid))
-        named = {main.key for main in files.values()}
-        if any(key in named and main.is_alive() for key, main in mains.items()):
-            mains = {key: main for key, main in mains.items() if key in named or main.is_alive()}
-        if tuple(mains.values()) != previous:
-            self.set_mains(service, tuple(mains.values()))
+                mains[successor.key] = pid_files[path] = successor
+                self._adopted_cgroups.setdefault(service, set()).add(read_control_group(successor.pid))
+        keys_with_pid_file = {main.key for main in pid_files.values()}
+        if any(key in keys_with_pid_file and main.is_alive() for key, main in mains.items()):
+            mains = {key: main for key, main in mains.items() if key in keys_with_pid_file or main.is_alive()}
+        if tuple(mains.values()) != previous_mains:
+            self.set_main_processes(service, tuple(mains.values()))
 
     def forget(self, service: str) -> None:
         for table in (
             self._mains,
             self._sessions,
-            self._definitions,
+            self._definition_checksums,
             self._roots,
             self._died_before_stop,
             self._pid_files,
-            self._adopted,
+            self._adopted_cgroups,
         ):
             table.pop(service, None)
         self._records.remove(service)
 
     def survey(self, service: str, extra: Collection[Process] = ()) -> Survey:
-        known = (*self.mains(service), *self._roots.get(service, ()), *self.left.of(service), *extra)
-        return survey(self._groups, service, known, adopted=self._adopted.get(service, ()))
+        known_processes = (
+            *self.main_processes(service),
+            *self._roots.get(service, ()),
+            *self.left_running.processes_of(service),
+            *extra,
+        )
+        return survey(self._groups, service, known_processes, adopted_cgroups=self._adopted_cgroups.get(service, ()))
 
     def describe(
         self,
         service: str,
-        living: Survey,
+        live_processes: Survey,
         supervisors: Collection[Process],
         is_mount: Callable[[str], bool],
         own_names: Collection[str],
@@ -166,57 +180,68 @@ class KnownProcesses:
 
         `supervisors` are the processes below which one has crashed. `own_names` are those of `ServiceDefinition.programs`."""
         sessions = self._sessions.get(service, {})
-        groups = (self.mains(service), self._orphans(service), self.left.of(service), supervisors)
-        mains, orphans, left, above_crash = ({process.key for process in group} for group in groups)
-        named = (
-            pids_in_pid_files(is_mount) if any(entry.process.key in mains for entry in living.values()) else frozenset()
+        groups = (
+            self.main_processes(service),
+            self._orphans(service),
+            self.left_running.processes_of(service),
+            supervisors,
         )
-        own = pids_in_pid_files(is_mount, own_names) if not named.isdisjoint(living) else frozenset()
-        exited = [
+        mains, orphans, left_keys, above_crash = ({process.key for process in group} for group in groups)
+        pids_with_pid_file = (
+            pids_in_pid_files(is_mount)
+            if any(entry.process.key in mains for entry in live_processes.values())
+            else frozenset()
+        )
+        pids_with_own_pid_file = (
+            pids_in_pid_files(is_mount, own_names) if not pids_with_pid_file.isdisjoint(live_processes) else frozenset()
+        )
+        exited_mains = [
             ServiceProcess(
                 pid=main.pid, session=sessions.get(main.pid, 0), program=main.name, is_main=True, has_exited=True
             )
-            for main in self.mains(service)
-            if not main.is_alive() and main.key not in left
+            for main in self.main_processes(service)
+            if not main.is_alive() and main.key not in left_keys
         ]
-        return exited + [
+        return exited_mains + [
             ServiceProcess(
                 pid=pid,
-                parent=entry.stat.parent,
+                parent=entry.stat.parent_pid,
                 session=entry.stat.session,
                 program=entry.process.name,
                 is_main=entry.process.key in mains,
                 is_member=entry.process.key in orphans,
-                was_left=entry.process.key in left,
-                has_pid_file=pid in named,
-                has_own_pid_file=pid in own,
+                was_left=entry.process.key in left_keys,
+                has_pid_file=pid in pids_with_pid_file,
+                has_own_pid_file=pid in pids_with_own_pid_file,
                 has_crashed_child=entry.process.key in above_crash,
-                serves_fuse=entry.stat.parent not in living and serves_fuse(pid),
+                serves_fuse=entry.stat.parent_pid not in live_processes and serves_fuse(pid),
             )
-            for pid, entry in living.items()
+            for pid, entry in live_processes.items()
         ]
 
     def _orphans(self, service: str) -> dict[Process, Process]:
         """Return the processes that were seen below a main process that has exited since, each with that main process."""
-        exited = {process.key for process in self.mains(service) if not process.is_alive()}
-        return {process: root for process, root in self._roots.get(service, {}).items() if root.key in exited}
+        exited_keys = {process.key for process in self.main_processes(service) if not process.is_alive()}
+        return {process: root for process, root in self._roots.get(service, {}).items() if root.key in exited_keys}
 
 
-def _find_successor(pid_file: str, exited: Process) -> Process | None:
+def _find_successor(pid_file: str, exited_process: Process) -> Process | None:
     """Return the process that a pid file names now, if it is a younger process of the same program."""
     candidate = read_process(pid) if (pid := read_pid(pid_file)) > 1 else None
     return (
         candidate[0]
-        if candidate is not None and candidate[0].name == exited.name and candidate[0].began >= exited.began
+        if candidate is not None
+        and candidate[0].name == exited_process.name
+        and candidate[0].start_ticks >= exited_process.start_ticks
         else None
     )
 
 
-def _roots_of(living: Survey) -> dict[Process, Process]:
-    return {entry.process: root_of(pid, living) for pid, entry in living.items()}
+def _roots_of(live_processes: Survey) -> dict[Process, Process]:
+    return {entry.process: root_of(pid, live_processes) for pid, entry in live_processes.items()}
 
 
 def _session_of(process: Process) -> int:
     """Return the session ID of a process, or 0 if it is gone."""
     stat = read_stat(process.pid)
-    return stat.session if stat is not None and stat.began == process.began else 0
+    return stat.session if stat is not None and stat.start_ticks == process.start_ticks else 0

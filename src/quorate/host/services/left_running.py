@@ -23,7 +23,7 @@ from .processes import Process
 from .survey import survey
 
 POLL_S = 2.0
-_STORED = msgspec.json.Decoder(dict[str, tuple[Process, ...]])
+_DECODER = msgspec.json.Decoder(dict[str, tuple[Process, ...]])
 
 
 class LeftRunning:
@@ -43,21 +43,21 @@ class LeftRunning:
 
     def load(self) -> None:
         with contextlib.suppress(OSError, msgspec.MsgspecError):
-            self._stored = decoded(_STORED, self._file.read_bytes())
+            self._stored = decoded(_DECODER, self._file.read_bytes())
         self._processes = dict(self._stored)
         self._refresh()
 
-    def of(self, service: str) -> tuple[Process, ...]:
+    def processes_of(self, service: str) -> tuple[Process, ...]:
         return self._processes.get(service, ())
 
-    def attribute(self) -> str | None:
+    def attribute_value(self) -> str | None:
         """Return the value of the node attribute that reports these processes to the cluster."""
         return format_attribute({service: format_processes(roots) for service, roots in self.roots.items()})
 
     def record(self, service: str, processes: Iterable[Process]) -> None:
         """Replace the set of processes that are left running for a service."""
-        if (left := tuple(processes)) or service in self._processes:
-            self._processes[service] = left
+        if (left_processes := tuple(processes)) or service in self._processes:
+            self._processes[service] = left_processes
             self._refresh()
 
     def close(self) -> None:
@@ -71,11 +71,13 @@ class LeftRunning:
     def _refresh(self) -> None:
         """Forget the processes that have exited, and add those that they have forked."""
         roots = {}
-        for service, known in list(self._processes.items()):
-            if living := survey(self._groups, service, known, with_group=False):
-                self._processes[service] = tuple(entry.process for entry in living.values())
+        for service, known_processes in list(self._processes.items()):
+            if live_processes := survey(self._groups, service, known_processes, with_group=False):
+                self._processes[service] = tuple(entry.process for entry in live_processes.values())
                 roots[service] = tuple(
-                    entry.process for _, entry in sorted(living.items()) if entry.stat.parent not in living
+                    entry.process
+                    for _, entry in sorted(live_processes.items())
+                    if entry.stat.parent_pid not in live_processes
                 )
             else:
                 del self._processes[service]

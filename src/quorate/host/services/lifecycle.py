@@ -14,44 +14,46 @@ from collections.abc import Callable, Iterable
 from functools import partial
 from pathlib import Path
 
-from quorate.core.events import ServiceNews
+from quorate.core.events import ServiceStopHint
 from quorate.core.leftovers import ServiceProcess, service_pids
 from quorate.host.optional_parts import Guard
 from quorate.host.timers import Loop
 
 from . import keeper_program
-from .clearing import Clearing, Remains
+from .clearing import CleanupResult, ProcessCleanup
 from .definition import ServiceDefinition
 from .exits import ExitWatch
-from .groups import Groups, NoGroups, directory_of
+from .groups import CgroupsUnavailable, Groups, cgroup_directory
 from .keeper_copy import KeeperCopy
 from .known import KnownProcesses
-from .processes import Process, children, read_process, topmost
-from .records import KeeperRecord, Records
+from .processes import Process, children, read_process, topmost_processes
+from .records import KeeperRecord, KeeperRecords
 from .survey import Survey, survey
 from .usage import ServiceLocation
 
 SPAWNING_ACTIONS = frozenset(
     {"start", "promote", "demote", "reload", "reload-agent", "migrate_from"}
 )  # actions that may start or replace processes
-SETTLED_S = 3.0  # settling time after a start: some agents exit before their daemon has forked
+SETTLE_DELAY_S = 3.0  # settling time after a start: some agents exit before their daemon has forked
 
 
-class Services:
+class ServiceTracker:
     """The services that run on this node.
 
     `report` is called when a service may have stopped. `guard` belongs to the optional part that watches kernel events.
     """
 
-    def __init__(self, loop: Loop, run_directory: Path, report: Callable[[ServiceNews], None], guard: Guard) -> None:
+    def __init__(
+        self, loop: Loop, run_directory: Path, report: Callable[[ServiceStopHint], None], guard: Guard
+    ) -> None:
         self._loop = loop
-        self._records = Records(run_directory / "services")
+        self._records = KeeperRecords(run_directory / "services")
         self.groups = Groups(run_directory)
         self.keeper = KeeperCopy(run_directory / "keeper.py", self._records)
-        self._known = KnownProcesses(loop, self.groups, self._records, run_directory / "left-running.json")
-        self.left = self._known.left
+        self._known_processes = KnownProcesses(loop, self.groups, self._records, run_directory / "left-running.json")
+        self.left_running = self._known_processes.left_running
         self._exits = ExitWatch(loop, report, guard)
-        self._kernel = self._exits.kernel
+        self._kernel_watch = self._exits.kernel_watch
         self._settling: set[str] = set()  # services that were started less than SETTLE_DELAY_S ago
         self._unconfirmed: set[str] = set()  # services that lost a main process while settling
         # processes that an action had started when it was killed
@@ -65,53 +67,62 @@ class Services:
         try:
             self.keeper.install()
         except OSError as error:
-            self.groups.why_not = f"{self.keeper.path} cannot be written: {error.strerror}"
-        self._kernel.begin()
-        self._known.load()
-        for service in self._known.services():
+            self.groups.unavailable_reason = f"{self.keeper.path} cannot be written: {error.strerror}"
+        self._kernel_watch.start()
+        self._known_processes.load()
+        for service in self._known_processes.services():
             self._watch(service)
-        self.left.load()
+        self.left_running.load()
 
     def close(self) -> None:
-        self.left.close()
-        self._kernel.close()
+        self.left_running.close()
+        self._kernel_watch.close()
         self.groups.close()
 
     def on_action_started(self, service: str, definition: ServiceDefinition) -> str:
         """Prepare for one of SPAWNING_ACTIONS. Return the control group that its agent enters, or "" if there is none."""
-        self._known.on_action(service, definition.checksum)
-        return str(self.groups.make(service) or "")
+        self._known_processes.on_action(service, definition.checksum)
+        return str(self.groups.create(service) or "")
 
-    def on_killing(self, service: str, keeper: int) -> None:
+    def on_killing(self, service: str, keeper_pid: int) -> None:
         """Record the descendants of a keeper that is about to be killed.
 
         It can no longer record them itself, and those that `su` has put into a login session are not in the service's
         group.
         """
-        started = (
-            entry[0] for pid in keeper_program.descendants(children(keeper)) if (entry := read_process(pid)) is not None
+        spawned_processes = (
+            entry[0]
+            for pid in keeper_program.descendants(children(keeper_pid))
+            if (entry := read_process(pid)) is not None
         )
-        self._interrupted.setdefault(service, []).extend(started)
+        self._interrupted.setdefault(service, []).extend(spawned_processes)
 
-    def on_action_finished(self, service: str, operation: str, killed: int = 0) -> int:
+    def on_action_finished(self, service: str, operation: str, killed_pgid: int = 0) -> int:
         """Record the main processes after one of SPAWNING_ACTIONS. `killed_pgid` is the action's process group, if that
         was killed.
 
         Return the errno with which executing the agent failed, or 0.
         """
         record = self._records.read(service) or KeeperRecord()
-        is_start, started = operation == "start", self._interrupted.pop(service, ())
-        new = record.first or topmost(survey(self.groups, service, started, with_group=is_start), killed)
+        is_start, spawned_processes = operation == "start", self._interrupted.pop(service, ())
+        new_mains = record.main_processes or topmost_processes(
+            survey(self.groups, service, spawned_processes, with_group=is_start), killed_pgid
+        )
         # at a start, these remain from an earlier start that was never stopped
-        alive = self._known.living_mains(service)
-        self._known.set_mains(
-            service, tuple(dict.fromkeys((*alive, *new))) if new or is_start else self._known.mains(service)
+        live_mains = self._known_processes.live_main_processes(service)
+        self._known_processes.set_main_processes(
+            service,
+            tuple(dict.fromkeys((*live_mains, *new_mains)))
+            if new_mains or is_start
+            else self._known_processes.main_processes(service),
         )
         if is_start:
             self._exits.clear_exits(service)
         if is_start and not record.error:
             self._settling.add(service)
-            self._loop.call_later(SETTLED_S, self._on_settled, service, self._known.mains(service))
+            self._loop.call_later(
+                SETTLE_DELAY_S, self._on_settled, service, self._known_processes.main_processes(service)
+            )
         return record.error
 
     def on_monitor_success(self, service: str, took_s: float = 0.0) -> None:
@@ -124,61 +135,64 @@ class Services:
         if service in self._settling or (service not in self._unconfirmed and self._exits.is_current(service)):
             return
         self._exits.on_survived(service)
-        self._known.replace_exited(service)
-        previous, alive = self._known.mains(service), self._known.living_mains(service)
-        if mains := tuple(dict.fromkeys((*alive, *topmost(self.groups.processes(service))))):
+        self._known_processes.replace_exited(service)
+        previous_mains, live_mains = (
+            self._known_processes.main_processes(service),
+            self._known_processes.live_main_processes(service),
+        )
+        if mains := tuple(dict.fromkeys((*live_mains, *topmost_processes(self.groups.pids_of(service))))):
             if service not in self._unconfirmed and {process.key for process in mains} == {
-                process.key for process in alive
+                process.key for process in live_mains
             }:
                 # a main process may have been replaced externally, so the others may be mere helpers
-                mains = previous
+                mains = previous_mains
             self._unconfirmed.discard(service)
-            if mains != previous:
-                self._known.set_mains(service, mains)
+            if mains != previous_mains:
+                self._known_processes.set_main_processes(service, mains)
             self._watch(service)
 
     def on_stop_started(self, service: str) -> None:
         """Stop watching a service whose stop action begins, because exits are expected from now on."""
-        self._kernel.forget(service)
-        self._known.on_stop(service)
+        self._kernel_watch.forget(service)
+        self._known_processes.on_stop(service)
 
     def on_stop_succeeded(
-        self, service: str, definition: ServiceDefinition, limit_s: float, on_done: Callable[[Remains], None]
+        self, service: str, definition: ServiceDefinition, limit_s: float, on_done: Callable[[CleanupResult], None]
     ) -> None:
         """Kill what is left of a service after a successful stop action. Call `on_done` when it is gone, or after
         `limit_s`.
         """
 
-        def on_cleared(remains: Remains) -> None:
-            if not remains.surviving:
+        def on_cleared(result: CleanupResult) -> None:
+            if not result.surviving:
                 self._forget(service)
-            self.left.record(service, remains.left)
-            on_done(remains)
+            self.left_running.record(service, result.left_running)
+            on_done(result)
 
-        Clearing(
+        ProcessCleanup(
             self._loop.call_later,
-            partial(self._known.survey, service),
+            partial(self._known_processes.survey, service),
             partial(self._describe, service, definition),
             own_programs=definition.programs,
-            worker_programs=self._known.died_before_stop(service),
+            worker_programs=self._known_processes.died_before_stop(service),
             limit_s=limit_s,
             on_done=on_cleared,
         ).poll()
 
-    def probed_as_stopped(self, service: str, definition: ServiceDefinition) -> tuple[Process, ...]:
+    def on_probed_as_stopped(self, service: str, definition: ServiceDefinition) -> tuple[Process, ...]:
         """Return the processes that contradict a probe that found the service stopped. Nothing is killed, because it
         may be unmanaged.
 
         If there are none, no stop will follow, so all living processes count as left running. So do those started with
         another definition.
         """
-        living = self._known.survey(service)
-        if living and self._known.matches_definition(service, definition.checksum):
-            if own := service_pids(self._describe(service, definition, living), definition.programs):
-                return tuple(living[pid].process for pid in sorted(own))
-        if living or service in self._known.services():
+        live_processes = self._known_processes.survey(service)
+        if live_processes and self._known_processes.matches_definition(service, definition.checksum):
+            if own_pids := service_pids(self._describe(service, definition, live_processes), definition.programs):
+                return tuple(live_processes[pid].process for pid in sorted(own_pids))
+        if live_processes or service in self._known_processes.services():
             self._forget(service)
-            self.left.record(service, (entry.process for entry in living.values()))
+            self.left_running.record(service, (entry.process for entry in live_processes.values()))
         return ()
 
     def set_unit_group(self, service: str, group: str) -> None:
@@ -187,31 +201,33 @@ class Services:
         """
         self._units.pop(service, None)
         if group:
-            with contextlib.suppress(NoGroups):
-                self._units[service] = str(directory_of(group))
+            with contextlib.suppress(CgroupsUnavailable):
+                self._units[service] = str(cgroup_directory(group))
 
     def main_pids(self, service: str) -> tuple[int, ...]:
         """Return the PIDs of a service's living main processes."""
-        return tuple(process.pid for process in self._known.living_mains(service))
+        return tuple(process.pid for process in self._known_processes.live_main_processes(service))
 
-    def watches(self, service: str) -> bool:
+    def is_watched(self, service: str) -> bool:
         """Return whether the exit of a service is noticed at once."""
-        return self._kernel.watches(service)
+        return self._kernel_watch.is_watched(service)
 
     def is_failure_observable(self, service: str, values: Iterable[str]) -> bool:
         """Return whether the kernel would report the service's failure: through its processes, or through an address or
         mount among the parameter `values`.
         """
         candidates = tuple(values)
-        if mounts := tuple(value for value in candidates if value.startswith("/") and self._kernel.has(value)):
+        if mounts := tuple(
+            value for value in candidates if value.startswith("/") and self._kernel_watch.is_address_or_mount(value)
+        ):
             self.mounts[service] = mounts
         if self._exits.guard.is_disabled:
             return False
         return (
             bool(mounts)
             or service in self._settling
-            or self._kernel.watches(service)
-            or any(map(self._kernel.has, candidates))
+            or self._kernel_watch.is_watched(service)
+            or any(map(self._kernel_watch.is_address_or_mount, candidates))
         )
 
     def is_recovering(self, service: str) -> bool:
@@ -224,36 +240,43 @@ class Services:
         """Return where each service runs, for the services whose processes or control group this node knows."""
         by_service = {
             name: ServiceLocation(
-                group=str(self.groups.of(name) or ""), first=tuple(main.pid for main in self._known.mains(name))
+                group=str(self.groups.of(name) or ""),
+                main_pids=tuple(main.pid for main in self._known_processes.main_processes(name)),
             )
-            for name in self._known.services()
+            for name in self._known_processes.services()
         }
         return by_service | {name: ServiceLocation(group=group) for name, group in self._units.items()}
 
     def _on_settled(self, service: str, mains: tuple[Process, ...]) -> None:
         """Add the processes that were forked since the service's start, unless it was restarted in the meantime."""
         self._settling.discard(service)
-        if service not in self._known.services() or self._known.mains(service) != mains:
+        if service not in self._known_processes.services() or self._known_processes.main_processes(service) != mains:
             return
         if all(main.is_alive() for main in mains):
-            self._known.set_mains(service, tuple(dict.fromkeys((*mains, *topmost(self.groups.processes(service))))))
+            self._known_processes.set_main_processes(
+                service, tuple(dict.fromkeys((*mains, *topmost_processes(self.groups.pids_of(service)))))
+            )
         else:
             self._unconfirmed.add(service)
         self._watch(service)
 
     def _watch(self, service: str) -> None:
-        self._exits.watch(service, self._known.mains(service), self.groups.of(service))
-        self._known.note_ancestors(service)
-        self._known.note_pid_files(service, self._kernel.has)
+        self._exits.watch(service, self._known_processes.main_processes(service), self.groups.of(service))
+        self._known_processes.record_ancestors(service)
+        self._known_processes.record_pid_files(service, self._kernel_watch.is_address_or_mount)
 
-    def _describe(self, service: str, definition: ServiceDefinition, living: Survey) -> list[ServiceProcess]:
-        return self._known.describe(
-            service, living, self._exits.supervisors_of_crashed(service), self._kernel.has, definition.programs
+    def _describe(self, service: str, definition: ServiceDefinition, live_processes: Survey) -> list[ServiceProcess]:
+        return self._known_processes.describe(
+            service,
+            live_processes,
+            self._exits.supervisors_of_crashed(service),
+            self._kernel_watch.is_address_or_mount,
+            definition.programs,
         )
 
     def _forget(self, service: str) -> None:
         self.mounts.pop(service, None)
         self._unconfirmed.discard(service)
-        self._known.forget(service)
+        self._known_processes.forget(service)
         self._exits.forget(service)
         self.groups.remove(service)

@@ -28,13 +28,13 @@ class Process(msgspec.Struct, frozen=True, array_like=True):
     """One process, identified by its PID together with its start time, because PIDs are reused."""
 
     pid: int
-    began: int  # the start time in clock ticks since boot
+    start_ticks: int = msgspec.field(name="began")  # the start time in clock ticks since boot
     program: str = ""  # the path of its executable; "" if the kernel does not reveal it
 
     @property
     def key(self) -> ProcessKey:
         """The identity of the process, which stays the same when it executes another program."""
-        return self.pid, self.began
+        return self.pid, self.start_ticks
 
     @property
     def name(self) -> str:
@@ -44,15 +44,15 @@ class Process(msgspec.Struct, frozen=True, array_like=True):
     def is_alive(self) -> bool:
         """Return whether the process still runs. A zombie does not."""
         stat = read_stat(self.pid)
-        return stat is not None and stat.began == self.began and not stat.has_exited
+        return stat is not None and stat.start_ticks == self.start_ticks and not stat.has_exited
 
-    def send(self, number: signal.Signals) -> None:
+    def send_signal(self, signal_number: signal.Signals) -> None:
         """Send a signal, but never to another process that has reused the PID."""
         with contextlib.suppress(OSError):
             descriptor = os.pidfd_open(self.pid)
             try:
                 if self.is_alive():
-                    signal.pidfd_send_signal(descriptor, number)
+                    signal.pidfd_send_signal(descriptor, signal_number)
             finally:
                 os.close(descriptor)
 
@@ -62,7 +62,7 @@ def read_process(pid: int) -> tuple[Process, int] | None:
     stat = read_stat(pid)
     if stat is None or stat.has_exited:
         return None
-    return Process(pid, stat.began, program_of(pid)), stat.parent
+    return Process(pid, stat.start_ticks, program_of(pid)), stat.parent_pid
 
 
 def program_of(pid: int) -> str:
@@ -75,22 +75,22 @@ def program_of(pid: int) -> str:
         return ""
 
 
-def topmost(pids: Iterable[int], dying: int = 0) -> tuple[Process, ...]:
+def topmost_processes(pids: Iterable[int], dying_pgid: int = 0) -> tuple[Process, ...]:
     """Return the live processes among `pids` whose parent is not among them.
 
     `dying_pgid` is a process group that was just killed and may take a moment to exit. Its members are ignored.
     """
-    living = {
+    live_processes = {
         pid: entry
         for pid in pids
-        if (entry := read_process(pid)) is not None and not (dying and _is_in_group(pid, dying))
+        if (entry := read_process(pid)) is not None and not (dying_pgid and _is_in_group(pid, dying_pgid))
     }
-    return tuple(process for process, parent in living.values() if parent not in living)
+    return tuple(process for process, parent in live_processes.values() if parent not in live_processes)
 
 
-def _is_in_group(pid: int, group: int) -> bool:
+def _is_in_group(pid: int, pgid: int) -> bool:
     try:
-        return os.getpgid(pid) == group
+        return os.getpgid(pid) == pgid
     except ProcessLookupError:
         return True
 
@@ -104,8 +104,8 @@ def chain_below(root: Process) -> tuple[Process, ...]:
     chain = [root]
     while (
         len(chain) < _CHAIN_MAX
-        and len(below := children(chain[-1].pid)) == 1
-        and (child := read_process(below[0])) is not None
+        and len(child_pids := children(chain[-1].pid)) == 1
+        and (child := read_process(child_pids[0])) is not None
     ):
         chain.append(child[0])
     return tuple(chain)
@@ -129,9 +129,9 @@ class ProcessStat(msgspec.Struct, frozen=True, kw_only=True):
     """The fields of /proc/PID/stat that matter here."""
 
     name: str  # at most 15 bytes; for a script, the name of its file
-    parent: int
+    parent_pid: int = msgspec.field(name="parent")
     session: int
-    began: int
+    start_ticks: int = msgspec.field(name="began")
     has_exited: bool  # including all its threads
     wait_status: int
     ignores_sigterm: bool
@@ -144,19 +144,21 @@ def read_stat(pid: int) -> ProcessStat | None:
     except OSError:
         return None
     fields = tail.split()
-    ignored = int(fields[30]) & ~int(fields[29])  # a blocked signal is queued for sigwait(3) even if it is ignored
+    ignored_signals = int(fields[30]) & ~int(
+        fields[29]
+    )  # a blocked signal is queued for sigwait(3) even if it is ignored
     return ProcessStat(
         name=head.partition(b"(")[2].decode(errors="backslashreplace"),
-        parent=int(fields[1]),
+        parent_pid=int(fields[1]),
         session=int(fields[3]),
-        began=int(fields[19]),
+        start_ticks=int(fields[19]),
         has_exited=fields[0] in _EXITED_STATES and int(fields[17]) <= 1,
         wait_status=int(fields[49]),
-        ignores_sigterm=bool(ignored >> (signal.SIGTERM - 1) & 1),
+        ignores_sigterm=bool(ignored_signals >> (signal.SIGTERM - 1) & 1),
     )
 
 
-def read_user(pid: int) -> int | None:
+def read_uid(pid: int) -> int | None:
     """Return the real user ID of a process, or None if it is gone. A setuid program keeps that of the user who started it."""
     try:
         lines = Path(f"/proc/{pid}/status").read_bytes().split(b"\n")
@@ -166,5 +168,5 @@ def read_user(pid: int) -> int | None:
 
 
 def ticks_ago(seconds: float) -> int:
-    """Return the time `seconds` ago, in the unit of `Process.began`."""
+    """Return the time `seconds` ago, in the unit of `Process.start_ticks`."""
     return int((time.clock_gettime(time.CLOCK_BOOTTIME) - seconds) * os.sysconf("SC_CLK_TCK"))

@@ -20,14 +20,14 @@ from quorate.model.decoding import decoded
 
 from .processes import Process
 
-FORMAT = 2  # docs/upgrade.md, "What is stored"
+RECORD_FORMAT = 2  # docs/upgrade.md, "What is stored"
 _NAME_BYTES_MAX = 250  # leaves room for the prefix of an unfinished file
 
 
 class KeeperRecord(msgspec.Struct, frozen=True):
     """The main processes of a service. The keeper writes `main_processes` or `error`, and the manager adds the rest."""
 
-    first: tuple[Process, ...] = ()
+    main_processes: tuple[Process, ...] = msgspec.field(default=(), name="first")
     error: int = 0  # the errno with which executing the agent failed
     sessions: dict[int, int] = {}  # session IDs of the main processes, by PID
     definition: int = 0  # `ServiceDefinition.checksum`; 0 if it is not known
@@ -37,13 +37,13 @@ class KeeperRecord(msgspec.Struct, frozen=True):
 _DECODER = msgspec.json.Decoder(KeeperRecord)
 
 
-class Records:
+class KeeperRecords:
     """The directory with a record for each service."""
 
     def __init__(self, directory: Path) -> None:
         self.directory = directory
 
-    def file(self, service: str) -> Path | None:
+    def path_of(self, service: str) -> Path | None:
         """Return the path of a service's record, or None if the service's name is not a valid file name."""
         return None if "/" in service or len(os.fsencode(service)) > _NAME_BYTES_MAX else self.directory / service
 
@@ -60,18 +60,18 @@ class Records:
 
     def read(self, service: str) -> KeeperRecord | None:
         """Return a service's record, or None if it is missing, damaged or of a later format."""
-        if (file := self.file(service)) is not None:
+        if (file := self.path_of(service)) is not None:
             with contextlib.suppress(OSError, msgspec.MsgspecError):
                 record = decoded(_DECODER, file.read_bytes())
-                return record if record.format <= FORMAT else None
+                return record if record.format <= RECORD_FORMAT else None
         return None
 
     def write(self, service: str, record: KeeperRecord) -> None:
-        if (file := self.file(service)) is not None:
+        if (file := self.path_of(service)) is not None:
             with contextlib.suppress(OSError):
                 run_reserve.write(file, msgspec.json.encode(record), 0o600, recycles=True)
 
     def remove(self, service: str) -> None:
-        if (file := self.file(service)) is not None:
+        if (file := self.path_of(service)) is not None:
             with contextlib.suppress(OSError):
                 file.unlink()

@@ -18,13 +18,13 @@ import msgspec
 from quorate.base import kernel
 
 from .groups import PROCESSES_MAX, Groups
-from .processes import Process, ProcessStat, children, program_of, read_stat, read_user
+from .processes import Process, ProcessStat, children, program_of, read_stat, read_uid
 
 PID_DIRECTORY = "/run"
 # name of the one process that holds all volume exports; the first volume's agent starts it
-MACHINE_WIDE = "quorate-fronts"
-USER_SWITCHES = frozenset({"su", "runuser"})
-_SKIPPED = frozenset(
+SHARED_PROCESS_NAME = "quorate-fronts"
+USER_SWITCH_PROGRAMS = frozenset({"su", "runuser"})
+_SKIPPED_DIRECTORIES = frozenset(
     {"udev", "systemd", "log", "containerd", "user"}
 )  # large directories of /run without pid files of services
 _DEPTH_MAX = 3
@@ -32,18 +32,23 @@ _ENTRIES_MAX = 5000
 _DESCRIPTORS_MAX = 64  # a FUSE daemon opens the device early
 
 
-class LivingProcess(msgspec.Struct, frozen=True):
+class LiveProcess(msgspec.Struct, frozen=True):
     """A process with its state at the time of a survey."""
 
     process: Process
     stat: ProcessStat
 
 
-Survey = Mapping[int, LivingProcess]  # by PID
+Survey = Mapping[int, LiveProcess]  # by PID
 
 
 def survey(
-    groups: Groups, service: str, known: Iterable[Process], *, with_group: bool = True, adopted: Collection[str] = ()
+    groups: Groups,
+    service: str,
+    known_processes: Iterable[Process],
+    *,
+    with_group: bool = True,
+    adopted_cgroups: Collection[str] = (),
 ) -> Survey:
     """Return the processes in the service's control group, the known ones that are alive, and the descendants of both.
 
@@ -52,40 +57,47 @@ def survey(
     """
     group = groups.of(service)
     group_path = f"/{group.parent.name}/{group.name}/" if group is not None else None
-    members = set(groups.processes(service))
+    members = set(groups.pids_of(service))
     manager_group = read_control_group("self")
 
     def is_in_expected_group(pid: int) -> bool:
         control_group = read_control_group(pid)
-        if control_group in adopted:
+        if control_group in adopted_cgroups:
             return True
         if group_path is None:
-            return control_group == manager_group or _is_login(control_group)
-        return group_path in f"{control_group}/" or (_is_login(control_group) and control_group != manager_group)
+            return control_group == manager_group or _is_login_session(control_group)
+        return group_path in f"{control_group}/" or (
+            _is_login_session(control_group) and control_group != manager_group
+        )
 
     queue = deque(sorted(members) if with_group else ())
     queue += (
         process.pid
-        for process in known
+        for process in known_processes
         if process.is_alive() and (process.pid in members or is_in_expected_group(process.pid))
     )
-    living: dict[int, LivingProcess] = {}
-    while queue and len(living) < PROCESSES_MAX:
+    live_processes: dict[int, LiveProcess] = {}
+    while queue and len(live_processes) < PROCESSES_MAX:
         pid = queue.popleft()
-        if pid in living or (stat := read_stat(pid)) is None or stat.has_exited or stat.name == MACHINE_WIDE:
+        if (
+            pid in live_processes
+            or (stat := read_stat(pid)) is None
+            or stat.has_exited
+            or stat.name == SHARED_PROCESS_NAME
+        ):
             continue
-        living[pid] = LivingProcess(Process(pid, stat.began, program_of(pid)), stat)
+        live_processes[pid] = LiveProcess(Process(pid, stat.start_ticks, program_of(pid)), stat)
         queue += (child for child in children(pid) if child in members or _follows_parent(child, pid))
-    return living
+    return live_processes
 
 
-def root_of(pid: int, living: Survey) -> Process:
+def root_of(pid: int, live_processes: Survey) -> Process:
     """Return the highest ancestor of a process within a survey."""
-    for _ in living:
-        if living[pid].stat.parent not in living:
+    for _ in live_processes:
+        if live_processes[pid].stat.parent_pid not in live_processes:
             break
-        pid = living[pid].stat.parent
-    return living[pid].process
+        pid = live_processes[pid].stat.parent_pid
+    return live_processes[pid].process
 
 
 def pids_in_pid_files(is_mount: Callable[[str], bool], names: Collection[str] | None = None) -> frozenset[int]:
@@ -105,7 +117,7 @@ def find_pid_files(is_mount: Callable[[str], bool], names: Collection[str] | Non
             for entry in entries:
                 if (count := count + 1) > _ENTRIES_MAX:
                     break
-                if entry.name in _SKIPPED or not kernel.is_text(entry.name) or is_mount(entry.path):
+                if entry.name in _SKIPPED_DIRECTORIES or not kernel.is_text(entry.name) or is_mount(entry.path):
                     continue
                 if entry.is_dir(follow_symlinks=False) and depth < _DEPTH_MAX:
                     directories.append((entry.path, depth + 1))
@@ -131,7 +143,7 @@ def read_pid(path: str) -> int:
     try:
         with open(os.open(path, os.O_RDONLY | os.O_NONBLOCK | os.O_NOFOLLOW | os.O_CLOEXEC), "rb", buffering=0) as file:
             pid, owner = int((file.read(32) or b"").split()[0]), os.fstat(file.fileno()).st_uid
-            return pid if owner in (0, read_user(pid)) else 0
+            return pid if owner in (0, read_uid(pid)) else 0
     except (OSError, ValueError, IndexError):
         return 0
 
@@ -141,16 +153,16 @@ def _follows_parent(child: int, parent: int) -> bool:
     control_group = read_control_group(child)
     if f"{control_group}/".startswith(f"{read_control_group(parent)}/"):
         return True
-    return _is_login(control_group) and PurePath(program_of(child)).name in (*USER_SWITCHES, "sudo")
+    return _is_login_session(control_group) and PurePath(program_of(child)).name in (*USER_SWITCH_PROGRAMS, "sudo")
 
 
-def _is_login(control_group: str) -> bool:
+def _is_login_session(control_group: str) -> bool:
     return PurePath(control_group).match("session-*.scope")
 
 
-def read_control_group(process: int | str) -> str:
+def read_control_group(pid: int | str) -> str:
     try:
-        lines = kernel.read_lines(f"/proc/{process}/cgroup")
+        lines = kernel.read_lines(f"/proc/{pid}/cgroup")
     except OSError:
         return ""
     return next((line[3:] for line in lines if line.startswith("0::")), "")

@@ -24,8 +24,8 @@ from .processes import children
 _BYTES_MAX = 16 * PROCESSES_MAX
 _GROUPS_MAX = 50  # subgroups examined per service
 _MIB = 1024 * 1024
-_TICKS = os.sysconf("SC_CLK_TCK")
-_OWN, _SHARED = (b"RssAnon", b"VmSwap"), (b"RssShmem", b"HugetlbPages")
+_TICKS_PER_SECOND = os.sysconf("SC_CLK_TCK")
+_PRIVATE_FIELDS, _SHARED_FIELDS = (b"RssAnon", b"VmSwap"), (b"RssShmem", b"HugetlbPages")
 _FIELD = re.compile(rb"^(RssAnon|VmSwap|RssShmem|HugetlbPages):\s+(\d+) kB", re.MULTILINE)
 
 
@@ -33,7 +33,7 @@ class ServiceLocation(msgspec.Struct, frozen=True, kw_only=True):
     """Where a service runs."""
 
     group: str = ""  # its control group; "" if it has none
-    first: tuple[int, ...] = ()
+    main_pids: tuple[int, ...] = msgspec.field(default=(), name="first")
 
 
 class Usage(msgspec.Struct, frozen=True, kw_only=True):
@@ -43,18 +43,24 @@ class Usage(msgspec.Struct, frozen=True, kw_only=True):
     cpu_s: float  # CPU seconds so far; this can decrease when processes outside a control group exit
 
 
-def usage_of(location: ServiceLocation) -> Usage | None:
+def measure_usage(location: ServiceLocation) -> Usage | None:
     """Measure what a service uses. Return None if none of its known processes is running."""
-    groups = list(_groups(location.group))
-    inside = {pid for group in groups for pid in _processes(group)}
-    outside = set(_with_descendants(location.first)) - inside
-    if not inside and not outside:
+    groups = list(_cgroup_tree(location.group))
+    pids_in_cgroup = {pid for group in groups for pid in _cgroup_pids(group)}
+    pids_outside_cgroup = set(_with_descendants(location.main_pids)) - pids_in_cgroup
+    if not pids_in_cgroup and not pids_outside_cgroup:
         return None
-    counted = _group_memory(location.group) if inside else None
-    memory = _memory(inside | outside) if counted is None else counted + _huge_page_bytes(inside) + _memory(outside)
-    group_cpu_s = _group_cpu_seconds(location.group) if inside else None
-    ticks = sum(map(_ticks, outside if group_cpu_s is not None else inside | outside))
-    return Usage(memory_mib=memory // _MIB, cpu_s=(group_cpu_s or 0.0) + ticks / _TICKS)
+    cgroup_bytes = _group_memory(location.group) if pids_in_cgroup else None
+    memory = (
+        _memory_bytes(pids_in_cgroup | pids_outside_cgroup)
+        if cgroup_bytes is None
+        else cgroup_bytes + _huge_page_bytes(pids_in_cgroup) + _memory_bytes(pids_outside_cgroup)
+    )
+    group_cpu_s = _group_cpu_seconds(location.group) if pids_in_cgroup else None
+    ticks = sum(
+        map(_cpu_ticks, pids_outside_cgroup if group_cpu_s is not None else pids_in_cgroup | pids_outside_cgroup)
+    )
+    return Usage(memory_mib=memory // _MIB, cpu_s=(group_cpu_s or 0.0) + ticks / _TICKS_PER_SECOND)
 
 
 def machine_memory(meminfo: Path = Path("/proc/meminfo")) -> tuple[int, int]:
@@ -66,12 +72,14 @@ def machine_memory(meminfo: Path = Path("/proc/meminfo")) -> tuple[int, int]:
         for name, _, rest in (line.partition(":") for line in kernel.read_lines(meminfo))
         if rest
     }
-    pages = max(0, values.get("HugePages_Free", 0) - values.get("HugePages_Rsvd", 0)) * values.get("Hugepagesize", 0)
+    free_huge_kib = max(0, values.get("HugePages_Free", 0) - values.get("HugePages_Rsvd", 0)) * values.get(
+        "Hugepagesize", 0
+    )
     total = values["MemTotal"]
-    return total // 1024, max(0, total - values.get("MemAvailable", values.get("MemFree", 0)) - pages) // 1024
+    return total // 1024, max(0, total - values.get("MemAvailable", values.get("MemFree", 0)) - free_huge_kib) // 1024
 
 
-def _groups(top: str) -> Iterator[str]:
+def _cgroup_tree(top: str) -> Iterator[str]:
     """Yield a control group and its subgroups, which containers and some units have."""
     stack, count = [top] if top else [], 0
     while stack and count < _GROUPS_MAX:
@@ -84,7 +92,7 @@ def _groups(top: str) -> Iterator[str]:
             pass  # the group was removed
 
 
-def _processes(group: str) -> list[int]:
+def _cgroup_pids(group: str) -> list[int]:
     return [int(number) for number in _read(f"{group}/cgroup.procs").rpartition(b"\n")[0].split()[:PROCESSES_MAX]]
 
 
@@ -121,15 +129,15 @@ def _huge_page_bytes(pids: set[int]) -> int:
     return max(sizes_kib, default=0) * 1024
 
 
-def _memory(pids: set[int]) -> int:
-    own, shared = 0, dict.fromkeys(_SHARED, 0)
+def _memory_bytes(pids: set[int]) -> int:
+    private_kib, shared_kib = 0, dict.fromkeys(_SHARED_FIELDS, 0)
     for pid in pids:
         for name, text in _FIELD.findall(_read(f"/proc/{pid}/status")):
-            if name in _OWN:
-                own += int(text)
+            if name in _PRIVATE_FIELDS:
+                private_kib += int(text)
             else:
-                shared[name] = max(shared[name], int(text))
-    return (own + sum(shared.values())) * 1024
+                shared_kib[name] = max(shared_kib[name], int(text))
+    return (private_kib + sum(shared_kib.values())) * 1024
 
 
 def _group_cpu_seconds(group: str) -> float | None:
@@ -140,7 +148,7 @@ def _group_cpu_seconds(group: str) -> float | None:
     return None
 
 
-def _ticks(pid: int) -> int:
+def _cpu_ticks(pid: int) -> int:
     """Return a process's CPU time in clock ticks, including that of its exited children."""
     fields = _read(f"/proc/{pid}/stat").rpartition(b")")[2].split()
     return sum(map(int, fields[11:15]))

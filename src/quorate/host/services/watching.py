@@ -29,8 +29,8 @@ from quorate.model.ids import SECOND
 from .exit_status import wait_status
 from .processes import Process
 
-_GROUPS = 0x10 | 0x100  # RTMGRP_IPV4_IFADDR, RTMGRP_IPV6_IFADDR
-_DELADDR = 21
+_NETLINK_GROUPS = 0x10 | 0x100  # RTMGRP_IPV4_IFADDR, RTMGRP_IPV6_IFADDR
+_RTM_DELADDR = 21
 _HEADER, _ADDRESS = struct.Struct("=IHHII"), struct.Struct("=BBBBI")  # struct nlmsghdr and struct ifaddrmsg
 _ATTRIBUTE = struct.Struct("=HH")
 _IFA_ADDRESS, _IFA_LOCAL = 1, 2
@@ -63,26 +63,26 @@ class KernelWatch:
         self._handlers: dict[int, Callable[[], None]] = {}  # by descriptor
         self._descriptors: dict[str, list[int]] = {}  # by service
         self._processes: dict[int, Process] = {}
-        self._mount_table = -1
+        self._mount_table_fd = -1
         self._mounts: frozenset[bytes] = frozenset()
         self._mounts_expire_at = 0
         self._socket: socket.socket | None = None
 
     @guarded(None)
-    def begin(self) -> None:
+    def start(self) -> None:
         """Start watching. Event sources that this machine does not offer are skipped."""
-        self._loop.add_reader(self._poll.fileno(), self._hear)
+        self._loop.add_reader(self._poll.fileno(), self._dispatch_events)
         with contextlib.suppress(OSError):
             self._socket = socket.socket(
                 socket.AF_NETLINK, socket.SOCK_RAW | socket.SOCK_NONBLOCK, socket.NETLINK_ROUTE
             )
-            self._socket.bind((0, _GROUPS))
-            self._add(self._socket.fileno(), select.EPOLLIN, self._on_address_event)
+            self._socket.bind((0, _NETLINK_GROUPS))
+            self._register(self._socket.fileno(), select.EPOLLIN, self._on_address_event)
         with contextlib.suppress(OSError):
             table = os.open(_MOUNT_TABLE, os.O_RDONLY | os.O_CLOEXEC)
             self._mounts = _read_mount_points(table)
-            self._mount_table = table
-            self._add(table, select.EPOLLPRI, lambda: None)
+            self._mount_table_fd = table
+            self._register(table, select.EPOLLPRI, lambda: None)
 
     @guarded(0)
     def watch(self, service: str, processes: Iterable[Process], group: Path | None) -> int:
@@ -94,25 +94,25 @@ class KernelWatch:
             with contextlib.suppress(OSError), _close_on_error(os.pidfd_open(process.pid)) as descriptor:
                 if not process.is_alive():
                     raise ProcessLookupError  # the PID was reused by another process
-                self._add(descriptor, select.EPOLLIN, partial(self._on_process_exit, service, descriptor))
+                self._register(descriptor, select.EPOLLIN, partial(self._on_process_exit, service, descriptor))
                 self._processes[descriptor] = process
                 self._descriptors.setdefault(service, []).append(descriptor)
-        watched = len(self._descriptors.get(service, ()))
-        if group is not None and watched:
+        watched_count = len(self._descriptors.get(service, ()))
+        if group is not None and watched_count:
             with (
                 contextlib.suppress(OSError),
                 _close_on_error(os.open(group / "cgroup.events", os.O_RDONLY | os.O_CLOEXEC)) as descriptor,
             ):
                 os.read(descriptor, 4096)  # consume the current state, so that only later changes are events
-                self._add(descriptor, select.EPOLLPRI, partial(self._on_group_event, service, descriptor))
+                self._register(descriptor, select.EPOLLPRI, partial(self._on_group_event, service, descriptor))
                 self._descriptors[service].append(descriptor)
-        return watched
+        return watched_count
 
     @guarded(False)
-    def watches(self, service: str) -> bool:
+    def is_watched(self, service: str) -> bool:
         return any(descriptor in self._processes for descriptor in self._descriptors.get(service, ()))
 
-    def has(self, value: str) -> bool:
+    def is_address_or_mount(self, value: str) -> bool:
         """Return whether `value` is an address of this machine or a mount point."""
         if value.startswith("/"):
             if self.guard.is_disabled:
@@ -123,7 +123,7 @@ class KernelWatch:
     @guarded(None)
     def forget(self, service: str) -> None:
         for descriptor in self._descriptors.pop(service, ()):
-            self._drop(descriptor)
+            self._unregister(descriptor)
 
     def close(self) -> None:
         with contextlib.suppress(ValueError):  # `start` was never called
@@ -137,20 +137,20 @@ class KernelWatch:
             self._socket.close()
         self._poll.close()
 
-    def _hear(self) -> None:
+    def _dispatch_events(self) -> None:
         for descriptor, _ in self._poll.poll(0, 256):
             handler = self._handlers.get(descriptor)
             if handler is not None:  # an earlier handler in this batch may have removed it
                 handler()
         # a mount event is reported only once, and the event loop's own poll has consumed it
-        if self._mount_table >= 0:
+        if self._mount_table_fd >= 0:
             self._check_mounts()
 
     def _on_process_exit(self, service: str, descriptor: int) -> None:
         process = self._processes[descriptor]
         status = wait_status(process, descriptor)
         self._descriptors[service].remove(descriptor)
-        self._drop(descriptor)
+        self._unregister(descriptor)
         self._on_exit(service, process, status)
 
     def _on_group_event(self, service: str, descriptor: int) -> None:
@@ -162,7 +162,7 @@ class KernelWatch:
         except OSError:
             text = b"populated 0"  # the group is gone
             self._descriptors[service].remove(descriptor)
-            self._drop(descriptor)
+            self._unregister(descriptor)
         if b"populated 0" in text:
             self._on_exit(service, None, None)
 
@@ -177,7 +177,7 @@ class KernelWatch:
                 self._on_address_removed(address)
 
     def _check_mounts(self) -> None:
-        previous, self._mounts = self._mounts, _read_mount_points(self._mount_table)
+        previous, self._mounts = self._mounts, _read_mount_points(self._mount_table_fd)
         for mount_point in sorted(previous - self._mounts):
             self._on_unmounted(kernel.decode_name(mount_point))
 
@@ -190,11 +190,11 @@ class KernelWatch:
             with contextlib.suppress(OSError), open(_MOUNT_TABLE, "rb", buffering=0) as table:
                 self._mounts = _read_mount_points(table.fileno())
 
-    def _add(self, descriptor: int, events: int, handler: Callable[[], None]) -> None:
+    def _register(self, descriptor: int, events: int, handler: Callable[[], None]) -> None:
         self._poll.register(descriptor, events)
         self._handlers[descriptor] = handler
 
-    def _drop(self, descriptor: int) -> None:
+    def _unregister(self, descriptor: int) -> None:
         self._handlers.pop(descriptor, None)
         self._processes.pop(descriptor, None)
         with contextlib.suppress(OSError):
@@ -231,7 +231,7 @@ def removed_addresses(data: bytes) -> list[str]:
         length, kind, _, _, _ = _HEADER.unpack_from(data)
         if not _HEADER.size <= length <= len(data):
             break
-        if kind == _DELADDR and length >= _HEADER.size + _ADDRESS.size:
+        if kind == _RTM_DELADDR and length >= _HEADER.size + _ADDRESS.size:
             family = data[_HEADER.size]
             attributes = dict(_attributes(data[_HEADER.size + _ADDRESS.size : length]))
             address = attributes.get(_IFA_LOCAL) or attributes.get(_IFA_ADDRESS, b"")
@@ -250,11 +250,11 @@ def _attributes(data: bytes) -> Iterable[tuple[int, bytes]]:
         data = data[(length + 3) & ~3 :]
 
 
-def _read_mount_points(table: int) -> frozenset[bytes]:
+def _read_mount_points(table_fd: int) -> frozenset[bytes]:
     """Read the mount table from its beginning, and return the mount points."""
-    os.lseek(table, 0, os.SEEK_SET)
+    os.lseek(table_fd, 0, os.SEEK_SET)
     text = b""
-    while len(text) < _MOUNTS_BYTES_MAX and (chunk := os.read(table, 65536)):
+    while len(text) < _MOUNTS_BYTES_MAX and (chunk := os.read(table_fd, 65536)):
         text += chunk
     fields = (line.split(b" ", 5) for line in text.split(b"\n"))
     return frozenset(_unescape(row[4]) for row in fields if len(row) > 5)

@@ -13,33 +13,35 @@ from typing import Any, NamedTuple
 from quorate.base import kernel
 
 from . import tasks
-from .tasks import DESCRIPTOR, PATH_FIRST, PATH_SECOND
+from .tasks import DESCRIPTOR_CALLS, PATH_FIRST_CALLS, PATH_SECOND_CALLS
 
 LINKS_MAX = 40  # Most symbolic links in a path, as in the kernel.
-FULL_MAX = 3  # Most full file systems that are reported.
+FULL_FILE_SYSTEMS_MAX = 3  # Most full file systems that are reported.
 MOUNTS_MAX = 2000
 _AT_FDCWD = -100
-_INT = 1 << 32
+_UINT32_RANGE = 1 << 32
 
 
-class Mount(NamedTuple):
+class MountEntry(NamedTuple):
     """One line of /proc/PID/mountinfo."""
 
-    number: str
+    mount_id: str
     device: str  # Major and minor number, such as "8:1". A mount with major number 0 has no disk of its own.
     point: str
     type: str
     source: str
 
 
-def mounts(pid: int) -> list[Mount]:
+def mounts(pid: int) -> list[MountEntry]:
     """Return the mounts as a process sees them."""
     result = []
     for line in kernel.split_lines(tasks.read_text(f"/proc/{pid}/mountinfo", 1024 * 1024))[:MOUNTS_MAX]:
-        before, _, after = line.partition(" - ")
-        fields, more = before.split(" "), after.split(" ")
-        if len(fields) > 4 and len(more) > 1:
-            result.append(Mount(fields[0], fields[2], _unescape(fields[4]), more[0], _unescape(more[1])))
+        mount_part, _, source_part = line.partition(" - ")
+        fields, source_fields = mount_part.split(" "), source_part.split(" ")
+        if len(fields) > 4 and len(source_fields) > 1:
+            result.append(
+                MountEntry(fields[0], fields[2], _unescape(fields[4]), source_fields[0], _unescape(source_fields[1]))
+            )
     return result
 
 
@@ -49,14 +51,14 @@ def _unescape(text: str) -> str:
     return text
 
 
-def mount_of(path: str, known_mounts: list[Mount]) -> Mount | None:
+def mount_of(path: str, known_mounts: list[MountEntry]) -> MountEntry | None:
     """Return the mount that contains a file, judging by the path alone. Of several mounts at one point, the last hides
     the others.
     """
     best = None
     for mount in known_mounts:
-        inside = path == mount.point or path.startswith(mount.point.rstrip("/") + "/")
-        if inside and (best is None or len(mount.point) >= len(best.point)):
+        is_inside = path == mount.point or path.startswith(mount.point.rstrip("/") + "/")
+        if is_inside and (best is None or len(mount.point) >= len(best.point)):
             best = mount
     return best
 
@@ -67,7 +69,7 @@ class PathResolver:
     """
 
     def __init__(self, path: str) -> None:
-        self.reached = "/"
+        self.current_prefix = "/"
         self._remaining_parts = [part for part in path.split("/") if part][::-1]
 
     def resolve(self) -> str:
@@ -77,18 +79,18 @@ class PathResolver:
             if part in (".", ".."):
                 current = current if part == "." else os.path.dirname(current)
                 continue
-            self.reached = os.path.join(current, part)
+            self.current_prefix = os.path.join(current, part)
             try:
-                target = kernel.decode_name(os.readlink(self.reached))
+                target = kernel.decode_name(os.readlink(self.current_prefix))
             except OSError:
-                current = self.reached
+                current = self.current_prefix
                 continue
             links += 1
             if links > LINKS_MAX:
-                return self.reached
+                return self.current_prefix
             current = "/" if target.startswith("/") else current
             self._remaining_parts += [component for component in target.split("/") if component][::-1]
-        self.reached = current
+        self.current_prefix = current
         return current
 
 
@@ -98,20 +100,24 @@ def awaited_file(pid: int, sample: tasks.ThreadSample) -> tuple[str, str]:
     The mount ID is "" if only the path is known. Both are "" if the call has no file.
     """
     call, arguments = sample.call, sample.arguments
-    if call in DESCRIPTOR:
-        return descriptor_file(pid, arguments[0] % _INT)
-    if call not in PATH_FIRST and call not in PATH_SECOND:
+    if call in DESCRIPTOR_CALLS:
+        return descriptor_file(pid, arguments[0] % _UINT32_RANGE)
+    if call not in PATH_FIRST_CALLS and call not in PATH_SECOND_CALLS:
         return "", ""
-    path = tasks.read_path(pid, arguments[call in PATH_SECOND])
+    path = tasks.read_path(pid, arguments[call in PATH_SECOND_CALLS])
     if not path:
         return "", ""
     if not path.startswith("/"):
-        directory = arguments[0] % _INT if call in PATH_SECOND and call != "mount" else _AT_FDCWD % _INT
-        base = tasks.read_link(f"/proc/{pid}/cwd" if directory == _AT_FDCWD % _INT else f"/proc/{pid}/fd/{directory}")
+        directory = (
+            arguments[0] % _UINT32_RANGE if call in PATH_SECOND_CALLS and call != "mount" else _AT_FDCWD % _UINT32_RANGE
+        )
+        base = tasks.read_link(
+            f"/proc/{pid}/cwd" if directory == _AT_FDCWD % _UINT32_RANGE else f"/proc/{pid}/fd/{directory}"
+        )
         path = os.path.join(base or "/", path)
     resolver = PathResolver(path)
     tasks.call_with_timeout(resolver.resolve, "")
-    return resolver.reached, ""
+    return resolver.current_prefix, ""
 
 
 def descriptor_file(pid: int, fd: int) -> tuple[str, str]:
@@ -122,10 +128,10 @@ def descriptor_file(pid: int, fd: int) -> tuple[str, str]:
     return path.removesuffix(" (deleted)"), mount
 
 
-def file_system_facts(path: str, mount_id: str, known_mounts: list[Mount]) -> dict[str, Any] | None:
+def file_system_facts(path: str, mount_id: str, known_mounts: list[MountEntry]) -> dict[str, Any] | None:
     """Return the facts about the file system of a path, or None if its mount is not found."""
     mount = (
-        next((candidate for candidate in known_mounts if candidate.number == mount_id), None)
+        next((candidate for candidate in known_mounts if candidate.mount_id == mount_id), None)
         if mount_id
         else mount_of(path, known_mounts)
     )
@@ -137,7 +143,7 @@ def file_system_facts(path: str, mount_id: str, known_mounts: list[Mount]) -> di
     return {"point": mount.point, "type": mount.type, "source": mount.source, "device": raw_device or _disk_of(mount)}
 
 
-def _disk_of(mount: Mount) -> str:
+def _disk_of(mount: MountEntry) -> str:
     """Return the device number of the disk behind a mount. Some file systems report a number that is not that of their
     disk.
     """
@@ -149,13 +155,13 @@ def _disk_of(mount: Mount) -> str:
     if number := tasks.read_text(f"/sys/class/block/{name}/dev").strip():
         return number
     try:
-        mapped = [entry for entry in os.listdir("/sys/class/block") if entry.startswith("dm-")]
+        mapper_devices = [entry for entry in os.listdir("/sys/class/block") if entry.startswith("dm-")]
     except OSError:
         return ""
     return next(
         (
             tasks.read_text(f"/sys/class/block/{entry}/dev").strip()
-            for entry in mapped
+            for entry in mapper_devices
             if tasks.read_text(f"/sys/class/block/{entry}/dm/name").strip() == name
         ),
         "",
@@ -176,19 +182,19 @@ def completed_requests() -> dict[str, tuple[str, int]]:
 
 
 def device_facts(
-    number: str, before: dict[str, tuple[str, int]], after: dict[str, tuple[str, int]]
+    device_number: str, before: dict[str, tuple[str, int]], after: dict[str, tuple[str, int]]
 ) -> dict[str, Any] | None:
     """Return the facts about a block device, given two results of `completed_requests`. Return None if the device is
     unknown.
     """
-    if number not in after:
+    if device_number not in after:
         return None
-    name, count = after[number]
-    mapped = tasks.read_text(f"/sys/dev/block/{number}/dm/name").strip()
+    name, count = after[device_number]
+    mapper_name = tasks.read_text(f"/sys/dev/block/{device_number}/dm/name").strip()
     return {
-        "name": f"/dev/mapper/{mapped}" if mapped else f"/dev/{name}",
-        "completed": count - before.get(number, (name, count))[1],
-        "is_suspended": tasks.read_text(f"/sys/dev/block/{number}/dm/suspended").strip() == "1",
+        "name": f"/dev/mapper/{mapper_name}" if mapper_name else f"/dev/{name}",
+        "completed": count - before.get(device_number, (name, count))[1],
+        "is_suspended": tasks.read_text(f"/sys/dev/block/{device_number}/dm/suspended").strip() == "1",
     }
 
 
@@ -197,28 +203,28 @@ def full_file_systems(pids: list[int]) -> list[str]:
     directory.
     """
     full_points: list[str] = []
-    checked: set[str] = set()
+    checked_points: set[str] = set()
     for pid in pids:
-        known_mounts = {entry.number: entry for entry in mounts(pid)}
+        known_mounts = {entry.mount_id: entry for entry in mounts(pid)}
         try:
-            numbers = os.listdir(f"/proc/{pid}/fd")[: tasks.THREADS_MAX]
+            descriptors = os.listdir(f"/proc/{pid}/fd")[: tasks.THREADS_MAX]
         except OSError:
             continue
-        mount_ids = [descriptor_file(pid, int(number))[1] for number in numbers]
+        mount_ids = [descriptor_file(pid, int(number))[1] for number in descriptors]
         cwd_mount = mount_of(tasks.read_link(f"/proc/{pid}/cwd"), list(known_mounts.values()))
         for mount in [
             *(known_mounts[number] for number in mount_ids if number in known_mounts),
             *([cwd_mount] if cwd_mount else []),
         ]:
             if (
-                mount.point not in checked
+                mount.point not in checked_points
                 and mount.device.split(":")[0] != ""
                 and mount.type not in _PSEUDO_OR_READ_ONLY
             ):
-                checked.add(mount.point)
+                checked_points.add(mount.point)
                 if tasks.call_with_timeout(lambda point=mount.point: _is_full(point), False):  # type: ignore[misc]
                     full_points.append(mount.point)
-    return full_points[:FULL_MAX]
+    return full_points[:FULL_FILE_SYSTEMS_MAX]
 
 
 _PSEUDO_OR_READ_ONLY = frozenset(
@@ -265,14 +271,14 @@ def lock_holders(pid: int, sample: tasks.ThreadSample) -> list[int]:
     )
     if not path or not inode:
         return []
-    listed = [holder for holder in _listed_holders(inode) if holder != pid]
+    listed_pids = [holder for holder in _listed_holders(inode) if holder != pid]
     holders: list[int] = []
     deadline = tasks.now_s() + LOCK_SEARCH_S
-    for other in dict.fromkeys((*listed, *all_processes())):
+    for other_pid in dict.fromkeys((*listed_pids, *all_processes())):
         if tasks.now_s() > deadline or len(holders) == HOLDERS_MAX:
             break
-        if other not in (pid, os.getpid()) and _holds_lock(other, path, inode, kind):
-            holders.append(other)
+        if other_pid not in (pid, os.getpid()) and _holds_lock(other_pid, path, inode, kind):
+            holders.append(other_pid)
     return holders
 
 
@@ -293,12 +299,12 @@ def all_processes(limit: int = 200_000) -> list[int]:
 
 def _holds_lock(pid: int, path: str, inode: str, kind: str) -> bool:
     try:
-        numbers = os.listdir(f"/proc/{pid}/fd")
+        descriptors = os.listdir(f"/proc/{pid}/fd")
     except OSError:
         return False
-    for number in numbers[:5000]:
-        if tasks.read_link(f"/proc/{pid}/fd/{number}") == path:
-            lines = tasks.read_text(f"/proc/{pid}/fdinfo/{number}").splitlines()
+    for descriptor in descriptors[:5000]:
+        if tasks.read_link(f"/proc/{pid}/fd/{descriptor}") == path:
+            lines = tasks.read_text(f"/proc/{pid}/fdinfo/{descriptor}").splitlines()
             locks = [line.split() for line in lines if line.startswith("lock:")]
             if any(
                 fields[2] in (kind, "OFDLCK") and fields[-3].endswith(f":{inode}")

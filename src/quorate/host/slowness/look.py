@@ -18,14 +18,14 @@ from typing import Any
 from quorate.base import kernel
 
 from . import files, sockets, tasks
-from .tasks import DESCRIPTOR, POLLS
+from .tasks import DESCRIPTOR_CALLS, POLL_CALLS
 
 SAMPLE_COUNT = 8
 OPERATION_MAX = 200  # Most processes of the operation that are sampled.
 SERVICE_MAX = 300
 LINKED_MAX = 20  # Most other processes that are sampled because the operation or the service waits for them.
 # For each sleep call, the index of the argument that holds the duration.
-_SLEEPS = {"nanosleep": 0, "clock_nanosleep": 2}
+_SLEEP_CALLS = {"nanosleep": 0, "clock_nanosleep": 2}
 _WRITABLE = 0o200
 
 
@@ -35,9 +35,9 @@ class SampledProcess:
     """
 
     def __init__(self, pid: int, parent: int, missed_samples: int) -> None:
-        self.pid, self.parent, self.name = pid, parent, tasks.name(pid)
+        self.pid, self.parent, self.name = pid, parent, tasks.process_name(pid)
         self.states = "-" * missed_samples  # One state letter per sample; "-" if the process did not exist.
-        self.reaped = [0, 0]  # CPU time of its exited children in ms, at the first and at the last sample.
+        self.reaped_cpu_ms = [0, 0]  # CPU time of its exited children in ms, at the first and at the last sample.
         self.samples: list[tasks.ThreadSample] = []
         # The file and its file system, for each sample in which the process waited for a disk.
         self.files: list[tuple[str, Any]] = []
@@ -53,50 +53,58 @@ class WaitSampler:
     process around an agent action): its oldest child is the agent, and its other children belong to the service.
     """
 
-    def __init__(self, main_pid: int, cgroup: str, service: list[int], *, has_holder: bool) -> None:
-        if has_holder:
+    def __init__(self, main_pid: int, cgroup: str, service_main_pids: list[int], *, has_keeper: bool) -> None:
+        if has_keeper:
             main_pid = min(
                 tasks.children(main_pid),
                 key=lambda pid: int((tasks.stat(pid) or ["0"] * 20)[19]) or 1 << 62,
                 default=main_pid,
             )
-        self._main_pid, self._cgroup, self._service = main_pid, cgroup, service
+        self._main_pid, self._cgroup, self._service_main_pids = main_pid, cgroup, service_main_pids
         self._processes: dict[int, SampledProcess] = {}
-        self._operation: set[int] = set()
+        self._operation_pids: set[int] = set()
         self._service_pids: set[int] = set()
-        self._linked: dict[int, None] = {}  # An ordered set of the processes that sampled processes wait for.
-        self._mounts: dict[int, list[files.Mount]] = {}
-        self._count = 0
+        self._awaited_pids: dict[int, None] = {}  # An ordered set of the processes that sampled processes wait for.
+        self._mounts: dict[int, list[files.MountEntry]] = {}
+        self._sample_count = 0
 
     def take_sample(self) -> None:
-        operation = tasks.tree([self._main_pid], OPERATION_MAX)
-        in_group = (
+        operation_pids = tasks.process_tree([self._main_pid], OPERATION_MAX)
+        cgroup_pids = (
             [int(field) for field in tasks.read_text(f"{self._cgroup}/cgroup.procs").split()[:SERVICE_MAX]]
             if self._cgroup
             else []
         )
-        service = [pid for pid in tasks.tree([*self._service, *in_group], SERVICE_MAX) if pid not in operation]
-        self._operation.update(operation)
-        self._service_pids.update(service)
-        present = {pid for pid in dict.fromkeys((*operation, *service, *self._linked)) if self._sample_process(pid)}
-        self._count += 1
+        service_pids = [
+            pid
+            for pid in tasks.process_tree([*self._service_main_pids, *cgroup_pids], SERVICE_MAX)
+            if pid not in operation_pids
+        ]
+        self._operation_pids.update(operation_pids)
+        self._service_pids.update(service_pids)
+        sampled_pids = {
+            pid
+            for pid in dict.fromkeys((*operation_pids, *service_pids, *self._awaited_pids))
+            if self._sample_process(pid)
+        }
+        self._sample_count += 1
         for pid, process in self._processes.items():
-            process.states += "" if pid in present else "-"
+            process.states += "" if pid in sampled_pids else "-"
 
     def _sample_process(self, pid: int) -> bool:
         """Take one sample of a process. Return False if the process no longer exists."""
-        sample, reaped = tasks.sample_process(pid), tasks.reaped_ms(pid)
+        sample, reaped_cpu_ms = tasks.sample_process(pid), tasks.reaped_cpu_ms(pid)
         if sample is None:
             return False
         process = self._processes.get(pid)
         if process is None:
-            is_other = pid in self._linked and pid not in self._service_pids and pid not in self._operation
+            is_other = pid in self._awaited_pids and pid not in self._service_pids and pid not in self._operation_pids
             process = self._processes[pid] = SampledProcess(
-                pid, int((tasks.stat(pid) or ["", "0"])[1]), 0 if is_other else self._count
+                pid, int((tasks.stat(pid) or ["", "0"])[1]), 0 if is_other else self._sample_count
             )
-            process.reaped[0] = reaped
-        is_same = bool(process.samples) and process.samples[-1].wait == sample.wait
-        process.reaped[1] = reaped
+            process.reaped_cpu_ms[0] = reaped_cpu_ms
+        is_same_wait = bool(process.samples) and process.samples[-1].wait_key == sample.wait_key
+        process.reaped_cpu_ms[1] = reaped_cpu_ms
         process.states += sample.state
         process.samples.append(sample)
         if sample.state == "D":
@@ -107,13 +115,15 @@ class WaitSampler:
                     files.file_system_facts(file, mount, self._cached_mounts(pid)) if file.startswith("/") else None,
                 )
             )
-        elif (is_same or sample.call in _SLEEPS) and (
-            process.wait != sample.wait or self._count == SAMPLE_COUNT - 1 and "sockets" in process.wait_details
+        elif (is_same_wait or sample.call in _SLEEP_CALLS) and (
+            process.wait != sample.wait_key
+            or self._sample_count == SAMPLE_COUNT - 1
+            and "sockets" in process.wait_details
         ):
-            process.wait, process.wait_details = sample.wait, self._wait_details(pid, sample)
+            process.wait, process.wait_details = sample.wait_key, self._wait_details(pid, sample)
         return True
 
-    def _cached_mounts(self, pid: int) -> list[files.Mount]:
+    def _cached_mounts(self, pid: int) -> list[files.MountEntry]:
         if pid not in self._mounts:
             self._mounts[pid] = files.mounts(pid)
         return self._mounts[pid]
@@ -123,12 +133,12 @@ class WaitSampler:
         if sample.state != "S":
             return {}
         details: dict[str, Any] = {}
-        if sample.call in _SLEEPS:
+        if sample.call in _SLEEP_CALLS:
             details["sleeps_s"] = _sleep_duration_s(pid, sample)
         elif files.is_lock_wait(sample):
             details |= {
                 "is_lock": True,
-                "holders": [[holder, tasks.name(holder)] for holder in files.lock_holders(pid, sample)],
+                "holders": [[holder, tasks.process_name(holder)] for holder in files.lock_holders(pid, sample)],
             }
         elif sample.call in ("wait4", "waitid"):
             child_pid = sample.arguments[0 if sample.call == "wait4" else 1] % (1 << 32)
@@ -136,9 +146,9 @@ class WaitSampler:
                 [child_pid] if 0 < child_pid < 1 << 31 and (sample.call == "wait4" or sample.arguments[0] == 1) else []
             )
         # A service that polls is only waiting for its clients.
-        elif pid not in self._service_pids or sample.call not in POLLS:
+        elif pid not in self._service_pids or sample.call not in POLL_CALLS:
             details |= self._descriptor_details(pid, sample)
-        if sample.call not in POLLS and "sockets" not in details and "ends" not in details:
+        if sample.call not in POLL_CALLS and "sockets" not in details and "ends" not in details:
             file, mount = files.awaited_file(pid, sample)
             details |= {
                 "file": file,
@@ -152,36 +162,38 @@ class WaitSampler:
         """Return the sockets that a thread waits for ("sockets"), and the processes behind the pipes and pidfds that it
         waits for ("ends").
         """
-        if sample.call not in POLLS and sample.call not in DESCRIPTOR:
+        if sample.call not in POLL_CALLS and sample.call not in DESCRIPTOR_CALLS:
             return {}
         socket_facts: list[dict[str, Any]] = []
-        ends: list[int] = []
+        peer_pids: list[int] = []
         for fd in sockets.awaited_descriptors(pid, sample):
             target = tasks.read_link(f"/proc/{pid}/fd/{fd}")
             if target.startswith("pipe:["):
-                ends += self._pipe_peers(pid, fd, target)
+                peer_pids += self._pipe_peers(pid, fd, target)
             elif target == "anon_inode:[pidfd]":
                 lines = tasks.read_text(f"/proc/{pid}/fdinfo/{fd}").splitlines()
-                ends += [int(line.split()[1]) for line in lines if line.startswith("Pid:") and int(line.split()[1]) > 0]
+                peer_pids += [
+                    int(line.split()[1]) for line in lines if line.startswith("Pid:") and int(line.split()[1]) > 0
+                ]
             elif (socket := sockets.socket_facts(pid, fd, sample)) is not None:
                 socket["ends"] = self._socket_peers(pid, socket.pop("servers", []), socket.pop("listener", 0))
                 socket_facts.append(socket)
-        return {name: value for name, value in (("sockets", socket_facts), ("ends", ends)) if value}
+        return {name: value for name, value in (("sockets", socket_facts), ("ends", peer_pids)) if value}
 
     def _pipe_peers(self, pid: int, fd: int, target: str) -> list[int]:
         """Return the processes that hold the opposite end of a pipe, and sample them from now on."""
-        writes = _is_writable(pid, fd)
+        is_write_end = _is_writable(pid, fd)
         peers = []
-        for other in sockets.owners(
+        for other_pid in sockets.owning_pids(
             [int(target[6:-1])], [known_pid for known_pid in self._known_pids() if known_pid != pid], "pipe"
         ):
-            ends = [
+            pipe_fds = [
                 int(entry)
-                for entry in os.listdir(f"/proc/{other}/fd")
-                if tasks.read_link(f"/proc/{other}/fd/{entry}") == target
+                for entry in os.listdir(f"/proc/{other_pid}/fd")
+                if tasks.read_link(f"/proc/{other_pid}/fd/{entry}") == target
             ]
-            if any(_is_writable(other, other_fd) != writes for other_fd in ends):
-                peers.append(other)
+            if any(_is_writable(other_pid, other_fd) != is_write_end for other_fd in pipe_fds):
+                peers.append(other_pid)
         return self._follow(peers)
 
     def _socket_peers(self, pid: int, inodes: list[int], listener: int) -> list[int]:
@@ -192,21 +204,21 @@ class WaitSampler:
         """
         candidates = [
             candidate
-            for candidate in dict.fromkeys((*self._known_pids(), *tasks.tree([listener] if listener else [])))
+            for candidate in dict.fromkeys((*self._known_pids(), *tasks.process_tree([listener] if listener else [])))
             if candidate != pid
         ]
-        owners = sockets.owners(inodes, candidates) or (
+        owners = sockets.owning_pids(inodes, candidates) or (
             [listener] if listener and listener != pid and tasks.stat(listener) else []
         )
         if not owners and inodes:
-            owners = sockets.owners(inodes, files.all_processes(limit=2000))
+            owners = sockets.owning_pids(inodes, files.all_processes(limit=2000))
         return self._follow(owners)
 
     def _follow(self, pids: list[int]) -> list[int]:
         """Include these processes in later samples, up to `LINKED_MAX` in total. Return the first `LINKED_MAX` of them."""
         for pid in pids[:LINKED_MAX]:
-            if len(self._linked) < LINKED_MAX:
-                self._linked[pid] = None
+            if len(self._awaited_pids) < LINKED_MAX:
+                self._awaited_pids[pid] = None
         return pids[:LINKED_MAX]
 
     def _known_pids(self) -> list[int]:
@@ -220,9 +232,11 @@ class WaitSampler:
         processes = [
             self._process_facts(process) for process in self._processes.values() if self._is_of_interest(process)
         ]
-        numbers = {entry["place"]["device"] for entry in processes if entry.get("place")}
+        device_numbers = {entry["place"]["device"] for entry in processes if entry.get("place")}
         devices = {
-            number: device for number in numbers if (device := files.device_facts(number, before, after)) is not None
+            number: device
+            for number in device_numbers
+            if (device := files.device_facts(number, before, after)) is not None
         }
         sleepers = [entry["pid"] for entry in processes if "sleeps_s" in entry or "-" in entry["states"]]
         return {
@@ -231,7 +245,7 @@ class WaitSampler:
             "processes": processes,
             "devices": devices,
             "full": files.full_file_systems([self._main_pid, *sleepers[:3], *sorted(self._service_pids)[:20]]),
-            "answered_ms": sockets.last_reply_age_ms(sorted(self._service_pids), sorted(self._operation)),
+            "answered_ms": sockets.last_reply_age_ms(sorted(self._service_pids), sorted(self._operation_pids)),
         }
 
     def _is_of_interest(self, process: SampledProcess) -> bool:
@@ -239,7 +253,9 @@ class WaitSampler:
         clients.
         """
         return (
-            process.pid not in self._service_pids or process.pid in self._linked or not set(process.states) <= set("S-")
+            process.pid not in self._service_pids
+            or process.pid in self._awaited_pids
+            or not set(process.states) <= set("S-")
         )
 
     def _process_facts(self, process: SampledProcess) -> dict[str, Any]:
@@ -251,30 +267,32 @@ class WaitSampler:
             "name": process.name,
             "states": process.states,
         }
-        is_operation = not self._operation.isdisjoint(
+        is_operation = not self._operation_pids.isdisjoint(
             (process.pid, process.parent)
         )  # A child that the operation started in the meantime is in the service's cgroup too.
         facts["part"] = "operation" if is_operation else "service" if process.pid in self._service_pids else "other"
         facts["call"] = calls.pop() if len(calls) == 1 else ""
-        facts["ran_ms"] = _growth_ms(process, first.ran, last.ran) + process.reaped[1] - process.reaped[0]
-        facts["waited_ms"] = _growth_ms(process, first.waited, last.waited)
+        facts["ran_ms"] = (
+            _growth_ms(process, first.cpu_ns, last.cpu_ns) + process.reaped_cpu_ms[1] - process.reaped_cpu_ms[0]
+        )
+        facts["waited_ms"] = _growth_ms(process, first.runqueue_wait_ns, last.runqueue_wait_ns)
         facts["threads"], facts["active_threads"] = (
             last.threads,
             min(sample.active_threads for sample in process.samples[-2:]),
         )
-        if last.wait == process.wait:
+        if last.wait_key == process.wait:
             facts |= process.wait_details
         if process.files and "D" in process.states:
-            points = {json.dumps(place) for _, place in process.files}
-            facts |= {"file": process.files[-1][0], "place": process.files[-1][1]} if len(points) == 1 else {}
+            file_systems = {json.dumps(place) for _, place in process.files}
+            facts |= {"file": process.files[-1][0], "place": process.files[-1][1]} if len(file_systems) == 1 else {}
         if last.state in "DTtS" and tasks.stat(process.pid):
-            facts["functions"] = tasks.stack(process.pid, last.task)
+            facts["functions"] = tasks.kernel_stack(process.pid, last.thread_id)
             facts["is_frozen"] = _is_frozen(process.pid)
             facts["has_waiting_title"] = _has_waiting_title(process)
         if last.state == "t":
             lines = kernel.split_lines(tasks.read_text(f"/proc/{process.pid}/status"))
             tracer = next((line.split()[1] for line in lines if line.startswith("TracerPid")), "0")
-            facts["tracer"] = [int(tracer), tasks.name(int(tracer))] if tracer != "0" else None
+            facts["tracer"] = [int(tracer), tasks.process_name(int(tracer))] if tracer != "0" else None
         return facts
 
 
@@ -288,7 +306,7 @@ def _growth_ms(process: SampledProcess, first: int, last: int) -> int:
 def _sleep_duration_s(pid: int, sample: tasks.ThreadSample) -> float:
     if sample.call == "clock_nanosleep" and sample.arguments[1]:
         return 0  # The call sleeps until an absolute time.
-    parts = tasks.read_numbers(pid, sample.arguments[_SLEEPS[sample.call]], 2, 8)
+    parts = tasks.read_numbers(pid, sample.arguments[_SLEEP_CALLS[sample.call]], 2, 8)
     return parts[0] + parts[1] / 1e9 if len(parts) == 2 else 0
 
 
@@ -336,9 +354,9 @@ def main(arguments: list[str]) -> None:
     The arguments are: the operation's main process; the service's control group ("" for none); the service's main
     processes; the sampling window in ms; and "kept" if the operation's main process is a keeper (see `WaitSampler`).
     """
-    main_pid, cgroup, service, window, holder_flag = arguments
+    main_pid, cgroup, service, window, keeper_flag = arguments
     sampler = WaitSampler(
-        int(main_pid), cgroup, [int(field) for field in service.split()], has_holder=holder_flag == "kept"
+        int(main_pid), cgroup, [int(field) for field in service.split()], has_keeper=keeper_flag == "kept"
     )
     before, started_at = files.completed_requests(), tasks.now_s()
     pause = int(window) / 1000 / (SAMPLE_COUNT - 1)

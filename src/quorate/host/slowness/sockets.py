@@ -16,37 +16,41 @@ import termios
 from typing import Any, NamedTuple
 
 from . import tasks
-from .tasks import POLLS
+from .tasks import POLL_CALLS
 
 PIDFD_GETFD = 438
-WAITED_MAX = 64  # Most descriptors of one poll call that are examined.
+POLLED_DESCRIPTORS_MAX = 64  # Most descriptors of one poll call that are examined.
 TABLE_BYTES_MAX = 8 * 1024 * 1024
 DESCRIPTORS_MAX = 5000
 _ESTABLISHED, _SYN_SENT, _LISTEN = 1, 2, 10
 _SOCK_DIAG = 4
-_KINDS = {socket.SOCK_STREAM: "tcp", socket.SOCK_DGRAM: "udp", socket.SOCK_RAW: "raw"}
-_INT = 1 << 32
+_PROTOCOL_NAMES = {socket.SOCK_STREAM: "tcp", socket.SOCK_DGRAM: "udp", socket.SOCK_RAW: "raw"}
+_UINT32_RANGE = 1 << 32
 
 
 def awaited_descriptors(pid: int, sample: tasks.ThreadSample) -> list[int]:
     """Return the descriptors that a thread's system call is waiting for."""
     call, arguments = sample.call, sample.arguments
     if call in ("poll", "ppoll"):
-        pairs = tasks.read_numbers(pid, arguments[0], min(arguments[1], WAITED_MAX) * 2, 4)
+        pollfd_words = tasks.read_numbers(pid, arguments[0], min(arguments[1], POLLED_DESCRIPTORS_MAX) * 2, 4)
         return [
-            number for number, events in zip(pairs[::2], pairs[1::2], strict=False) if number >= 0 and events % 65536
+            number
+            for number, events in zip(pollfd_words[::2], pollfd_words[1::2], strict=False)
+            if number >= 0 and events % 65536
         ]
     if call in ("select", "pselect6"):
-        sets = [tasks.read_memory(pid, at, (min(arguments[0], 1024) + 63) // 64 * 8) for at in arguments[1:3]]
+        fd_sets = [
+            tasks.read_memory(pid, address, (min(arguments[0], 1024) + 63) // 64 * 8) for address in arguments[1:3]
+        ]
         return [
             number
             for number in range(min(arguments[0], 1024))
-            if any(len(fd_set) > number // 8 and fd_set[number // 8] >> number % 8 & 1 for fd_set in sets)
-        ][:WAITED_MAX]
-    if call in POLLS:
-        lines = tasks.read_text(f"/proc/{pid}/fdinfo/{arguments[0] % _INT}").splitlines()
-        return [int(line.split()[1]) for line in lines if line.startswith("tfd:")][:WAITED_MAX]
-    return [arguments[0] % _INT]
+            if any(len(fd_set) > number // 8 and fd_set[number // 8] >> number % 8 & 1 for fd_set in fd_sets)
+        ][:POLLED_DESCRIPTORS_MAX]
+    if call in POLL_CALLS:
+        lines = tasks.read_text(f"/proc/{pid}/fdinfo/{arguments[0] % _UINT32_RANGE}").splitlines()
+        return [int(line.split()[1]) for line in lines if line.startswith("tfd:")][:POLLED_DESCRIPTORS_MAX]
+    return [arguments[0] % _UINT32_RANGE]
 
 
 def socket_facts(pid: int, fd: int, sample: tasks.ThreadSample) -> dict[str, Any] | None:
@@ -69,13 +73,13 @@ def socket_facts(pid: int, fd: int, sample: tasks.ThreadSample) -> dict[str, Any
 
 def _dup(pid: int, fd: int) -> socket.socket | None:
     try:
-        process = os.pidfd_open(pid)
+        pidfd = os.pidfd_open(pid)
     except OSError:
         return None
     try:
-        descriptor = ctypes.CDLL(None, use_errno=True).syscall(PIDFD_GETFD, process, fd, 0)
+        descriptor = ctypes.CDLL(None, use_errno=True).syscall(PIDFD_GETFD, pidfd, fd, 0)
     finally:
-        os.close(process)
+        os.close(pidfd)
     try:
         return socket.socket(fileno=descriptor) if descriptor >= 0 else None
     except OSError:
@@ -84,7 +88,11 @@ def _dup(pid: int, fd: int) -> socket.socket | None:
 
 
 def _inet_facts(sock: socket.socket, inode: int, pid: int) -> dict[str, Any]:
-    kind = "icmp" if sock.proto in (socket.IPPROTO_ICMP, socket.IPPROTO_ICMPV6) else _KINDS.get(sock.type, "other")
+    kind = (
+        "icmp"
+        if sock.proto in (socket.IPPROTO_ICMP, socket.IPPROTO_ICMPV6)
+        else _PROTOCOL_NAMES.get(sock.type, "other")
+    )
     facts: dict[str, Any] = {"kind": kind}
     try:
         facts["peer"] = _format_address(*sock.getpeername()[:2])
@@ -111,8 +119,8 @@ def _format_address(host: str, port: int) -> str:
 
 def _is_peer_local(sock: socket.socket) -> bool:
     """Return whether the peer may be on this machine: its address is the socket's own or a loopback address."""
-    own, peer = sock.getsockname()[0], sock.getpeername()[0]
-    return bool(own == peer or peer.removeprefix("::ffff:").startswith("127."))
+    local, peer = sock.getsockname()[0], sock.getpeername()[0]
+    return bool(local == peer or peer.removeprefix("::ffff:").startswith("127."))
 
 
 def _tcp_table(pid: int) -> list[tuple[str, str, int, int]]:
@@ -132,19 +140,19 @@ def _parse_address(text: str) -> str:
     return _format_address(socket.inet_ntop(socket.AF_INET if len(raw) == 4 else socket.AF_INET6, raw), int(port, 16))
 
 
-def _server_inodes(pid: int, own: str, peer: str) -> list[int]:
+def _server_inodes(pid: int, local_address: str, peer: str) -> list[int]:
     """Return the inodes of the local sockets at the other end of a connection.
 
     If the connection has not been accepted yet, return the inodes of the sockets that listen on its port.
     """
     rows = _tcp_table(pid)
-    ends = [inode for local, remote, state, inode in rows if local == peer and remote == own]
-    if any(ends):
-        return ends
+    peer_inodes = [inode for local, remote, state, inode in rows if local == peer and remote == local_address]
+    if any(peer_inodes):
+        return peer_inodes
     port = peer.rpartition(":")[2]
     return (
         [inode for local, _, state, inode in rows if state == _LISTEN and local.rpartition(":")[2] == port]
-        if ends
+        if peer_inodes
         else []
     )
 
@@ -169,12 +177,14 @@ def _unix_facts(sock: socket.socket, inode: int, pid: int, sample: tasks.ThreadS
 
 def _target_path(pid: int, sample: tasks.ThreadSample) -> str:
     """Return the socket path that a thread passed to `connect` or `sendto`."""
-    at, size = (
+    address, size = (
         (sample.arguments[1], sample.arguments[2])
         if sample.call == "connect"
         else (sample.arguments[4], sample.arguments[5])
     )
-    return tasks.read_memory(pid, at, min(size, 110))[2:].rstrip(b"\0").replace(b"\0", b"@").decode(errors="replace")
+    return (
+        tasks.read_memory(pid, address, min(size, 110))[2:].rstrip(b"\0").replace(b"\0", b"@").decode(errors="replace")
+    )
 
 
 def _peer_inode(inode: int) -> int:
@@ -191,25 +201,25 @@ def _peer_inode(inode: int) -> int:
         return 0
     if struct.unpack_from("=H", reply, 4)[0] != 20:
         return 0
-    at = 16 + 16  # Skip both headers.
-    while at + 4 <= len(reply):
-        size, name = struct.unpack_from("=HH", reply, at)
-        if name == 2 and size >= 8:
-            return int(struct.unpack_from("=I", reply, at + 4)[0])
-        at += max(4, size + 3 & ~3)
+    offset = 16 + 16  # Skip both headers.
+    while offset + 4 <= len(reply):
+        size, attribute_type = struct.unpack_from("=HH", reply, offset)
+        if attribute_type == 2 and size >= 8:
+            return int(struct.unpack_from("=I", reply, offset + 4)[0])
+        offset += max(4, size + 3 & ~3)
     return 0
 
 
-def owners(inodes: list[int], pids: list[int], kind: str = "socket") -> list[int]:
+def owning_pids(inodes: list[int], pids: list[int], kind: str = "socket") -> list[int]:
     """Return those of the processes that have one of these sockets (or pipes) open."""
     targets = {f"{kind}:[{inode}]" for inode in inodes if inode}
     result = []
     for pid in pids if targets else []:
         try:
-            numbers = os.listdir(f"/proc/{pid}/fd")[:DESCRIPTORS_MAX]
+            descriptors = os.listdir(f"/proc/{pid}/fd")[:DESCRIPTORS_MAX]
         except OSError:
             continue
-        if any(tasks.read_link(f"/proc/{pid}/fd/{number}") in targets for number in numbers):
+        if any(tasks.read_link(f"/proc/{pid}/fd/{number}") in targets for number in descriptors):
             result.append(pid)
     return result
 
@@ -217,36 +227,36 @@ def owners(inodes: list[int], pids: list[int], kind: str = "socket") -> list[int
 class _Connection(NamedTuple):
     """A TCP connection."""
 
-    own: bytes  # The local address and port, packed as by the kernel.
+    local: bytes  # The local address and port, packed as by the kernel.
     peer: bytes  # The peer's address and port, in the same form.
     inode: int
-    sent_ms: int  # Time since data was last sent; -1 if none was sent, or none was received before.
+    last_sent_age_ms: int  # Time since data was last sent; -1 if none was sent, or none was received before.
 
     @property
     def port(self) -> bytes:
-        return self.own[-2:]
+        return self.local[-2:]
 
 
-def last_reply_age_ms(pids: list[int], operation: list[int]) -> int:
+def last_reply_age_ms(pids: list[int], operation_pids: list[int]) -> int:
     """Return how long ago these processes last replied to a TCP client, or -1 if there is no such client.
 
     The processes in `operation_pids`, which are waiting for them, do not count as clients: a greeting that they
     received says nothing about other clients.
     """
-    service_inodes, operation_inodes = _socket_inodes(pids), _socket_inodes(operation)
+    service_inodes, operation_inodes = _socket_inodes(pids), _socket_inodes(operation_pids)
     ports = {connection.port for connection in _connections(1 << _LISTEN) if connection.inode in service_inodes}
     established = _connections(1 << _ESTABLISHED)
     operation_connections = {
-        (connection.peer, connection.own) for connection in established if connection.inode in operation_inodes
+        (connection.peer, connection.local) for connection in established if connection.inode in operation_inodes
     }
     clients = [
         connection
         for connection in established
         if connection.port in ports
         and connection.inode in service_inodes
-        and (connection.own, connection.peer) not in operation_connections
+        and (connection.local, connection.peer) not in operation_connections
     ]
-    return min((client.sent_ms for client in clients if client.sent_ms >= 0), default=-1)
+    return min((client.last_sent_age_ms for client in clients if client.last_sent_age_ms >= 0), default=-1)
 
 
 def _socket_inodes(pids: list[int]) -> set[int]:
@@ -293,27 +303,27 @@ def _connections(states: int) -> list[_Connection]:
 
 def _parse_reply(connections: list[_Connection], reply: bytes) -> bool:
     """Append the connections in a netlink reply to `connections`. Return whether more replies follow."""
-    at = 0
-    while at + 16 <= len(reply):
-        size, kind = struct.unpack_from("=IH", reply, at)
+    offset = 0
+    while offset + 16 <= len(reply):
+        size, kind = struct.unpack_from("=IH", reply, offset)
         if kind != 20:  # The end of the dump, or an error.
             return False
-        size_of_address = 4 if reply[at + 16] == socket.AF_INET else 16
-        own, peer = [
+        size_of_address = 4 if reply[offset + 16] == socket.AF_INET else 16
+        local, peer = [
             reply[start : start + size_of_address].removeprefix(_IPV4_IN_IPV6) + reply[port : port + 2]
-            for start, port in ((at + 24, at + 20), (at + 40, at + 22))
+            for start, port in ((offset + 24, offset + 20), (offset + 40, offset + 22))
         ]
-        inode = struct.unpack_from("=I", reply, at + 16 + 68)[0]
-        sent = -1
-        attribute_at = at + 16 + 72
-        while attribute_at + 4 <= at + size:
-            length, name = struct.unpack_from("=HH", reply, attribute_at)
-            if name == 2 and length >= 4 + _INFO_BYTES:
+        inode = struct.unpack_from("=I", reply, offset + 16 + 68)[0]
+        last_sent_age_ms = -1
+        attribute_at = offset + 16 + 72
+        while attribute_at + 4 <= offset + size:
+            length, attribute_type = struct.unpack_from("=HH", reply, attribute_at)
+            if attribute_type == 2 and length >= 4 + _INFO_BYTES:
                 acknowledged, received = struct.unpack_from("=QQ", reply, attribute_at + 4 + 120)
                 # A new connection has sent nothing, whatever its timestamps say.
                 if acknowledged > 1 and received:
-                    sent = struct.unpack_from("=I", reply, attribute_at + 4 + 44)[0]
+                    last_sent_age_ms = struct.unpack_from("=I", reply, attribute_at + 4 + 44)[0]
             attribute_at += max(4, length + 3 & ~3)
-        connections.append(_Connection(own, peer, inode, sent))
-        at += size + 3 & ~3
+        connections.append(_Connection(local, peer, inode, last_sent_age_ms))
+        offset += size + 3 & ~3
     return True

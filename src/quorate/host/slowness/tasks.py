@@ -48,55 +48,55 @@ def _parse_call_table(text: str) -> dict[int, str]:
     return {int(number): name for number, name in zip(fields[::2], fields[1::2], strict=True)}
 
 
-_TEXTS = {"x86_64": _X86_64, "aarch64": _AARCH64}
-_CALL_NAMES = _parse_call_table(_TEXTS.get(os.uname().machine, ""))
+_CALL_TABLES = {"x86_64": _X86_64, "aarch64": _AARCH64}
+_CALL_NAMES = _parse_call_table(_CALL_TABLES.get(os.uname().machine, ""))
 
 # Calls that take a path as their first argument, and calls that take it as their second, after a directory descriptor.
-PATH_FIRST = frozenset(
+PATH_FIRST_CALLS = frozenset(
     "open stat lstat access execve truncate chdir rename mkdir rmdir creat link unlink readlink chmod chown lchown statfs umount2 "
     "setxattr getxattr lgetxattr".split()
 )
-PATH_SECOND = frozenset(
+PATH_SECOND_CALLS = frozenset(
     "openat openat2 newfstatat statx faccessat faccessat2 mkdirat unlinkat renameat renameat2 linkat readlinkat fchmodat fchownat "
     "utimensat execveat mount".split()
 )
 # Calls whose first argument is a file descriptor.
-DESCRIPTOR = frozenset(
+DESCRIPTOR_CALLS = frozenset(
     "read write close fstat ioctl pread64 pwrite64 readv writev preadv pwritev sendto recvfrom sendmsg recvmsg connect accept "
     "accept4 fcntl flock fsync fdatasync ftruncate getdents getdents64 fstatfs syncfs fallocate copy_file_range splice".split()
 )
-POLLS = frozenset("poll ppoll select pselect6 epoll_wait epoll_pwait epoll_pwait2".split())
+POLL_CALLS = frozenset("poll ppoll select pselect6 epoll_wait epoll_pwait epoll_pwait2".split())
 
 
 CALL_TIMEOUT_S = 0.2
 THREADS_MAX = 64
 CHILDREN_MAX = 500
-FUNCTIONS_MAX = 16  # Most frames of a kernel stack that are reported.
+STACK_FRAMES_MAX = 16  # Most frames of a kernel stack that are reported.
 PATH_BYTES_MAX = 4096
 _PAGE = 4096
-_TICKS = os.sysconf("SC_CLK_TCK")
+_TICKS_PER_SECOND = os.sysconf("SC_CLK_TCK")
 T = TypeVar("T")
 
 
 class ThreadSample(NamedTuple):
     """What a thread is doing at one moment."""
 
-    task: int
+    thread_id: int
     state: str  # The state letter, as `ps` shows it.
     call: str = ""  # The system call; "" outside a call, and "?" for a call that is not in the table.
     arguments: tuple[int, ...] = ()
-    ran: int = 0  # CPU time since the thread started, in ns.
-    waited: int = 0  # Time spent runnable but without a CPU since the thread started, in ns.
+    cpu_ns: int = 0  # CPU time since the thread started, in ns.
+    runqueue_wait_ns: int = 0  # Time spent runnable but without a CPU since the thread started, in ns.
     threads: int = 1  # The number of threads in the process.
     # The number of other threads that are not merely waiting for a thread of the same process.
     active_threads: int = 0
 
     @property
-    def wait(self) -> tuple[object, ...]:
+    def wait_key(self) -> tuple[object, ...]:
         """Return a key that stays equal while the same wait lasts. Later arguments are left out: they are timeouts,
         which programs count down.
         """
-        return self.task, self.call, self.arguments[:2]
+        return self.thread_id, self.call, self.arguments[:2]
 
 
 def now_s() -> float:
@@ -139,13 +139,13 @@ def stat(pid: int, task: int = 0) -> list[str]:
     return fields if len(fields) > 20 and fields[0] not in "ZX" else []
 
 
-def reaped_ms(pid: int) -> int:
+def reaped_cpu_ms(pid: int) -> int:
     """Return the CPU time of the exited children of a process."""
     fields = stat(pid)
-    return (int(fields[13]) + int(fields[14])) * 1000 // _TICKS if fields else 0
+    return (int(fields[13]) + int(fields[14])) * 1000 // _TICKS_PER_SECOND if fields else 0
 
 
-def name(pid: int) -> str:
+def process_name(pid: int) -> str:
     return read_text(f"/proc/{pid}/comm").strip()
 
 
@@ -165,35 +165,40 @@ def sample_process(pid: int) -> ThreadSample | None:
         tasks = [int(entry) for entry in os.listdir(f"/proc/{pid}/task")[:THREADS_MAX]]
     except OSError:
         return None
-    others = [
+    other_threads = [
         _sample_thread(pid, task, task_fields[0]) for task in tasks if task != pid and (task_fields := stat(pid, task))
     ]
-    for thread in others:
+    for thread in other_threads:
         if thread.state == "D":
             return thread
-    active = [other for other in others if other.call not in ("futex", "?")]
-    if main_thread.call == "futex" and len(active) == 1:
-        return active[0]._replace(threads=int(fields[17]))
-    return main_thread._replace(threads=int(fields[17]), active_threads=len(active))
+    active_threads = [other for other in other_threads if other.call not in ("futex", "?")]
+    if main_thread.call == "futex" and len(active_threads) == 1:
+        return active_threads[0]._replace(threads=int(fields[17]))
+    return main_thread._replace(threads=int(fields[17]), active_threads=len(active_threads))
 
 
 def _sample_thread(pid: int, task: int, state: str) -> ThreadSample:
     directory = f"/proc/{pid}/task/{task}"
     call = read_text(f"{directory}/syscall").split()
     times = read_text(f"{directory}/schedstat").split()
-    ran, waited = (int(times[0]), int(times[1])) if len(times) > 1 else (0, 0)
+    cpu_ns, runqueue_wait_ns = (int(times[0]), int(times[1])) if len(times) > 1 else (0, 0)
     if len(call) < 7 or call[0].startswith(
         "-"
     ):  # The task is "running", or waits outside a system call: for a memory page, or because it is stopped.
-        return ThreadSample(task, state, "", (), ran, waited)
+        return ThreadSample(task, state, "", (), cpu_ns, runqueue_wait_ns)
     return ThreadSample(
-        task, state, _CALL_NAMES.get(int(call[0]), "?"), tuple(int(argument, 16) for argument in call[1:7]), ran, waited
+        task,
+        state,
+        _CALL_NAMES.get(int(call[0]), "?"),
+        tuple(int(argument, 16) for argument in call[1:7]),
+        cpu_ns,
+        runqueue_wait_ns,
     )
 
 
-def stack(pid: int, task: int) -> list[str]:
+def kernel_stack(pid: int, task: int) -> list[str]:
     """Return the kernel functions in which a thread is waiting, innermost first."""
-    lines = read_text(f"/proc/{pid}/task/{task}/stack").splitlines()[:FUNCTIONS_MAX]
+    lines = read_text(f"/proc/{pid}/task/{task}/stack").splitlines()[:STACK_FRAMES_MAX]
     return [line.partition("] ")[2].partition("+")[0] for line in lines]
 
 
@@ -207,7 +212,7 @@ def children(pid: int) -> list[int]:
     return pids[:CHILDREN_MAX]
 
 
-def tree(roots: list[int], limit: int = CHILDREN_MAX) -> list[int]:
+def process_tree(roots: list[int], limit: int = CHILDREN_MAX) -> list[int]:
     """Return these processes and all their descendants, breadth first."""
     pids = list(dict.fromkeys(roots))[:limit]
     for pid in pids:
@@ -224,10 +229,10 @@ def read_memory(pid: int, address: int, size: int) -> bytes:
             with open(f"/proc/{pid}/mem", "rb", buffering=0) as file:
                 while len(data) < size:
                     file.seek(address + len(data))
-                    piece = file.read(min(size - len(data), _PAGE - (address + len(data)) % _PAGE))
-                    if not piece:
+                    chunk = file.read(min(size - len(data), _PAGE - (address + len(data)) % _PAGE))
+                    if not chunk:
                         break
-                    data += piece
+                    data += chunk
         except (OSError, OverflowError, ValueError):
             pass
         return data

@@ -33,7 +33,7 @@ def listen_for_group(path: Path, backlog: int) -> socket.socket:
     its event loop.
     """
     listener = listen(path, 0o600, backlog)
-    shared_with = credentials.group_id(credentials.GROUP)
+    shared_with = credentials.group_id(credentials.CLIENT_GROUP)
     if shared_with is not None and os.geteuid() == 0:
         os.chown(path, -1, shared_with)
         os.chmod(path, 0o660)

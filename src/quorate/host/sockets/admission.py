@@ -57,10 +57,10 @@ class ConnectionQuota(Generic[_Connection]):
         del counts[0]
         evicted = None
         if uid and counts.total() >= self._limit.others:
-            busiest, count = counts.most_common(1)[0]
+            top_uid, count = counts.most_common(1)[0]
             if count <= counts[uid] + 1:
                 return connection
-            evicted = next(other for other, user in reversed(self._users.items()) if user == busiest)
+            evicted = next(other for other, user in reversed(self._users.items()) if user == top_uid)
             del self._users[evicted]
         self._users[connection] = uid
         return evicted

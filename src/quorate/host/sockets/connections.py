@@ -30,8 +30,8 @@ _ATTRIBUTE = struct.Struct("=HH")
 _MESSAGE_BYTES = 72  # inet_diag_msg
 _IDENTITY = struct.Struct(">HH16s16s12s")  # inet_diag_sockid; `_ANY` matches any interface and any cookie.
 _ANY = bytes(4) + b"\xff" * 8
-_STATE_AT, _USER_AT = 1, 64  # Offsets in inet_diag_msg; the inode follows the user.
-_LAST_RECEIVED_AT = 52  # tcpi_last_data_recv, milliseconds
+_STATE_OFFSET, _UID_OFFSET = 1, 64  # Offsets in inet_diag_msg; the inode follows the user.
+_LAST_RECEIVED_OFFSET = 52  # tcpi_last_data_recv, milliseconds
 _BUFFER_BYTES = 1 << 20
 
 
@@ -43,28 +43,30 @@ class TcpConnection(msgspec.Struct, frozen=True, kw_only=True):
     silent_ns: int  # Time since data was last received from the peer.
 
 
-def connections(ports: Collection[int]) -> list[TcpConnection]:
+def established_connections(ports: Collection[int]) -> list[TcpConnection]:
     """Return the established TCP connections on these local ports. Raises OSError."""
     result: list[TcpConnection] = []
     with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW | socket.SOCK_CLOEXEC, NETLINK_SOCK_DIAG) as netlink:
         netlink.settimeout(2)
-        for number, family in enumerate((socket.AF_INET, socket.AF_INET6), 1):
+        for sequence, family in enumerate((socket.AF_INET, socket.AF_INET6), 1):
             body = _REQUEST.pack(
                 family, socket.IPPROTO_TCP, 1 << (INET_DIAG_INFO - 1), 0, 1 << TCP_ESTABLISHED, bytes(48)
             )
-            header = _HEADER.pack(_HEADER.size + len(body), SOCK_DIAG_BY_FAMILY, NLM_F_REQUEST | NLM_F_DUMP, number, 0)
+            header = _HEADER.pack(
+                _HEADER.size + len(body), SOCK_DIAG_BY_FAMILY, NLM_F_REQUEST | NLM_F_DUMP, sequence, 0
+            )
             netlink.send(header + body)
             result += [connection for connection in _receive_connections(netlink) if connection.port in ports]
     return result
 
 
-def socket_owner(end: tuple[str, int], other: tuple[str, int]) -> int | None:
+def socket_owner(end: tuple[str, int], other_end: tuple[str, int]) -> int | None:
     """Return the UID that owns the socket at `end` of a connection within this machine, or None if it is no longer
     open. Raises OSError.
     """
     family = socket.AF_INET6 if ":" in end[0] else socket.AF_INET
-    addresses = [socket.inet_pton(family, address).ljust(16, b"\0") for address, _ in (end, other)]
-    identity = _IDENTITY.pack(end[1], other[1], *addresses, _ANY)
+    addresses = [socket.inet_pton(family, address).ljust(16, b"\0") for address, _ in (end, other_end)]
+    identity = _IDENTITY.pack(end[1], other_end[1], *addresses, _ANY)
     body = _REQUEST.pack(family, socket.IPPROTO_TCP, 0, 0, 0xFFFFFFFF, identity)
     with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW | socket.SOCK_CLOEXEC, NETLINK_SOCK_DIAG) as netlink:
         netlink.settimeout(2)
@@ -77,9 +79,9 @@ def socket_owner(end: tuple[str, int], other: tuple[str, int]) -> int | None:
             return None
         raise OSError(code, "the kernel does not report its connections")
     message = data[_HEADER.size :]
-    user, inode = struct.unpack_from("=II", message, _USER_AT)
+    user, inode = struct.unpack_from("=II", message, _UID_OFFSET)
     # Some kernels report root for a socket without an inode.
-    return user if inode and message[_STATE_AT] != TCP_LISTEN else None
+    return user if inode and message[_STATE_OFFSET] != TCP_LISTEN else None
 
 
 def _receive_connections(netlink: socket.socket) -> Iterator[TcpConnection]:
@@ -101,12 +103,12 @@ def _parse_connection(message: bytes) -> TcpConnection:
     port, peer_port = struct.unpack_from(">HH", message, 4)
     size = 4 if family == socket.AF_INET else 16
     peer = socket.inet_ntop(family, message[24 : 24 + size])
-    silent_ms, at = 0, _MESSAGE_BYTES
-    while at + _ATTRIBUTE.size <= len(message):
-        length, kind = _ATTRIBUTE.unpack_from(message, at)
+    silent_ms, offset = 0, _MESSAGE_BYTES
+    while offset + _ATTRIBUTE.size <= len(message):
+        length, kind = _ATTRIBUTE.unpack_from(message, offset)
         if length < _ATTRIBUTE.size:
             break
-        if kind == INET_DIAG_INFO and length >= _ATTRIBUTE.size + _LAST_RECEIVED_AT + 4:
-            silent_ms = struct.unpack_from("=I", message, at + _ATTRIBUTE.size + _LAST_RECEIVED_AT)[0]
-        at += (length + 3) & ~3
+        if kind == INET_DIAG_INFO and length >= _ATTRIBUTE.size + _LAST_RECEIVED_OFFSET + 4:
+            silent_ms = struct.unpack_from("=I", message, offset + _ATTRIBUTE.size + _LAST_RECEIVED_OFFSET)[0]
+        offset += (length + 3) & ~3
     return TcpConnection(port=port, peer=f"{peer} {peer_port}", silent_ns=silent_ms * MILLISECOND)

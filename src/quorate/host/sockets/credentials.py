@@ -11,7 +11,7 @@ import socket
 import struct
 from pathlib import Path
 
-GROUP = "haclient"  # Members of this group may send requests to the cluster.
+CLIENT_GROUP = "haclient"  # Members of this group may send requests to the cluster.
 _UCRED = struct.Struct("3i")
 _SO_PEERGROUPS = 59  # asm-generic/socket.h
 _GROUPS_MAX = 65_536  # NGROUPS_MAX, linux/limits.h
@@ -32,14 +32,14 @@ def group_id(name: str) -> int | None:
         return None
 
 
-def is_in_group(connection: socket.socket, primary: int, group: int | None) -> bool:
+def is_in_group(connection: socket.socket, primary_gid: int, gid: int | None) -> bool:
     """Return whether the peer was in the group `gid` when it connected. `primary_gid` is the peer's primary GID, from
     `peer_credentials`.
     """
-    return group is not None and (primary == group or group in groups_of(connection))
+    return gid is not None and (primary_gid == gid or gid in peer_groups(connection))
 
 
-def groups_of(connection: socket.socket) -> tuple[int, ...]:
+def peer_groups(connection: socket.socket) -> tuple[int, ...]:
     """Return the supplementary groups that the peer had when it connected, or () if the kernel does not report them.
 
     Python's `getsockopt` is limited to 1,024 bytes, which is 256 groups. Users from a directory service can have more.
@@ -65,14 +65,14 @@ def groups_of(connection: socket.socket) -> tuple[int, ...]:
 GROUP_FILE = Path("/etc/group")
 
 
-class LateGroup:
+class ClientGroupWatcher:
     """Gives the group haclient access to a socket as soon as the group exists.
 
     `path` is a socket that members may use. `gid` is the group's ID, or None while it is unknown.
     """
 
-    def __init__(self, path: Path, id: int | None) -> None:
-        self.id = id
+    def __init__(self, path: Path, gid: int | None) -> None:
+        self.gid = gid
         self._path = path
         self._last_mtime = _group_file_mtime()
 
@@ -80,12 +80,12 @@ class LateGroup:
         """Check whether the group exists by now. Call this periodically; it reads the group file only when the file has
         changed.
         """
-        if self.id is not None or (mtime := _group_file_mtime()) == self._last_mtime:
+        if self.gid is not None or (mtime := _group_file_mtime()) == self._last_mtime:
             return
-        self._last_mtime, self.id = mtime, _gid_from_file()
-        if self.id is not None and os.geteuid() == 0:
+        self._last_mtime, self.gid = mtime, _gid_from_file()
+        if self.gid is not None and os.geteuid() == 0:
             with contextlib.suppress(FileNotFoundError):  # The socket was removed when its process exited.
-                os.chown(self._path, -1, self.id)
+                os.chown(self._path, -1, self.gid)
                 os.chmod(self._path, 0o660)
 
 
@@ -101,4 +101,4 @@ def _gid_from_file() -> int | None:
         rows = [line.split(":") for line in GROUP_FILE.read_text(errors="replace").splitlines()]
     except OSError:
         return None
-    return next((int(row[2]) for row in rows if row[0] == GROUP and len(row) > 2 and row[2].isdecimal()), None)
+    return next((int(row[2]) for row in rows if row[0] == CLIENT_GROUP and len(row) > 2 and row[2].isdecimal()), None)

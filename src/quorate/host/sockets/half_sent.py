@@ -27,26 +27,26 @@ class Deadlines:
     def __init__(self, timeout_ns: int = REQUEST_TIMEOUT_NS) -> None:
         self._timeout_ns = timeout_ns
         # The number of complete frames, and the time since which the next frame has been incomplete.
-        self._waiting: dict[int, tuple[int, int]] = {}
+        self._incomplete: dict[int, tuple[int, int]] = {}
 
     def heard(self, number: int, reader: FrameReader, now: int) -> None:
         """Update the deadline of a connection after it has opened or data was read from it."""
         if reader.complete and not reader.held:
-            self._waiting.pop(number, None)
-        elif self._waiting.get(number, (-1, 0))[0] != reader.complete:
-            self._waiting[number] = (reader.complete, now)
+            self._incomplete.pop(number, None)
+        elif self._incomplete.get(number, (-1, 0))[0] != reader.complete:
+            self._incomplete[number] = (reader.complete, now)
 
     def gone(self, number: int) -> None:
         """Forget a connection that has closed."""
-        self._waiting.pop(number, None)
+        self._incomplete.pop(number, None)
 
     def on_pause(self, now: int) -> None:
         """Restart all timeouts, because this process was paused and the clients are not to blame for the delay."""
-        self._waiting = {number: (complete, now) for number, (complete, _) in self._waiting.items()}
+        self._incomplete = {number: (complete, now) for number, (complete, _) in self._incomplete.items()}
 
     def late(self, now: int) -> list[int]:
         """Return the numbers of the connections that have timed out and must be closed."""
-        return [number for number, (_, since) in self._waiting.items() if now - since > self._timeout_ns]
+        return [number for number, (_, since) in self._incomplete.items() if now - since > self._timeout_ns]
 
 
 class Sender(Protocol):
@@ -61,18 +61,18 @@ class Sender(Protocol):
         """Return the bytes held by its partly sent and unanswered requests."""
 
 
-_Holder = TypeVar("_Holder", bound=Sender)
+_SenderT = TypeVar("_Holder", bound=Sender)
 
 
-def user_with_most(holders: Iterable[_Holder], newest: _Holder, amount: Callable[[_Holder], int]) -> int:
+def user_with_most(senders: Iterable[_SenderT], newest: _SenderT, amount: Callable[[_SenderT], int]) -> int:
     """Return the UID whose connections hold the most. A tie goes against the user of `newest`, who is asking for more."""
     by_user: Counter[int] = Counter()
-    for holder in holders:
-        by_user[holder.uid] += amount(holder)
+    for sender in senders:
+        by_user[sender.uid] += amount(sender)
     return max(by_user, key=lambda uid: (by_user[uid], uid == newest.uid))
 
 
-class MemoryBudget(Generic[_Holder]):
+class MemoryBudget(Generic[_SenderT]):
     """Limits the memory that the connections of a socket hold together.
 
     `trusted_limit` and `untrusted_limit` are the limits in bytes for all trusted and for all untrusted connections. A
@@ -83,33 +83,33 @@ class MemoryBudget(Generic[_Holder]):
     part of that amount that decides which connection is evicted.
     """
 
-    SMALL = 64 * 1024
+    UNCHECKED_BYTES = 64 * 1024
 
     def __init__(
         self,
-        trusted: int,
-        others: int,
-        amount: Callable[[_Holder], int] = lambda sender: sender.held,
-        eviction_key: Callable[[_Holder], int] = lambda sender: sender.reader.held,
+        trusted_limit: int,
+        untrusted_limit: int,
+        amount: Callable[[_SenderT], int] = lambda sender: sender.held,
+        eviction_key: Callable[[_SenderT], int] = lambda sender: sender.reader.held,
     ) -> None:
-        self._trusted, self._others = trusted, others
+        self._trusted_limit, self._untrusted_limit = trusted_limit, untrusted_limit
         self._amount, self._eviction_key = amount, eviction_key
 
-    def choose_eviction(self, holders: Iterable[_Holder], newest: _Holder) -> _Holder | None:
+    def choose_eviction(self, senders: Iterable[_SenderT], newest: _SenderT) -> _SenderT | None:
         """Return the connection to close now that `newest` has grown, or None if the limit is not exceeded.
 
         It is the connection with the largest partly sent request of the user who holds the most. If that user has no
         partly sent request, it is `newest` if `newest` belongs to that user, and otherwise that user's largest
         connection.
         """
-        if self._amount(newest) <= self.SMALL:
+        if self._amount(newest) <= self.UNCHECKED_BYTES:
             return None
-        pool = [holder for holder in holders if holder.is_trusted == newest.is_trusted]
-        if sum(map(self._amount, pool)) <= (self._trusted if newest.is_trusted else self._others):
+        pool = [sender for sender in senders if sender.is_trusted == newest.is_trusted]
+        if sum(map(self._amount, pool)) <= (self._trusted_limit if newest.is_trusted else self._untrusted_limit):
             return None
-        user = user_with_most(pool, newest, self._amount)
-        user_connections = [holder for holder in pool if holder.uid == user]
+        top_uid = user_with_most(pool, newest, self._amount)
+        user_connections = [sender for sender in pool if sender.uid == top_uid]
         largest = max(user_connections, key=self._eviction_key)
         if self._eviction_key(largest):
             return largest
-        return newest if user == newest.uid else max(user_connections, key=self._amount)
+        return newest if top_uid == newest.uid else max(user_connections, key=self._amount)

@@ -72,7 +72,7 @@ class UpdatePrograms:
 
     def __init__(self, log: Path, seconds: float, variables: dict[str, str] | None = None) -> None:
         self.log = log
-        self._seconds = seconds
+        self._timeout_seconds = seconds
         self._environment = {**python.without_python_variables(os.environ), **_UNATTENDED_ENV, **(variables or {})}
 
     def run_checked(
@@ -106,14 +106,14 @@ class UpdatePrograms:
                     cwd="/",
                     start_new_session=True,
                 )
-                code = self._wait_or_kill(process, None if no_timeout else self._seconds)
+                code = self._wait_or_kill(process, None if no_timeout else self._timeout_seconds)
                 file.seek(max(0, file.tell() - OUTPUT_BYTES_MAX))
                 output = file.read().decode(errors="replace")
         except OSError as error:
             raise TaskFailed(f"{argv[0]} cannot be run: {error.strerror}") from None
         self._append_to_log(f"{timestamp()} {shlex.join(argv)}\n{output}{timestamp()} exit code {code}\n")
         if code is None:
-            raise TaskFailed(f"{Path(argv[0]).name} did not exit within {self._seconds:g} s; see {self.log}")
+            raise TaskFailed(f"{Path(argv[0]).name} did not exit within {self._timeout_seconds:g} s; see {self.log}")
         return ProgramResult(code=code, output=output)
 
     @staticmethod
@@ -140,7 +140,7 @@ class UpdatePrograms:
 
 
 LOCK_SECONDS = 600  # How long to wait for another package manager's lock once the node has been drained.
-FIRST_LOCK_SECONDS = 30  # The same wait while the update is being planned.
+SURVEY_LOCK_SECONDS = 30  # The same wait while the update is being planned.
 _NO_SOURCE = "a package source does not answer"
 _NOT_FETCHED = "the packages cannot be downloaded"
 _NOT_INSTALLED = "a package cannot be installed"
@@ -179,11 +179,11 @@ def detect_package_manager(programs: UpdatePrograms, custom_argv: Sequence[str] 
     raise TaskFailed("there is no apt, dnf or zypper; name a program that installs the updates with --program")
 
 
-def _survey(manager: str, packages: Sequence[Package], kept_back: Sequence[str] = ()) -> Survey:
+def _make_survey(manager: str, packages: Sequence[Package], kept_back: Sequence[str] = ()) -> Survey:
     return Survey(manager=manager, count=len(packages), packages=tuple(packages), kept_back=tuple(kept_back[:50]))
 
 
-_INSTALLS = lazy_pattern(r"(?m)^Inst (\S+) (?:\[(\S+)\] )?\((\S+) ")
+_INSTALL_LINE = lazy_pattern(r"(?m)^Inst (\S+) (?:\[(\S+)\] )?\((\S+) ")
 _KEPT_BACK = lazy_pattern(r"have been kept back:\n((?: .*\n)+)")
 _CHANGED_FILE = lazy_pattern(r"(?m)^Configuration file '(.+)'$")
 _KEEP_CONFFILES = ("--force-confdef", "--force-confold")
@@ -204,12 +204,12 @@ class Apt:
             raise TaskFailed(
                 "an earlier installation is not complete; `dpkg --audit` names it, and `dpkg --configure -a` completes it"
             )
-        run_checked(_NO_DATABASE, ["apt-get", "-q", "-o", f"DPkg::Lock::Timeout={FIRST_LOCK_SECONDS}", "check"])
+        run_checked(_NO_DATABASE, ["apt-get", "-q", "-o", f"DPkg::Lock::Timeout={SURVEY_LOCK_SECONDS}", "check"])
         run_checked(_NO_SOURCE, ["apt-get", "-q", "--error-on=any", "update"])
         output = run_checked(_NO_LIST, ["apt-get", "-q", "--simulate", "--with-new-pkgs", "upgrade"]).output
-        packages = [Package(name, version, former) for name, former, version in _INSTALLS.findall(output)]
+        packages = [Package(name, version, old_version) for name, old_version, version in _INSTALL_LINE.findall(output)]
         kept_back = _KEPT_BACK.search(output)
-        return _survey("apt", packages, kept_back[1].split() if kept_back else ())
+        return _make_survey("apt", packages, kept_back[1].split() if kept_back else ())
 
     def fetch(self, packages: Sequence[Package]) -> None:
         if packages:
@@ -226,8 +226,8 @@ class Apt:
             ).output  # If this fails, apt reports what is left.
         if packages:
             output += self._programs.run_checked(_NOT_INSTALLED, self._install_argv(packages), no_timeout=True).output
-        changed = dict.fromkeys(_CHANGED_FILE.findall(output))
-        return tuple(f"{path} is kept as it was; the package's is {path}.dpkg-dist" for path in changed)
+        changed_files = dict.fromkeys(_CHANGED_FILE.findall(output))
+        return tuple(f"{path} is kept as it was; the package's is {path}.dpkg-dist" for path in changed_files)
 
     @staticmethod
     def _install_argv(packages: Sequence[Package], *extra_args: str) -> list[str]:
@@ -239,7 +239,7 @@ class Apt:
             "Dpkg::Use-Pty=0",
             *(f"Dpkg::Options::={flag}" for flag in _KEEP_CONFFILES),
         ]
-        specs = [f"{package.name}={package.version}" for package in packages if package.former]
+        specs = [f"{package.name}={package.version}" for package in packages if package.installed_version]
         option_args = [argument for option in options for argument in ("-o", option)]
         return [
             "apt-get",
@@ -273,7 +273,7 @@ class Dnf:
         output = run_checked(
             _NO_LIST, ["dnf", "-q", "-y", "repoquery", "--upgrades", "--latest-limit=1", "--queryformat", query_format]
         ).output
-        return _survey(
+        return _make_survey(
             "dnf", [Package(name, version) for name, version in _DNF_LINE.findall(output) if not name.endswith(".src")]
         )
 
@@ -290,16 +290,16 @@ class Dnf:
         output = self._programs.run_checked(
             _NOT_INSTALLED, ["dnf", "-y", "upgrade", *self._package_specs(packages)], no_timeout=True
         ).output
-        if failed := next((line.strip() for line in output.splitlines() if "scriptlet failed" in line), ""):
-            raise TaskFailed(f"{_NOT_INSTALLED} ({failed}); see {self._programs.log}")
+        if failure_line := next((line.strip() for line in output.splitlines() if "scriptlet failed" in line), ""):
+            raise TaskFailed(f"{_NOT_INSTALLED} ({failure_line}); see {self._programs.log}")
         return _rpmnew_notes(output)
 
     @staticmethod
     def _package_specs(packages: Sequence[Package]) -> list[str]:
         return [
-            f"{name}-{package.version}.{machine}"
+            f"{name}-{package.version}.{architecture}"
             for package in packages
-            for name, _, machine in (package.name.rpartition("."),)
+            for name, _, architecture in (package.name.rpartition("."),)
         ]
 
     def wants_reboot(self) -> bool:
@@ -323,7 +323,7 @@ def _rpmnew_notes(output: str) -> tuple[str, ...]:
 _ZYPPER = ("zypper", "--non-interactive")
 _ZYPPER_UPDATE = lazy_pattern(r"<update ([^<>]*)>")
 _ZYPPER_VALUE = lazy_pattern(r'(?<![\w-])([\w-]++)="([^"]*)"')
-_ZYPPER_REBOOT, _ZYPPER_AGAIN = (
+_ZYPPER_REBOOT, _ZYPPER_RESTART = (
     102,
     103,
     # Other codes are failures. 106: a source was skipped. 107: a script failed, although the package counts as installed.
@@ -344,7 +344,7 @@ class Zypper:
             Package(f"{update['name']}.{update['arch']}", update["edition"], update.get("edition-old", ""))
             for update in updates
         ]
-        return _survey("zypper", packages)
+        return _make_survey("zypper", packages)
 
     def fetch(self, packages: Sequence[Package]) -> None:
         if packages:
@@ -355,10 +355,10 @@ class Zypper:
             return ()
         argv = self._install_argv(packages)
         result = self._programs.run_checked(
-            _NOT_INSTALLED, argv, success_codes=(0, _ZYPPER_REBOOT, _ZYPPER_AGAIN), no_timeout=True
+            _NOT_INSTALLED, argv, success_codes=(0, _ZYPPER_REBOOT, _ZYPPER_RESTART), no_timeout=True
         )
         output = result.output
-        if result.code == _ZYPPER_AGAIN:  # zypper has updated itself and must run again.
+        if result.code == _ZYPPER_RESTART:  # zypper has updated itself and must run again.
             output += self._programs.run_checked(
                 _NOT_INSTALLED, argv, success_codes=(0, _ZYPPER_REBOOT), no_timeout=True
             ).output
@@ -383,7 +383,7 @@ class CustomProgram:
 
     def survey(self) -> Survey:
         require_program(self._argv)
-        return _survey(self._argv[0], ())
+        return _make_survey(self._argv[0], ())
 
     def fetch(self, packages: Sequence[Package]) -> None:
         require_program(self._argv)

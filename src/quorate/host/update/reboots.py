@@ -26,20 +26,20 @@ if TYPE_CHECKING:
 
 ROOT = Path("/")
 # The files by which packages request a reboot, on Debian and on SUSE.
-FILES = ("run/reboot-required", "run/reboot-needed")
-_KERNEL = lazy_pattern(r"linux-image-.*|kernel(-core|-default|-uek)?\.\w+")
+REBOOT_REQUEST_FILES = ("run/reboot-required", "run/reboot-needed")
+_KERNEL_PACKAGE = lazy_pattern(r"linux-image-.*|kernel(-core|-default|-uek)?\.\w+")
 _OLD_KERNEL = lazy_pattern(r"(?m)^NEEDRESTART-KSTA: [23]$")
 
 
-def is_requested() -> bool:
-    return any((ROOT / name).exists() for name in FILES)
+def is_reboot_requested() -> bool:
+    return any((ROOT / name).exists() for name in REBOOT_REQUEST_FILES)
 
 
 def needed_reason(programs: UpdatePrograms) -> str:
     """Return why a reboot is needed, or "" if none is. Raises TaskFailed."""
     if kernel := newer_kernel():
         return f"the kernel {kernel} is installed, and {running_kernel()} runs"
-    if is_requested():
+    if is_reboot_requested():
         return "a package has asked for it"
     if shutil.which("needrestart") and _OLD_KERNEL.search(programs.run(["needrestart", "-b", "-k"]).output):
         return "needrestart has found a newer kernel"
@@ -50,7 +50,7 @@ def expected_reason(packages: Sequence[Package]) -> str:
     """Return why installing these packages will need a reboot, or "". Other packages may still request one during their
     installation.
     """
-    return "a new kernel" if any(_KERNEL.fullmatch(package.name) for package in packages) else ""
+    return "a new kernel" if any(_KERNEL_PACKAGE.fullmatch(package.name) for package in packages) else ""
 
 
 def running_kernel() -> str:
@@ -59,10 +59,14 @@ def running_kernel() -> str:
 
 def newer_kernel() -> str:
     """Return the newest installed kernel of the running kernel's flavour, or "" if that one is already running."""
-    running = running_kernel()
-    installed = [path.name.removeprefix("vmlinuz-") for path in (ROOT / "boot").glob("vmlinuz-*")]
-    newest = max((name for name in installed if _flavour(name) == _flavour(running)), key=_version_key, default=running)
-    return newest if _version_key(newest) > _version_key(running) else ""
+    running_release = running_kernel()
+    installed_releases = [path.name.removeprefix("vmlinuz-") for path in (ROOT / "boot").glob("vmlinuz-*")]
+    newest = max(
+        (name for name in installed_releases if _flavour(name) == _flavour(running_release)),
+        key=_version_key,
+        default=running_release,
+    )
+    return newest if _version_key(newest) > _version_key(running_release) else ""
 
 
 def _flavour(release: str) -> list[str]:
@@ -86,7 +90,7 @@ def _version_key(release: str) -> tuple[list[int], ...]:
 
 SYSTEMD = Path("/run/systemd/system")
 RETRY_SECONDS = 60.0
-ANSWER_SECONDS = 20.0
+DBUS_TIMEOUT_SECONDS = 20.0
 _LOGIND, _PATH, _MANAGER = "org.freedesktop.login1", "/org/freedesktop/login1", "org.freedesktop.login1.Manager"
 _SIGNAL = f"type='signal',sender='{_LOGIND}',interface='{_MANAGER}',member='PrepareForShutdown'"
 _POWER_OFF_KINDS = ("poweroff", "halt")
@@ -101,15 +105,15 @@ class Inhibitor:
         self._report = report
         self._last_error = ""
         self._descriptor: int | None = None
-        self._guard = threading.Lock()
+        self._lock = threading.Lock()
         self.is_waiting = False  # A reboot is being delayed until `release` is called.
 
-    def begin(self) -> None:
+    def start(self) -> None:
         if SYSTEMD.is_dir():
             threading.Thread(target=lambda: asyncio.run(self._serve()), daemon=True).start()
 
     def release(self) -> None:
-        with self._guard:
+        with self._lock:
             descriptor, self._descriptor, self.is_waiting = self._descriptor, None, False
         if descriptor is not None:
             os.close(descriptor)
@@ -119,7 +123,7 @@ class Inhibitor:
 
         while True:
             try:
-                await self._hold()
+                await self._hold_lock()
             except (OSError, EOFError, TimeoutError, DBusFastError) as error:
                 if (text := str(error) or type(error).__name__) != self._last_error:
                     self._last_error = text
@@ -128,7 +132,7 @@ class Inhibitor:
                 self.release()
             await asyncio.sleep(RETRY_SECONDS)
 
-    async def _hold(self) -> None:
+    async def _hold_lock(self) -> None:
         """Hold the lock until the bus disconnects. logind signals a failed shutdown with False; the lock is then taken
         again.
         """
@@ -136,7 +140,7 @@ class Inhibitor:
         from dbus_fast.aio import MessageBus
 
         bus = await asyncio.wait_for(
-            MessageBus(bus_type=BusType.SYSTEM, negotiate_unix_fd=True).connect(), ANSWER_SECONDS
+            MessageBus(bus_type=BusType.SYSTEM, negotiate_unix_fd=True).connect(), DBUS_TIMEOUT_SECONDS
         )
         shutdown_signals: asyncio.Queue[bool | None] = asyncio.Queue()
         bus.add_message_handler(
@@ -165,8 +169,8 @@ class Inhibitor:
 
     async def _acquire(self, bus: MessageBus) -> None:
         self.release()
-        why = "A reboot after an update waits for its turn in the cluster"
-        reply = await _call(bus, _LOGIND, _PATH, _MANAGER, "Inhibit", "shutdown", "quorate", why, "delay")
+        reason = "A reboot after an update waits for its turn in the cluster"
+        reply = await _call(bus, _LOGIND, _PATH, _MANAGER, "Inhibit", "shutdown", "quorate", reason, "delay")
         os.set_inheritable(reply.unix_fds[0], False)
         self._descriptor = reply.unix_fds[0]
 
@@ -175,7 +179,7 @@ async def _should_delay(bus: MessageBus) -> bool:
     """Return whether the shutdown that is starting has to wait. Before version 251, logind names only a shutdown that
     was scheduled.
     """
-    if not is_requested():
+    if not is_reboot_requested():
         return False
     reply = await _call(bus, _LOGIND, _PATH, "org.freedesktop.DBus.Properties", "Get", _MANAGER, "ScheduledShutdown")
     kind: str = reply.body[0].value[0]
@@ -194,7 +198,7 @@ async def _call(bus: MessageBus, destination: str, path: str, interface: str, me
         signature="s" * len(texts),
         body=[*texts],
     )
-    reply = await asyncio.wait_for(bus.call(message), ANSWER_SECONDS)
+    reply = await asyncio.wait_for(bus.call(message), DBUS_TIMEOUT_SECONDS)
     if reply is None or reply.message_type is not MessageType.METHOD_RETURN:
         raise OSError(f"{member}: {' '.join(map(str, reply.body)) if reply is not None else 'no answer'}")
     return reply

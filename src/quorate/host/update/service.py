@@ -29,7 +29,7 @@ from quorate import _build
 from quorate.base import atomic_file, directories
 from quorate.core.update.updater import ClusterUpdateState, Task, TaskResult, UpdateJob, Updater
 from quorate.host import builds, clock, places
-from quorate.host.keys import read_private
+from quorate.host.keys import read_private_file
 from quorate.host.log import Log
 from quorate.host.manager_client import ask
 from quorate.host.sockets.exchange import NotRunning
@@ -55,7 +55,7 @@ FREE_SPACE_FOR_KERNEL = {"/boot": 128 * MIB}
 REBOOT_SECONDS = 600  # How long to wait for systemd to stop this program in a reboot.
 
 
-class Tasks:
+class TaskExecutor:
     """Executes the updater's tasks on this machine.
 
     `unit` is the systemd unit of the cluster software. `before_reboot` releases the lock that delays reboots.
@@ -68,7 +68,7 @@ class Tasks:
         self._variables = {**variables, "QUORATE_NODE": node}
         self._before_reboot = before_reboot
 
-    def do(self, task: Task, job: UpdateJob) -> TaskResult:
+    def run_task(self, task: Task, job: UpdateJob) -> TaskResult:
         """Execute a task. This can take long, so call it in a thread."""
         try:
             return (
@@ -89,18 +89,18 @@ class Tasks:
                 detect_package_manager(programs, options.program).fetch(packages)
                 require_free_space(has_kernel=bool(reboots.expected_reason(packages)))
             case Task.CLEAR | Task.CHECK:
-                result = programs.run(python.command("update", "look", task.value, self._node))
+                result = programs.run(python.command_argv("update", "look", task.value, self._node))
                 if result.code:
                     raise TaskFailed(result.error_summary.removeprefix("quorate: "))
             case Task.LEAVE:
                 programs.run_checked("the node cannot leave the cluster", ["systemctl", "stop", self._unit])
             case Task.INSTALL:
-                manager = detect_package_manager(programs, options.program)
-                notes = manager.install(packages)
-                why = reboots.needed_reason(programs) or (
-                    "the package manager asks for it" if manager.wants_reboot() else ""
+                package_manager = detect_package_manager(programs, options.program)
+                notes = package_manager.install(packages)
+                reboot_reason = reboots.needed_reason(programs) or (
+                    "the package manager asks for it" if package_manager.wants_reboot() else ""
                 )
-                return TaskResult(notes=notes, reboot=why, kernel=reboots.newer_kernel())
+                return TaskResult(notes=notes, reboot=reboot_reason, kernel=reboots.newer_kernel())
             case Task.REBOOT:
                 self._before_reboot()
                 programs.run_checked("the machine does not reboot", ["systemctl", "reboot"])
@@ -131,27 +131,28 @@ class Tasks:
             )
         if options.check:
             require_program(options.check)
-        manager = detect_package_manager(programs, options.program)
-        survey = manager.survey()
+        package_manager = detect_package_manager(programs, options.program)
+        survey = package_manager.survey()
         require_free_space(has_kernel=bool(reboots.expected_reason(survey.packages)))
-        why = reboots.expected_reason(survey.packages) or reboots.needed_reason(programs)
+        reboot_reason = reboots.expected_reason(survey.packages) or reboots.needed_reason(programs)
         return msgspec.structs.replace(
-            survey, reboot=why or ("the package manager asks for it" if manager.wants_reboot() else "")
+            survey,
+            reboot=reboot_reason or ("the package manager asks for it" if package_manager.wants_reboot() else ""),
         )
 
 
 def require_free_space(*, has_kernel: bool) -> None:
     """Check that the file systems have enough free space for an update. Raises TaskFailed."""
-    for directory, needed in {**FREE_SPACE, **(FREE_SPACE_FOR_KERNEL if has_kernel else {})}.items():
-        if Path(directory).is_dir() and (free := shutil.disk_usage(directory).free) < needed:
+    for directory, needed_bytes in {**FREE_SPACE, **(FREE_SPACE_FOR_KERNEL if has_kernel else {})}.items():
+        if Path(directory).is_dir() and (free_bytes := shutil.disk_usage(directory).free) < needed_bytes:
             raise TaskFailed(
-                f"{directory} has only {free // MIB} MiB free, and an update needs {needed // MIB}; free some space"
+                f"{directory} has only {free_bytes // MIB} MiB free, and an update needs {needed_bytes // MIB}; free some space"
             )
 
 
 REMOTE_KEY, REMOTE_RUN, REMOTE_STATE = "/etc/quorate/remotekey", "/run/quorate", "/var/lib/quorate"
 POLL_SECONDS, IDLE_POLL_SECONDS = 0.5, 3.0
-ANSWER_SECONDS = 20.0
+MANAGER_TIMEOUT_SECONDS = 20.0
 NO_CLUSTER_WAIT_NS = 60 * SECOND  # How long a reboot waits for a cluster that cannot grant it a turn.
 
 
@@ -160,8 +161,8 @@ class LocalNode(msgspec.Struct, frozen=True, kw_only=True):
 
     node: str
     unit: str
-    run: Path
-    state: Path
+    run_dir: Path
+    state_dir: Path
     source: Path  # The configuration or key file that this information comes from.
     log_file: str = ""
 
@@ -173,16 +174,16 @@ class UpdaterService:
 
     def __init__(self, local_node: LocalNode, log: Log) -> None:
         self._local_node, self._log = local_node, log
-        self._file = local_node.state / "job.json"
+        self._job_file = local_node.state_dir / "job.json"
         self._saved_job = self._load_job()
         self._updater = Updater(local_node.node, clock.boot_id(), self._saved_job)
-        self._inhibitor = Inhibitor(lambda why: log.write("warning", "updater-no-lock", {"cause": why}))
+        self._inhibitor = Inhibitor(lambda reason: log.write("warning", "updater-no-lock", {"cause": reason}))
         variables = {
-            "QUORATE_RUN": str(local_node.run),
+            "QUORATE_RUN": str(local_node.run_dir),
             **({"QUORATE_CONFIG": str(local_node.source)} if local_node.unit == "quorate" else {}),
         }
-        self._tasks = Tasks(
-            local_node.node, local_node.unit, local_node.state / "output.log", variables, self._inhibitor.release
+        self._executor = TaskExecutor(
+            local_node.node, local_node.unit, local_node.state_dir / "output.log", variables, self._inhibitor.release
         )
         self._results: queue.SimpleQueue[TaskResult | None] = queue.SimpleQueue()
         self._task: Task | None = None  # The task in flight.
@@ -197,16 +198,16 @@ class UpdaterService:
 
         Return True if the updater must restart because its program or its settings have changed.
         """
-        for number in (signal.SIGTERM, signal.SIGINT):
-            signal.signal(number, self._on_stop_signal)
-        self._inhibitor.begin()
+        for signal_number in (signal.SIGTERM, signal.SIGINT):
+            signal.signal(signal_number, self._on_stop_signal)
+        self._inhibitor.start()
         while not self._is_stopping or self._task is Task.INSTALL:
             status = self._ask(protocol.StatusQuery(serial=1, cib=False))
             reply = status if isinstance(status, protocol.StatusReply) else None
             cluster = (
                 None
                 if reply is None or reply.updates is None
-                else ClusterUpdateState(updates=reply.updates, stands=reply.update_stands)
+                else ClusterUpdateState(updates=reply.updates, is_authoritative=reply.is_update_committed)
             )
             self._update_reboot_lock(cluster, reply)
             if self._task is None and not self._is_stopping:
@@ -224,8 +225,12 @@ class UpdaterService:
 
     def _wait(self, cluster: ClusterUpdateState | None) -> None:
         """Wait for one poll interval, or until the running task finishes, and process its result."""
-        run = cluster.updates.run if cluster is not None else None
-        is_at_rest = run is None or run.step in PAUSED_STEPS or (run.step is UpdateStep.WAITING and not run.has_begun)
+        update_run = cluster.updates.run if cluster is not None else None
+        is_at_rest = (
+            update_run is None
+            or update_run.step in PAUSED_STEPS
+            or (update_run.step is UpdateStep.WAITING and not update_run.has_begun)
+        )
         is_idle = is_at_rest and not self._inhibitor.is_waiting
         try:
             result = self._results.get(timeout=IDLE_POLL_SECONDS if is_idle else POLL_SECONDS)
@@ -254,18 +259,18 @@ class UpdaterService:
 
     def _run_task(self, task: Task, job: UpdateJob) -> None:
         try:
-            self._results.put(self._tasks.do(task, job))
+            self._results.put(self._executor.run_task(task, job))
         # A bug in quorate. The node must still rejoin, and the update run must learn of the failure.
         except Exception as error:
             self._results.put(TaskResult(problem=f"an error in quorate: {error!r}"))
 
     def _load_job(self) -> UpdateJob:
         try:
-            return decode_json(self._file.read_bytes(), UpdateJob)
+            return decode_json(self._job_file.read_bytes(), UpdateJob)
         except FileNotFoundError:
             return UpdateJob()
         except (OSError, msgspec.MsgspecError) as error:
-            self._log.write("warning", "updater-forgets", {"file": str(self._file), "error": str(error)})
+            self._log.write("warning", "updater-forgets", {"file": str(self._job_file), "error": str(error)})
             return UpdateJob()
 
     def _save_job(self) -> str:
@@ -273,9 +278,9 @@ class UpdaterService:
         job = self._updater.job
         if job != self._saved_job and job.key:
             try:
-                atomic_file.write(self._file, msgspec.json.encode(job), 0o600)
+                atomic_file.write(self._job_file, msgspec.json.encode(job), 0o600)
             except OSError as error:
-                return f"{self._file} cannot be written: {error.strerror}; free some space"
+                return f"{self._job_file} cannot be written: {error.strerror}; free some space"
             self._saved_job = job
         return ""
 
@@ -285,8 +290,8 @@ class UpdaterService:
         A file that is briefly missing while a package replaces it counts as unchanged.
         """
         try:
-            installed = Path(_build.installed_directory(), "__init__.py")
-            return tuple(path.stat().st_ctime_ns for path in (installed, self._local_node.source))
+            package_file = Path(_build.installed_directory(), "__init__.py")
+            return tuple(path.stat().st_ctime_ns for path in (package_file, self._local_node.source))
         except OSError:
             return getattr(self, "_files", ())
 
@@ -295,13 +300,13 @@ class UpdaterService:
         cannot grant a turn for too long.
         """
         now, is_waiting = clock.now(), self._inhibitor.is_waiting
-        if not is_waiting or self._task is Task.INSTALL or (cluster is not None and cluster.stands):
+        if not is_waiting or self._task is Task.INSTALL or (cluster is not None and cluster.is_authoritative):
             self._cluster_ready_at = now
         if is_waiting and not self._updater.wants_reboot:
             self._log.write("notice", "reboot-waits", {})
         is_outside = (
             status is None
-            and not self._local_node.run.joinpath("manager.sock").exists()
+            and not self._local_node.run_dir.joinpath("manager.sock").exists()
             and self._task is not Task.INSTALL
         )
         if is_waiting and (
@@ -326,9 +331,11 @@ class UpdaterService:
             self._may_have_attribute = report is not None
             return
         self._may_have_attribute = True
-        request = f"updater-{os.urandom(8).hex()}"
+        request_id = f"updater-{os.urandom(8).hex()}"
         self._ask(
-            protocol.AttributeSet(serial=1, request=request, name=RESULT_ATTRIBUTE, value=text, node=node, private=True)
+            protocol.AttributeSet(
+                serial=1, request=request_id, name=RESULT_ATTRIBUTE, value=text, node=node, private=True
+            )
         )
 
     def _ask(self, request: protocol.Request) -> protocol.Answer | None:
@@ -336,58 +343,58 @@ class UpdaterService:
         update.
         """
         try:
-            return ask(self._local_node.run / "manager.sock", request, ANSWER_SECONDS)
+            return ask(self._local_node.run_dir / "manager.sock", request, MANAGER_TIMEOUT_SECONDS)
         except (NotRunning, OSError, msgspec.MsgspecError):
             return None
 
 
-def _find_local_node(config: str | None, key: str) -> LocalNode:
+def _find_local_node(config: str | None, key_file: str) -> LocalNode:
     """Find this machine's name, unit and directories, as a cluster node or as a remote node. Raises PathError,
     SettingsError, AuthKeyError.
     """
     source = places.config_path(config)
-    if not source.exists() and Path(key).exists():
-        node = remote_key.parse(read_private(Path(key), say("keys.make-this-remote")), key).node
+    if not source.exists() and Path(key_file).exists():
+        node = remote_key.parse(read_private_file(Path(key_file), say("keys.make-this-remote")), key_file).node
         run = Path(os.environ.get("QUORATE_RUN") or REMOTE_RUN)
         return LocalNode(
-            node=node, unit="quorate-remote", run=run, state=Path(REMOTE_STATE, "update"), source=Path(key)
+            node=node, unit="quorate-remote", run_dir=run, state_dir=Path(REMOTE_STATE, "update"), source=Path(key_file)
         )
     node_settings = places.load_settings(source)
     paths = places.places(node_settings)
     return LocalNode(
         node=node_settings.node,
         unit="quorate",
-        run=paths.run,
-        state=paths.state / "update",
+        run_dir=paths.run,
+        state_dir=paths.state / "update",
         source=source,
         log_file=node_settings.log_file,
     )
 
 
-def run_updater(config: str | None, key: str) -> int:
+def run_updater(config: str | None, key_file: str) -> int:
     """Run this node's updater and return its exit code. After an upgrade, it replaces itself with the installed version."""
     os.umask(places.UMASK)
     try:
-        home = _find_local_node(config, key)
+        local_node = _find_local_node(config, key_file)
     except (places.PlaceError, settings.SettingsError, AuthKeyError) as error:
         click.echo(f"error: {error}", err=True)
         return 78
     try:
-        directories.make(home.state.parent, 0o750)
-        directories.own(home.state, 0o700)
-        lock = os.open(home.state, os.O_RDONLY | os.O_CLOEXEC)
+        directories.make(local_node.state_dir.parent, 0o750)
+        directories.own(local_node.state_dir, 0o700)
+        lock = os.open(local_node.state_dir, os.O_RDONLY | os.O_CLOEXEC)
         fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
     except OSError as error:
-        why = (
+        reason = (
             "another updater runs on this machine"
             if isinstance(error, BlockingIOError)
             else f"{error.strerror}; run as root"
         )
-        click.echo(f"error: {home.state}: {why}", err=True)
+        click.echo(f"error: {local_node.state_dir}: {reason}", err=True)
         return 1
-    log = Log(home.node, "updater", home.log_file)
-    if warning := builds.pin():
+    log = Log(local_node.node, "updater", local_node.log_file)
+    if warning := builds.pin_to_copy():
         log.write("warning", "settings", {"advice": warning})
-    if UpdaterService(home, log).serve():
-        os.execv(sys.executable, python.installed_command(*sys.argv[1:]))
+    if UpdaterService(local_node, log).serve():
+        os.execv(sys.executable, python.installed_command_argv(*sys.argv[1:]))
     return 0

@@ -22,16 +22,16 @@ import time
 from .requests import Volume
 from .system import StepFailed, System
 
-PROBE_SECONDS = 0.3
-FIND_SECONDS = 4.0
-DISK_SECONDS = 5.0
+CONNECT_TIMEOUT_SECONDS = 0.3
+DISCOVERY_TIMEOUT_SECONDS = 4.0
+DISK_TIMEOUT_SECONDS = 5.0
 # The iscsiadm iface record that holds this controller's initiator name. It is not a NIC.
-INTERFACE = "quorate-fronts"
-SESSIONS = "/sys/class/iscsi_session"
-HOSTS = "/sys/class/scsi_host"
+IFACE_NAME = "quorate-fronts"
+SESSIONS_DIR = "/sys/class/iscsi_session"
+SCSI_HOSTS_DIR = "/sys/class/scsi_host"
 # The directories in which distributions keep iscsiadm's node records.
-RECORDS = ("/etc/iscsi/nodes", "/var/lib/iscsi/nodes")
-SETTINGS = {
+NODE_RECORD_DIRS = ("/etc/iscsi/nodes", "/var/lib/iscsi/nodes")
+NODE_SETTINGS = {
     # Some distributions log in to all known targets at boot, when this name no longer exists.
     "node.startup": "manual",
     "node.session.scan": "manual",
@@ -44,7 +44,7 @@ SETTINGS = {
 }
 
 
-class Borrowing:
+class VolumeInitiator:
     """Finds, logs in to and attaches the volume that another controller lends to this node."""
 
     def __init__(self, system: System, volume: Volume, node: str) -> None:
@@ -54,21 +54,25 @@ class Borrowing:
             str, tuple[str, str]
         ] = {}  # For each owner, the path and text of a node record, with NAME in place of the target name.
 
-    def find(self, owner: str) -> None:
+    def find_target(self, owner: str) -> None:
         """Find the target through which `owner` lends the volume. Raises StepFailed if there is none. This is quick
         even if the owner is dead.
         """
         portal = self._portal(owner)
         address, _, port = portal.rpartition(":")
         self._target_name = ""
-        offered = self._system.targets(
-            address.strip("[]"), int(port), self._volume.borrower_of(self._node), PROBE_SECONDS, FIND_SECONDS
+        offered_targets = self._system.targets(
+            address.strip("[]"),
+            int(port),
+            self._volume.initiator_name(self._node),
+            CONNECT_TIMEOUT_SECONDS,
+            DISCOVERY_TIMEOUT_SECONDS,
         )
-        if offered is None:
+        if offered_targets is None:
             raise StepFailed(f"{owner} does not answer at {portal}, or lends nothing")
-        prefix = self._volume.lending_of(owner)
+        prefix = self._volume.lending_target_name(owner)
         names = sorted(
-            name for name in offered if name.startswith(prefix) and name.removeprefix(prefix).isalnum()
+            name for name in offered_targets if name.startswith(prefix) and name.removeprefix(prefix).isalnum()
         )  # The name is used as a file name.
         if not names:
             raise StepFailed(f"{owner} does not lend {self._volume.name}")
@@ -76,36 +80,36 @@ class Borrowing:
 
     def _set_initiator_name(self) -> None:
         """Set this controller's initiator name. The lender admits only initiators that it knows by name."""
-        record = ("iscsiadm", "-m", "iface", "-I", INTERFACE)
+        iface_argv = ("iscsiadm", "-m", "iface", "-I", IFACE_NAME)
         try:
-            self._system.run(*record)
+            self._system.run(*iface_argv)
         except StepFailed:  # The record does not exist yet.
-            self._system.run(*record, "-o", "new")
+            self._system.run(*iface_argv, "-o", "new")
         self._system.run(
-            *record, "-o", "update", "-n", "iface.initiatorname", "-v", self._volume.borrower_of(self._node)
+            *iface_argv, "-o", "update", "-n", "iface.initiatorname", "-v", self._volume.initiator_name(self._node)
         )
 
     def prepare(self) -> None:
         """Create the record templates for a later login to any other controller. Raises StepFailed."""
         for owner in self._volume.nodes:
             if owner != self._node and owner not in self._templates:
-                name = self._volume.lending_of(owner, "pattern")
+                name = self._volume.lending_target_name(owner, "pattern")
                 self._make_record(owner, name)
                 self._system.run(*self._record_argv(owner, name), "-o", "delete")
 
     def _record_argv(self, owner: str, name: str) -> tuple[str, ...]:
-        return ("iscsiadm", "-m", "node", "-T", name, "-p", self._portal(owner), "-I", INTERFACE)
+        return ("iscsiadm", "-m", "node", "-T", name, "-p", self._portal(owner), "-I", IFACE_NAME)
 
     def _make_record(self, owner: str, name: str) -> None:
         self._set_initiator_name()
-        settings = [argument for key, value in SETTINGS.items() for argument in ("-n", key, "-v", str(value))]
+        settings = [argument for key, value in NODE_SETTINGS.items() for argument in ("-n", key, "-v", str(value))]
         for operation in (("-o", "new"), ("-o", "update", *settings)):
             self._system.run(*self._record_argv(owner, name), *operation)
         self._save_template(owner, name)
 
     def log_in(self, owner: str) -> None:
         if not self._target_name:
-            self.find(owner)
+            self.find_target(owner)
         if not self._write_record(owner):
             self._make_record(owner, self._target_name)
         try:
@@ -121,10 +125,10 @@ class Borrowing:
         sessions = self._sessions()
         if not sessions or self.disk():
             return self.disk()
-        for host in self._system.list(HOSTS):
-            if any(self._system.exists(f"{HOSTS}/{host}/device/{session}") for session in sessions):
-                self._system.write(f"{HOSTS}/{host}/scan", "- - 0")
-        deadline = time.clock_gettime_ns(time.CLOCK_BOOTTIME) + int(DISK_SECONDS * 1e9)
+        for host in self._system.list(SCSI_HOSTS_DIR):
+            if any(self._system.exists(f"{SCSI_HOSTS_DIR}/{host}/device/{session}") for session in sessions):
+                self._system.write(f"{SCSI_HOSTS_DIR}/{host}/scan", "- - 0")
+        deadline = time.clock_gettime_ns(time.CLOCK_BOOTTIME) + int(DISK_TIMEOUT_SECONDS * 1e9)
         while not (disk := self.disk()):
             if time.clock_gettime_ns(time.CLOCK_BOOTTIME) > deadline:
                 raise StepFailed(f"{', '.join(sessions.values())} is lent, and no disk of it appears here")
@@ -133,7 +137,7 @@ class Borrowing:
 
     def _save_template(self, owner: str, name: str) -> None:
         address, _, port = self._portal(owner).rpartition(":")
-        for directory in RECORDS:
+        for directory in NODE_RECORD_DIRS:
             text = self._system.read(f"{directory}/{name}/{address.strip('[]')},{port}")
             if f"node.name = {name}\n" in text:
                 self._templates[owner] = f"{directory}/NAME/{address.strip('[]')},{port}", text.replace(name, "NAME")
@@ -143,23 +147,25 @@ class Borrowing:
         if owner not in self._templates:
             return False
         path, text = (template.replace("NAME", self._target_name) for template in self._templates[owner])
-        self._system.make(path.rpartition("/")[0])
+        self._system.make_directory(path.rpartition("/")[0])
         self._system.write(path, f"{text}\n")
         return True
 
     def log_out(self) -> None:
         """Log out of all sessions of this volume, including those left by an earlier holder process."""
         for name in sorted(set(self._sessions().values())):
-            record = ("iscsiadm", "-m", "node", "-T", name, "-I", INTERFACE)
-            self._system.run(*record, "--logout")
-            self._system.run(*record, "-o", "delete")
+            record_argv = ("iscsiadm", "-m", "node", "-T", name, "-I", IFACE_NAME)
+            self._system.run(*record_argv, "--logout")
+            self._system.run(*record_argv, "-o", "delete")
         self._target_name = ""
 
-    def session(self) -> tuple[str, bool]:
+    def session_state(self) -> tuple[str, bool]:
         """Return the node from which the volume is borrowed ("" for none), and whether the session is up."""
         for session, name in self._sessions().items():
-            owner = next((node for node in self._volume.nodes if name.startswith(self._volume.lending_of(node))), "")
-            return owner, self._system.read(f"{SESSIONS}/{session}/state") == "LOGGED_IN"
+            owner = next(
+                (node for node in self._volume.nodes if name.startswith(self._volume.lending_target_name(node))), ""
+            )
+            return owner, self._system.read(f"{SESSIONS_DIR}/{session}/state") == "LOGGED_IN"
         return "", False
 
     def disk(self) -> str:
@@ -168,14 +174,14 @@ class Borrowing:
 
     def _sessions(self) -> dict[str, str]:
         """Return the sessions that borrow this volume, each with its target name."""
-        prefixes = tuple(self._volume.lending_of(node) for node in self._volume.nodes if node != self._node)
+        prefixes = tuple(self._volume.lending_target_name(node) for node in self._volume.nodes if node != self._node)
         target_names = {
-            entry: self._system.read(f"{SESSIONS}/{entry}/targetname") for entry in self._system.list(SESSIONS)
+            entry: self._system.read(f"{SESSIONS_DIR}/{entry}/targetname") for entry in self._system.list(SESSIONS_DIR)
         }
         return {session: name for session, name in target_names.items() if prefixes and name.startswith(prefixes)}
 
     def _disk_of(self, session: str) -> str:
-        device = f"{SESSIONS}/{session}/device"
+        device = f"{SESSIONS_DIR}/{session}/device"
         for target in self._system.list(device):
             if target.startswith("target"):
                 for unit in self._system.list(f"{device}/{target}"):

@@ -32,13 +32,13 @@ _NO_SCAN_RULE = (
 _NO_COOKIE_RULE = 'SUBSYSTEM=="block", KERNEL=="dm-*", {}, ENV{{DM_COOKIE}}="", ENV{{DISK_RO}}="1"\n'
 # The first file sorts before the device mapper's own rules. The others sort after those and before the rules that read
 # devices, which are numbered 10 and 13 by LVM, and 55 and 60 in Debian.
-RULES = {
+UDEV_RULES = {
     "/run/udev/rules.d/09-quorate-front.rules": _NO_COOKIE_RULE.format('ATTR{dm/name}=="front-*"')
     + _NO_COOKIE_RULE.format('ENV{DM_COOKIE}=="4390912"'),
     "/run/udev/rules.d/12-quorate-front.rules": _NO_SCAN_RULE,
     "/run/udev/rules.d/56-quorate-front.rules": _NO_SCAN_RULE,
 }
-_PATH = re.compile(r" (\d+:\d+) ([AF]) ")
+_PATH_STATUS = re.compile(r" (\d+:\d+) ([AF]) ")
 _NO_UDEV = ("--noudevrules", "--noudevsync")
 
 
@@ -50,17 +50,17 @@ def kernel_name(system: System, name: str) -> str:
     return ""
 
 
-def format_table(target: str | None, sectors: int, *, waits: bool) -> str:
+def format_table(target: str | None, sectors: int, *, queues_io: bool) -> str:
     """Return the table of an export in dmsetup's syntax.
 
     `target` is the backing device, or None for none. With `queues_io`, I/O is queued while there is no path.
     """
-    features = "3 queue_if_no_path queue_mode bio" if waits else "2 queue_mode bio"
+    features = "3 queue_if_no_path queue_mode bio" if queues_io else "2 queue_mode bio"
     paths = f"1 1 round-robin 0 1 1 {target} 1" if target else "0 0"
     return f"0 {sectors} multipath {features} 0 {paths}\n"
 
 
-class Device:
+class ExportDevice:
     """The device-mapper device of one volume export.
 
     `name` is the device's name (front-...), and `volume` is the device-mapper name of the logical volume.
@@ -79,13 +79,13 @@ class Device:
     def create(self) -> None:
         if self.exists():
             return
-        if any(self._system.read(file) != rules.strip() for file, rules in RULES.items()):
-            for file, rules in RULES.items():
-                self._system.make(file.rpartition("/")[0])
+        if any(self._system.read(file) != rules.strip() for file, rules in UDEV_RULES.items()):
+            for file, rules in UDEV_RULES.items():
+                self._system.make_directory(file.rpartition("/")[0])
                 self._system.write(file, rules)
             self._system.run("udevadm", "control", "--reload")
         self._system.run(
-            "dmsetup", "create", *_NO_UDEV, self._name, data=format_table(None, INITIAL_SECTORS, waits=False)
+            "dmsetup", "create", *_NO_UDEV, self._name, data=format_table(None, INITIAL_SECTORS, queues_io=False)
         )
         self._system.run("dmsetup", "mknodes", self._name)
 
@@ -103,14 +103,14 @@ class Device:
         if self.exists():
             self._system.run("dmsetup", "remove", *_NO_UDEV, self._name)
 
-    def switch_table(self, table: Table, remote: str, may_proceed: Callable[[], bool]) -> bool:
+    def switch_table(self, table: Table, remote_disk: str, may_proceed: Callable[[], bool]) -> bool:
         """Switch to another table, and return whether it was done.
 
         `remote_disk` is the disk that the peer lends (sdX). `may_proceed` is called last, just before the queued I/O is
         released.
         """
         name, mapper = self._name, self._system.mapper
-        text = self._table_text(table, remote)
+        text = self._table_text(table, remote_disk)
         mapper("suspend", name)
         is_loaded = is_approved = False
         try:
@@ -123,21 +123,21 @@ class Device:
             mapper("resume", name)
         return is_approved
 
-    def _table_text(self, table: Table, remote: str) -> str:
+    def _table_text(self, table: Table, remote_disk: str) -> str:
         if table is Table.REAL:
-            local = kernel_name(self._system, self._volume)
-            if not local:
+            local_disk = kernel_name(self._system, self._volume)
+            if not local_disk:
                 raise StepFailed(f"the volume {self._volume} is not active on this node")
-            self._check_sectors(local)
-            return format_table(f"/dev/mapper/{self._volume}", self._sectors(local), waits=True)
+            self._check_sectors(local_disk)
+            return format_table(f"/dev/mapper/{self._volume}", self._sectors(local_disk), queues_io=True)
         if table is Table.REMOTE:
-            if not remote:
+            if not remote_disk:
                 raise StepFailed("the other controller lends no disk")
             # The kernel queried the size and cache mode when it found the disk, perhaps before the peer's export had
             # its volume. With a wrong answer, data that clients flush would stay in the disks' cache.
-            self.rescan(remote)
-            return format_table(f"/dev/{remote}", self._sectors(remote), waits=True)
-        return format_table(None, self._sectors(kernel_name(self._system, self._name)), waits=table is Table.WAIT)
+            self.rescan(remote_disk)
+            return format_table(f"/dev/{remote_disk}", self._sectors(remote_disk), queues_io=True)
+        return format_table(None, self._sectors(kernel_name(self._system, self._name)), queues_io=table is Table.WAIT)
 
     def _check_sectors(self, block: str) -> None:
         """Refuse a volume with a different sector size.
@@ -157,16 +157,16 @@ class Device:
             raise StepFailed(f"the size of {block} is not known")
         return int(text)
 
-    def rescan(self, remote: str) -> None:
-        self._system.write(f"/sys/class/block/{remote}/device/rescan", "1")
+    def rescan(self, remote_disk: str) -> None:
+        self._system.write(f"/sys/class/block/{remote_disk}/device/rescan", "1")
 
-    def is_sized(self, table: Table, remote: str) -> bool:
+    def has_correct_size(self, table: Table, remote_disk: str) -> bool:
         """Return whether the export has the size of its backing volume. Without one, return whether it has ever been
         given a volume's size.
         """
         export_sectors = self._sectors(kernel_name(self._system, self._name))
-        backing = {Table.REAL: kernel_name(self._system, self._volume), Table.REMOTE: remote}.get(table)
-        return export_sectors == self._sectors(backing) if backing else export_sectors != INITIAL_SECTORS
+        backing_disk = {Table.REAL: kernel_name(self._system, self._volume), Table.REMOTE: remote_disk}.get(table)
+        return export_sectors == self._sectors(backing_disk) if backing_disk else export_sectors != INITIAL_SECTORS
 
     def state(self) -> tuple[Table, bool]:
         """Return the current table, and whether its path works."""
@@ -185,10 +185,10 @@ def path_states(system: System) -> dict[str, bool]:
     blocks = [entry for entry in system.list("/sys/block") if entry.startswith("dm-")]
     names = [name for block in blocks if (name := system.read(f"/sys/block/{block}/dm/name")).startswith("front-")]
     states = {name: _is_path_active(system.mapper("status", name)) for name in names}
-    return {name: flows for name, flows in states.items() if flows is not None}
+    return {name: is_active for name, is_active in states.items() if is_active is not None}
 
 
 def _is_path_active(status: str) -> bool | None:
     """Return whether a path is active according to a device's status line, or None if there is no path."""
-    states = [state for _, state in _PATH.findall(f"{status} ")]
+    states = [state for _, state in _PATH_STATUS.findall(f"{status} ")]
     return "A" in states if states else None

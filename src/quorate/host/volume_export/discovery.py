@@ -12,14 +12,14 @@ import os
 import socket
 import struct
 
-LOGIN, TEXT, LOGIN_ANSWER, TEXT_ANSWER = 0x03, 0x04, 0x23, 0x24
-IMMEDIATE, LAST, NEXT_STAGE = 0x40, 0x80, 0x80
-SECURITY, OPERATIONAL, FULL = 0, 1, 3  # The login stages.
+LOGIN, TEXT, LOGIN_RESPONSE, TEXT_RESPONSE = 0x03, 0x04, 0x23, 0x24
+IMMEDIATE, FINAL, NEXT_STAGE = 0x40, 0x80, 0x80
+SECURITY, OPERATIONAL, FULL_FEATURE = 0, 1, 3  # The login stages.
 NO_TAG = 0xFFFFFFFF
 # Opcode, flags, data length, 8 opcode-specific bytes, and the initiator's and the target's tags. A request then has its
 # sequence number and that of the expected response; a response has its own sequence number.
-_HEADER = struct.Struct(">BBxxI8sIIII16x")
-_ANSWER = struct.Struct(">BBBxI8sIII")
+_REQUEST_HEADER = struct.Struct(">BBxxI8sIIII16x")
+_RESPONSE_HEADER = struct.Struct(">BBBxI8sIII")
 ROUNDS_MAX = 64
 RECEIVE_BYTES = 32_768
 DATA_BYTES_MAX = 1 << 20
@@ -29,13 +29,15 @@ class NoAnswer(Exception):
     """The machine offers no targets, or does not follow the protocol."""
 
 
-def targets(address: str, port: int, initiator: str, reach_seconds: float, seconds: float) -> list[str]:
+def discover_targets(
+    address: str, port: int, initiator: str, connect_seconds: float, response_seconds: float
+) -> list[str]:
     """Return the names of the targets that a machine offers to `initiator`.
 
     `connect_seconds` is the timeout for connecting, and `response_seconds` for each response. Raises OSError, NoAnswer.
     """
-    with socket.create_connection((address, port), reach_seconds) as connection:
-        connection.settimeout(seconds)
+    with socket.create_connection((address, port), connect_seconds) as connection:
+        connection.settimeout(response_seconds)
         session = _DiscoverySession(connection)
         session.log_in(initiator)
         return [
@@ -49,7 +51,7 @@ class _DiscoverySession:
     def __init__(self, connection: socket.socket) -> None:
         self._connection = connection
         # A random session ID (ISID), and no session handle (TSIH) yet.
-        self._session = struct.pack(">B5sH", 0x80, os.urandom(3) + bytes(2), 0)
+        self._session_id = struct.pack(">B5sH", 0x80, os.urandom(3) + bytes(2), 0)
         self._expected_stat_sn = 0
 
     def log_in(self, initiator: str) -> None:
@@ -57,15 +59,15 @@ class _DiscoverySession:
         stage, next_stage = SECURITY, OPERATIONAL
         for _ in range(ROUNDS_MAX):
             flags = NEXT_STAGE | stage << 2 | next_stage
-            header, _ = self._exchange(LOGIN | IMMEDIATE, flags, self._session, 0, pairs, LOGIN_ANSWER)
+            header, _ = self._exchange(LOGIN | IMMEDIATE, flags, self._session_id, 0, pairs, LOGIN_RESPONSE)
             pairs = []
             if not header[1] & NEXT_STAGE:
                 continue  # The target has more to negotiate in this stage.
-            if header[1] & 3 == FULL:
+            if header[1] & 3 == FULL_FEATURE:
                 return
             stage, next_stage, pairs = (
                 OPERATIONAL,
-                FULL,
+                FULL_FEATURE,
                 ["HeaderDigest=None", "DataDigest=None", f"MaxRecvDataSegmentLength={RECEIVE_BYTES}"],
             )
         raise NoAnswer("the login does not end")
@@ -74,9 +76,9 @@ class _DiscoverySession:
         """Send a text request, and return the key=value pairs of the response."""
         pairs, tag, response = [query], NO_TAG, b""
         for _ in range(ROUNDS_MAX):
-            header, data = self._exchange(TEXT | IMMEDIATE, LAST, bytes(8), tag, pairs, TEXT_ANSWER)
+            header, data = self._exchange(TEXT | IMMEDIATE, FINAL, bytes(8), tag, pairs, TEXT_RESPONSE)
             response += data
-            if header[1] & LAST:
+            if header[1] & FINAL:
                 return [pair.decode(errors="replace") for pair in response.split(b"\0") if pair]
             pairs, tag = [], header[6]
         raise NoAnswer("the list of targets does not end")
@@ -87,28 +89,28 @@ class _DiscoverySession:
         """Send one PDU, and return the header fields and the data of the response. Raises NoAnswer."""
         data = "".join(f"{pair}\0" for pair in pairs).encode()
         self._connection.sendall(
-            _HEADER.pack(code, flags, len(data), opcode_fields, 1, tag, 1, self._expected_stat_sn) + _pad(data)
+            _REQUEST_HEADER.pack(code, flags, len(data), opcode_fields, 1, tag, 1, self._expected_stat_sn) + _pad(data)
         )
-        answer = self._read(48)
-        header = _ANSWER.unpack_from(answer)
+        response = self._read(48)
+        header = _RESPONSE_HEADER.unpack_from(response)
         length = header[3] & 0xFFFFFF
         if (
             header[0] & 0x3F != expected_code
             or header[3] >> 24
             or length > DATA_BYTES_MAX
-            or (expected_code == LOGIN_ANSWER and any(answer[36:38]))
+            or (expected_code == LOGIN_RESPONSE and any(response[36:38]))
         ):
-            raise NoAnswer(f"answer {header[0]:#x}, status {answer[36:38].hex()}")
+            raise NoAnswer(f"answer {header[0]:#x}, status {response[36:38].hex()}")
         self._expected_stat_sn = header[7] + 1
         return header, self._read(length + -length % 4)[:length]
 
     def _read(self, count: int) -> bytes:
         data = b""
         while len(data) < count:
-            piece = self._connection.recv(count - len(data))
-            if not piece:
+            chunk = self._connection.recv(count - len(data))
+            if not chunk:
                 raise NoAnswer("the connection ended")
-            data += piece
+            data += chunk
         return data
 
 

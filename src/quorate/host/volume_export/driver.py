@@ -17,14 +17,14 @@ import msgspec
 
 from quorate.core.volume_export import interface
 from quorate.core.volume_export.clients import Clients
-from quorate.core.volume_export.interface import Facts, State
+from quorate.core.volume_export.interface import KernelState, State
 from quorate.core.volume_export.machine import VolumeExport
 from quorate.host import clock
-from quorate.host.sockets.connections import TcpConnection, connections
+from quorate.host.sockets.connections import TcpConnection, established_connections
 from quorate.model.ids import MILLISECOND, SECOND
 
 from .device import path_states
-from .operations import Kernel
+from .operations import KernelOperations
 from .requests import CLIENT_PORT, Access, Reply, Volume
 from .system import StepFailed, System
 
@@ -32,7 +32,7 @@ from .system import StepFailed, System
 # own.
 
 
-BORROWER_NS = 1500 * MILLISECOND  # A controller that borrows the volume sends something every second.
+BORROWER_SILENCE_MIN_NS = 1500 * MILLISECOND  # A controller that borrows the volume sends something every second.
 
 
 class KernelProbe:
@@ -47,7 +47,7 @@ class KernelProbe:
 
     def connections(self, ports: frozenset[int]) -> Sequence[TcpConnection]:
         """Return the TCP connections to these ports. Raises OSError."""
-        return connections(ports)
+        return established_connections(ports)
 
 
 class ConnectionMonitor:
@@ -61,27 +61,29 @@ class ConnectionMonitor:
 
     def __init__(self, probe: KernelProbe, volume: Volume, node: str) -> None:
         self._probe = probe
-        silence = volume.client_silence_ms * MILLISECOND
-        self._borrower_silence = max(silence // 2, BORROWER_NS)
-        self._clients = Clients(silence)
+        silence_ns = volume.client_silence_ms * MILLISECOND
+        self._borrower_silence_ns = max(silence_ns // 2, BORROWER_SILENCE_MIN_NS)
+        self._clients = Clients(silence_ns)
         self._lock = threading.Lock()
         self._client_ports = frozenset(port_of(portal, CLIENT_PORT) for portal in volume.portals.get(node, ()))
         self._peer_port = port_of(volume.inner.get(node, ""), 0)
 
-    def poll(self, now: int, *, flows: bool) -> tuple[bool, bool]:
+    def poll(self, now: int, *, is_flowing: bool) -> tuple[bool, bool]:
         """Return whether a client was lost, and whether the controller that borrows the volume is silent. Raises
         OSError.
         """
-        established = self._probe.connections(self._client_ports | {self._peer_port})
+        tcp_connections = self._probe.connections(self._client_ports | {self._peer_port})
         clients = {
             f"{connection.port} {connection.peer}": connection.silent_ns
-            for connection in established
+            for connection in tcp_connections
             if connection.port in self._client_ports
         }
-        borrowers = [connection.silent_ns for connection in established if connection.port == self._peer_port]
+        borrower_silences = [
+            connection.silent_ns for connection in tcp_connections if connection.port == self._peer_port
+        ]
         with self._lock:
-            client_lost = self._clients.poll(clients, now, flows=flows)
-        return client_lost, bool(borrowers) and min(borrowers) >= self._borrower_silence
+            client_lost = self._clients.poll(clients, now, is_flowing=is_flowing)
+        return client_lost, bool(borrower_silences) and min(borrower_silences) >= self._borrower_silence_ns
 
     def forget(self) -> None:
         with self._lock:
@@ -94,7 +96,9 @@ def port_of(portal: str, default: int) -> int:
     return int(port) if port.isdigit() else default
 
 
-MEASURE_NS = 10 * SECOND  # The interval between checks of the volume's size, because it may have been extended.
+SIZE_CHECK_INTERVAL_NS = (
+    10 * SECOND
+)  # The interval between checks of the volume's size, because it may have been extended.
 _PRIORITIES = {"error": syslog.LOG_ERR, "warning": syslog.LOG_WARNING}
 Post = Callable[[Callable[[], None]], None]
 
@@ -107,9 +111,15 @@ class ExportDriver:
     """
 
     def __init__(
-        self, volume: Volume, node: str, kernel: Kernel, callers: ConnectionMonitor, post: Post, access: Access
+        self,
+        volume: Volume,
+        node: str,
+        kernel: KernelOperations,
+        monitor: ConnectionMonitor,
+        post: Post,
+        access: Access,
     ) -> None:
-        self.volume, self._kernel, self.monitor, self._post = volume, kernel, callers, post
+        self.volume, self._kernel, self.monitor, self._post = volume, kernel, monitor, post
         peers = [peer for peer in volume.nodes if peer != node]
         kernel.recover()
         kernel.admit(access)
@@ -120,17 +130,17 @@ class ExportDriver:
         )
         self._timers: dict[str, int] = {}
         self._replies: dict[int, Callable[[Reply], None]] = {}
-        self._number = 0
-        self._measures_at, self._is_measuring = clock.now() + MEASURE_NS, False
+        self._last_request_number = 0
+        self._next_size_check_at, self._is_checking_size = clock.now() + SIZE_CHECK_INTERVAL_NS, False
         # Incremented when a step starts or ends. A poll that overlaps a step may have seen either state.
-        self.changes = 0
+        self.step_counter = 0
 
     @property
     def is_gone(self) -> bool:
         return not self._machine.facts.exists and self._machine.step is None and not self._replies
 
     @property
-    def flows(self) -> bool:
+    def is_flowing(self) -> bool:
         """Return whether I/O is passed on to a volume, local or borrowed."""
         return self._machine.state in (State.REAL, State.REMOTE)
 
@@ -140,18 +150,20 @@ class ExportDriver:
 
     def submit(self, event: interface.AgentRequest, reply: Callable[[Reply], None]) -> None:
         """Pass an agent's action to the state machine. `reply` is called with the answer."""
-        self._number += 1
-        self._replies[self._number] = reply
-        self._dispatch(msgspec.structs.replace(event, number=self._number))
+        self._last_request_number += 1
+        self._replies[self._last_request_number] = reply
+        self._dispatch(msgspec.structs.replace(event, number=self._last_request_number))
 
-    def on_poll_result(self, changes: int, flows: bool | None, client_lost: bool, borrower_silent: bool) -> None:
+    def on_poll_result(
+        self, step_counter: int, is_path_active: bool | None, client_lost: bool, borrower_silent: bool
+    ) -> None:
         """Handle the result of a kernel poll. `step_counter` is the value that the counter had when the poll began."""
-        path_works = flows if changes == self.changes and self._machine.step is None else None
+        path_works = is_path_active if step_counter == self.step_counter and self._machine.step is None else None
         # An array that is starting or stopping does not respond for as long as its slowest disk takes.
         copies = self._kernel.copies() if self._machine.state is State.REAL else None
         self._dispatch(
             interface.PollResult(
-                flows=path_works, client_lost=client_lost, borrower_silent=borrower_silent, copies=copies
+                is_flowing=path_works, client_lost=client_lost, borrower_silent=borrower_silent, journal_copies=copies
             )
         )
 
@@ -162,7 +174,7 @@ class ExportDriver:
         with contextlib.suppress(StepFailed):
             if self._kernel.is_resized():
                 self._post(lambda: self._dispatch(interface.Resized()))
-        self._is_measuring = False
+        self._is_checking_size = False
 
     def admit(self, access: Access) -> None:
         """Set which initiators may log in.
@@ -171,7 +183,7 @@ class ExportDriver:
         failure, the agent's next call tries again.
         """
 
-        def work() -> None:
+        def apply_access() -> None:
             try:
                 self._kernel.admit(access)
             except StepFailed as failure:
@@ -179,17 +191,22 @@ class ExportDriver:
                 self._post(lambda: setattr(self, "access", None))
 
         self.access = access
-        threading.Thread(target=work, daemon=True, name=f"{self.volume.name} clients").start()
+        threading.Thread(target=apply_access, daemon=True, name=f"{self.volume.name} clients").start()
 
     def tick(self, now: int) -> None:
         """Fire the timers that are due. Called once a second, and when a timer is due."""
-        if now >= self._measures_at and self.flows and not self._is_measuring and self._machine.step is None:
-            self._measures_at, self._is_measuring = now + MEASURE_NS, True
+        if (
+            now >= self._next_size_check_at
+            and self.is_flowing
+            and not self._is_checking_size
+            and self._machine.step is None
+        ):
+            self._next_size_check_at, self._is_checking_size = now + SIZE_CHECK_INTERVAL_NS, True
             threading.Thread(target=self._check_size, daemon=True, name=f"{self.volume.name} size").start()
-        due = [name for name, at in self._timers.items() if at <= now]
-        for name in due:
+        due_timers = [name for name, at in self._timers.items() if at <= now]
+        for name in due_timers:
             del self._timers[name]
-        for name in due or ["tick"]:
+        for name in due_timers or ["tick"]:
             self._dispatch(interface.TimerFired(name=name))
 
     @property
@@ -207,43 +224,43 @@ class ExportDriver:
                 case interface.LogLine(severity=severity, text=text):
                     syslog.syslog(_PRIORITIES.get(severity, syslog.LOG_NOTICE), f"{self.volume.name}: {text}")
                 case _:
-                    self.changes += 1
+                    self.step_counter += 1
                     threading.Thread(target=self._run_step, args=(effect,), daemon=True, name=self.volume.name).start()
 
     def _run_step(self, step: interface.Step) -> None:
         """Execute a step; this runs in its own thread. Clients may be waiting for the step, so its duration is logged."""
-        why, is_done, facts, began = "", True, None, clock.now()
+        problem, is_done, facts, started_at = "", True, None, clock.now()
         try:
             is_done = self._kernel.execute(step, self._has_lost_client)
         except StepFailed as failure:
-            why = str(failure)
+            problem = str(failure)
         # A bug in quorate. The state machine must still learn that its step has ended.
         except Exception as error:
-            why = f"an internal error in {type(step).__name__}: {type(error).__name__}: {error}"
+            problem = f"an internal error in {type(step).__name__}: {type(error).__name__}: {error}"
         try:
             facts = self._kernel.facts()
         except StepFailed as failure:
-            why = why or str(failure)
-        elapsed_ms = (clock.now() - began) // MILLISECOND
+            problem = problem or str(failure)
+        elapsed_ms = (clock.now() - started_at) // MILLISECOND
         # Find is repeated until the other controller lends the volume.
-        if not isinstance(step, interface.Find):
+        if not isinstance(step, interface.FindLender):
             syslog.syslog(syslog.LOG_INFO, f"{self.volume.name}: {_format_step(step)} took {elapsed_ms} ms")
-        self._post(lambda: self._on_step_done(facts, why, client_lost=not is_done))
+        self._post(lambda: self._on_step_done(facts, problem, client_lost=not is_done))
 
-    def _on_step_done(self, facts: Facts | None, why: str, *, client_lost: bool) -> None:
-        self.changes += 1
+    def _on_step_done(self, facts: KernelState | None, problem: str, *, client_lost: bool) -> None:
+        self.step_counter += 1
         self._facts = facts or self._facts
         if self._facts.is_closed:
             self.monitor.forget()
-        self._dispatch(interface.Done(facts=self._facts, why=why, client_lost=client_lost))
+        self._dispatch(interface.Done(facts=self._facts, error=problem, client_lost=client_lost))
 
     def _has_lost_client(self) -> bool:
         try:
-            return self.monitor.poll(clock.now(), flows=False)[0]
+            return self.monitor.poll(clock.now(), is_flowing=False)[0]
         except OSError:
             return True  # If in doubt, assume a lost client, so that no stale I/O is released.
 
 
 def _format_step(step: interface.Step) -> str:
-    table = f" {step.table.value}" if isinstance(step, interface.Put) else ""
+    table = f" {step.table.value}" if isinstance(step, interface.LoadTable) else ""
     return f"{type(step).__name__}{table}"

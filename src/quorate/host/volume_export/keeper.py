@@ -29,12 +29,12 @@ from quorate.core.volume_export import interface
 from quorate.core.volume_export.interface import notice_in, owner_in, successor_in
 from quorate.host import builds, clock, places, run_reserve
 from quorate.host.realtime import set_oom_score
-from quorate.host.services.groups import leave
-from quorate.host.services.survey import MACHINE_WIDE
+from quorate.host.services.groups import leave_service_cgroup
+from quorate.host.services.survey import SHARED_PROCESS_NAME
 from quorate.host.sockets import listen
 from quorate.host.sockets.admission import is_allowed
 from quorate.model.access.table import CONNECTIONS, VOLUME_EXPORT
-from quorate.model.files import is_name
+from quorate.model.files import is_plain_file_name
 from quorate.model.ids import SECOND
 from quorate.model.reports import ExitCode
 from quorate.model.settings import (
@@ -45,13 +45,13 @@ from quorate.model.settings import (
 )
 
 from .driver import ConnectionMonitor, ExportDriver, KernelProbe
-from .operations import Kernel, Operations
+from .operations import KernelOperations, Operations
 from .requests import (
     CLIENT_PORT,
     INNER_PORT,
     LINE_BYTES_MAX,
     NODES_MAX,
-    UNKNOWN,
+    UNKNOWN_EXPORT,
     Access,
     Reply,
     Request,
@@ -64,9 +64,9 @@ from .system import StepFailed, System
 AGENTS_MAX = VOLUME_EXPORT.limits[CONNECTIONS].root
 REQUEST_SECONDS = 15
 IDLE_NS = 3 * SECOND  # How long the process stays after the last export has stopped.
-FIRST_NS = 60 * SECOND  # How long it waits for the first request; the agent that started it may be slow.
+FIRST_REQUEST_WAIT_NS = 60 * SECOND  # How long it waits for the first request; the agent that started it may be slow.
 POLL_NS = SECOND
-KernelFactory = Callable[[Volume, str], Kernel]
+KernelFactory = Callable[[Volume, str], KernelOperations]
 VolumeCompleter = Callable[[Volume, str], Volume]
 
 
@@ -88,9 +88,9 @@ class ExportHolder:
         )
         self._exports: dict[str, ExportDriver] = {}
         self._inbox: queue.Queue[Callable[[], None]] = queue.Queue()
-        self._agents = threading.Semaphore(AGENTS_MAX)
+        self._agent_slots = threading.Semaphore(AGENTS_MAX)
         self._exit_at = 0  # When to exit if there is no export.
-        self._waiting = 0  # The number of agents that are waiting for a reply.
+        self._waiting_agents = 0  # The number of agents that are waiting for a reply.
         self._is_polling = False
 
     def open(self) -> socket.socket:
@@ -108,16 +108,16 @@ class ExportHolder:
     def run(self, listener: socket.socket) -> None:
         threading.Thread(target=self._accept, args=(listener,), daemon=True, name="accept").start()
         next_poll = clock.now()
-        self._exit_at = max(self._exit_at, next_poll + FIRST_NS)
-        while self._exports or self._waiting or clock.now() < self._exit_at:
+        self._exit_at = max(self._exit_at, next_poll + FIRST_REQUEST_WAIT_NS)
+        while self._exports or self._waiting_agents or clock.now() < self._exit_at:
             now = clock.now()
             if now >= next_poll:
                 next_poll = now + POLL_NS
                 self._start_poll()
             timers = [at for export in self._exports.values() if (at := export.next_timer) is not None]
-            wait = max(0, min([next_poll, *timers]) - now) / SECOND
+            wait_s = max(0, min([next_poll, *timers]) - now) / SECOND
             try:
-                self._inbox.get(timeout=wait)()
+                self._inbox.get(timeout=wait_s)()
             except queue.Empty:
                 pass
             now = clock.now()
@@ -134,7 +134,7 @@ class ExportHolder:
                 connection, _ = listener.accept()
             except OSError:
                 return  # The listener was closed, because this process is exiting.
-            if is_allowed(VOLUME_EXPORT, connection, Request.__name__) and self._agents.acquire(
+            if is_allowed(VOLUME_EXPORT, connection, Request.__name__) and self._agent_slots.acquire(
                 timeout=REQUEST_SECONDS
             ):
                 threading.Thread(target=self._serve, args=(connection,), daemon=True, name="agent").start()
@@ -146,25 +146,25 @@ class ExportHolder:
         try:
             with connection:
                 connection.settimeout(REQUEST_SECONDS)
-                answers: queue.Queue[Reply] = queue.Queue()
+                replies: queue.Queue[Reply] = queue.Queue()
                 with connection.makefile("rb") as file:
                     line = file.readline(LINE_BYTES_MAX)
-                self._inbox.put(lambda: self._on_request(line, answers.put))
+                self._inbox.put(lambda: self._on_request(line, replies.put))
                 try:
-                    connection.sendall(encode(answers.get()))
+                    connection.sendall(encode(replies.get()))
                 finally:
                     self._inbox.put(self._on_reply_sent)
         except OSError:
             pass  # The agent no longer waits for the reply.
         finally:
-            self._agents.release()
+            self._agent_slots.release()
 
     def _on_request(self, line: bytes, reply: Callable[[Reply], None]) -> None:
-        self._waiting += 1
+        self._waiting_agents += 1
         try:
             request = decode(line)
             if request.is_known and request.volume.name not in self._exports:
-                reply(Reply(code=UNKNOWN))
+                reply(Reply(code=UNKNOWN_EXPORT))
                 return
             if request.access is not None:
                 reply = _confirm_access(reply)
@@ -184,7 +184,7 @@ class ExportHolder:
         )
 
     def _on_reply_sent(self) -> None:
-        self._waiting -= 1
+        self._waiting_agents -= 1
         self._exit_at = clock.now() + IDLE_NS
 
     def _export_for(self, request: Request) -> ExportDriver:
@@ -200,7 +200,9 @@ class ExportHolder:
         else:
             volume = self._complete_volume(request.volume, request.node)
             if (
-                invalid_name := next((file_name for file_name in volume.file_names if not is_name(file_name)), None)
+                invalid_name := next(
+                    (file_name for file_name in volume.file_names if not is_plain_file_name(file_name)), None
+                )
             ) is not None:
                 raise StepFailed(
                     f"{invalid_name!r} is not a name that the kernel accepts for a volume, a node or a target"
@@ -233,7 +235,7 @@ class ExportHolder:
             export.tick(now)
         if self._exports and not self._is_polling:
             self._is_polling = True
-            states_before = {name: (export.changes, export.flows) for name, export in self._exports.items()}
+            states_before = {name: (export.step_counter, export.is_flowing) for name, export in self._exports.items()}
             threading.Thread(
                 target=self._poll, args=(states_before, dict(self._exports)), daemon=True, name="look"
             ).start()
@@ -244,17 +246,19 @@ class ExportHolder:
         except StepFailed:
             paths = None
         for name, export in exports.items():
-            changes, did_flow = states_before[name]
-            flows = None if paths is None else paths.get(export.volume.device, True)
+            step_counter, was_flowing = states_before[name]
+            is_path_active = None if paths is None else paths.get(export.volume.device, True)
             try:
-                client_lost, borrower_silent = export.monitor.poll(clock.now(), flows=did_flow and flows is True)
+                client_lost, borrower_silent = export.monitor.poll(
+                    clock.now(), is_flowing=was_flowing and is_path_active is True
+                )
             except OSError:
                 # If in doubt, assume a lost client, so that no stale I/O is released.
                 client_lost, borrower_silent = True, False
             self._inbox.put(
-                lambda result=(export, changes, flows, client_lost, borrower_silent): result[0].on_poll_result(
-                    *result[1:]
-                )  # type: ignore[misc]
+                lambda result=(export, step_counter, is_path_active, client_lost, borrower_silent): result[
+                    0
+                ].on_poll_result(*result[1:])  # type: ignore[misc]
             )
         self._inbox.put(self._on_poll_done)
 
@@ -277,7 +281,7 @@ RESTART_SECONDS = 1
 _OOM_SCORE = -900
 
 
-def start_keeper(foreground: bool) -> int:
+def start_holder(foreground: bool) -> int:
     """Start the holder unless one is running, and return the exit code. Without `foreground`, return once it accepts
     requests.
     """
@@ -321,16 +325,16 @@ def _run_guardian(directory: Path, writer: int) -> None:
     """Run the guardian in the forked process. This never returns."""
     try:
         os.setsid()
-        leave()  # Leave the cgroup of the resource that started this process, because it serves all volumes.
+        leave_service_cgroup()  # Leave the cgroup of the resource that started this process, because it serves all volumes.
         # Without control groups, a resource stop spares the process by this name.
         with contextlib.suppress(OSError):
-            Path("/proc/self/comm").write_text(MACHINE_WIDE)
-        null = os.open(os.devnull, os.O_RDWR)
+            Path("/proc/self/comm").write_text(SHARED_PROCESS_NAME)
+        null_fd = os.open(os.devnull, os.O_RDWR)
         for descriptor in (0, 1, 2):
-            os.dup2(null, descriptor)
+            os.dup2(null_fd, descriptor)
         os.chdir("/")
         syslog.openlog("quorate-fronts", syslog.LOG_PID, syslog.LOG_DAEMON)
-        if warning := builds.pin():
+        if warning := builds.pin_to_copy():
             syslog.syslog(syslog.LOG_WARNING, warning)
         set_oom_score(_OOM_SCORE)
         ready_pipe: int | None = writer
@@ -344,9 +348,7 @@ def _run_guardian(directory: Path, writer: int) -> None:
             _, status = os.waitpid(child, 0)
             if status == 0:
                 break
-            syslog.syslog(
-                syslog.LOG_ERR, f"the keeper exited ({os.waitstatus_to_exitcode(status)}); restarting it"
-            )
+            syslog.syslog(syslog.LOG_ERR, f"the keeper exited ({os.waitstatus_to_exitcode(status)}); restarting it")
             time.sleep(RESTART_SECONDS)
     finally:
         os._exit(0)

@@ -41,14 +41,14 @@ def resume(name: str) -> None:
 
 def load(name: str, table: str) -> None:
     """Load a table for the next `resume`. `table` is one line in dmsetup's syntax."""
-    start, length, kind, arguments = table.strip().split(" ", 3)
+    start, length, target_type, arguments = table.strip().split(" ", 3)
     text = arguments.encode() + b"\0"
     size = (_TARGET.size + len(text) + 7) & ~7
     _ioctl(
         TABLE_LOAD,
         name,
         targets=1,
-        data=(_TARGET.pack(int(start), int(length), 0, size, kind.encode()) + text).ljust(size, b"\0"),
+        data=(_TARGET.pack(int(start), int(length), 0, size, target_type.encode()) + text).ljust(size, b"\0"),
     )
 
 
@@ -83,6 +83,6 @@ def _format_first_target(buffer: bytearray) -> str:
     _, _, _, _, data_start, targets, *_ = _HEADER.unpack_from(buffer)
     if not targets:
         return ""
-    start, length, _, _, kind = _TARGET.unpack_from(buffer, data_start)
+    start, length, _, _, target_type = _TARGET.unpack_from(buffer, data_start)
     text = bytes(buffer[data_start + _TARGET.size :]).partition(b"\0")[0]
-    return f"{start} {length} {kernel.decode_name(kind.rstrip(bytes(1)))} {kernel.decode_name(text)}"
+    return f"{start} {length} {kernel.decode_name(target_type.rstrip(bytes(1)))} {kernel.decode_name(text)}"

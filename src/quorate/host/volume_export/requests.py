@@ -12,13 +12,13 @@ from typing import Any
 import msgspec
 
 from quorate.model.decoding import decoded
-from quorate.model.storage_sets import strict_name
+from quorate.model.storage_sets import iscsi_name
 
 LINE_BYTES_MAX = 262_144
 NODES_MAX = 16
-SILENCE_MS, HOLD_LIMIT_MS = 6_000, 20_000
+CLIENT_SILENCE_MS, HOLD_LIMIT_MS = 6_000, 20_000
 CLIENT_PORT, INNER_PORT = 3260, 3261
-UNKNOWN = -1  # The reply code for an export that the holder does not know. It is not an OCF exit code.
+UNKNOWN_EXPORT = -1  # The reply code for an export that the holder does not know. It is not an OCF exit code.
 
 
 class Volume(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
@@ -36,7 +36,7 @@ class Volume(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tr
     portals: dict[str, tuple[str, ...]] = {}
     inner: dict[str, str] = {}
     hold_limit_ms: int = HOLD_LIMIT_MS  # The longest time for which I/O may be queued.
-    client_silence_ms: int = SILENCE_MS  # A client that is silent for this long counts as lost.
+    client_silence_ms: int = CLIENT_SILENCE_MS  # A client that is silent for this long counts as lost.
 
     @property
     def name(self) -> str:
@@ -52,17 +52,17 @@ class Volume(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tr
         """Return the device-mapper name of the logical volume."""
         return "-".join(part.replace("-", "--") for part in (self.group or f"v{self.set}", self.volume))
 
-    def target_of(self, node: str) -> str:
+    def target_name(self, node: str) -> str:
         name = f"{self.target}:{self.known_as or self.name}.{node}"
-        return strict_name(name) if self.strict_names else name
+        return iscsi_name(name) if self.strict_names else name
 
-    def lending_of(self, node: str, once: str = "") -> str:
+    def lending_target_name(self, node: str, suffix: str = "") -> str:
         """Return the name of a target through which `node` lends the volume to its peer. `suffix` makes it unique;
         without it, this is the prefix.
         """
-        return f"{self.target}:lent-{self.name}.{node}.{once}"
+        return f"{self.target}:lent-{self.name}.{node}.{suffix}"
 
-    def borrower_of(self, node: str) -> str:
+    def initiator_name(self, node: str) -> str:
         """Return the initiator name of a controller, which all its exports share. LIO lowercases the name that it
         receives before comparing.
         """
@@ -72,7 +72,7 @@ class Volume(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tr
     def file_names(self) -> tuple[str, ...]:
         """Return the names that become file names in the kernel's file systems for this volume."""
         portals = (portal for node_portals in self.portals.values() for portal in node_portals)
-        return (self.name, *self.nodes, *map(self.target_of, self.portals), *portals, *self.inner.values())
+        return (self.name, *self.nodes, *map(self.target_name, self.portals), *portals, *self.inner.values())
 
     @property
     def nodes(self) -> tuple[str, ...]:
@@ -109,13 +109,13 @@ class Reply(msgspec.Struct, frozen=True, kw_only=True):
     admits: bool | msgspec.UnsetType = msgspec.UNSET
 
 
-_REQUEST = msgspec.json.Decoder(Request)
+_REQUEST_DECODER = msgspec.json.Decoder(Request)
 _ENCODER = msgspec.json.Encoder()
 
 
 def decode(line: bytes) -> Request:
     """Decode a request. Raises msgspec.MsgspecError."""
-    return decoded(_REQUEST, line)
+    return decoded(_REQUEST_DECODER, line)
 
 
 def encode(value: Any) -> bytes:

@@ -59,11 +59,11 @@ class System:
             raise StepFailed(f"device-mapper refuses `{action}` of {name}: {error.strerror}") from None
 
     def targets(
-        self, address: str, port: int, initiator: str, reach_seconds: float, seconds: float
+        self, address: str, port: int, initiator: str, connect_seconds: float, response_seconds: float
     ) -> list[str] | None:
         """Return the names of the iSCSI targets that a portal offers to `initiator`, or None if it does not answer."""
         try:
-            return discovery.targets(address, port, initiator, reach_seconds, seconds)
+            return discovery.discover_targets(address, port, initiator, connect_seconds, response_seconds)
         except OSError:
             return None
         except discovery.NoAnswer as error:
@@ -107,7 +107,7 @@ class System:
         except OSError:
             return []
 
-    def make(self, name: str) -> None:
+    def make_directory(self, name: str) -> None:
         """Create a directory and its parents. In configfs this creates an object."""
         try:
             self.path(name).mkdir(parents=True, exist_ok=True)

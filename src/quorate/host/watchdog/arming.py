@@ -29,14 +29,14 @@ class ArmedWatchdog:
     whether it is armed.
     """
 
-    def __init__(self, device: Path | None, longest_ms: int, stamp: StampWriter, log: Log) -> None:
+    def __init__(self, device: Path | None, timeout_max_ms: int, liveness: StampWriter, log: Log) -> None:
         self._device = device
-        self._longest_ms = longest_ms
-        self._stamp = stamp
+        self._timeout_max_ms = timeout_max_ms
+        self._liveness = liveness
         self._log = log
         self._watchdog: Watchdog | None = None
         self._requested_ms = 0  # The timeout that was last requested from the device.
-        self._open_at = 0
+        self._next_open_at = 0
         self._fed_at = 0
         self.problem = ""  # Why the watchdog is not armed or cannot be fed.
 
@@ -57,17 +57,19 @@ class ArmedWatchdog:
     @property
     def feed_every_ns(self) -> int:
         return (
-            disk_timing.feed_ms(self._watchdog.timeout_ms if self._watchdog is not None else self._longest_ms)
+            disk_timing.feed_interval_ms(
+                self._watchdog.timeout_ms if self._watchdog is not None else self._timeout_max_ms
+            )
             * MILLISECOND
         )
 
     def adopt(self, watchdog: Watchdog, fed_at: int) -> None:
         """Adopt an armed watchdog that an earlier feeder has handed over."""
         self._watchdog, self._fed_at = watchdog, fed_at
-        self._stamp.stamp(clock.now(), ARMED)
+        self._liveness.stamp(clock.now(), ARMED)
 
-    def hand_over(self, run: Path) -> bool:
-        return hand_over(run, self._watchdog, self._fed_at)
+    def hand_over(self, run_dir: Path) -> bool:
+        return hand_over(run_dir, self._watchdog, self._fed_at)
 
     def missed_ms(self, now: int) -> int:
         """Return `reset_ms` if the watchdog should have reset this node by now and has not, else 0."""
@@ -78,7 +80,7 @@ class ArmedWatchdog:
         watchdog = self._watchdog or self._arm(now)
         if watchdog is None:
             return
-        timeout_ms = watchdog_timeout_ms(promise, fresh_ms, self._longest_ms, expiries_to_reset(watchdog.name))
+        timeout_ms = watchdog_timeout_ms(promise, fresh_ms, self._timeout_max_ms, expiries_to_reset(watchdog.name))
         if timeout_ms == self._requested_ms:
             return
         self._requested_ms, previous_ms = timeout_ms, watchdog.timeout_ms
@@ -96,12 +98,12 @@ class ArmedWatchdog:
             fields = {"device": watchdog.name, "wanted_ms": str(timeout_ms), "timeout_ms": str(watchdog.timeout_ms)}
             self._log.write("warning", "watchdog-slower", fields)
 
-    def tick(self, now: int, *, feeds: bool) -> None:
+    def tick(self, now: int, *, should_feed: bool) -> None:
         """Update the liveness timestamp, and feed the watchdog if `should_feed` is true."""
         if self._watchdog is None:
             return
-        self._stamp.stamp(now, ARMED)  # The watchdog is armed whether or not it is fed.
-        if not feeds:
+        self._liveness.stamp(now, ARMED)  # The watchdog is armed whether or not it is fed.
+        if not should_feed:
             return
         self._fed_at = now
         try:
@@ -114,7 +116,7 @@ class ArmedWatchdog:
         watchdog, self._watchdog = self._watchdog, None
         if watchdog is None:
             return
-        if watchdog.stays:
+        if watchdog.nowayout_reason:
             self._log.write(
                 "critical", "watchdog-strikes", {"device": watchdog.name, "timeout_ms": str(watchdog.timeout_ms)}
             )
@@ -122,21 +124,21 @@ class ArmedWatchdog:
             watchdog.disarm()
         except OSError as error:
             self._log.write("critical", "watchdog-fails", {"error": f"it could not be disarmed: {error.strerror}"})
-        self._stamp.stamp(clock.now(), 0)
+        self._liveness.stamp(clock.now(), 0)
 
     def _arm(self, now: int) -> Watchdog | None:
-        if self._device is None or now < self._open_at:
+        if self._device is None or now < self._next_open_at:
             return None
         try:
-            watchdog = self._watchdog = open_watchdog(self._device, self._longest_ms)
+            watchdog = self._watchdog = open_watchdog(self._device, self._timeout_max_ms)
         except WatchdogError as error:
-            self._open_at = now + _REOPEN_NS
+            self._next_open_at = now + _REOPEN_NS
             self._report_problem("error", str(error))
             return None
         self.problem, self._requested_ms, self._fed_at = "", 0, now
         self._report_armed(watchdog)
-        if watchdog.stays:
-            self._log.write("warning", "watchdog-stays", {"device": watchdog.name, "why": watchdog.stays})
+        if watchdog.nowayout_reason:
+            self._log.write("warning", "watchdog-stays", {"device": watchdog.name, "why": watchdog.nowayout_reason})
         return watchdog
 
     def _on_error(self, error: OSError, now: int) -> None:
@@ -144,8 +146,8 @@ class ArmedWatchdog:
         if isinstance(
             error, ConnectionError
         ):  # A simulated watchdog has gone away. A kernel watchdog stays armed, and is fed again.
-            self._watchdog, self._open_at = None, now + _REOPEN_NS
-            self._stamp.stamp(now, 0)
+            self._watchdog, self._next_open_at = None, now + _REOPEN_NS
+            self._liveness.stamp(now, 0)
 
     def _report_armed(self, watchdog: Watchdog) -> None:
         self._log.write("notice", "watchdog-armed", {"device": watchdog.name, "timeout_ms": str(watchdog.timeout_ms)})

@@ -33,7 +33,7 @@ import msgspec
 from quorate.base import softdog
 from quorate.host import ioctl, sockets
 from quorate.host.sockets.admission import is_allowed
-from quorate.host.spare import GO, show_as_ready
+from quorate.host.spare import START_SIGNAL, show_as_ready
 from quorate.model import watchdog_driver
 from quorate.model.access.table import WATCHDOG
 from quorate.model.untrusted import decode_json
@@ -55,7 +55,7 @@ class Watchdog(Protocol):
 
     name: str  # The identity that the device reports.
     timeout_ms: int  # The timeout that is actually in effect.
-    stays: str  # Why it resets the machine even after it was disarmed; "" if it can be disarmed.
+    nowayout_reason: str  # Why it resets the machine even after it was disarmed; "" if it can be disarmed.
 
     def feed(self) -> None: ...
 
@@ -73,7 +73,7 @@ class Handed(msgspec.Struct, frozen=True):
     is_simulated: bool
     name: str
     timeout_ms: int
-    stays: str
+    nowayout_reason: str = msgspec.field(name="stays")
     fed_at: int  # When it was last fed (CLOCK_BOOTTIME).
 
 
@@ -83,7 +83,7 @@ class KernelWatchdog:
     def __init__(self, path: Path, timeout_ms: int, driver: watchdog_driver.DriverLimits) -> None:
         if problem := watchdog_driver.timeout_problem(driver, timeout_ms):
             raise WatchdogError(f"{path}{driver.identity_suffix}: {in_words(problem)}")
-        self.stays = in_words(watchdog_driver.nowayout_problem(driver, timeout_ms))
+        self.nowayout_reason = in_words(watchdog_driver.nowayout_problem(driver, timeout_ms))
         try:
             self._descriptor = os.open(path, os.O_WRONLY | os.O_CLOEXEC)
         except OSError as error:
@@ -108,7 +108,7 @@ class KernelWatchdog:
         self.name = name.rstrip(b"\0").decode(errors="replace") or str(self._path)
         if self.name == watchdog_driver.SOFTDOG and softdog.ignores_expiry():
             raise WatchdogError(f"{self._path}: {in_words(watchdog_driver.noboot_problem())}")
-        requested_s = watchdog_driver.seconds(timeout_ms)
+        requested_s = watchdog_driver.whole_seconds(timeout_ms)
         try:
             (actual_s,) = struct.unpack("i", fcntl.ioctl(self._descriptor, _SETTIMEOUT, struct.pack("i", requested_s)))
         except OSError as error:
@@ -117,14 +117,16 @@ class KernelWatchdog:
                 "[watchdog] on all nodes (timeout_ms), or use softdog"
             ) from None
         self.timeout_ms = actual_s * 1000
-        if problem := watchdog_driver.timeout_problem(watchdog_driver.DriverLimits(least_s=actual_s), timeout_ms):
+        if problem := watchdog_driver.timeout_problem(watchdog_driver.DriverLimits(min_timeout_s=actual_s), timeout_ms):
             raise WatchdogError(f"{self._path}: {in_words(problem)}")
 
     def set_timeout(self, timeout_ms: int) -> None:
         """Set the shortest timeout of at least `timeout_ms` that the driver accepts. If it accepts none, the current
         one stays.
         """
-        for requested_s in range(watchdog_driver.seconds(timeout_ms), max(timeout_ms, self.timeout_ms) // 1000 + 1):
+        for requested_s in range(
+            watchdog_driver.whole_seconds(timeout_ms), max(timeout_ms, self.timeout_ms) // 1000 + 1
+        ):
             try:
                 (actual_s,) = struct.unpack(
                     "i", fcntl.ioctl(self._descriptor, _SETTIMEOUT, struct.pack("i", requested_s))
@@ -152,7 +154,11 @@ class KernelWatchdog:
     def from_handover(cls, descriptor: int, handover: Handed) -> KernelWatchdog:
         watchdog = cls.__new__(cls)
         watchdog._descriptor = descriptor
-        watchdog.name, watchdog.timeout_ms, watchdog.stays = handover.name, handover.timeout_ms, handover.stays
+        watchdog.name, watchdog.timeout_ms, watchdog.nowayout_reason = (
+            handover.name,
+            handover.timeout_ms,
+            handover.nowayout_reason,
+        )
         return watchdog
 
 
@@ -162,7 +168,7 @@ class SimulatedWatchdog:
     def __init__(self, path: Path, timeout_ms: int) -> None:
         self.name = f"simulated watchdog at {path}"
         self.timeout_ms = timeout_ms
-        self.stays = ""
+        self.nowayout_reason = ""
         self._socket = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM | socket.SOCK_CLOEXEC)
         self._socket.settimeout(_CONNECT_SECONDS)
         try:
@@ -195,7 +201,11 @@ class SimulatedWatchdog:
         watchdog = cls.__new__(cls)
         watchdog._socket = socket.socket(fileno=descriptor)
         watchdog._socket.settimeout(_CONNECT_SECONDS)
-        watchdog.name, watchdog.timeout_ms, watchdog.stays = handover.name, handover.timeout_ms, handover.stays
+        watchdog.name, watchdog.timeout_ms, watchdog.nowayout_reason = (
+            handover.name,
+            handover.timeout_ms,
+            handover.nowayout_reason,
+        )
         return watchdog
 
 
@@ -203,7 +213,7 @@ def _driver_limits(number: int) -> watchdog_driver.DriverLimits:
     """Return the limits that sysfs reports for the driver of the device with this number."""
     directory = Path(watchdog_driver.sysfs_directory(os.major(number), os.minor(number)))
     files = {}
-    for name in watchdog_driver.FILES:
+    for name in watchdog_driver.SYSFS_FILES:
         with contextlib.suppress(OSError), open(directory / name, errors="replace") as file:
             files[name] = file.read(watchdog_driver.FILE_BYTES_MAX)
     return watchdog_driver.parse_limits(files)
@@ -213,14 +223,14 @@ def open_watchdog(path: Path, timeout_ms: int) -> Watchdog:
     """Open a watchdog, which arms it. Raises WatchdogError."""
     try:
         status = os.stat(path)
-        kind = status.st_mode
+        mode = status.st_mode
     except OSError as error:
         raise WatchdogError(
             f"{path}: {error.strerror}; load the watchdog's driver (modprobe softdog), or correct `device`"
         ) from None
-    if stat.S_ISSOCK(kind):
+    if stat.S_ISSOCK(mode):
         return SimulatedWatchdog(path, timeout_ms)
-    if not stat.S_ISCHR(kind):
+    if not stat.S_ISCHR(mode):
         raise WatchdogError(
             f"{path}: is not a watchdog; `device` under [watchdog] must name a character device such as /dev/watchdog"
         )
@@ -233,44 +243,44 @@ def open_watchdog(path: Path, timeout_ms: int) -> Watchdog:
 # supervisor (their parent process) stops one of them.
 
 
-ORPHANED = signal.SIGUSR1  # Tells a feeder that its supervisor has exited while services may still be running.
-HAND_OVER = signal.SIGUSR2  # Tells a feeder that its successor is listening.
-_NAME = "watchdog.next"
+ORPHANED_SIGNAL = signal.SIGUSR1  # Tells a feeder that its supervisor has exited while services may still be running.
+HANDOVER_SIGNAL = signal.SIGUSR2  # Tells a feeder that its successor is listening.
+_HANDOVER_SOCKET = "watchdog.next"
 # Together with the time since the last feeding, this is shorter than any watchdog timeout.
-_ANSWER_SECONDS = 0.5
+_HANDOVER_TIMEOUT_SECONDS = 0.5
 _POLL_SECONDS = 0.02
 _BYTES_MAX = 4096
-_ACK, _NONE = b"+", b"-"
+_ACK, _NO_WATCHDOG = b"+", b"-"
 
 
-def hand_over(run: Path, watchdog: Watchdog | None, fed_at: int) -> bool:
+def hand_over(run_dir: Path, watchdog: Watchdog | None, fed_at: int) -> bool:
     """Pass the watchdog to the next feeder, and return whether it acknowledged. `watchdog` is None if none is armed
     yet.
     """
     try:
-        with sockets.connect(run / _NAME) as connection:
-            connection.settimeout(_ANSWER_SECONDS)
+        with sockets.connect(run_dir / _HANDOVER_SOCKET) as connection:
+            connection.settimeout(_HANDOVER_TIMEOUT_SECONDS)
             if watchdog is None:
-                connection.sendall(_NONE)
+                connection.sendall(_NO_WATCHDOG)
             else:
                 is_simulated = isinstance(watchdog, SimulatedWatchdog)
-                handover = Handed(is_simulated, watchdog.name, watchdog.timeout_ms, watchdog.stays, fed_at)
+                handover = Handed(is_simulated, watchdog.name, watchdog.timeout_ms, watchdog.nowayout_reason, fed_at)
                 socket.send_fds(connection, [msgspec.json.encode(handover)], [watchdog.fileno()])
             return connection.recv(1) == _ACK
     except OSError:
         return False
 
 
-def take_over(run: Path) -> tuple[Watchdog, int] | None:
+def take_over(run_dir: Path) -> tuple[Watchdog, int] | None:
     """Wait for the running feeder to hand over, and return its watchdog and the time of the last feeding.
 
-    Return None if it had not armed one, or if the supervisor signals with `GO` that it has exited.
+    Return None if it had not armed one, or if the supervisor signals with `START_SIGNAL` that it has exited.
     """
-    signal.pthread_sigmask(signal.SIG_BLOCK, {GO})
-    path = run / _NAME
+    signal.pthread_sigmask(signal.SIG_BLOCK, {START_SIGNAL})
+    path = run_dir / _HANDOVER_SOCKET
     try:
         with sockets.listen(path) as listener, show_as_ready():
-            while signal.sigtimedwait({GO}, 0) is None:
+            while signal.sigtimedwait({START_SIGNAL}, 0) is None:
                 if select.select([listener], [], [], _POLL_SECONDS)[0]:
                     connection, _ = listener.accept()
                     if is_allowed(WATCHDOG, connection, Handed.__name__):
@@ -283,7 +293,7 @@ def take_over(run: Path) -> tuple[Watchdog, int] | None:
 
 def _receive_watchdog(connection: socket.socket) -> tuple[Watchdog, int] | None:
     with connection:
-        connection.settimeout(_ANSWER_SECONDS)
+        connection.settimeout(_HANDOVER_TIMEOUT_SECONDS)
         data, descriptors, _, _ = socket.recv_fds(connection, _BYTES_MAX, 1)
         result = None
         if descriptors:

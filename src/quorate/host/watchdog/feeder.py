@@ -41,11 +41,11 @@ from quorate.model.promises import FeederState, FeederTerms, Renewals
 from quorate.model.words import LANGUAGES, table
 
 from .arming import ArmedWatchdog
-from .device import HAND_OVER, ORPHANED, Watchdog, take_over
+from .device import HANDOVER_SIGNAL, ORPHANED_SIGNAL, Watchdog, take_over
 
 EXIT_CONFIGURATION = 78
 # Stale timestamps are not logged for this long, because the machine may just have resumed from a pause.
-_WAKING_NS = SECOND
+_RESUME_GRACE_NS = SECOND
 _RESET_NS = SECOND  # A self-fence command may take a moment to reset the node.
 _SUCCESSION_NS = 30 * SECOND  # Terms that a feeder enforced this recently still apply to its successor.
 _PRIORITY = realtime.PRIORITY + 1
@@ -55,16 +55,16 @@ class WatchedProcess(msgspec.Struct):
     """A process whose liveness timestamp the feeder watches."""
 
     name: str
-    stamp: StampReader
+    liveness: StampReader
     stale_ns: int  # The process counts as hung if its timestamp is older than this.
-    stamped_at: int = 0
+    updated_at: int = 0
 
     def is_alive(self, now: int) -> bool:
         """Return whether the timestamp is fresh. A process that has never written one is not alive."""
-        entry = self.stamp.read()
+        entry = self.liveness.read()
         if entry is not None:
-            self.stamped_at = entry[1]
-        return bool(self.stamped_at) and now - self.stamped_at <= self.stale_ns
+            self.updated_at = entry[1]
+        return bool(self.updated_at) and now - self.updated_at <= self.stale_ns
 
 
 class Feeder:
@@ -74,26 +74,26 @@ class Feeder:
         self,
         device: Path | None,
         timeout_ms: int,
-        watched: list[WatchedProcess],
+        processes: list[WatchedProcess],
         paths: places.Places,
         log: Log,
         now: int,
     ) -> None:
         table(LANGUAGES[0], "watchdog")  # Load the messages now, because no file can be read when a disk hangs.
         self._watchdog = ArmedWatchdog(device, timeout_ms, StampWriter(watchdog_stamp_of(paths.run), 0), log)
-        self._watched = watched
+        self._watched_processes = processes
         self._log = log
-        self._terms = RecordReader(paths.feeder_terms, FeederTerms)
-        self._renewals = RecordReader(paths.renewals, Renewals)
-        self._states = RecordReader(paths.feeder_state, FeederState)
-        self._state = RecordWriter(paths.feeder_state)
-        self._manager = StampReader(paths.stamp)
+        self._terms_reader = RecordReader(paths.feeder_terms, FeederTerms)
+        self._renewals_reader = RecordReader(paths.renewals, Renewals)
+        self._state_reader = RecordReader(paths.feeder_state, FeederState)
+        self._state_writer = RecordWriter(paths.feeder_state)
+        self._manager_liveness = StampReader(paths.stamp)
         self._started_at = now
-        previous_state = self._states.read()
+        previous_state = self._state_reader.read()
         self._has_terms = previous_state is not None and 0 < previous_state.checked_at > now - _SUCCESSION_NS
         self._enforcer = Enforcer(previous_state if self._has_terms else None)
         self._is_late = False
-        self._silent = ""  # The names of the disk processes that were last logged as silent.
+        self._silent_names = ""  # The names of the disk processes that were last logged as silent.
         self._silent_since = 0
         self.is_orphaned = False
 
@@ -101,11 +101,11 @@ class Feeder:
         """Adopt a watchdog that an earlier feeder armed, and last fed at `fed_at`."""
         self._watchdog.adopt(watchdog, fed_at)
 
-    def hand_over(self, run: Path) -> bool:
+    def hand_over(self, run_dir: Path) -> bool:
         """Hand the watchdog to the next feeder. Return True if that succeeded, so that this process has nothing left to
         do.
         """
-        return self._watchdog.hand_over(run)
+        return self._watchdog.hand_over(run_dir)
 
     @property
     def is_armed(self) -> bool:
@@ -134,9 +134,9 @@ class Feeder:
             )
         if self.is_orphaned:
             return False
-        self._watchdog.tick(now, feeds=verdict is Verdict.FEED and is_healthy)
+        self._watchdog.tick(now, should_feed=verdict is Verdict.FEED and is_healthy)
         if terms is not None:
-            self._state.write(enforcer.state(now, os.getpid()))
+            self._state_writer.write(enforcer.state(now, os.getpid()))
         self._report_lateness(age_ms, now)
         return False
 
@@ -146,7 +146,7 @@ class Feeder:
         The kernel feeds a watchdog once more when its process exits, so the feeder also stays if that would make the
         reset too late.
         """
-        state = self._states.read()
+        state = self._state_reader.read()
         if self._enforcer.deadline is None or (state is not None and state.pid != os.getpid()):
             return False
         return not self.is_armed or self._enforcer.verdict(now) is not Verdict.FEED
@@ -156,18 +156,20 @@ class Feeder:
         the next feeder.
         """
         self._watchdog.disarm()
-        self._state.write(self._enforcer.state(0))
+        self._state_writer.write(self._enforcer.state(0))
 
     def _current_terms(self) -> FeederTerms | None:
         """Return the terms, unless they are left over from an earlier run of the cluster software."""
-        terms = self._terms.read()
+        terms = self._terms_reader.read()
         if terms is not None and not self._has_terms:
-            stamp = self._manager.read()
-            self._has_terms = stamp is not None and stamp[0] == terms.manager_pid and stamp[1] >= self._started_at
+            liveness = self._manager_liveness.read()
+            self._has_terms = (
+                liveness is not None and liveness[0] == terms.manager_pid and liveness[1] >= self._started_at
+            )
         return terms if self._has_terms else None
 
     def _enforce(self, terms: FeederTerms, is_healthy: bool, now: int) -> None:
-        promise = self._enforcer.choose(terms, self._renewals.read() or Renewals(), now)
+        promise = self._enforcer.choose_promise(terms, self._renewals_reader.read() or Renewals(), now)
         if is_healthy and not self.is_orphaned:
             self._watchdog.adjust(promise, terms.fresh_ms, now)
         # Arming is waiting for a disk process.
@@ -175,17 +177,21 @@ class Feeder:
         self._enforcer.enforce(promise, self._watchdog.reset_ms, self._watchdog.problem, is_pending=is_pending)
 
     def _are_disks_healthy(self, now: int) -> bool:
-        silent = ", ".join(process.name for process in self._watched if not process.is_alive(now))
-        self._silent_since = (self._silent_since or now) if silent else 0
-        if self.is_armed and silent != self._silent and (not silent or now - self._silent_since >= _WAKING_NS):
-            self._silent = silent
-            if silent:
+        silent_names = ", ".join(process.name for process in self._watched_processes if not process.is_alive(now))
+        self._silent_since = (self._silent_since or now) if silent_names else 0
+        if (
+            self.is_armed
+            and silent_names != self._silent_names
+            and (not silent_names or now - self._silent_since >= _RESUME_GRACE_NS)
+        ):
+            self._silent_names = silent_names
+            if silent_names:
                 self._log.write(
-                    "critical", "watchdog-starves", {"names": silent, "timeout_ms": str(self._watchdog.reset_ms)}
+                    "critical", "watchdog-starves", {"names": silent_names, "timeout_ms": str(self._watchdog.reset_ms)}
                 )
             else:
                 self._log.write("notice", "watchdog-fed", {"device": self._watchdog.name})
-        return not silent
+        return not silent_names
 
     def _report_lateness(self, age_ms: int, now: int) -> None:
         """Log when half of the promised time has passed without a renewal. Logging may hang on a disk, so the feeder
@@ -220,31 +226,31 @@ def watched_processes(node_config: settings.Settings, paths: places.Places) -> l
     ]
 
 
-def run(node_config: settings.Settings, waits: bool = False) -> int:
+def run(node_config: settings.Settings, wait_for_handover: bool = False) -> int:
     """Run the feeder. With `wait_for_handover`, first wait for the running feeder to hand over its watchdog."""
     paths = places.places(node_config)
     log = Log(node_config.node, "watchdog", node_config.log_file)
-    received: set[int] = set()
-    for number in (signal.SIGTERM, HAND_OVER):
-        signal.signal(number, lambda number, _: received.add(number))
+    received_signals: set[int] = set()
+    for number in (signal.SIGTERM, HANDOVER_SIGNAL):
+        signal.signal(number, lambda number, _: received_signals.add(number))
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     signal.signal(signal.SIGHUP, lambda *_: log.reopen())
     for refusal in realtime.become_realtime(_PRIORITY):
         log.write("warning", "realtime-refused", {"what": refusal})
-    handover = take_over(paths.run) if waits else None
+    handover = take_over(paths.run) if wait_for_handover else None
     device = Path(node_config.watchdog.device) if node_config.watchdog.device else None
     feeder = Feeder(
         device, node_config.watchdog.timeout_ms, watched_processes(node_config, paths), paths, log, clock.now()
     )
     if handover is not None:
         feeder.adopt(*handover)
-    signal.signal(ORPHANED, lambda number, _: received.add(number))
-    while signal.SIGTERM not in received or ORPHANED in received:
-        if HAND_OVER in received:
-            received.remove(HAND_OVER)
+    signal.signal(ORPHANED_SIGNAL, lambda number, _: received_signals.add(number))
+    while signal.SIGTERM not in received_signals or ORPHANED_SIGNAL in received_signals:
+        if HANDOVER_SIGNAL in received_signals:
+            received_signals.remove(HANDOVER_SIGNAL)
             if feeder.hand_over(paths.run):
                 return 0
-        feeder.is_orphaned = ORPHANED in received
+        feeder.is_orphaned = ORPHANED_SIGNAL in received_signals
         if feeder.tick(clock.now()):
             end_node("reboot", node_config.self_fence_command, log)
             signal.sigtimedwait([], _RESET_NS / SECOND)

@@ -46,7 +46,7 @@ def network_of(address: str) -> str:
 
 class _Bucket(msgspec.Struct):
     tokens: float
-    at: int
+    refilled_at: int
 
 
 class RateLimiter:
@@ -56,15 +56,15 @@ class RateLimiter:
         self._buckets: OrderedDict[str, _Bucket] = OrderedDict()
 
     def allows(self, key: str, rate_per_s: float, now: int) -> bool:
-        size = max(1.0, rate_per_s * BURST_SECONDS)
+        capacity = max(1.0, rate_per_s * BURST_SECONDS)
         bucket = self._buckets.get(key)
         if bucket is None:
             if len(self._buckets) >= BUCKETS_MAX:
                 self._buckets.popitem(last=False)
-            bucket = self._buckets[key] = _Bucket(size, now)
+            bucket = self._buckets[key] = _Bucket(capacity, now)
         self._buckets.move_to_end(key)
-        bucket.tokens = min(size, bucket.tokens + max(0, now - bucket.at) * rate_per_s / NS_PER_SECOND)
-        bucket.at = max(bucket.at, now)
+        bucket.tokens = min(capacity, bucket.tokens + max(0, now - bucket.refilled_at) * rate_per_s / NS_PER_SECOND)
+        bucket.refilled_at = max(bucket.refilled_at, now)
         if bucket.tokens < 1:
             return False
         bucket.tokens -= 1

@@ -13,7 +13,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat, load_pem_private_key
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
-_DAY = 86_400
+_DAY_SECONDS = 86_400
 
 
 class KeyPair(msgspec.Struct, frozen=True, kw_only=True):
@@ -31,13 +31,13 @@ def general_name(text: str) -> x509.GeneralName:
         return x509.DNSName(text)
 
 
-def make(
+def create_certificate(
     subject: str,
     days: int,
     now: int,
     *,
     names: Sequence[str] = (),
-    signs_others: bool = False,
+    is_authority: bool = False,
     signed_by: KeyPair | None = None,
 ) -> KeyPair:
     """Create a certificate and its key.
@@ -48,7 +48,9 @@ def make(
     private_key = ec.generate_private_key(ec.SECP256R1())
     public_key = private_key.public_key()
     subject_name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, subject[:64])])
-    not_before = datetime.datetime.fromtimestamp(now - _DAY, tz=datetime.UTC)  # The clocks of clients may be behind.
+    not_before = datetime.datetime.fromtimestamp(
+        now - _DAY_SECONDS, tz=datetime.UTC
+    )  # The clocks of clients may be behind.
     authority = None if signed_by is None else x509.load_pem_x509_certificate(signed_by.certificate.encode())
     signer = private_key if signed_by is None else load_pem_private_key(signed_by.key.encode(), None)
     assert isinstance(signer, ec.EllipticCurvePrivateKey)
@@ -60,8 +62,8 @@ def make(
         .serial_number(x509.random_serial_number())
         .not_valid_before(not_before)
         .not_valid_after(not_before + datetime.timedelta(days=days))
-        .add_extension(x509.BasicConstraints(ca=signs_others, path_length=0 if signs_others else None), critical=True)
-        .add_extension(_usage(signs_others), critical=True)
+        .add_extension(x509.BasicConstraints(ca=is_authority, path_length=0 if is_authority else None), critical=True)
+        .add_extension(_key_usage(is_authority), critical=True)
         .add_extension(x509.SubjectKeyIdentifier.from_public_key(public_key), critical=False)
         .add_extension(x509.AuthorityKeyIdentifier.from_issuer_public_key(signer.public_key()), critical=False)
     )
@@ -77,10 +79,10 @@ def make(
     )
 
 
-def _usage(signs_others: bool) -> x509.KeyUsage:
+def _key_usage(is_authority: bool) -> x509.KeyUsage:
     return x509.KeyUsage(
         digital_signature=True,
-        key_cert_sign=signs_others,
+        key_cert_sign=is_authority,
         content_commitment=False,
         key_encipherment=False,
         data_encipherment=False,
@@ -91,7 +93,9 @@ def _usage(signs_others: bool) -> x509.KeyUsage:
     )
 
 
-def is_due(certificate: str, now: int, *, left_days: int, names: Sequence[str] = (), authority: str = "") -> bool:
+def needs_renewal(
+    certificate: str, now: int, *, renew_within_days: int, names: Sequence[str] = (), authority: str = ""
+) -> bool:
     """Return whether a certificate must be replaced: it expires within `renew_within_days`, has other names, or was
     signed by another authority.
     """
@@ -105,4 +109,4 @@ def is_due(certificate: str, now: int, *, left_days: int, names: Sequence[str] =
             parsed.verify_directly_issued_by(x509.load_pem_x509_certificate(authority.encode()))
     except Exception:  # Whatever the error, this is not a valid certificate of ours.
         return True
-    return now > parsed.not_valid_after_utc.timestamp() - left_days * _DAY
+    return now > parsed.not_valid_after_utc.timestamp() - renew_within_days * _DAY_SECONDS

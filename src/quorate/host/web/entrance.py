@@ -20,10 +20,10 @@ from quorate.model.ids import SECOND
 
 from .access import network_of
 
-SILENT_NS = 10 * SECOND  # How long an anonymous client may stay silent, including the TLS handshake.
+SILENCE_TIMEOUT_NS = 10 * SECOND  # How long an anonymous client may stay silent, including the TLS handshake.
 ANONYMOUS_SHARE = 4  # Anonymous clients get at least one in this many connection slots.
 ACCEPT_BATCH = 8  # How many connections are accepted before the existing ones are read again.
-_KNOWN_AS = "known-as"  # A key in the ASGI state of a request.
+_SET_CLIENT_KEY = "known-as"  # A key in the ASGI state of a request.
 
 
 class _Connection(msgspec.Struct, eq=False):
@@ -32,7 +32,7 @@ class _Connection(msgspec.Struct, eq=False):
     connection: socket.socket
     host: str
     network: str
-    since: int
+    accepted_at: int
     client: str = ""  # The client's identity, once it has authenticated.
     has_sent_request: bool = False
     has_pending_request: bool = (
@@ -87,8 +87,8 @@ class LimitedListener(socket.socket):
             self._evict_anonymous(from_same_host)
         elif len(entries) >= self.connections_max:
             if client_counts and anonymous_counts.total() < max(1, self.connections_max // ANONYMOUS_SHARE):
-                busiest = client_counts.most_common(1)[0][0]
-                self._evict(next(entry for entry in entries if entry.client == busiest))
+                busiest_client = client_counts.most_common(1)[0][0]
+                self._evict(next(entry for entry in entries if entry.client == busiest_client))
             else:
                 busiest_network = anonymous_counts.most_common(1)[0][0]
                 self._evict_anonymous(
@@ -114,9 +114,9 @@ class LimitedListener(socket.socket):
 
     def close_silent(self) -> None:
         """Close the connections that have sent no request within `SILENCE_TIMEOUT_NS`."""
-        cutoff = clock.now() - SILENT_NS
+        cutoff = clock.now() - SILENCE_TIMEOUT_NS
         for address, entry in list(self._connections.items()):
-            if not entry.has_sent_request and entry.since < cutoff:
+            if not entry.has_sent_request and entry.accepted_at < cutoff:
                 entry.shut_down()
                 del self._connections[address]
 
@@ -127,9 +127,9 @@ class LimitedListener(socket.socket):
         return list(self._connections.values())
 
     def _evict_anonymous(self, candidates: list[_Connection]) -> None:
-        idle = [entry for entry in candidates if not entry.has_pending_request]
-        busy = [entry for entry in candidates if entry.has_pending_request]
-        self._evict((idle if len(idle) >= len(busy) else busy)[0])
+        idle_connections = [entry for entry in candidates if not entry.has_pending_request]
+        busy_connections = [entry for entry in candidates if entry.has_pending_request]
+        self._evict((idle_connections if len(idle_connections) >= len(busy_connections) else busy_connections)[0])
 
     def _evict(self, evicted: _Connection) -> None:
         evicted.shut_down()
@@ -141,11 +141,11 @@ def bind(address: str, port: int, connections_max: int = 0, per_address_max: int
     return let_in(bound(address, port), connections_max, per_address_max)
 
 
-def let_in(listening: socket.socket, connections_max: int, per_address_max: int = 0) -> LimitedListener:
+def let_in(plain_socket: socket.socket, connections_max: int, per_address_max: int = 0) -> LimitedListener:
     """Wrap a socket that is already listening. `per_address_max` limits the anonymous connections of one address; 0
     means `connections_max`.
     """
-    listener = LimitedListener(listening.family, listening.type, listening.proto, listening.detach())
+    listener = LimitedListener(plain_socket.family, plain_socket.type, plain_socket.proto, plain_socket.detach())
     listener.connections_max = connections_max
     listener.each_max = per_address_max or connections_max
     return listener
@@ -154,16 +154,16 @@ def let_in(listening: socket.socket, connections_max: int, per_address_max: int 
 def attach_listeners(state: MutableMapping[str, Any], listeners: list[LimitedListener], address: object) -> None:
     """Store a callback to the listeners in the state of a request, for `mark_authenticated` to use."""
 
-    def known_as(client: str) -> None:
+    def record_client(client: str) -> None:
         for listener in listeners:
             listener.set_client(address, client)
 
-    state[_KNOWN_AS] = known_as
+    state[_SET_CLIENT_KEY] = record_client
 
 
 def mark_authenticated(scope: MutableMapping[str, Any], client: str) -> None:
     """Mark the connection of this request as belonging to an authenticated client, so that anonymous clients no longer
     displace it.
     """
-    if (known_as := scope.get("state", {}).get(_KNOWN_AS)) is not None:
-        known_as(client)
+    if (record_client := scope.get("state", {}).get(_SET_CLIENT_KEY)) is not None:
+        record_client(client)

@@ -11,6 +11,6 @@ from starlette.routing import BaseRoute, Route
 from quorate.model.access.rules import Listener, Role
 
 
-def listed_routes(listener: Listener, role: Role, routes: Iterable[BaseRoute]) -> list[BaseRoute]:
+def allowed_routes(listener: Listener, role: Role, routes: Iterable[BaseRoute]) -> list[BaseRoute]:
     """Return the routes that the table grants to a role. The others are not served."""
     return [route for route in routes if isinstance(route, Route) and listener.allows(role, route.path)]

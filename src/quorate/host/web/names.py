@@ -8,7 +8,7 @@ import os
 from quorate.model.settings import SerialLink, Settings
 
 
-def names_of(settings: Settings) -> tuple[str, ...]:
+def console_names(settings: Settings) -> tuple[str, ...]:
     """Return the console's names and addresses in lower case. Links use the first one."""
     link_addresses = [
         link.addresses[settings.node]
@@ -34,8 +34,8 @@ def _listen_addresses(settings: Settings) -> list[str]:
     return [settings.console.listen[0]]
 
 
-def address_of(settings: Settings, name: str) -> str:
+def console_url(settings: Settings, name: str) -> str:
     """Return the base URL of the console under one of its names."""
     assert settings.console.listen is not None
-    scheme = "http" if settings.console.is_plain else "https"
+    scheme = "http" if settings.console.is_plain_http else "https"
     return f"{scheme}://{f'[{name}]' if ':' in name else name}:{settings.console.listen[1]}"

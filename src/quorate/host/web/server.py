@@ -35,7 +35,7 @@ HEAD_SECONDS_MAX = 10.0
 # Counted from the end of the head. It is longer than the application's own timeout, so that the application can answer
 # first.
 BODY_SECONDS_MAX = 15.0
-_CUT = "cut"  # A key in the ASGI state of a request.
+_ABORT_KEY = "cut"  # A key in the ASGI state of a request.
 _SINGLE_HEADERS = (b"host", b"authorization")
 
 
@@ -45,7 +45,7 @@ class AmbiguousRequest(Exception):
 
 def abort_connection(scope: MutableMapping[str, Any]) -> None:
     """Abort the connection of this request, because its client is not reading."""
-    scope["state"][_CUT]()
+    scope["state"][_ABORT_KEY]()
 
 
 class BoundedProtocol(HttpToolsProtocol):
@@ -74,7 +74,7 @@ class BoundedProtocol(HttpToolsProtocol):
     def on_message_begin(self) -> None:
         super().on_message_begin()
         attach_listeners(self.scope["state"], self._listeners, self.client)
-        self.scope["state"][_CUT] = self.transport.abort
+        self.scope["state"][_ABORT_KEY] = self.transport.abort
         self._begin_head()
 
     def on_headers_complete(self) -> Any:
@@ -86,7 +86,7 @@ class BoundedProtocol(HttpToolsProtocol):
         for listener in self._listeners:
             listener.on_request_head(self.client)
         if any(name in (b"content-length", b"transfer-encoding") for name, _ in self.headers):
-            self._acknowledge()
+            self._send_quick_ack()
         self._is_in_head = False
         self._start_timer(BODY_SECONDS_MAX)
         return super().on_headers_complete()
@@ -100,7 +100,7 @@ class BoundedProtocol(HttpToolsProtocol):
             listener.on_response_sent(self.client)
         super().on_response_complete()
 
-    def _acknowledge(self) -> None:
+    def _send_quick_ack(self) -> None:
         """Make the kernel acknowledge the head of a request at once.
 
         Many clients send the body separately, and only after the head is acknowledged, which the kernel would delay by
@@ -172,7 +172,7 @@ class Server(uvicorn.Server):
         self._files = files
         self._report_error = report_error
         self._checks_time = checks_time
-        self._changed_at: list[int] = []  # The modification times of the certificate and the key.
+        self._file_mtimes: list[int] = []  # The modification times of the certificate and the key.
         self._listeners: list[LimitedListener] = []
 
     async def serve(self, sockets: list[socket.socket] | None = None) -> None:
@@ -190,9 +190,9 @@ class Server(uvicorn.Server):
 
     def _reload_certificate_if_changed(self, context: ssl.SSLContext) -> None:
         try:
-            changed_at = [os.stat(path).st_mtime_ns for path in self._files]
-            if changed_at != self._changed_at:
-                self._changed_at = changed_at
+            mtimes = [os.stat(path).st_mtime_ns for path in self._files]
+            if mtimes != self._file_mtimes:
+                self._file_mtimes = mtimes
                 tls.renew(context, *self._files, checks_time=self._checks_time)
         except OSError:
             return  # The file is being replaced.

@@ -61,7 +61,7 @@ class QuorateStack(Stack):
         With `as_real`, the nodes get the settings that `quorate init` would write, a system log and a systemctl.
         Without it, a node that boots alone starts services, which is what most tests want.
         """
-        empty = Plan(nodes=tuple(nodes), networks=tuple(networks))
+        base_plan = Plan(nodes=tuple(nodes), networks=tuple(networks))
         lines = [
             'cluster = "laboratory"',
             'node = "{node}"',
@@ -77,7 +77,7 @@ class QuorateStack(Stack):
         for number, node in enumerate(nodes, 1):
             lines += ["[[nodes]]", f'name = "{node}"', f"id = {number}"]
         for number, network in enumerate(heartbeat_networks):
-            addresses = ", ".join(f'{node} = "{empty.address(node, network)}"' for node in nodes)
+            addresses = ", ".join(f'{node} = "{base_plan.address(node, network)}"' for node in nodes)
             lines += [
                 "[[links]]",
                 f'name = "{network}"',
@@ -188,12 +188,12 @@ class QuorateCorosyncStack(QuorateStack):
         text = text.replace('engine = "heartbeat"', 'engine = "corosync"')
         settings = Settings.parse(text.replace("{node}", nodes[0]), "quorate.toml")
         conf = corosync_conf.format_conf(settings, log_file=COROSYNC_LOG)
-        added = {
+        corosync_files = {
             "/etc/quorate/quorate.toml": (text, mode),
             "/etc/corosync/corosync.conf": (conf, 0o644),
             "/etc/corosync/authkey": (os.urandom(corosync_conf.KEY_BYTES // 2).hex(), 0o400),
         }
-        return dataclasses.replace(plan, files={**plan.files, **added})
+        return dataclasses.replace(plan, files={**plan.files, **corosync_files})
 
     def logs(self, lab: Laboratory, node: str) -> str:
         return super().logs(lab, node) + lab.read(node, COROSYNC_LOG)

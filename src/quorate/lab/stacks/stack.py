@@ -10,7 +10,7 @@ from collections.abc import Callable, Sequence
 from typing import TypeVar
 from xml.etree import ElementTree
 
-from quorate.host.agents.settings import shipped
+from quorate.host.agents.settings import shipped_directory
 
 from ..kernel import boottime_ns
 from ..lab import PATIENCE_SECONDS, Laboratory
@@ -19,7 +19,7 @@ from ..plan import Cable, Plan
 from .configuration import Configuration
 
 T = TypeVar("T")
-FENCE_AGENT = str(shipped("fence") / "fence_laboratory")
+FENCE_AGENT = str(shipped_directory("fence") / "fence_laboratory")
 
 
 class StackError(Exception):
@@ -66,10 +66,10 @@ class Stack(ABC):
 
     def online(self, lab: Laboratory, node: str) -> set[str]:
         """Return the nodes that are online, as `node` sees it."""
-        return self._online(self.status(lab, node))
+        return self._online_nodes(self.status(lab, node))
 
     @staticmethod
-    def _online(tree: ElementTree.Element) -> set[str]:
+    def _online_nodes(tree: ElementTree.Element) -> set[str]:
         return {
             node.get("name", "")
             for node in tree.findall("./nodes/node")
@@ -78,16 +78,16 @@ class Stack(ABC):
 
     def running(self, lab: Laboratory, node: str) -> dict[str, set[str]]:
         """Return, for each resource, the nodes that it is active on, as `node` sees it."""
-        return self._running(self.status(lab, node))
+        return self._running_resources(self.status(lab, node))
 
     @staticmethod
-    def _running(tree: ElementTree.Element) -> dict[str, set[str]]:
+    def _running_resources(tree: ElementTree.Element) -> dict[str, set[str]]:
         by_resource: dict[str, set[str]] = {}
         for resource in tree.iter("resource"):
             active_on = {node.get("name", "") for node in resource.findall("node")}
-            changing = resource.get("pending") or resource.get("role", "").endswith("ing")  # "Starting", "Promoting"
-            busy = resource.get("active") != "true" or resource.get("failed") == "true" or changing
-            by_resource.setdefault(resource.get("id", ""), set()).update(set() if busy else active_on)
+            is_changing = resource.get("pending") or resource.get("role", "").endswith("ing")  # "Starting", "Promoting"
+            is_unsettled = resource.get("active") != "true" or resource.get("failed") == "true" or is_changing
+            by_resource.setdefault(resource.get("id", ""), set()).update(set() if is_unsettled else active_on)
         return by_resource
 
     def until(self, what: str, ask: Callable[[], T], timeout: float = 60, step: float = 0.1, grows: bool = True) -> T:
@@ -102,29 +102,31 @@ class Stack(ABC):
         start_ns = boottime_ns()
         while True:
             try:
-                answer, seen = ask(), ""
-                if answer:
-                    return answer
-                seen = repr(answer)
+                result, last_result = ask(), ""
+                if result:
+                    return result
+                last_result = repr(result)
             except (LaboratoryError, ElementTree.ParseError) as error:
-                seen = str(error)
-            waited = (boottime_ns() - start_ns) / 1e9
-            if waited > timeout:
-                raise StackError(f"not within {timeout:.0f} s: {what} (last seen: {seen})")
-            time.sleep(max(step, min(waited / 10, 1.0)) if grows else step)
+                last_result = str(error)
+            waited_s = (boottime_ns() - start_ns) / 1e9
+            if waited_s > timeout:
+                raise StackError(f"not within {timeout:.0f} s: {what} (last seen: {last_result})")
+            time.sleep(max(step, min(waited_s / 10, 1.0)) if grows else step)
 
     def all_online(self, lab: Laboratory, nodes: Sequence[str] | None = None, timeout: float = 90) -> None:
         """Wait until `nodes` (by default all nodes) are online."""
-        expected = set(nodes or lab.plan.nodes)
-        viewer = sorted(expected)[0]
-        self.until(f"{' '.join(sorted(expected))} online", lambda: self.online(lab, viewer) >= expected, timeout)
+        expected_nodes = set(nodes or lab.plan.nodes)
+        viewer = sorted(expected_nodes)[0]
+        self.until(
+            f"{' '.join(sorted(expected_nodes))} online", lambda: self.online(lab, viewer) >= expected_nodes, timeout
+        )
 
     def runs(self, lab: Laboratory, viewer: str, resources: Sequence[str], timeout: float = 60) -> None:
         """Wait until the node `viewer` sees all `resources` running."""
 
         def is_running() -> bool:
-            running = self.running(lab, viewer)
-            return all(running.get(resource) for resource in resources)
+            active_nodes = self.running(lab, viewer)
+            return all(active_nodes.get(resource) for resource in resources)
 
         self.until(f"{' '.join(resources)} running", is_running, timeout)
 
@@ -139,16 +141,16 @@ class Stack(ABC):
         def check() -> bool:
             lab.power_on(*nodes)
             tree = self.status(lab, sorted(nodes)[0])
-            running = self._running(tree)
-            missing = {
-                "not online": sorted(set(nodes) - self._online(tree)),
+            active_nodes = self._running_resources(tree)
+            unmet_conditions = {
+                "not online": sorted(set(nodes) - self._online_nodes(tree)),
                 "being fenced": [
                     event.get("target", "") for event in tree.iterfind(".//fence_event[@status='pending']")
                 ],
-                "not running": [resource for resource in resources if not running.get(resource)],
+                "not running": [resource for resource in resources if not active_nodes.get(resource)],
                 "without a group layer": [node for node in nodes if not lab.pids(node, *self.engine)],
             }
-            if problems := [f"{label}: {' '.join(names)}" for label, names in missing.items() if names]:
+            if problems := [f"{label}: {' '.join(names)}" for label, names in unmet_conditions.items() if names]:
                 raise LaboratoryError("; ".join(problems))
             return True
 

@@ -51,9 +51,9 @@ class Limit(msgspec.Struct, frozen=True, kw_only=True):
     each: int = 0  # The limit for one user other than root.
     others: int = 0  # The limit for all such users together.
 
-    def has_room(self, own: int, total: int) -> bool:
+    def has_room(self, held: int, total: int) -> bool:
         """Return whether a user other than root, who holds `held` of `total`, may take one more."""
-        return own < self.each and total < self.others
+        return held < self.each and total < self.others
 
 
 class Listener(msgspec.Struct, frozen=True, kw_only=True):
@@ -68,7 +68,7 @@ class Listener(msgspec.Struct, frozen=True, kw_only=True):
 
     def allows(self, role: Role, request: object) -> bool:
         """Return whether a role may send a request, which is given as a value or by its name. A request without a rule is denied."""
-        rule = self.requests.get(name_of(request))
+        rule = self.requests.get(request_name(request))
         return rule is not None and role in rule.roles
 
     def admits(self, role: Role) -> bool:
@@ -77,10 +77,10 @@ class Listener(msgspec.Struct, frozen=True, kw_only=True):
 
     def share(self, request: object) -> Share:
         """Return how far a restricted member may use a request."""
-        rule = self.requests.get(name_of(request))
+        rule = self.requests.get(request_name(request))
         return Share.NOTHING if rule is None else rule.share
 
 
-def name_of(request: object) -> str:
+def request_name(request: object) -> str:
     """Return the name under which the table lists a request."""
     return request if isinstance(request, str) else type(request).__name__

@@ -20,16 +20,16 @@ KEYS, BYTES = "keys", "bytes of keys and values"
 
 _ROOT = frozenset({Role.ROOT})
 _MEMBERS = _ROOT | {Role.MEMBER}
-_GROUP = _MEMBERS | {Role.RESTRICTED}
+_ALL_MEMBERS = _MEMBERS | {Role.RESTRICTED}
 _SERVICE = _ROOT | {Role.SERVICE}
 _ALLOWED = _ROOT | {Role.ALLOWED}
 _AUTHENTICATED = frozenset({Role.AUTHENTICATED})
 _EVERYBODY = frozenset(Role)
 
 
-def _restricted_rule(description: str, share: Share) -> Rule:
+def _restricted_rule(description: str, access: Share) -> Rule:
     """Return the rule for a request that restricted members may use to the extent of `access`."""
-    return Rule(description, _GROUP, share)
+    return Rule(description, _ALL_MEMBERS, access)
 
 
 MANAGER = Listener(

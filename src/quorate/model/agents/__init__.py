@@ -168,9 +168,9 @@ def parse_metadata(data: bytes, agent: str = "") -> Metadata:
         short=_description(root, "shortdesc") or root.get("shortdesc", ""),
         long=_description(root, "longdesc"),
         parameters=tuple(
-            _parameter(element) for element in root.iterfind("parameters/parameter") if element.get("name")
+            _parse_parameter(element) for element in root.iterfind("parameters/parameter") if element.get("name")
         ),
-        actions=tuple(_action(element) for element in root.iterfind("actions/action") if element.get("name")),
+        actions=tuple(_parse_action(element) for element in root.iterfind("actions/action") if element.get("name")),
     )
 
 
@@ -214,7 +214,7 @@ def _is_ocf_1_1(version: str) -> bool:
     return tuple(parse_digits(part) for part in version.split(".")) >= (1, 1)
 
 
-def _parameter(element: etree._Element) -> Parameter:
+def _parse_parameter(element: etree._Element) -> Parameter:
     content = element.find("content")
     default = None if content is None else content.get("default")
     group = element.get("unique-group")
@@ -235,7 +235,7 @@ def _parameter(element: etree._Element) -> Parameter:
     )
 
 
-def _action(element: etree._Element) -> AgentAction:
+def _parse_action(element: etree._Element) -> AgentAction:
     depth = element.get("depth", "0")
     return AgentAction(
         name=element.get("name", ""),

@@ -19,11 +19,11 @@ REASON_CHARACTERS_MAX = 200  # The length of an exit reason. It must fit an erro
 ADDED_CHARACTERS_MIN = 80  # The space for the last output lines, however long the agent's own reason is.
 LOG_LINES_MAX = 100  # Per run of an agent.
 LOG_CHARACTERS_MAX = 1_000  # Per line.
-_OWN_REASON = "ocf-exit-reason:"
-_CUT = " ... "
+_EXIT_REASON_PREFIX = "ocf-exit-reason:"
+_ELLIPSIS = " ... "
 _TIMESTAMP = lazy_pattern(r"^\d{4}[-/]\d\d[-/]\d\d[ T][\d:,.]+Z? ")
 _LEVEL = lazy_pattern(r"^(CRIT|CRITICAL|ERROR|WARN|WARNING|NOTICE|INFO|DEBUG):(?:root:)? ?(?:Failed: )?")
-_ERRORS = ("CRIT", "CRITICAL", "ERROR")
+_ERROR_LEVELS = ("CRIT", "CRITICAL", "ERROR")
 # The heading of a Python warning or traceback. The indented lines after it are source code.
 _HEADING = lazy_pattern(r"^(?:\S.*:\d+: \w*Warning: |Traceback \(most recent call last\):)")
 # The first is written on every run, because the cluster passes options that a fence agent does not know (`nodeid`). The
@@ -37,58 +37,58 @@ _ERROR_WORDS = lazy_pattern(
     r"|no space|no route|out of memory|too many|timed out|unreachable"
     r"|not (?:found|permitted|supported)|does not exist|already in use|read-only file|line \d+:)(?![\w/=-]|\.\w)"
 )
-_CONTEXT = 40  # The characters around such a word that show what it refers to.
+_CONTEXT_CHARACTERS = 40  # The characters around such a word that show what it refers to.
 
 
-def lines(errors: str) -> list[str]:
+def printable_lines(error_output: str) -> list[str]:
     """Return the non-empty lines of an agent's error output, with control characters replaced by question marks."""
-    collapsed = (" ".join(line.split()) for line in errors.splitlines())
-    return ["".join(c if c.isprintable() else "?" for c in line) for line in collapsed if line]
+    collapsed_lines = (" ".join(line.split()) for line in error_output.splitlines())
+    return ["".join(c if c.isprintable() else "?" for c in line) for line in collapsed_lines if line]
 
 
-def log_lines(errors: str) -> list[str]:
+def log_lines(error_output: str) -> list[str]:
     """Return the last lines of one run for the log. If earlier lines are omitted, a first line says how many."""
-    all_lines = lines(errors)
-    left_out = len(all_lines) - LOG_LINES_MAX
-    shown = [shorten(line, LOG_CHARACTERS_MAX) for line in all_lines[-LOG_LINES_MAX:]]
-    return [f"({left_out} earlier lines are left out)", *shown] if left_out > 0 else shown
+    all_lines = printable_lines(error_output)
+    omitted_count = len(all_lines) - LOG_LINES_MAX
+    shown_lines = [shorten(line, LOG_CHARACTERS_MAX) for line in all_lines[-LOG_LINES_MAX:]]
+    return [f"({omitted_count} earlier lines are left out)", *shown_lines] if omitted_count > 0 else shown_lines
 
 
-def causes(errors: str) -> tuple[list[str], list[str]]:
+def candidate_lines(error_output: str) -> tuple[list[str], list[str]]:
     """Return the lines that the agent logged as errors, and its other lines, without timestamps and without the noise
     of every run.
     """
     error_lines: list[str] = []
-    others: list[str] = []
-    for line in dict.fromkeys(lines("\n".join(_without_source(errors)))):
+    other_lines: list[str] = []
+    for line in dict.fromkeys(printable_lines("\n".join(_without_source(error_output)))):
         text = _TIMESTAMP.sub("", line)
         level = _LEVEL.match(text)
         text = _TIMESTAMP.sub("", text[level.end() :]) if level is not None else text
-        if text and not text.startswith((_OWN_REASON, *_NOISE)):
-            (error_lines if level is not None and level[1] in _ERRORS else others).append(text)
-    return error_lines, others
+        if text and not text.startswith((_EXIT_REASON_PREFIX, *_NOISE)):
+            (error_lines if level is not None and level[1] in _ERROR_LEVELS else other_lines).append(text)
+    return error_lines, other_lines
 
 
-def _without_source(errors: str) -> Iterator[str]:
+def _without_source(error_output: str) -> Iterator[str]:
     """Yield the lines of an error output without Python's warnings and traceback headings, and without the source lines
     below them.
     """
-    is_below = False
-    for line in errors.splitlines():
-        if is_below and line[:1].isspace():
+    is_below_heading = False
+    for line in error_output.splitlines():
+        if is_below_heading and line[:1].isspace():
             continue
-        is_below = _HEADING.match(line) is not None
-        if not is_below:
+        is_below_heading = _HEADING.match(line) is not None
+        if not is_below_heading:
             yield line
 
 
-def likeliest_cause(errors: str) -> str:
+def likeliest_cause(error_output: str) -> str:
     """Return the line that best explains why the agent failed, or "" if there is none."""
-    named, others = causes(errors)
-    return (named or others or [""])[-1]
+    error_lines, other_lines = candidate_lines(error_output)
+    return (error_lines or other_lines or [""])[-1]
 
 
-def full_reason(reason: Said, code: int | None, errors: str) -> Said:
+def full_reason(reason: Said, code: int | None, error_output: str) -> Said:
     """Return the agent's own exit reason, then its exit code if `code` is given, then as many of its last lines as fit,
     errors first.
     """
@@ -97,11 +97,11 @@ def full_reason(reason: Said, code: int | None, errors: str) -> Said:
         parts.append(say("reasons.exit-code", code=code))
     reason_text = in_words(reason)
     width = max(REASON_CHARACTERS_MAX - len("; ".join(map(in_words, parts))), ADDED_CHARACTERS_MIN)
-    added = ""
-    for group in causes(errors):
-        width -= len(f"{added}; ") if added else 0
-        added = _most_relevant([line for line in group if line not in reason_text], width, may_cut=not added)
-        parts += [added] if added else []
+    excerpt = ""
+    for group in candidate_lines(error_output):
+        width -= len(f"{excerpt}; ") if excerpt else 0
+        excerpt = _most_relevant([line for line in group if line not in reason_text], width, may_cut=not excerpt)
+        parts += [excerpt] if excerpt else []
     plain_parts = [part for part in parts if isinstance(part, str)]
     return (
         "; ".join(plain_parts)
@@ -117,16 +117,16 @@ def _most_relevant(output_lines: Sequence[str], width: int, *, may_cut: bool) ->
 
     Many programs print a banner before the error, and advice after it.
     """
-    last = _last_lines(output_lines, width, may_cut=may_cut)
-    errors = [line for line in output_lines if _ERROR_WORDS.search(line)]
-    if len(output_lines) < 2 or all(line in last for line in errors):
-        return last
-    text = "; ".join(errors)
+    last_text = _last_lines(output_lines, width, may_cut=may_cut)
+    error_lines = [line for line in output_lines if _ERROR_WORDS.search(line)]
+    if len(output_lines) < 2 or all(line in last_text for line in error_lines):
+        return last_text
+    text = "; ".join(error_lines)
     if len(text) > width:
-        return shorten(text, width) if may_cut else _last_lines(errors, width, may_cut=False)
+        return shorten(text, width) if may_cut else _last_lines(error_lines, width, may_cut=False)
     return (
         f"{text}; {output_lines[-1]}"
-        if output_lines[-1] not in errors and len(f"{text}; {output_lines[-1]}") <= width
+        if output_lines[-1] not in error_lines and len(f"{text}; {output_lines[-1]}") <= width
         else text
     )
 
@@ -135,10 +135,10 @@ def _last_lines(output_lines: Sequence[str], width: int, *, may_cut: bool) -> st
     """Return the last line, shortened if that is needed and `may_cut` allows it, with as many preceding lines as fit."""
     joined = ""
     for line in reversed(output_lines):
-        longer = f"{line}; {joined}" if joined else shorten(line, width) if may_cut else line
-        if len(longer) > width:
+        candidate = f"{line}; {joined}" if joined else shorten(line, width) if may_cut else line
+        if len(candidate) > width:
             break
-        joined = longer
+        joined = candidate
     return joined
 
 
@@ -148,8 +148,8 @@ def without_middle(text: str, width: int) -> str:
     """
     if len(text) <= width:
         return text
-    kept = width - len(_CUT)
-    return text[: kept - kept // 2] + _CUT + text[-(kept // 2) :]
+    kept_length = width - len(_ELLIPSIS)
+    return text[: kept_length - kept_length // 2] + _ELLIPSIS + text[-(kept_length // 2) :]
 
 
 def shorten(text: str, width: int) -> str:
@@ -161,13 +161,21 @@ def shorten(text: str, width: int) -> str:
     """
     if len(text) <= width:
         return text
-    kept = width - len(_CUT)
-    head, tail = kept - kept // 2, kept // 2
-    starts = [match.start() for match in _ERROR_WORDS.finditer(text)]
-    middle = [start for start in starts if head - min(_CONTEXT, head // 2) < start < len(text) - tail]
-    if not middle or width < 2 * _CONTEXT:
+    kept_length = width - len(_ELLIPSIS)
+    head, tail = kept_length - kept_length // 2, kept_length // 2
+    error_offsets = [match.start() for match in _ERROR_WORDS.finditer(text)]
+    middle_offsets = [
+        start for start in error_offsets if head - min(_CONTEXT_CHARACTERS, head // 2) < start < len(text) - tail
+    ]
+    if not middle_offsets or width < 2 * _CONTEXT_CHARACTERS:
         return without_middle(text, width)
-    return _excerpt(text, width, middle[0], has_head=starts[0] < middle[0], has_tail=starts[-1] > middle[-1])
+    return _excerpt(
+        text,
+        width,
+        middle_offsets[0],
+        has_head=error_offsets[0] < middle_offsets[0],
+        has_tail=error_offsets[-1] > middle_offsets[-1],
+    )
 
 
 def _excerpt(text: str, width: int, error_at: int, *, has_head: bool, has_tail: bool) -> str:
@@ -176,14 +184,14 @@ def _excerpt(text: str, width: int, error_at: int, *, has_head: bool, has_tail: 
     """
     quarter = width // 4
     head, tail = text[:quarter] if has_head else "", text[-quarter:] if has_tail else ""
-    length = width - len(head) - len(tail) - 2 * len(_CUT)
-    start = max(0, error_at - min(_CONTEXT, length // 3))
+    length = width - len(head) - len(tail) - 2 * len(_ELLIPSIS)
+    start = max(0, error_at - min(_CONTEXT_CHARACTERS, length // 3))
     if text[error_at].isupper() and text[error_at + 1].islower():  # A sentence begins here.
         start = error_at
     elif start:
         start = text.find(" ", start, error_at) + 1 or start
     start = min(start, len(text) - len(tail) - length)
     end = start + length
-    before = text[:start] if start <= len(head) + len(_CUT) else (head + _CUT).lstrip()
-    after = text[end:] if len(text) - end <= len(tail) + len(_CUT) else (_CUT + tail).rstrip()
+    before = text[:start] if start <= len(head) + len(_ELLIPSIS) else (head + _ELLIPSIS).lstrip()
+    after = text[end:] if len(text) - end <= len(tail) + len(_ELLIPSIS) else (_ELLIPSIS + tail).rstrip()
     return before + text[start:end] + after

@@ -48,7 +48,7 @@ class AgentDirectories(msgspec.Struct, frozen=True, kw_only=True):
     lsb: str = INIT_DIRECTORY
 
 
-def is_name(agent_class: str, name: str) -> bool:
+def is_valid_name(agent_class: str, name: str) -> bool:
     """Return whether this is a valid name for an agent of this class, or for a provider. The class `service` is an init
     script or a unit.
     """
@@ -60,7 +60,7 @@ def is_name(agent_class: str, name: str) -> bool:
         case "systemd":
             return _unit_name.fullmatch(name) is not None
         case "service":
-            return is_name("lsb", name) or is_name("systemd", name)
+            return is_valid_name("lsb", name) or is_valid_name("systemd", name)
     return _name.fullmatch(name) is not None
 
 
@@ -70,7 +70,7 @@ def search_path(directories: AgentDirectories, agent_class: str, provider: str |
     Return () if the provider's name is invalid or the class has no programs.
     """
     match agent_class:
-        case "ocf" if provider is not None and is_name("ocf", provider):
+        case "ocf" if provider is not None and is_valid_name("ocf", provider):
             return tuple(f"{directory}/{provider}" for directory in directories.ocf)
         case "stonith":
             return directories.fence
@@ -79,7 +79,7 @@ def search_path(directories: AgentDirectories, agent_class: str, provider: str |
     return ()
 
 
-def program(
+def find_program(
     directories: AgentDirectories, agent_class: str, provider: str | None, name: str, is_program: Callable[[str], bool]
 ) -> str:
     """Return the path of an agent's program. `is_program` checks whether a program exists at a path. Raises
@@ -87,7 +87,7 @@ def program(
     """
     full_name = f"ocf:{provider}:{name}" if agent_class == "ocf" else f"{agent_class}:{name}"
     candidates = search_path(directories, agent_class, provider)
-    if not is_name(agent_class, name) or not candidates:
+    if not is_valid_name(agent_class, name) or not candidates:
         message_key = "reasons.no-fence-agents-name" if agent_class == "stonith" else "reasons.no-agents-name"
         raise NoSuchAgent(say(message_key, agent=full_name[:NAME_CHARACTERS_MAX]))
     if (
@@ -105,12 +105,14 @@ def program(
     )
 
 
-def plugin(name: str) -> str | None:
+def plugin_path(name: str) -> str | None:
     """Return the path that a Heartbeat-style fence agent such as external/ssh would have, or None if the name is
     invalid.
     """
     parts = name.split("/")
-    return f"{PLUGIN_DIRECTORY}/{name}" if len(parts) <= 2 and all(is_name("ocf", part) for part in parts) else None
+    return (
+        f"{PLUGIN_DIRECTORY}/{name}" if len(parts) <= 2 and all(is_valid_name("ocf", part) for part in parts) else None
+    )
 
 
 # The names and locations of systemd unit files, for units that are resources.
@@ -128,22 +130,33 @@ UNIT_DIRECTORIES = (  # From systemd.unit(5), "Unit File Load Path". The first f
     "/lib/systemd/system",
     "/run/systemd/generator.late",
 )
-SERVICE = ".service"
-SUFFIXES = (SERVICE, ".socket", ".mount", ".timer", ".path", ".target", ".device", ".swap", ".slice", ".automount")
+SERVICE_SUFFIX = ".service"
+UNIT_SUFFIXES = (
+    SERVICE_SUFFIX,
+    ".socket",
+    ".mount",
+    ".timer",
+    ".path",
+    ".target",
+    ".device",
+    ".swap",
+    ".slice",
+    ".automount",
+)
 # The unit types that are commonly run as resources.
-LISTED_UNITS = (SERVICE, ".socket", ".mount", ".timer", ".path")
+LISTED_UNITS = (SERVICE_SUFFIX, ".socket", ".mount", ".timer", ".path")
 
 
 def unit_name(agent: str) -> str:
     """Return the systemd unit for an agent name. For example, `nginx` is nginx.service."""
-    return agent if agent.endswith(SUFFIXES) else f"{agent}{SERVICE}"
+    return agent if agent.endswith(UNIT_SUFFIXES) else f"{agent}{SERVICE_SUFFIX}"
 
 
 def unit_file_names(agent: str) -> tuple[str, ...]:
     """Return the names of the files that can define a unit. An instance can be defined by its template."""
     name = unit_name(agent)
-    stem, at, rest = name.partition("@")
-    return (name, f"{stem}@.{rest.rpartition('.')[2]}") if at else (name,)
+    stem, at_sign, rest = name.partition("@")
+    return (name, f"{stem}@.{rest.rpartition('.')[2]}") if at_sign else (name,)
 
 
 # Environment variables that must not be set by a user who may only write values into the configuration. They decide

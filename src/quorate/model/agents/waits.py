@@ -11,14 +11,14 @@ from typing import Literal
 import msgspec
 
 
-class Named(msgspec.Struct, frozen=True, array_like=True):
+class NamedProcess(msgspec.Struct, frozen=True, array_like=True):
     """The PID and name of a process."""
 
     pid: int
     name: str
 
 
-class FilePlace(msgspec.Struct, frozen=True, omit_defaults=True):
+class FileSystem(msgspec.Struct, frozen=True, omit_defaults=True):
     """The file system on which a file lies."""
 
     point: str  # The mount point.
@@ -41,9 +41,11 @@ class Socket(msgspec.Struct, frozen=True, omit_defaults=True):
     kind: str  # tcp, udp, icmp, raw, unix or other.
     state: str = ""  # open, connecting, listening or closing; "" if it has no state.
     peer: str = ""  # An address and port, or a path.
-    repeats: int = 0
+    retransmissions: int = msgspec.field(default=0, name="repeats")
     unsent: int = 0  # The bytes that the peer has not acknowledged.
-    ends: tuple[int, ...] = ()  # The PIDs of the local processes at the other end.
+    peer_pids: tuple[int, ...] = msgspec.field(
+        default=(), name="ends"
+    )  # The PIDs of the local processes at the other end.
 
 
 class ProcessSample(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -60,10 +62,12 @@ class ProcessSample(msgspec.Struct, frozen=True, omit_defaults=True):
     # The file that the call works on. For a disk wait, this and `file_system` are set only if the file system was the
     # same in every sample.
     file: str = ""
-    place: FilePlace | None = None  # The file system of `file`.
+    file_system: FileSystem | None = msgspec.field(default=None, name="place")  # The file system of `file`.
     sockets: tuple[Socket, ...] = ()
-    ends: tuple[int, ...] = ()  # The PIDs that it waits for: at the other end of a pipe, or to exit.
-    holders: tuple[Named, ...] = ()  # The holders of the file lock that it waits for.
+    awaited_pids: tuple[int, ...] = msgspec.field(
+        default=(), name="ends"
+    )  # The PIDs that it waits for: at the other end of a pipe, or to exit.
+    holders: tuple[NamedProcess, ...] = ()  # The holders of the file lock that it waits for.
     is_lock: bool = False  # It waits for a file lock.
     ran_ms: int = 0  # Its CPU time during the window.
     waited_ms: int = 0  # The time that it was runnable but without a CPU during the window.
@@ -71,7 +75,7 @@ class ProcessSample(msgspec.Struct, frozen=True, omit_defaults=True):
     # Its command line shows that it waits for a lock, as PostgreSQL's processes do.
     has_waiting_title: bool = False
     is_frozen: bool = False
-    tracer: Named | None = None
+    tracer: NamedProcess | None = None
     threads: int = 1
     active_threads: int = 0  # The other threads that are working, or waiting for something outside the process.
 
@@ -79,9 +83,11 @@ class ProcessSample(msgspec.Struct, frozen=True, omit_defaults=True):
 class WaitSample(msgspec.Struct, frozen=True, omit_defaults=True):
     """The result of sampling the processes of a slow operation."""
 
-    first: int  # The PID of the process that runs the operation.
+    main_pid: int = msgspec.field(name="first")  # The PID of the process that runs the operation.
     window_ms: int  # The length of the sampling window.
     processes: tuple[ProcessSample, ...] = ()
     devices: dict[str, BlockDevice] = {}
-    full: tuple[str, ...] = ()  # The full file systems that the processes use.
+    full_file_systems: tuple[str, ...] = msgspec.field(
+        default=(), name="full"
+    )  # The full file systems that the processes use.
     answered_ms: int = -1  # How long ago the service last replied to one of its own clients; -1 if unknown.

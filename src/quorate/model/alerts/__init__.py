@@ -74,9 +74,11 @@ class Alert(msgspec.Struct, frozen=True, kw_only=True):
     attributes: frozenset[str] = frozenset()  # The names of the selected attributes; empty for all.
     # The wanted kinds among quorate's own; None for those that `classes` selects.
     own_kinds: frozenset[str] | None = None
-    asks: bool = False  # Questions are sent through this alert, to its recipients in turn.
+    sends_questions: bool = msgspec.field(
+        default=False, name="asks"
+    )  # Questions are sent through this alert, to its recipients in turn.
 
-    def wants(self, kind: str, attribute: str = "") -> bool:
+    def accepts(self, kind: str, attribute: str = "") -> bool:
         """Return whether an event of this kind passes the filters. `attribute` is the name of the attribute that
         changed.
         """
@@ -93,27 +95,27 @@ class Alert(msgspec.Struct, frozen=True, kw_only=True):
         return event_class != "attributes" or not self.attributes or attribute in self.attributes
 
 
-def read_alerts(cib: Cib, wall: int) -> tuple[Alert, ...]:
+def read_alerts(cib: Cib, wall_seconds: int) -> tuple[Alert, ...]:
     """Return the enabled alerts in document order. Rules are evaluated at the wall-clock time `wall_seconds`."""
     section = cib.configuration.find("alerts")
     if section is None:
         return ()
-    alerts = (_alert(cib, element, wall) for element in section.iterchildren("alert"))
+    alerts = (_parse_alert(cib, element, wall_seconds) for element in section.iterchildren("alert"))
     return tuple(alert for alert in alerts if alert is not None)
 
 
-def _alert(cib: Cib, element: Element, wall: int) -> Alert | None:
-    meta = _values(cib, element, "meta_attributes", wall)
+def _parse_alert(cib: Cib, element: Element, wall_seconds: int) -> Alert | None:
+    meta = _attribute_values(cib, element, "meta_attributes", wall_seconds)
     path = element.get("path") or ""
     if not is_true(meta.get("enabled"), True) or not path:
         return None
-    parameters = _values(cib, element, "instance_attributes", wall)
+    parameters = _attribute_values(cib, element, "instance_attributes", wall_seconds)
     alert_id = element.get("id") or ""
     all_recipients = list(element.iterchildren("recipient"))
     recipients = tuple(
         recipient
         for child in all_recipients
-        if (recipient := _recipient(cib, child, meta, parameters, wall)) is not None
+        if (recipient := _parse_recipient(cib, child, meta, parameters, wall_seconds)) is not None
     )
     if not all_recipients:
         recipients = (_make_recipient(alert_id, None, meta, parameters),)
@@ -130,21 +132,21 @@ def _alert(cib: Cib, element: Element, wall: int) -> Alert | None:
         classes=classes,
         attributes=attributes or frozenset(),
         own_kinds=None if kinds is None else frozenset(kind for kind in _SEPARATORS.split(kinds) if kind in OWN_KINDS),
-        asks=is_true(meta.get("quorate-ask")),
+        sends_questions=is_true(meta.get("quorate-ask")),
     )
 
 
-def _recipient(
-    cib: Cib, element: Element, meta: dict[str, str], parameters: dict[str, str], wall: int
+def _parse_recipient(
+    cib: Cib, element: Element, meta: dict[str, str], parameters: dict[str, str], wall_seconds: int
 ) -> Recipient | None:
-    merged_meta = meta | _values(cib, element, "meta_attributes", wall)
+    merged_meta = meta | _attribute_values(cib, element, "meta_attributes", wall_seconds)
     if not is_true(merged_meta.get("enabled"), True):
         return None
     return _make_recipient(
         element.get("id") or "",
         element.get("value") or "",
         merged_meta,
-        parameters | _values(cib, element, "instance_attributes", wall),
+        parameters | _attribute_values(cib, element, "instance_attributes", wall_seconds),
     )
 
 
@@ -166,11 +168,11 @@ def _make_recipient(
     )
 
 
-def _values(cib: Cib, holder: Element, tag: str, wall: int) -> dict[str, str]:
+def _attribute_values(cib: Cib, parent: Element, tag: str, wall_seconds: int) -> dict[str, str]:
     """Return the name-value pairs of all sets whose rules hold. The set with the highest score wins, and among equals
     the first.
     """
-    sets = [candidate for candidate in _children(cib, holder, tag) if _rules_hold(cib, candidate, wall)]
+    sets = [candidate for candidate in _children(cib, parent, tag) if _rules_hold(cib, candidate, wall_seconds)]
     values: dict[str, str] = {}
     for attribute_set in sorted(sets, key=lambda attribute_set: -_score(attribute_set.get("score"))):
         for pair in attribute_set.iterchildren("nvpair"):
@@ -180,12 +182,12 @@ def _values(cib: Cib, holder: Element, tag: str, wall: int) -> dict[str, str]:
     return values
 
 
-def _rules_hold(cib: Cib, element: Element, wall: int) -> bool:
-    return all(evaluate_rule(rule, RuleInput(now=wall)) for rule in _children(cib, element, "rule"))
+def _rules_hold(cib: Cib, element: Element, wall_seconds: int) -> bool:
+    return all(evaluate_rule(rule, RuleInput(now=wall_seconds)) for rule in _children(cib, element, "rule"))
 
 
-def _children(cib: Cib, holder: Element, tag: str) -> list[Element]:
-    return [resolved for child in holder.iterchildren(tag) if (resolved := _resolve_id_ref(cib, child)) is not None]
+def _children(cib: Cib, parent: Element, tag: str) -> list[Element]:
+    return [resolved for child in parent.iterchildren(tag) if (resolved := _resolve_id_ref(cib, child)) is not None]
 
 
 def _resolve_id_ref(cib: Cib, element: Element) -> Element | None:
@@ -200,11 +202,11 @@ def _resolve_id_ref(cib: Cib, element: Element) -> Element | None:
 
 
 def _score(text: str | None) -> int:
-    plain = (text or "0").upper().removeprefix("+")
-    if plain.endswith("INFINITY"):
-        return -INFINITY if plain.startswith("-") else INFINITY
+    normalized_text = (text or "0").upper().removeprefix("+")
+    if normalized_text.endswith("INFINITY"):
+        return -INFINITY if normalized_text.startswith("-") else INFINITY
     try:
-        return int(plain)
+        return int(normalized_text)
     except ValueError:
         return 0
 
@@ -242,7 +244,7 @@ class Queued(msgspec.Struct, frozen=True, kw_only=True, tag="queued"):
     """A journal record: an event was queued for delivery."""
 
     event: AlertEvent
-    lanes: tuple[tuple[str, str], ...]  # As (alert ID, recipient ID).
+    destinations: tuple[tuple[str, str], ...] = msgspec.field(name="lanes")  # As (alert ID, recipient ID).
 
 
 class AlertDone(msgspec.Struct, frozen=True, kw_only=True, tag="done"):
@@ -276,9 +278,9 @@ class JournalSnapshot(msgspec.Struct, frozen=True, kw_only=True, tag="whole"):
     boot_id: str
     sequence: int
     wall: int  # Wall-clock time, in seconds.
-    told: dict[str, str]  # The last reported state of each subject.
+    last_reported: dict[str, str] = msgspec.field(name="told")  # The last reported state of each subject.
     queued: tuple[Queued, ...]
-    asked: tuple[QuestionAsked, ...]
+    questions: tuple[QuestionAsked, ...] = msgspec.field(name="asked")
 
 
 Record = Union[Queued, AlertDone, LastReported, QuestionAsked, JournalSnapshot]

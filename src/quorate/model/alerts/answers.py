@@ -41,13 +41,13 @@ class SignedAnswer(msgspec.Struct, frozen=True, array_like=True):
     cluster: str
     target: str  # The lost node.
     boot_id: str
-    word: str  # "now" or "no".
+    decision: str = msgspec.field(name="word")  # "now" or "no".
     by: str  # The recipient's value, such as an address.
     until: int  # The expiry, in wall-clock seconds.
     loss: int = 0  # Identifies which loss of the node is meant.
 
     @property
-    def request(self) -> str:
+    def request_id(self) -> str:
         """Return the request ID of this answer in the replicated log. Using the same token twice gives the same
         request.
         """
@@ -79,15 +79,15 @@ def sign(answer: SignedAnswer, key: bytes) -> str:
     return f"{_base64url(payload)}.{_base64url(_mac(payload, key))}"
 
 
-def read(token: str, keys: Sequence[bytes], cluster: str, wall: int) -> SignedAnswer:
+def read(token: str, keys: Sequence[bytes], cluster: str, wall_seconds: int) -> SignedAnswer:
     """Verify a token and return its answer. Raises AnswerError.
 
     Any of `keys` may have signed it, because the cluster's key may be in rotation.
     """
-    plain = token.strip()
-    if not PATTERN.fullmatch(plain) or len(plain) > TOKEN_CHARACTERS_MAX:
+    stripped_token = token.strip()
+    if not PATTERN.fullmatch(stripped_token) or len(stripped_token) > TOKEN_CHARACTERS_MAX:
         raise AnswerError("malformed", say("answers.no-token"))
-    payload, _, signature = plain.partition(".")
+    payload, _, signature = stripped_token.partition(".")
     try:
         data, mac = _decode_base64url(payload), _decode_base64url(signature)
     except (binascii.Error, ValueError):
@@ -98,9 +98,9 @@ def read(token: str, keys: Sequence[bytes], cluster: str, wall: int) -> SignedAn
         answer = decoded(_decoder, data)
     except msgspec.DecodeError:
         raise AnswerError("malformed", say("answers.other-version")) from None
-    if answer.cluster != cluster or answer.word not in DECISIONS:
+    if answer.cluster != cluster or answer.decision not in DECISIONS:
         raise AnswerError("foreign", say("answers.foreign", cluster=answer.cluster))
-    if wall > answer.until:
+    if wall_seconds > answer.until:
         raise AnswerError("late", say("answers.late", node=answer.target))
     return answer
 
@@ -111,8 +111,10 @@ def find_token(mail: bytes) -> str:
     body = next((part for part in parts if part.get_content_subtype() == "plain"), parts[0] if parts else None)
     text = None if body is None else body.get_payload(decode=True)
     lines = text.decode("ascii", "replace").splitlines() if isinstance(text, bytes) else []
-    unquoted = "\n".join(line for line in lines if not line.lstrip().startswith((">", "|")))
-    tokens = dict.fromkeys(match.group() for match in PATTERN.finditer(_ALERT_QUOTE.split(unquoted, maxsplit=1)[0]))
+    unquoted_text = "\n".join(line for line in lines if not line.lstrip().startswith((">", "|")))
+    tokens = dict.fromkeys(
+        match.group() for match in PATTERN.finditer(_ALERT_QUOTE.split(unquoted_text, maxsplit=1)[0])
+    )
     if len(tokens) != 1:
         raise AnswerError("malformed", say("answers.several-written") if tokens else say("answers.none-written"))
     return next(iter(tokens))

@@ -60,14 +60,14 @@ def format_kinds(nature: Nature, quote: str = "") -> str:
     return f"{', '.join(names)} and {last}" if names else last
 
 
-class Form(enum.Enum):
+class OptionFormat(enum.Enum):
     """The required format of an option's value. The enum values appear in the reference documentation."""
 
     TEXT = "text"
     PATH = "absolute path"
     URL = "address beginning with http:// or https://"
     NUMBER = "whole number"
-    SWITCH = "true or false"
+    BOOLEAN = "true or false"
     WORDS = "one or more words separated by spaces"
 
 
@@ -75,7 +75,7 @@ class KindOption(msgspec.Struct, frozen=True, kw_only=True):
     """One key of `[arbiters.options]`."""
 
     name: str
-    form: Form
+    form: OptionFormat
     text: str  # The description for the reference documentation.
     required: bool = False
     default: str = ""
@@ -84,9 +84,9 @@ class KindOption(msgspec.Struct, frozen=True, kw_only=True):
     values: tuple[str, ...] = ()  # If not empty, the only allowed values.
 
 
-REBOOT = KindOption(
+REBOOT_OPTION = KindOption(
     name="reboot",
-    form=Form.SWITCH,
+    form=OptionFormat.BOOLEAN,
     default="false",
     text="If this arbiter objects and a node loses its rights, the node reboots at once instead of stopping its services first.",
 )
@@ -95,28 +95,33 @@ REBOOT = KindOption(
 # file is read.
 KIND_OPTIONS: dict[str, tuple[KindOption, ...]] = {
     "lock": (
-        KindOption(name="url", form=Form.URL, required=True, text="Address of the lock service."),
-        KindOption(name="name", form=Form.TEXT, text="Name of the lock. Empty: the cluster's name."),
+        KindOption(name="url", form=OptionFormat.URL, required=True, text="Address of the lock service."),
+        KindOption(name="name", form=OptionFormat.TEXT, text="Name of the lock. Empty: the cluster's name."),
         KindOption(
             name="server_ca",
-            form=Form.PATH,
+            form=OptionFormat.PATH,
             text="For https: CA certificate that checks the lock service. Empty: the system's.",
         ),
         KindOption(
             name="token_file",
-            form=Form.PATH,
+            form=OptionFormat.PATH,
             required=True,
             text="File with the token of this node or cluster, mode 0600.",
         ),
         KindOption(
-            name="insecure", form=Form.SWITCH, default="false", text="The token may be sent without TLS (http)."
+            name="insecure",
+            form=OptionFormat.BOOLEAN,
+            default="false",
+            text="The token may be sent without TLS (http).",
         ),
     ),
     "disk": (
-        KindOption(name="device", form=Form.PATH, required=True, text="The shared device, the same disk on all nodes."),
+        KindOption(
+            name="device", form=OptionFormat.PATH, required=True, text="The shared device, the same disk on all nodes."
+        ),
         KindOption(
             name="beat_ms",
-            form=Form.NUMBER,
+            form=OptionFormat.NUMBER,
             default="500",
             minimum=100,
             maximum=5_000,
@@ -124,24 +129,27 @@ KIND_OPTIONS: dict[str, tuple[KindOption, ...]] = {
         ),
     ),
     "witness": (
-        KindOption(name="url", form=Form.URL, required=True, text="Address of the witness."),
+        KindOption(name="url", form=OptionFormat.URL, required=True, text="Address of the witness."),
         KindOption(
             name="server_ca",
-            form=Form.PATH,
+            form=OptionFormat.PATH,
             text="For https: CA certificate that checks the witness. Empty: the system's.",
         ),
         KindOption(
             name="token_file",
-            form=Form.PATH,
+            form=OptionFormat.PATH,
             required=True,
             text="File with the token of this node, mode 0600. Each node has its own token.",
         ),
         KindOption(
-            name="insecure", form=Form.SWITCH, default="false", text="The token may be sent without TLS (http)."
+            name="insecure",
+            form=OptionFormat.BOOLEAN,
+            default="false",
+            text="The token may be sent without TLS (http).",
         ),
         KindOption(
             name="report_ms",
-            form=Form.NUMBER,
+            form=OptionFormat.NUMBER,
             default="1000",
             minimum=100,
             maximum=60_000,
@@ -149,51 +157,51 @@ KIND_OPTIONS: dict[str, tuple[KindOption, ...]] = {
         ),
     ),
     "reference": (
-        KindOption(name="addresses", form=Form.WORDS, required=True, text="Addresses that should answer."),
+        KindOption(name="addresses", form=OptionFormat.WORDS, required=True, text="Addresses that should answer."),
         KindOption(
             name="method",
-            form=Form.TEXT,
+            form=OptionFormat.TEXT,
             default="icmp",
             values=("icmp", "arp", "either"),
             text="How quorate checks the addresses. For IPv6, `arp` means Neighbour Discovery.",
         ),
         KindOption(
             name="need",
-            form=Form.NUMBER,
+            form=OptionFormat.NUMBER,
             default="1",
             minimum=1,
             maximum=16,
             text="How many of the addresses must answer.",
         ),
-        KindOption(name="interface", form=Form.TEXT, text="Send the requests through this interface only."),
-        REBOOT,
+        KindOption(name="interface", form=OptionFormat.TEXT, text="Send the requests through this interface only."),
+        REBOOT_OPTION,
     ),
     "command": (
         KindOption(
             name="command",
-            form=Form.WORDS,
+            form=OptionFormat.WORDS,
             required=True,
             text="The program and its arguments. It runs without a shell. Exit code 0 means: no objection.",
         ),
         KindOption(
             name="clear",
-            form=Form.TEXT,
+            form=OptionFormat.TEXT,
             default="0",
             text="Exit codes that mean: no objection. Separated by spaces or commas.",
         ),
-        REBOOT,
+        REBOOT_OPTION,
     ),
     "delay": (
         KindOption(
             name="alarm_ms",
-            form=Form.NUMBER,
+            form=OptionFormat.NUMBER,
             default="60000",
             maximum=86_400_000,
             text="Time between the loss of a node and the alarm, in milliseconds.",
         ),
         KindOption(
             name="takeover_ms",
-            form=Form.NUMBER,
+            form=OptionFormat.NUMBER,
             default="300000",
             minimum=1_000,
             maximum=86_400_000,
@@ -203,7 +211,7 @@ KIND_OPTIONS: dict[str, tuple[KindOption, ...]] = {
     "manual": (
         KindOption(
             name="alarm_ms",
-            form=Form.NUMBER,
+            form=OptionFormat.NUMBER,
             default="0",
             maximum=86_400_000,
             text="Time between the loss of a node and the alert that calls a person, in milliseconds.",
@@ -214,56 +222,58 @@ KIND_OPTIONS: dict[str, tuple[KindOption, ...]] = {
 
 def option_errors(kind: str, options: Mapping[str, str]) -> Iterator[tuple[str, Sentence, Sentence]]:
     """Yield (name, problem, remedy) for each invalid or missing option of an arbiter."""
-    known = {option.name: option for option in KIND_OPTIONS[kind]}
+    known_options = {option.name: option for option in KIND_OPTIONS[kind]}
     for name, value in options.items():
-        if name not in known:
-            suggestions = difflib.get_close_matches(name, known, n=1, cutoff=0.6)
+        if name not in known_options:
+            suggestions = difflib.get_close_matches(name, known_options, n=1, cutoff=0.6)
             remedy = (
                 say("mistakes.did-you-mean", name=suggestions[0])
                 if suggestions
-                else say("mistakes.use-one", names=tuple(known))
+                else say("mistakes.use-one", names=tuple(known_options))
             )
             yield name, say("mistakes.no-such-option", kind=kind), remedy
             continue
-        problem = _value_problem(known[name], value)
+        problem = _value_problem(known_options[name], value)
         if problem:
-            yield name, problem, say(_REMEDIES[known[name].form], name=name)
-    for option in known.values():
+            yield name, problem, say(_REMEDIES[known_options[name].form], name=name)
+    for option in known_options.values():
         if option.required and not options.get(option.name):
             yield option.name, say("mistakes.missing"), say("mistakes.write-key", name=option.name, text=option.text)
 
 
 _REMEDIES = {
-    Form.TEXT: "mistakes.write-as-text",
-    Form.PATH: "mistakes.write-as-path",
-    Form.URL: "mistakes.write-as-url",
-    Form.NUMBER: "mistakes.write-as-number",
-    Form.SWITCH: "mistakes.write-as-switch",
-    Form.WORDS: "mistakes.write-as-words",
+    OptionFormat.TEXT: "mistakes.write-as-text",
+    OptionFormat.PATH: "mistakes.write-as-path",
+    OptionFormat.URL: "mistakes.write-as-url",
+    OptionFormat.NUMBER: "mistakes.write-as-number",
+    OptionFormat.BOOLEAN: "mistakes.write-as-switch",
+    OptionFormat.WORDS: "mistakes.write-as-words",
 }
 
 
 def _value_problem(option: KindOption, value: str) -> Sentence | None:
-    shown = f"{mask_urls(value)!r}"[:60]
+    masked_value = f"{mask_urls(value)!r}"[:60]
     if option.values and value not in option.values:
-        return say("mistakes.not-one-of", value=shown, values=option.values)
+        return say("mistakes.not-one-of", value=masked_value, values=option.values)
     match option.form:
-        case Form.PATH:
-            return None if value.startswith("/") else say("mistakes.no-path", value=shown)
-        case Form.URL:
-            return None if value.startswith(("http://", "https://")) else say("mistakes.no-url", value=shown)
-        case Form.NUMBER:
+        case OptionFormat.PATH:
+            return None if value.startswith("/") else say("mistakes.no-path", value=masked_value)
+        case OptionFormat.URL:
+            return None if value.startswith(("http://", "https://")) else say("mistakes.no-url", value=masked_value)
+        case OptionFormat.NUMBER:
             if not (value.isascii() and value.isdecimal() and len(value) < 12):
-                return say("mistakes.no-number", value=shown)
-            fits = option.minimum <= int(value) <= option.maximum
+                return say("mistakes.no-number", value=masked_value)
+            is_in_range = option.minimum <= int(value) <= option.maximum
             return (
-                None if fits else say("mistakes.out-of-bounds", value=value, least=option.minimum, most=option.maximum)
+                None
+                if is_in_range
+                else say("mistakes.out-of-bounds", value=value, least=option.minimum, most=option.maximum)
             )
-        case Form.SWITCH:
-            return None if value in ("true", "false") else say("mistakes.no-switch", value=shown)
-        case Form.WORDS:
+        case OptionFormat.BOOLEAN:
+            return None if value in ("true", "false") else say("mistakes.no-switch", value=masked_value)
+        case OptionFormat.WORDS:
             return None if value.split() else say("mistakes.empty")
-        case Form.TEXT:
+        case OptionFormat.TEXT:
             return None
 
 
@@ -299,13 +309,13 @@ class Arbiter(msgspec.Struct, frozen=True, kw_only=True):
 
     def option(self, name: str) -> str:
         """Return the configured value of an option, or else its default."""
-        declared = next((option for option in KIND_OPTIONS[self.kind] if option.name == name), None)
-        return self.options.get(name) or (declared.default if declared is not None else "")
+        definition = next((option for option in KIND_OPTIONS[self.kind] if option.name == name), None)
+        return self.options.get(name) or (definition.default if definition is not None else "")
 
-    def number(self, name: str) -> int:
+    def int_option(self, name: str) -> int:
         return int(self.option(name) or "0")
 
-    def switch(self, name: str) -> bool:
+    def bool_option(self, name: str) -> bool:
         return self.option(name) == "true"
 
     def is_same_party(self, other: Arbiter) -> bool:
@@ -313,25 +323,25 @@ class Arbiter(msgspec.Struct, frozen=True, kw_only=True):
         tokens may differ.
         """
         identity_options = _IDENTITY_OPTIONS.get(self.kind)
-        mine, theirs = (
+        own_identity, other_identity = (
             arbiter.options if identity_options is None else {name: arbiter.option(name) for name in identity_options}
             for arbiter in (self, other)
         )
-        return (self.kind, mine) == (other.kind, theirs)
+        return (self.kind, own_identity) == (other.kind, other_identity)
 
     def is_equivalent(self, other: Arbiter) -> bool:
         """Return whether both are the same third party and have the same votes."""
         return self.votes == other.votes and self.is_same_party(other)
 
     @property
-    def counted_ms(self) -> int:
+    def valid_ms(self) -> int:
         """Return how long a grant is valid by the requester's clock, from the time of the request: the lease minus the
         declared drift.
         """
         return self.lease_ms - self.lease_ms * self.drift_ppm // 1_000_000 - 1
 
     @property
-    def renewed_ms(self) -> int:
+    def renewal_period_ms(self) -> int:
         """Return the time that a grant must outlast: the interval until the next renewal, plus two timeouts."""
         return self.interval_ms + 2 * self.timeout_ms
 
@@ -341,7 +351,7 @@ class Arbiter(msgspec.Struct, frozen=True, kw_only=True):
         Members that did not ask the arbiter themselves count the grant for one token timeout less. So a long token
         timeout needs a longer lease, or they would lose the votes between two renewals.
         """
-        needed_ms = self.renewed_ms + token_ms + 2
+        needed_ms = self.renewal_period_ms + token_ms + 2
         return max(self.lease_ms, -(-needed_ms * 1_000_000 // (1_000_000 - self.drift_ppm)))
 
     def lease_for_cluster(self, nodes: int, token_ms: int) -> int:

@@ -41,7 +41,7 @@ class LeasePlan(msgspec.Struct, frozen=True, kw_only=True):
         return self.usable_ms - self.stop_ms - self.notice_ms
 
     @property
-    def tries(self) -> int:
+    def renewal_attempts(self) -> int:
         """Return how many consecutive renewals can be tried, and time out, before giving up."""
         if self.give_up_ms < self.interval_ms + self.timeout_ms:
             return 0
@@ -58,16 +58,16 @@ def longest_ms(lease_ms: int, drift_ppm: int) -> int:
     return -(-lease_ms * (PPM + drift_ppm) // PPM)
 
 
-def problems(plan: LeasePlan) -> list[tuple[Sentence, Sentence]]:
+def timing_problems(plan: LeasePlan) -> list[tuple[Sentence, Sentence]]:
     """Return (problem, remedy) for each problem of the timing, or [] if it is consistent."""
-    result: list[tuple[Sentence, Sentence]] = []
+    problems: list[tuple[Sentence, Sentence]] = []
     if plan.timeout_ms <= 0 or plan.interval_ms <= 0 or plan.lease_ms <= 0:
         return [(say("leases.above-zero"),) * 2]
     if not 0 <= plan.drift_ppm < PPM // 2:
         return [(say("leases.drift", drift_ppm=plan.drift_ppm, most=PPM // 2 - 1),) * 2]
-    if plan.tries == 0:
-        needed = plan.interval_ms + plan.timeout_ms + plan.notice_ms + plan.stop_ms
-        lease = -(-needed * PPM // (PPM - plan.drift_ppm))
+    if plan.renewal_attempts == 0:
+        needed_ms = plan.interval_ms + plan.timeout_ms + plan.notice_ms + plan.stop_ms
+        min_lease_ms = -(-needed_ms * PPM // (PPM - plan.drift_ppm))
         problem = say(
             "leases.too-short",
             lease_ms=plan.lease_ms,
@@ -75,9 +75,9 @@ def problems(plan: LeasePlan) -> list[tuple[Sentence, Sentence]]:
             timeout_ms=plan.timeout_ms,
             notice_ms=plan.notice_ms,
             stop_ms=plan.stop_ms,
-            needed_ms=needed,
+            needed_ms=needed_ms,
         )
-        result.append((problem, say("leases.longer", lease_ms=lease)))
-    elif plan.tries == 1:
-        result.append((say("leases.one-renewal", lease_ms=plan.lease_ms), say("leases.longer-or-faster")))
-    return result
+        problems.append((problem, say("leases.longer", lease_ms=min_lease_ms)))
+    elif plan.renewal_attempts == 1:
+        problems.append((say("leases.one-renewal", lease_ms=plan.lease_ms), say("leases.longer-or-faster")))
+    return problems

@@ -12,7 +12,7 @@ from .digests import operation_digest, parameters_digest, restart_digest, secure
 from .document import Cib, CibError, CibVersion, parse_fragment
 from .edit import Edit
 from .operations import Operation, apply, query, query_paths
-from .options import option_name, options_at, reading_at
+from .options import option_name, options_at, parsed_options_at
 from .outcome import CibResult
 from .patchset import diff, patch
 from .schema import validate
@@ -20,10 +20,10 @@ from .schema import validate
 __all__ = [
     "Cib",
     "CibError",
+    "CibResult",
     "CibVersion",
     "Edit",
     "Operation",
-    "CibResult",
     "apply",
     "diff",
     "operation_digest",
@@ -31,10 +31,10 @@ __all__ = [
     "options_at",
     "parameters_digest",
     "parse_fragment",
+    "parsed_options_at",
     "patch",
     "query",
     "query_paths",
-    "reading_at",
     "restart_digest",
     "secure_digest",
     "validate",

@@ -26,7 +26,7 @@ from .document import Cib, CibError, Element, attributes_of, parse_fragment
 from .options import options_at
 
 CODE = "acl-denied"  # The diagnostic code of a change that the ACLs refuse.
-UNRESTRICTED = frozenset({"root", "hacluster"})
+UNRESTRICTED_USERS = frozenset({"root", "hacluster"})
 
 
 class Access(enum.IntEnum):
@@ -88,11 +88,11 @@ class Permissions:
             by_attribute[rule.attribute] = max(rule.kind, by_attribute.get(rule.attribute, Access.NOTHING))
 
     def access(
-        self, element: Element, attribute: str | None = None, former: Mapping[Element, Element] | None = None
+        self, element: Element, attribute: str | None = None, former_parents: Mapping[Element, Element] | None = None
     ) -> Access:
         """Return the access to an element or to one of its attributes. The nearest permission at or above it counts.
 
-        `former` maps elements that have since been removed to their former parents.
+        `former_parents` maps elements that have since been removed to their former parents.
         """
         if attribute is not None and (attribute_access := self.attributes.get(element, {}).get(attribute)) is not None:
             return attribute_access
@@ -101,21 +101,21 @@ class Permissions:
             if (element_access := self.elements.get(current)) is not None:
                 return element_access
             parent = current.getparent()
-            current = former.get(current) if parent is None and former else parent
+            current = former_parents.get(current) if parent is None and former_parents else parent
         return Access.NOTHING
 
     def may_read(self, element: Element, attribute: str | None = None) -> bool:
         return self.access(element, attribute) in READABLE
 
     def may_write(
-        self, element: Element, attribute: str | None = None, former: Mapping[Element, Element] | None = None
+        self, element: Element, attribute: str | None = None, former_parents: Mapping[Element, Element] | None = None
     ) -> bool:
-        return self.access(element, attribute, former) is Access.WRITE
+        return self.access(element, attribute, former_parents) is Access.WRITE
 
 
 def is_restricted(cib: Cib, user: str | None, now: int = 0) -> bool:
     """Return whether ACLs apply to the user at the wall-clock second `now`."""
-    return bool(user) and user not in UNRESTRICTED and options_at(cib, now).enable_acl
+    return bool(user) and user not in UNRESTRICTED_USERS and options_at(cib, now).enable_acl
 
 
 @contextmanager
@@ -152,12 +152,12 @@ def permissions_of(cib: Cib, user: str, groups: Collection[str] = ()) -> list[Ac
         return []
     roles = {role.get("id"): role for role in acls.iterchildren("acl_role")}
     permissions: list[Element] = []
-    for holder in acls.iterchildren("acl_target", "acl_group", "acl_user"):
-        names = groups if holder.tag == "acl_group" else (user,)
-        if holder.get("name", holder.get("id")) not in names:
+    for subject in acls.iterchildren("acl_target", "acl_group", "acl_user"):
+        names = groups if subject.tag == "acl_group" else (user,)
+        if subject.get("name", subject.get("id")) not in names:
             continue
-        permissions += holder.iterchildren("read", "write", "deny")
-        for reference in holder.iterchildren("role", "role_ref"):
+        permissions += subject.iterchildren("read", "write", "deny")
+        for reference in subject.iterchildren("role", "role_ref"):
             role = roles.get(reference.get("id"))
             if role is not None:
                 permissions += role.iterchildren("acl_permission", "read", "write", "deny")
@@ -193,7 +193,7 @@ def _targets(cib: Cib, rule: AclRule) -> Iterable[Element] | None:
 # `not`, `!=`, `contains` and `starts-with`, and unions (`|`) of up to BRANCHES_MAX such searches.
 
 BRANCHES_MAX = 8
-PERMISSIONS = ("acl_permission", "read", "write", "deny")
+PERMISSION_TAGS = ("acl_permission", "read", "write", "deny")
 _BRANCH = lazy_pattern(r"""(?:[^|'"]|'[^']*'|"[^"]*")+""")
 
 
@@ -230,14 +230,14 @@ def _branches(xpath: str) -> list[str]:
 
 def unsupported_xpaths(top: Element) -> Iterator[tuple[str, Sentence]]:
     """Yield (permission ID, problem) for each unsupported XPath at or below `top`, which may also be a patch set."""
-    for element in top.iter(*PERMISSIONS, "change-attr"):
+    for element in top.iter(*PERMISSION_TAGS, "change-attr"):
         is_patch = element.tag == "change-attr"
         xpath = element.get("value" if is_patch else "xpath")
         if xpath is not None and not (is_patch and element.get("name") != "xpath") and not is_supported(xpath):
             yield element.get("id", "xpath"), say("configuration.slow-list", xpath=xpath[:200])
 
 
-def objection(cib: Cib, xml: bytes | None) -> Said:
+def xpath_refusal_reason(cib: Cib, xml: bytes | None) -> Said:
     """Return why a change must not add this XML, or "" if it may. Unsupported XPaths that the ACLs already contain are
     tolerated.
     """
@@ -248,9 +248,14 @@ def objection(cib: Cib, xml: bytes | None) -> Said:
     except CibError:
         return ""  # The code that applies the change reports the error.
     acls = cib.section("acls")
-    known = {text for _, text in unsupported_xpaths(acls)} if acls is not None else set()
+    existing_problems = {text for _, text in unsupported_xpaths(acls)} if acls is not None else set()
     return next(
-        (say("flaws.at", place=id, problem=text) for id, text in unsupported_xpaths(top) if text not in known), ""
+        (
+            say("flaws.at", place=id, problem=text)
+            for id, text in unsupported_xpaths(top)
+            if text not in existing_problems
+        ),
+        "",
     )
 
 
@@ -265,7 +270,7 @@ def without_unreadable(root: Element, permissions: Permissions) -> Iterator[Elem
     """Yield the readable part of a document without comments, or None if there is none. The original is incomplete
     until the block ends.
     """
-    plan = _Plan(permissions)
+    plan = _HidingPlan(permissions)
     if not plan.visit(root, Access.NOTHING):
         yield None
         return
@@ -280,19 +285,19 @@ def without_unreadable(root: Element, permissions: Permissions) -> Iterator[Elem
                 for added in [child for child in parent if child not in children]:
                     parent.remove(added)
     finally:
-        removals.put_back()
+        removals.restore_all()
 
 
-class _Plan:
+class _HidingPlan:
     """Plans what to hide. A step is (element, None) to remove an element, or (element, names) to keep only those
     attributes.
     """
 
-    __slots__ = ("_inner", "_permissions", "steps")
+    __slots__ = ("_ancestor_children", "_permissions", "steps")
 
     def __init__(self, permissions: Permissions) -> None:
         self._permissions = permissions
-        self._inner = _ancestor_tree((*permissions.elements, *permissions.attributes))
+        self._ancestor_children = _ancestor_tree((*permissions.elements, *permissions.attributes))
         self.steps: list[tuple[Element, list[str] | None]] = []
 
     def visit(self, element: Element, parent_access: Access) -> bool:
@@ -307,8 +312,8 @@ class _Plan:
             is_shown = is_shown or bool(names)
             if len(names) < len(element.attrib):
                 self.steps.append((element, names))
-        for child in self._inner.get(element, ()) if is_readable else element.iterchildren(etree.Element):
-            if child in self._inner and self.visit(child, access):
+        for child in self._ancestor_children.get(element, ()) if is_readable else element.iterchildren(etree.Element):
+            if child in self._ancestor_children and self.visit(child, access):
                 is_shown = True
             else:
                 self.steps.append((child, None))
@@ -319,29 +324,29 @@ class _Plan:
 
 def _ancestor_tree(elements: Iterable[Element]) -> dict[Element, list[Element]]:
     """Map each of the elements and their ancestors to those of its children that are in the same set."""
-    inner: dict[Element, list[Element]] = {}
+    children_by_parent: dict[Element, list[Element]] = {}
     for element in elements:
         child: Element | None = None
         current: Element | None = element
         while current is not None:
-            is_known = current in inner
-            children = inner.setdefault(current, [])
+            is_known = current in children_by_parent
+            children = children_by_parent.setdefault(current, [])
             if child is not None:
                 children.append(child)
             if is_known:
                 break
             child, current = current, current.getparent()
-    return inner
+    return children_by_parent
 
 
 class _Removals:
     """A log of what was removed. Undoing it in reverse order restores every element and attribute to its position."""
 
-    __slots__ = ("_out",)
+    __slots__ = ("_undo_log",)
 
     def __init__(self) -> None:
         # Each entry is (element, parent, next sibling, attributes). The parent is None if only attributes were removed.
-        self._out: list[tuple[Element, Element | None, Element | None, list[tuple[str, str]]]] = []
+        self._undo_log: list[tuple[Element, Element | None, Element | None, list[tuple[str, str]]]] = []
 
     def apply_steps(self, root: Element, steps: list[tuple[Element, list[str] | None]]) -> Element:
         """Apply the steps, and return the element that holds what is left.
@@ -352,40 +357,40 @@ class _Removals:
         status, top = next(root.iterchildren("status"), None), root
         for element, names in steps:
             if names is not None:
-                self.strip(element, names)
+                self.strip_attributes(element, names)
             elif element is status:
                 top = etree.Element(root.tag)
             else:
-                self.take_out(element)
+                self.remove_element(element)
         if top is not root:
             top.attrib.update(attributes_of(root))
             for child in [section for section in root if section is not status]:
-                self.take_out(child)
+                self.remove_element(child)
                 top.append(child)
         for comment in list(top.iter(etree.Comment)):
-            self.take_out(comment)
+            self.remove_element(comment)
         return top
 
-    def take_out(self, element: Element) -> None:
+    def remove_element(self, element: Element) -> None:
         parent = element.getparent()
         assert parent is not None
-        self._out.append((element, parent, element.getnext(), []))
+        self._undo_log.append((element, parent, element.getnext(), []))
         parent.remove(element)
 
-    def strip(self, element: Element, names: list[str]) -> None:
+    def strip_attributes(self, element: Element, names: list[str]) -> None:
         """Remove all attributes of an element except these and the ID."""
         attributes = attributes_of(element)
-        self._out.append((element, None, None, attributes))
+        self._undo_log.append((element, None, None, attributes))
         element.attrib.clear()
         element.attrib.update([(name, value) for name, value in attributes if name in names or name == "id"])
 
-    def put_back(self) -> None:
-        while self._out:
-            element, parent, following, attributes = self._out.pop()
+    def restore_all(self) -> None:
+        while self._undo_log:
+            element, parent, next_sibling, attributes = self._undo_log.pop()
             if parent is None:
                 element.attrib.clear()
                 element.attrib.update(attributes)
-            elif following is None:
+            elif next_sibling is None:
                 parent.append(element)
             else:
-                following.addprevious(element)
+                next_sibling.addprevious(element)

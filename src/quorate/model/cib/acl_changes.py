@@ -17,8 +17,8 @@ from collections.abc import Collection
 
 from lxml import etree
 
-from quorate.model.options import CLUSTER
-from quorate.model.options.reading import BOOTSTRAP
+from quorate.model.options import CLUSTER_BY_NAME
+from quorate.model.options.reading import BOOTSTRAP_SET_ID
 from quorate.model.reports import Diagnostic, ExitCode, Location
 from quorate.model.rules import IdIndex, PairSets
 from quorate.model.sentences import Sentence, say
@@ -28,7 +28,7 @@ from .document import Cib, Element, ancestors, attributes_of, is_comment
 from .edit import Edit
 from .schema import REPORTS_MAX
 
-_LEVELS = {Access.READ: 1, Access.WRITE: 2}  # Denied access counts as no access.
+_ACCESS_RANKS = {Access.READ: 1, Access.WRITE: 2}  # Denied access counts as no access.
 
 
 class ChangeChecker:
@@ -38,17 +38,25 @@ class ChangeChecker:
     If `rules_override` is given, those rules apply instead of the user's permissions in the ACLs.
     """
 
-    __slots__ = ("_before", "_may_write_acls", "_groups", "_rules", "_enable_acl_before", "_user", "_within")
+    __slots__ = (
+        "_permissions_before",
+        "_may_write_acls",
+        "_groups",
+        "_rules",
+        "_enable_acl_before",
+        "_user",
+        "_rules_override",
+    )
 
     def __init__(
-        self, cib: Cib, user: str, groups: Collection[str] = (), within: Collection[AclRule] | None = None
+        self, cib: Cib, user: str, groups: Collection[str] = (), rules_override: Collection[AclRule] | None = None
     ) -> None:
-        self._user, self._groups, self._within = user, groups, within
-        self._rules = permissions_of(cib, user, groups) if within is None else list(within)
-        self._before = Permissions(cib, self._rules)
+        self._user, self._groups, self._rules_override = user, groups, rules_override
+        self._rules = permissions_of(cib, user, groups) if rules_override is None else list(rules_override)
+        self._permissions_before = Permissions(cib, self._rules)
         acls = cib.section("acls")
         self._may_write_acls = acls is not None and all(
-            _may_write_fully(self._before, element) for element in acls.iter(etree.Element)
+            _may_write_fully(self._permissions_before, element) for element in acls.iter(etree.Element)
         )
         self._enable_acl_before = _enable_acl_settings(cib)
 
@@ -72,11 +80,11 @@ class ChangeChecker:
 
     def _may_remove(self, edit: Edit, removed: Element) -> bool:
         if is_comment(removed):
-            return self._before.may_write(removed, former=edit.former)
+            return self._permissions_before.may_write(removed, former_parents=edit.former_parents)
         for element in removed.iter(etree.Element):
             names = [None, *(name for name, _ in edit.modified.get(element, attributes_of(element)))]
             if not edit.is_new(element) and not all(
-                self._before.may_write(element, name, edit.former) for name in names
+                self._permissions_before.may_write(element, name, edit.former_parents) for name in names
             ):
                 return False
         return True
@@ -95,7 +103,7 @@ class ChangeChecker:
         return [
             self._refusal("configuration.acl-move", element)
             for element, parent in parents
-            if parent is not None and not (self._before.may_write(parent) and after.may_write(parent))
+            if parent is not None and not (self._permissions_before.may_write(parent) and after.may_write(parent))
         ]
 
     def _check_modifications(self, edit: Edit, after: Permissions) -> list[Diagnostic]:
@@ -106,7 +114,7 @@ class ChangeChecker:
             if len(reports) >= REPORTS_MAX:
                 break
             for name in sorted({name for name, _ in set(old_attributes) ^ set(attributes_of(element))}):
-                if not (self._before.may_write(element, name) and after.may_write(element, name)):
+                if not (self._permissions_before.may_write(element, name) and after.may_write(element, name)):
                     reports.append(self._refusal("configuration.acl-set", element, name))
         return reports
 
@@ -116,10 +124,10 @@ class ChangeChecker:
             return []
         if _enable_acl_settings(edit.cib) != self._enable_acl_before:
             return [self._escalation_error("configuration.acl-restricts", edit.cib.configuration)]
-        rules = permissions_of(edit.cib, self._user, self._groups) if self._within is None else self._rules
+        rules = permissions_of(edit.cib, self._user, self._groups) if self._rules_override is None else self._rules
         if rules != self._rules:
             after = Permissions(edit.cib, rules)
-        gained = next(
+        escalated_element = next(
             (
                 element
                 for element in self._elements_with_changed_access(after)
@@ -127,42 +135,48 @@ class ChangeChecker:
             ),
             None,
         )
-        return [] if gained is None else [self._escalation_error("configuration.acl-more", gained)]
+        return (
+            [] if escalated_element is None else [self._escalation_error("configuration.acl-more", escalated_element)]
+        )
 
     def _elements_with_changed_access(self, after: Permissions) -> list[Element]:
         """Return the elements whose permissions differ from before. Their descendants inherit the difference."""
-        before = self._before
-        changed = [
+        before = self._permissions_before
+        changed_elements = [
             element
             for element in {**before.elements, **after.elements}
             if before.elements.get(element) != after.elements.get(element)
         ]
-        both = {**before.attributes, **after.attributes}
-        return changed + [
-            element for element in both if before.attributes.get(element) != after.attributes.get(element)
+        attribute_permissions = {**before.attributes, **after.attributes}
+        return changed_elements + [
+            element
+            for element in attribute_permissions
+            if before.attributes.get(element) != after.attributes.get(element)
         ]
 
     def _has_gained_access(self, edit: Edit, after: Permissions, element: Element) -> bool:
         if not edit.cib.contains(element) or edit.is_new(element):
             return False
-        names = [None, *self._before.attributes.get(element, ()), *after.attributes.get(element, ())]
-        return any(_level(after, element, name) > _level(self._before, element, name) for name in names)
+        names = [None, *self._permissions_before.attributes.get(element, ()), *after.attributes.get(element, ())]
+        return any(
+            _access_rank(after, element, name) > _access_rank(self._permissions_before, element, name) for name in names
+        )
 
     def _refusal(self, code: str, element: Element, name: str | None = None) -> Diagnostic:
         message = say(code, user=self._user) if name is None else say(code, user=self._user, name=name)
-        return _report(message, element, say("configuration.acl-permit"))
+        return _acl_diagnostic(message, element, say("configuration.acl-permit"))
 
     def _escalation_error(self, code: str, element: Element) -> Diagnostic:
-        return _report(say(code, user=self._user), element, say("configuration.acl-governors"))
+        return _acl_diagnostic(say(code, user=self._user), element, say("configuration.acl-governors"))
 
 
-def _report(message: Sentence, element: Element, remedy: Sentence) -> Diagnostic:
+def _acl_diagnostic(message: Sentence, element: Element, remedy: Sentence) -> Diagnostic:
     location = Location(element=str(element.tag) if not is_comment(element) else "comment", id=element.get("id"))
     return Diagnostic(code=CODE, what=message, exit_code=ExitCode.INSUFFICIENT_PRIV, place=location, remedy=remedy)
 
 
-def _level(permissions: Permissions, element: Element, attribute: str | None) -> int:
-    return _LEVELS.get(permissions.access(element, attribute), 0)
+def _access_rank(permissions: Permissions, element: Element, attribute: str | None) -> int:
+    return _ACCESS_RANKS.get(permissions.access(element, attribute), 0)
 
 
 def _may_write_fully(permissions: Permissions, element: Element) -> bool:
@@ -206,7 +220,11 @@ class _ImpostorCheck:
     def __init__(self, edit: Edit) -> None:
         self._edit = edit
         self._removed_positions = {
-            (edit.former.get(removed), removed.tag, dict(edit.modified.get(removed, attributes_of(removed))).get("id"))
+            (
+                edit.former_parents.get(removed),
+                removed.tag,
+                dict(edit.modified.get(removed, attributes_of(removed))).get("id"),
+            )
             for _, _, removed in edit.removed
             if not is_comment(removed)
         }
@@ -225,8 +243,8 @@ def _enable_acl_settings(cib: Cib) -> list[tuple[object, ...]]:
     options = cib.section("crm_config")
     if options is None:
         return []
-    names = CLUSTER["enable-acl"].names
-    sets = PairSets(options.iterchildren("cluster_property_set"), IdIndex(cib.root).resolve, BOOTSTRAP).sets
+    names = CLUSTER_BY_NAME["enable-acl"].names
+    sets = PairSets(options.iterchildren("cluster_property_set"), IdIndex(cib.root).resolve, BOOTSTRAP_SET_ID).sets
     settings = [
         (
             special,

@@ -21,15 +21,15 @@ NODE = (
 )
 # An attribute of the CIB's root that only the scheduler sees. It lists the members that run an older release, which
 # cannot run resources inside bundles.
-RESTING = "bundles-rest"
+OLD_MEMBERS_ATTRIBUTE = "bundles-rest"
 
-KEYS = "/run/quorate-bundles"  # On the container's host: one key file for each guest node.
+HOST_KEY_DIRECTORY = "/run/quorate-bundles"  # On the container's host: one key file for each guest node.
 # On the container's host: one directory for each guest node, which is its /var/log.
-LOGS = "/var/log/quorate/bundles"
-KEY_INSIDE = "/run/quorate-bundle.key"
+HOST_LOG_DIRECTORY = "/var/log/quorate/bundles"
+CONTAINER_KEY_PATH = "/run/quorate-bundle.key"
 # The environment variable that tells `quorate remote` that it runs in a bundle's container, and where its key is.
-VARIABLE = "QUORATE_BUNDLE_KEY"
-COMMAND = "/usr/sbin/quorate remote"
+KEY_ENVIRONMENT_VARIABLE = "QUORATE_BUNDLE_KEY"
+CONTAINER_COMMAND = "/usr/sbin/quorate remote"
 
 
 def with_primitive(top: Element) -> Iterator[Element]:
@@ -49,7 +49,7 @@ def nodes_of(bundle: Element) -> list[str]:
     runtime, name = runtime_of(bundle), bundle.get("id", "")
     if runtime is None or bundle.find("primitive") is None:
         return []
-    counts = (_count(runtime.get("replicas")), promoted_max(bundle), 1)
+    counts = (_parse_count(runtime.get("replicas")), promoted_max(bundle), 1)
     parent = bundle.getparent()
     resources = (bundle if parent is None else parent).iter("primitive", "group", "clone", "master", "bundle")
     used_ids = {resource.get("id") for resource in resources}
@@ -60,10 +60,10 @@ def nodes_of(bundle: Element) -> list[str]:
 def promoted_max(bundle: Element) -> int:
     """Return how many replicas of the bundle may be promoted, or 0 if its primitive is not promotable."""
     runtime = runtime_of(bundle)
-    return 0 if runtime is None else _count(runtime.get("promoted-max") or runtime.get("masters"))
+    return 0 if runtime is None else _parse_count(runtime.get("promoted-max") or runtime.get("masters"))
 
 
-def _count(text: str | None) -> int:
+def _parse_count(text: str | None) -> int:
     digits = (text or "").strip().removeprefix("+")
     return parse_digits(digits) if digits.isdecimal() else 0
 
@@ -80,7 +80,7 @@ def nodes_in(top: Element) -> list[str]:
     return [name for bundle in with_primitive(top) for name in nodes_of(bundle)]
 
 
-def port_on_machine(bundle: Element) -> str:
+def host_control_port(bundle: Element) -> str:
     """Return the control port of a bundle whose replicas have no addresses of their own, else "". A host can use that
     port only once.
     """
@@ -90,16 +90,16 @@ def port_on_machine(bundle: Element) -> str:
     return network.get("control-port", "")
 
 
-def has_nodes(cib: Cib) -> bool:
+def has_guest_nodes(cib: Cib) -> bool:
     resources = cib.section("resources")
     return resources is not None and resources.find("bundle/primitive") is not None
 
 
-def marked_as_resting(cib: Cib, members: tuple[str, ...]) -> Cib:
+def copy_with_old_members(cib: Cib, members: tuple[str, ...]) -> Cib:
     """Return a copy of the CIB that tells the scheduler that these members run an older release.
 
     Such members could alternate with newer ones as DC, and each DC would restart the containers with its own command.
     """
-    marked = cib.copy()
-    marked.root.set(RESTING, " ".join(members))
-    return marked
+    marked_cib = cib.copy()
+    marked_cib.root.set(OLD_MEMBERS_ATTRIBUTE, " ".join(members))
+    return marked_cib

@@ -13,12 +13,12 @@ from quorate.model.entries import HistoryCleared
 from quorate.model.patterns import lazy_pattern
 
 from .document import Cib, Element, detach
-from .holdings import forget, is_probe_that_found_active
+from .holdings import forget_history, is_probe_that_found_active
 from .status import PENDING, has_failed
 from .status_marks import is_sought
 
 
-def clear_history(cib: Cib, cleared: HistoryCleared) -> bool:
+def clear_history(cib: Cib, cleanup: HistoryCleared) -> bool:
     """Clear operations and failures, and return whether anything changed.
 
     A resource whose state is then unknown gets probed, even if it is no longer configured. With `failures_only`, the
@@ -28,60 +28,62 @@ def clear_history(cib: Cib, cleared: HistoryCleared) -> bool:
     everything. Without `history`, only the fail counts and their recorded failures are removed.
     """
     changed = False
-    for state in _states(cib, cleared):
-        if cleared.history:
-            changed |= _clear_operations(state, cleared)
-        if cleared.failcounts:
-            changed |= _clear_failcounts(state, cleared)
-            if not cleared.history:
-                changed |= _clear_last_failures(state, cleared)
+    for state in _node_states(cib, cleanup):
+        if cleanup.history:
+            changed |= _clear_operations(state, cleanup)
+        if cleanup.failcounts:
+            changed |= _clear_failcounts(state, cleanup)
+            if not cleanup.history:
+                changed |= _clear_last_failures(state, cleanup)
     return changed
 
 
-def affected_elements(cib: Cib, cleared: HistoryCleared) -> list[Element]:
+def affected_elements(cib: Cib, cleanup: HistoryCleared) -> list[Element]:
     """Return the status elements that a cleanup affects: the fail counts, and whole histories even if only part of one
     is cleared.
     """
     elements: list[Element] = []
-    for state in _states(cib, cleared):
+    for state in _node_states(cib, cleanup):
         elements += [
             history
             for history in state.iterfind("lrm/lrm_resources/lrm_resource")
-            if cleared.concerns(history.get("id", ""))
+            if cleanup.concerns(history.get("id", ""))
         ]
-        elements += _failcounts(state, cleared)
+        elements += _failcounts(state, cleanup)
     return elements
 
 
-def find_failcounts(cib: Cib, cleared: HistoryCleared) -> list[Element]:
+def find_failcounts(cib: Cib, cleanup: HistoryCleared) -> list[Element]:
     """Return the fail counts and last-failure times that a cleanup affects."""
-    return [pair for state in _states(cib, cleared) for pair in _failcounts(state, cleared)]
+    return [pair for state in _node_states(cib, cleanup) for pair in _failcounts(state, cleanup)]
 
 
-def _states(cib: Cib, cleared: HistoryCleared) -> list[Element]:
-    return [state for state in cib.status.findall("node_state") if cleared.node in (None, state.get("uname"))]
+def _node_states(cib: Cib, cleanup: HistoryCleared) -> list[Element]:
+    return [state for state in cib.status.findall("node_state") if cleanup.node in (None, state.get("uname"))]
 
 
-def _clear_operations(state: Element, cleared: HistoryCleared) -> bool:
+def _clear_operations(state: Element, cleanup: HistoryCleared) -> bool:
     changed = False
     for element in state.findall("lrm/lrm_resources/lrm_resource"):
-        if not cleared.concerns(element.get("id", "")):
+        if not cleanup.concerns(element.get("id", "")):
             continue
         if is_sought(element):
             continue
-        if cleared.operation is None and not cleared.failures_only:
-            to_remove = [record for record in element if not (cleared.failcounts and _is_pending(record))]
-            is_whole = len(to_remove) == len(element)
+        if cleanup.operation is None and not cleanup.failures_only:
+            to_remove = [record for record in element if not (cleanup.failcounts and _is_pending(record))]
+            clears_whole_history = len(to_remove) == len(element)
         else:
-            to_remove = [record for record in element if _is_cleared(record, cleared)]
-            is_last = any(record.get("id", "").endswith("_last_0") for record in to_remove)
-            is_whole = bool(to_remove) and (len(to_remove) == len(element) or cleared.failures_only and is_last)
-        if is_whole:
-            forget(element)
+            to_remove = [record for record in element if _should_clear(record, cleanup)]
+            clears_last_operation = any(record.get("id", "").endswith("_last_0") for record in to_remove)
+            clears_whole_history = bool(to_remove) and (
+                len(to_remove) == len(element) or cleanup.failures_only and clears_last_operation
+            )
+        if clears_whole_history:
+            forget_history(element)
         else:
             for record in to_remove:
                 element.remove(record)
-        changed |= is_whole or bool(to_remove)
+        changed |= clears_whole_history or bool(to_remove)
     return changed
 
 
@@ -89,7 +91,7 @@ def _is_pending(record: Element) -> bool:
     return record.get("op-status") == str(PENDING) and record.get("interval", "0") == "0"
 
 
-def _clear_last_failures(state: Element, cleared: HistoryCleared) -> bool:
+def _clear_last_failures(state: Element, cleanup: HistoryCleared) -> bool:
     """Remove the node's last-failure records that a cleanup affects, and return whether there were any.
 
     Such a record is removed together with its fail count. The rest of the resource's history stays.
@@ -97,24 +99,24 @@ def _clear_last_failures(state: Element, cleared: HistoryCleared) -> bool:
     changed = False
     for element in state.findall("lrm/lrm_resources/lrm_resource"):
         id = element.get("id", "")
-        if cleared.concerns(id):
+        if cleanup.concerns(id):
             for record in [r for r in element if r.get("id") == f"{id}_last_failure_0"]:
-                if _is_operation(record, cleared):
+                if _matches_operation_filter(record, cleanup):
                     element.remove(record)
                     changed = True
     return changed
 
 
-def _is_operation(record: Element, cleared: HistoryCleared) -> bool:
-    if cleared.operation is not None and record.get("operation") != cleared.operation:
+def _matches_operation_filter(record: Element, cleanup: HistoryCleared) -> bool:
+    if cleanup.operation is not None and record.get("operation") != cleanup.operation:
         return False
-    return cleared.interval_ms is None or record.get("interval") == str(cleared.interval_ms)
+    return cleanup.interval_ms is None or record.get("interval") == str(cleanup.interval_ms)
 
 
-def _is_cleared(record: Element, cleared: HistoryCleared) -> bool:
-    if not _is_operation(record, cleared):
+def _should_clear(record: Element, cleanup: HistoryCleared) -> bool:
+    if not _matches_operation_filter(record, cleanup):
         return False
-    if not cleared.failures_only:
+    if not cleanup.failures_only:
         return True
     if is_probe_that_found_active(record):
         return False
@@ -125,26 +127,26 @@ def _is_cleared(record: Element, cleared: HistoryCleared) -> bool:
     return record.get("id", "").endswith("_last_failure_0") or has_failed(rc, status, record.get("transition-key", ""))
 
 
-_failure_name = lazy_pattern(
+_FAILURE_ATTRIBUTE_PATTERN = lazy_pattern(
     r"(?:fail-count|last-failure)-(?P<resource>.+?)(?:#(?P<operation>[^#]+)_(?P<interval>\d+))?"
 )
 
 
-def _clear_failcounts(state: Element, cleared: HistoryCleared) -> bool:
-    to_remove = _failcounts(state, cleared)
+def _clear_failcounts(state: Element, cleanup: HistoryCleared) -> bool:
+    to_remove = _failcounts(state, cleanup)
     for pair in to_remove:
         detach(pair)
     return bool(to_remove)
 
 
-def _failcounts(state: Element, cleared: HistoryCleared) -> list[Element]:
+def _failcounts(state: Element, cleanup: HistoryCleared) -> list[Element]:
     def is_affected(name: str) -> bool:
-        match = _failure_name.fullmatch(name)
-        if match is None or not cleared.concerns(match["resource"]):
+        match = _FAILURE_ATTRIBUTE_PATTERN.fullmatch(name)
+        if match is None or not cleanup.concerns(match["resource"]):
             return False
-        if cleared.operation is not None and match["operation"] not in (None, cleared.operation):
+        if cleanup.operation is not None and match["operation"] not in (None, cleanup.operation):
             return False
-        return cleared.interval_ms is None or match["interval"] in (None, str(cleared.interval_ms))
+        return cleanup.interval_ms is None or match["interval"] in (None, str(cleanup.interval_ms))
 
     pairs = state.findall("transient_attributes/instance_attributes/nvpair")
     return [pair for pair in pairs if is_affected(pair.get("name", ""))]

@@ -18,14 +18,14 @@ from .document import Cib, Element
 from .holdings import ACTIVE_CODES, RC_NOT_RUNNING, number_in
 from .status import COMPLETE, PENDING, find_history, transition_target
 
-_PREFIX = "#found-twice-"
+_ATTRIBUTE_PREFIX = "#found-twice-"
 # Limits a stored timestamp to a range that can be shown as a date. Anyone who can set attributes may have written the
 # value.
 _TIME_DIGITS_MAX = 11
 _MULTI_INSTANCE_TAGS = frozenset({"clone", "master", "bundle"})
 
 
-class Copies(msgspec.Struct, frozen=True, kw_only=True):
+class MultipleActive(msgspec.Struct, frozen=True, kw_only=True):
     """A resource that was found active on several nodes."""
 
     resource: str
@@ -34,7 +34,9 @@ class Copies(msgspec.Struct, frozen=True, kw_only=True):
     holders: tuple[str, ...] = ()  # The nodes that have the attribute.
 
 
-def detect_copies(cib: Cib, result: entries.ActionResult, online: Collection[str], at: int) -> Copies | None:
+def detect_multiple_active(
+    cib: Cib, result: entries.ActionResult, online: Collection[str], at: int
+) -> MultipleActive | None:
     """Return the finding if this probe result shows that a resource is active on several nodes, else None.
 
     Only the nodes in `online` count, because it is unknown what runs on a lost node.
@@ -48,8 +50,12 @@ def detect_copies(cib: Cib, result: entries.ActionResult, online: Collection[str
     if element is None or any(ancestor.tag in _MULTI_INSTANCE_TAGS for ancestor in element.iterancestors()):
         return None
     histories = {name: find_history(cib, name, result.resource) for name in online if name != result.node}
-    others = [name for name, history in histories.items() if history is not None and _is_active(history)]
-    return Copies(resource=result.resource, nodes=tuple(sorted((*others, result.node))), at=at) if others else None
+    other_nodes = [name for name, history in histories.items() if history is not None and _is_active(history)]
+    return (
+        MultipleActive(resource=result.resource, nodes=tuple(sorted((*other_nodes, result.node))), at=at)
+        if other_nodes
+        else None
+    )
 
 
 def _is_active(history: Element) -> bool:
@@ -64,38 +70,38 @@ def _is_active(history: Element) -> bool:
     return last is not None and is_successful and last.get("operation") not in ("stop", "migrate_to")
 
 
-def recording_updates(finding: Copies, request: str) -> list[entries.AttributeUpdate]:
+def recording_updates(finding: MultipleActive, request: str) -> list[entries.AttributeUpdate]:
     """Return the attribute updates that record a finding on its nodes."""
     return _attribute_updates(finding, finding.nodes, " ".join((str(finding.at), *finding.nodes)), request)
 
 
-def cleanup_updates(finding: Copies, request: str) -> list[entries.AttributeUpdate]:
+def cleanup_updates(finding: MultipleActive, request: str) -> list[entries.AttributeUpdate]:
     """Return the attribute updates that delete a finding."""
     return _attribute_updates(finding, finding.holders, None, request)
 
 
 def _attribute_updates(
-    finding: Copies, holders: tuple[str, ...], value: str | None, request: str
+    finding: MultipleActive, holders: tuple[str, ...], value: str | None, request: str
 ) -> list[entries.AttributeUpdate]:
-    name = _PREFIX + finding.resource
+    name = _ATTRIBUTE_PREFIX + finding.resource
     return [
         entries.AttributeUpdate(request=f"{request}:{finding.resource}:{node}", node=node, name=name, value=value)
         for node in holders
     ]
 
 
-def copies(root: Element) -> tuple[Copies, ...]:
+def multiple_active_findings(root: Element) -> tuple[MultipleActive, ...]:
     """Return the latest finding of each resource that has not been cleaned up, oldest first. `root` is the root of a
     CIB.
     """
-    by_resource: dict[str, Copies] = {}
+    by_resource: dict[str, MultipleActive] = {}
     for state in root.iterfind("status/node_state"):
         for pair in state.iterfind("transient_attributes/instance_attributes/nvpair"):
             name, (at, *nodes) = pair.get("name") or "", (pair.get("value") or "").split() or [""]
-            if name.startswith(_PREFIX) and at.isdecimal() and len(at) <= _TIME_DIGITS_MAX:
-                resource, holder = name.removeprefix(_PREFIX), state.get("uname") or ""
-                finding = Copies(resource=resource, nodes=tuple(nodes), at=int(at))
-                last = max(by_resource.get(resource, finding), finding, key=lambda candidate: candidate.at)
+            if name.startswith(_ATTRIBUTE_PREFIX) and at.isdecimal() and len(at) <= _TIME_DIGITS_MAX:
+                resource, holder = name.removeprefix(_ATTRIBUTE_PREFIX), state.get("uname") or ""
+                finding = MultipleActive(resource=resource, nodes=tuple(nodes), at=int(at))
+                latest_finding = max(by_resource.get(resource, finding), finding, key=lambda candidate: candidate.at)
                 holders = (*(by_resource[resource].holders if resource in by_resource else ()), holder)
-                by_resource[resource] = msgspec.structs.replace(last, holders=holders)
+                by_resource[resource] = msgspec.structs.replace(latest_finding, holders=holders)
     return tuple(sorted(by_resource.values(), key=lambda entry: entry.at))

@@ -20,14 +20,21 @@ from datetime import UTC, datetime
 
 from lxml import etree
 
-PREFERENCE = "cli-prefer-"
-RULES = "drill-"  # The ID prefix of the constraint's rules.
+PREFER_ID_PREFIX = "cli-prefer-"
+RULE_ID_PREFIX = "drill-"  # The ID prefix of the constraint's rules.
 # The score of both nodes. With INFINITY, the scores that keep the resource at home would no longer count.
 EQUAL_SCORE = "500000"
 
 
-def detour(
-    resource: str, home: str, target: str | None, *, turn: int, end: int, promoted: bool = False, mark: str = ""
+def build_detour_constraint(
+    resource: str,
+    home: str,
+    target: str | None,
+    *,
+    return_at: int,
+    end: int,
+    promoted: bool = False,
+    marker_attribute: str = "",
 ) -> bytes:
     """Return the constraint that moves a resource to `target` until `return_at`, and then to `home` until `end`.
 
@@ -36,21 +43,27 @@ def detour(
     home node has lost the attribute of that name.
     """
     location = etree.Element(
-        "rsc_location", id=f"{PREFERENCE}{resource}", rsc=resource, role="Promoted" if promoted else "Started"
+        "rsc_location", id=f"{PREFER_ID_PREFIX}{resource}", rsc=resource, role="Promoted" if promoted else "Started"
     )
     if target is not None:
-        there = _rule(location, "there", target, operation="lt", end=_format_time(turn))
-        if mark:
-            stay = _rule(location, "stay", home, operation="lt", end=_format_time(turn))
-            etree.SubElement(stay, "expression", id=f"{stay.get('id')}-mark", attribute=mark, operation="defined")
-            for rule in (there, stay):
+        target_rule = _add_rule(location, "there", target, operation="lt", end=_format_time(return_at))
+        if marker_attribute:
+            stay_rule = _add_rule(location, "stay", home, operation="lt", end=_format_time(return_at))
+            etree.SubElement(
+                stay_rule,
+                "expression",
+                id=f"{stay_rule.get('id')}-mark",
+                attribute=marker_attribute,
+                operation="defined",
+            )
+            for rule in (target_rule, stay_rule):
                 rule.set("score", EQUAL_SCORE)
-    _rule(location, "back", home, operation="in_range", start=_format_time(turn), end=_format_time(end))
+    _add_rule(location, "back", home, operation="in_range", start=_format_time(return_at), end=_format_time(end))
     return bytes(etree.tostring(location))
 
 
-def _rule(location: etree._Element, phase: str, node: str, **date: str) -> etree._Element:
-    id = f"{RULES}{phase}-{location.get('rsc')}"
+def _add_rule(location: etree._Element, phase: str, node: str, **date: str) -> etree._Element:
+    id = f"{RULE_ID_PREFIX}{phase}-{location.get('rsc')}"
     rule = etree.SubElement(location, "rule", {"id": id, "score": "INFINITY", "boolean-op": "and"})
     if location.get("role") == "Promoted":
         rule.set("role", "Promoted")

@@ -36,12 +36,12 @@ def parameters_digest(parameters: Mapping[str, str]) -> str:
     their names.
     """
     pairs = "".join(
-        f' {name}="{value.translate(_ESCAPES)}"' for name, value in sorted(parameters.items(), key=_by_bytes)
+        f' {name}="{value.translate(_ESCAPES)}"' for name, value in sorted(parameters.items(), key=_name_as_bytes)
     )
     return hashlib.md5(f" <parameters{pairs}/>\n".encode(), usedforsecurity=False).hexdigest()
 
 
-def _by_bytes(pair: tuple[str, str]) -> bytes:
+def _name_as_bytes(pair: tuple[str, str]) -> bytes:
     return pair[0].encode()
 
 
@@ -63,16 +63,16 @@ def restart_digest(parameters: Mapping[str, str], restart_names: Collection[str]
 
 
 def secure_digest(
-    parameters: Mapping[str, str], private_names: Collection[str], *, declared: Collection[str] | None = None
+    parameters: Mapping[str, str], private_names: Collection[str], *, declared_names: Collection[str] | None = None
 ) -> str:
     """Return the `op-secure-digest`, which omits the private parameters and the timeout.
 
-    If `declared` is given, it covers only those parameters, which are the ones in the agent's metadata.
+    If `declared_names` is given, it covers only those parameters, which are the ones in the agent's metadata.
     """
     selected = {
         name: value
         for name, value in parameters.items()
-        if name not in private_names and (declared is None or name in declared)
+        if name not in private_names and (declared_names is None or name in declared_names)
     }
     return parameters_digest(_digested_parameters(selected, keep_timeout=False))
 

@@ -18,7 +18,7 @@ from typing import cast
 import msgspec
 from lxml import etree
 
-from quorate.model.options import Reading
+from quorate.model.options import ParsedOptions
 from quorate.model.patterns import lazy_pattern
 from quorate.model.reports import Diagnostic, ExitCode, Location
 from quorate.model.sentences import Said, Sentence, say
@@ -40,9 +40,9 @@ CONFIGURATION_SECTIONS = REQUIRED_SECTIONS + OPTIONAL_SECTIONS
 SECTIONS = ("all", "cib", "configuration", "status", *CONFIGURATION_SECTIONS)
 REFERENCE_ATTRIBUTES = ("rsc", "with-rsc", "first", "then", "template", "id-ref", "reference", "ref")
 # Omitted from the digest of patch sets, because they record who wrote the document and not its content.
-_VOLATILE = (b"crm-debug-origin", b"cib-last-written", b"update-origin", b"update-client", b"update-user")
+_VOLATILE_ATTRIBUTES = (b"crm-debug-origin", b"cib-last-written", b"update-origin", b"update-client", b"update-user")
 
-_documents = itertools.count(1)  # A document's number is the upper part of its `configuration_changes`.
+_document_numbers = itertools.count(1)  # A document's number is the upper part of its `configuration_changes`.
 
 _id_path = cast("Callable[..., list[Element]]", etree.XPath("//*[@id=$id]", smart_strings=False))
 _text_path = cast("Callable[..., list[etree._ElementUnicodeResult]]", etree.XPath("//text()"))
@@ -158,7 +158,7 @@ def _version_field(root: Element, name: str) -> int:
 
 
 class Cib:
-    """A CIB document with one owner. Change it through `Edit` or `apply`; after any other change, call `touch`.
+    """A CIB document with one owner. Change it through `Edit` or `apply`; after any other change, call `invalidate_caches`.
 
     The index holds only the IDs of the configuration section, where they are unique; the status section repeats the IDs
     of resources. It is built on first use and kept up to date by `Edit`.
@@ -180,13 +180,13 @@ class Cib:
         self._root = root
         self._ids: Index | None = None
         self._references: Index | None = None
-        self._configuration_changes = next(_documents) << 32
+        self._configuration_changes = next(_document_numbers) << 32
         self._digest_cache: tuple[int, str] | None = None
         self._text_cache: tuple[int, bytes] | None = None
         # A cache for the `status` module: the element in which the history of (node, resource) was last found.
         self.histories: dict[tuple[str, str], Element] = {}
-        self.options: tuple[int, tuple[int, Zone], Reading] | None = (
-            # A cache for `reading_at`, keyed by the change counter, the wall-clock second and the time zone.
+        self.options: tuple[int, tuple[int, Zone], ParsedOptions] | None = (
+            # A cache for `parsed_options_at`, keyed by the change counter, the wall-clock second and the time zone.
             None
         )
         self.derived: dict[
@@ -235,10 +235,10 @@ class Cib:
 
         Documents that are created later get greater values.
         """
-        global _documents
+        global _document_numbers
         cib = cls(root)
         cib._configuration_changes = changes
-        _documents = itertools.count(max(next(_documents), (changes >> 32) + 1))
+        _document_numbers = itertools.count(max(next(_document_numbers), (changes >> 32) + 1))
         return cib
 
     def serialize(self, pretty: bool = False) -> bytes:
@@ -293,7 +293,7 @@ class Cib:
         for name in ("admin_epoch", "epoch", "num_updates"):
             self._root.set(name, str(getattr(version, name)))
 
-    def touch(self) -> None:
+    def invalidate_caches(self) -> None:
         """Invalidate everything derived from the document, after it was changed by other means than `Edit`."""
         self._ids = None
         self._references = None
@@ -352,7 +352,7 @@ class Cib:
         if self._ids is None or self._references is None:
             return
         for element in top.iter(etree.Element):
-            id, targets = identity(element)
+            id, targets = id_and_references(element)
             if id is not None:
                 self._ids.setdefault(id, {})[element] = None
             for target in targets:
@@ -365,11 +365,11 @@ class Cib:
         if self._ids is None or self._references is None:
             return
         for element in top.iter(etree.Element):
-            id, targets = identity(element)
+            id, targets = id_and_references(element)
             if id is not None:
-                _drop(self._ids, id, element)
+                _remove_from_index(self._ids, id, element)
             for target in targets:
-                _drop(self._references, target, element)
+                _remove_from_index(self._references, target, element)
 
     def note_configuration_change(self) -> None:
         self._configuration_changes += 1
@@ -380,7 +380,7 @@ class Cib:
 
     def disk_digest(self) -> str:
         """Return the digest that Pacemaker keeps beside a stored CIB (cibadmin --md5-sum)."""
-        return hashlib.md5(b" " + compact(self._root) + b"\n", usedforsecurity=False).hexdigest()
+        return hashlib.md5(b" " + serialize_compact(self._root) + b"\n", usedforsecurity=False).hexdigest()
 
     def config_digest(self) -> str:
         """Return a digest of the configuration section alone. It is cached until the section changes."""
@@ -421,13 +421,13 @@ def attributes_of(element: Element) -> list[tuple[str, str]]:
     large elements.
     """
     attributes = element.attrib
-    if len(attributes) > _FEW:
-        return list(zip(cast("list[str]", attributes.keys()), _values(element), strict=True))
+    if len(attributes) > _XPATH_ATTRIBUTE_THRESHOLD:
+        return list(zip(cast("list[str]", attributes.keys()), _attribute_values(element), strict=True))
     return cast("list[tuple[str, str]]", attributes.items())
 
 
-_FEW = 64
-_values = cast("Callable[..., list[str]]", etree.XPath("@*", smart_strings=False))
+_XPATH_ATTRIBUTE_THRESHOLD = 64
+_attribute_values = cast("Callable[..., list[str]]", etree.XPath("@*", smart_strings=False))
 
 
 def element_xpath(expression: str) -> Callable[..., list[Element]]:
@@ -435,7 +435,7 @@ def element_xpath(expression: str) -> Callable[..., list[Element]]:
     return cast("Callable[..., list[Element]]", etree.XPath(expression, smart_strings=False))
 
 
-def identity(element: Element) -> tuple[str | None, list[str]]:
+def id_and_references(element: Element) -> tuple[str | None, list[str]]:
     """Return the ID that a configuration element defines, and the IDs that it refers to."""
     tag = element.tag
     if tag in _REFERRING_BY_ID:
@@ -448,7 +448,7 @@ def identity(element: Element) -> tuple[str | None, list[str]]:
 _REFERRING_BY_ID = frozenset({"obj_ref", "resource_ref", "role", "role_ref"})
 
 
-def _drop(index: Index, key: str, element: Element) -> None:
+def _remove_from_index(index: Index, key: str, element: Element) -> None:
     entries = index.get(key)
     if entries is None:
         return
@@ -465,11 +465,11 @@ def ancestors(element: Element) -> Iterator[Element]:
         current = current.getparent()
 
 
-_volatile = lazy_pattern(rb' (?:%s)="[^"]*"' % b"|".join(_VOLATILE))
-_tag_end = lazy_pattern(rb"<!--.*?-->|<[^<>]*>", re.DOTALL)
+_VOLATILE_PATTERN = lazy_pattern(rb' (?:%s)="[^"]*"' % b"|".join(_VOLATILE_ATTRIBUTES))
+_TAG_OR_COMMENT_PATTERN = lazy_pattern(rb"<!--.*?-->|<[^<>]*>", re.DOTALL)
 
 
-def compact(root: Element) -> bytes:
+def serialize_compact(root: Element) -> bytes:
     r"""Serialize XML on one line as Pacemaker does: like libxml, but with apostrophes in attributes escaped too.
 
     Line breaks and tabs in attributes become \n, \r and four spaces. libxml leaves an apostrophe inside double quotes
@@ -478,7 +478,7 @@ def compact(root: Element) -> bytes:
     text: bytes = etree.tostring(root, encoding="utf-8", xml_declaration=False)
     if b"'" not in text and b"&#" not in text and b"\x7f" not in text:
         return text
-    return _tag_end.sub(_escape_tag, text)
+    return _TAG_OR_COMMENT_PATTERN.sub(_escape_tag, text)
 
 
 def _escape_tag(match: re.Match[bytes]) -> bytes:
@@ -501,12 +501,12 @@ _PACEMAKER_ESCAPES = (
 
 def document_digest(root: Element) -> str:
     """Return the MD5 of the compact text without the volatile attributes of any element. Comments are included."""
-    text = compact(root)
-    if any(name in text for name in _VOLATILE):
-        text = _tag_end.sub(_without_volatile, text)
+    text = serialize_compact(root)
+    if any(name in text for name in _VOLATILE_ATTRIBUTES):
+        text = _TAG_OR_COMMENT_PATTERN.sub(_without_volatile, text)
     return hashlib.md5(text, usedforsecurity=False).hexdigest()
 
 
 def _without_volatile(match: re.Match[bytes]) -> bytes:
     tag = match.group()
-    return tag if tag.startswith(b"<!--") else _volatile.sub(b"", tag)
+    return tag if tag.startswith(b"<!--") else _VOLATILE_PATTERN.sub(b"", tag)

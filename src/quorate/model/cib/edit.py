@@ -19,7 +19,7 @@ from quorate.model.words import SaidError
 
 from .document import REFERENCE_ATTRIBUTES, Cib, CibError, CibVersion, Element, attributes_of, is_comment
 
-CROWDED = "cib-crowded"
+TOO_MANY_ATTRIBUTES_CODE = "cib-crowded"
 
 
 def element_path(element: Element) -> str:
@@ -37,7 +37,7 @@ def element_path(element: Element) -> str:
         elif (reference := current.get("id-ref")) is not None:
             steps.append(f"{current.tag}[@id-ref={xpath_literal(reference)}]")
         else:
-            steps.append(current.tag + _ordinal(current, parent))
+            steps.append(current.tag + _position_predicate(current, parent))
         current = parent
     return "/" + "/".join(reversed(steps))
 
@@ -49,7 +49,7 @@ def xpath_literal(text: str) -> str:
     return f"'{text}'" if "'" not in text else f'"{text}"'
 
 
-def _ordinal(element: Element, parent: Element | None) -> str:
+def _position_predicate(element: Element, parent: Element | None) -> str:
     if parent is None:
         return ""
     same_tag = [sibling for sibling in parent.iterchildren(element.tag)]
@@ -67,11 +67,11 @@ class Edit:
         "inserted",
         "moved",
         "removed",
-        "former",
-        "parents",
-        "arranged",
-        "_undo",
-        "_configuration",
+        "former_parents",
+        "changed_parents",
+        "reordered_attributes",
+        "_undo_actions",
+        "_in_configuration_cache",
         "_attributes_max",
     )
 
@@ -89,97 +89,101 @@ class Edit:
         self.moved: dict[Element, None] = {}
         # The path, the position (for a comment), and the removed element.
         self.removed: list[tuple[str, int | None, Element]] = []
-        self.former: dict[Element, Element] = {}  # The former parent of each removed element.
-        self.parents: dict[Element, None] = {}  # The elements whose children changed.
+        self.former_parents: dict[Element, Element] = {}  # The former parent of each removed element.
+        self.changed_parents: dict[Element, None] = {}  # The elements whose children changed.
         # Attributes to list in the patch set although only their position changed.
-        self.arranged: dict[Element, list[str]] = {}
-        self._undo: list[Callable[[], None]] = []
-        self._configuration: dict[Element, bool] = {}
+        self.reordered_attributes: dict[Element, list[str]] = {}
+        self._undo_actions: list[Callable[[], None]] = []
+        self._in_configuration_cache: dict[Element, bool] = {}
 
     def set(self, element: Element, name: str, value: str | None) -> None:
         """Set an attribute, or remove it if `value` is None. Nothing is recorded if it already has that value."""
-        present = element.get(name)
-        if present == value:
+        current_value = element.get(name)
+        if current_value == value:
             return
-        if present is None and self._attributes_max is not None and len(element.attrib) >= self._attributes_max:
-            raise CibError(too_many_attributes(element, self._attributes_max))
+        if current_value is None and self._attributes_max is not None and len(element.attrib) >= self._attributes_max:
+            raise CibError(too_many_attributes_diagnostic(element, self._attributes_max))
         self._save_attributes(element)
-        indexed = self._in_configuration(element)
-        self._count_change(indexed)
-        if indexed and name in _INDEXED:
+        is_indexed = self._in_configuration(element)
+        self._count_change(is_indexed)
+        if is_indexed and name in _INDEXED_ATTRIBUTES:
             self.cib.unindex_subtree(element)
         if value is None:
             del element.attrib[name]
         else:
             element.set(name, value)
-        if indexed and name in _INDEXED:
+        if is_indexed and name in _INDEXED_ATTRIBUTES:
             self.cib.index_subtree(element)
 
-    def arrange(self, element: Element, attributes: list[tuple[str, str]], always_listed: list[str]) -> None:
+    def set_ordered_attributes(
+        self, element: Element, attributes: list[tuple[str, str]], always_listed: list[str]
+    ) -> None:
         """Give an element these attributes in this order. The patch set also lists those in `always_listed`, even if
         their value is unchanged.
         """
         self._save_attributes(element)
-        indexed = self._in_configuration(element)
-        self._count_change(indexed)
-        if indexed:
+        is_indexed = self._in_configuration(element)
+        self._count_change(is_indexed)
+        if is_indexed:
             self.cib.unindex_subtree(element)
         element.attrib.clear()
         for name, value in attributes:
             element.set(name, value)
-        if indexed:
+        if is_indexed:
             self.cib.index_subtree(element)
-        self.arranged[element] = always_listed
+        self.reordered_attributes[element] = always_listed
 
     def insert(self, parent: Element, position: int | None, element: Element) -> None:
         """Insert a detached element under `parent`. It is appended if `position` is None or beyond the last child."""
-        self.put(parent, parent[position] if position is not None and position < len(parent) else None, element)
+        self.insert_before(
+            parent, parent[position] if position is not None and position < len(parent) else None, element
+        )
 
-    def put(self, parent: Element, before: Element | None, element: Element) -> None:
+    def insert_before(self, parent: Element, before: Element | None, element: Element) -> None:
         """Insert a detached element under `parent`, before one of its children or at the end.
 
         Unlike `insert`, this does not count children, so it is fast for many insertions among many siblings.
         """
-        indexed = self._in_configuration(parent) or self._is_configuration(parent, element)
-        self._count_change(indexed)
+        is_indexed = self._in_configuration(parent) or self._is_configuration(parent, element)
+        self._count_change(is_indexed)
         _attach(parent, before, element)
         self.inserted[element] = None
-        self.parents[parent] = None
-        if indexed:
+        self.changed_parents[parent] = None
+        if is_indexed:
             self.cib.index_subtree(element)
 
         def undo() -> None:
-            if indexed:
+            if is_indexed:
                 self.cib.unindex_subtree(element)
             parent.remove(element)
 
-        self._undo.append(undo)
+        self._undo_actions.append(undo)
 
     def remove(self, element: Element) -> None:
         parent = element.getparent()
         if parent is None:
             raise SaidError(say("configuration.root-stays"))
-        indexed = self._in_configuration(parent) or self._is_configuration(parent, element)
-        self._count_change(indexed)
-        following = element.getnext()
+        is_indexed = self._in_configuration(parent) or self._is_configuration(parent, element)
+        self._count_change(is_indexed)
+        next_sibling = element.getnext()
         position = parent.index(element) if is_comment(element) else None
         if element in self.inserted:
             del self.inserted[element]
         elif not self.is_new(parent):
             self.removed.append((element_path(element), position, element))
-            self.former[element] = parent
+            self.former_parents[element] = parent
         self.moved.pop(element, None)
-        if indexed:
+        if is_indexed:
             self.cib.unindex_subtree(element)
         parent.remove(element)
-        self.parents[parent] = None
+        self.changed_parents[parent] = None
 
         def undo() -> None:
-            _attach(parent, following, element)
-            if indexed:
+            _attach(parent, next_sibling, element)
+            if is_indexed:
                 self.cib.index_subtree(element)
 
-        self._undo.append(undo)
+        self._undo_actions.append(undo)
 
     def move(self, element: Element, before: Element | None, *, always: bool = False) -> None:
         """Move an element among its siblings: before one of them, or to the end. With `always`, record a move even if
@@ -188,29 +192,29 @@ class Edit:
         parent = element.getparent()
         if parent is None:
             raise SaidError(say("configuration.root-rests"))
-        following = element.getnext()
-        if not always and (before is element or before is following):
+        next_sibling = element.getnext()
+        if not always and (before is element or before is next_sibling):
             return
         self._count_change(self._in_configuration(parent))
         parent.remove(element)
         _attach(parent, before, element)
         if element not in self.inserted:
             self.moved[element] = None
-        self.parents[parent] = None
+        self.changed_parents[parent] = None
 
         def undo() -> None:
             parent.remove(element)
-            _attach(parent, following, element)
+            _attach(parent, next_sibling, element)
 
-        self._undo.append(undo)
+        self._undo_actions.append(undo)
 
     def undo(self) -> None:
         """Undo all modifications in reverse order, and update the index."""
-        for action in reversed(self._undo):
+        for action in reversed(self._undo_actions):
             action()
-        if any(self._configuration.values()):
+        if any(self._in_configuration_cache.values()):
             self.cib.note_configuration_change()
-        self._undo.clear()
+        self._undo_actions.clear()
 
     @property
     def configuration_changed(self) -> bool:
@@ -238,9 +242,9 @@ class Edit:
         """Return whether the change must be written to disk, because it affects the configuration, its schema or its
         epochs.
         """
-        now = self.cib.version
-        epochs = (now.admin_epoch, now.epoch) != (source.admin_epoch, source.epoch)
-        return epochs or self.configuration_changed or self.schema_changed
+        current_version = self.cib.version
+        epochs_changed = (current_version.admin_epoch, current_version.epoch) != (source.admin_epoch, source.epoch)
+        return epochs_changed or self.configuration_changed or self.schema_changed
 
     @property
     def has_changes(self) -> bool:
@@ -265,8 +269,10 @@ class Edit:
             if self._is_attached(element) and not self.is_new(element):
                 changes.append(
                     (
-                        positions.of(element),
-                        partial(_describe_attributes, diff, element, before, self.arranged.get(element, ())),
+                        positions.sort_key(element),
+                        partial(
+                            _append_attribute_change, diff, element, before, self.reordered_attributes.get(element, ())
+                        ),
                     )
                 )
         for operation, group in (("create", self.inserted), ("move", self.moved)):
@@ -274,14 +280,17 @@ class Edit:
                 parent = element.getparent()
                 if parent is None or not self._is_attached(parent) or self.is_new(parent):
                     continue
-                at = positions.of(element)
+                sort_key = positions.sort_key(element)
                 # A move is listed after the changes inside the moved element.
-                after = (math.inf,) if operation == "move" else ()
+                key_suffix = (math.inf,) if operation == "move" else ()
                 changes.append(
-                    ((*at, *after), partial(_describe_create_or_move, diff, operation, element, parent, int(at[-1])))
+                    (
+                        (*sort_key, *key_suffix),
+                        partial(_append_create_or_move, diff, operation, element, parent, int(sort_key[-1])),
+                    )
                 )
-        for _, describe in sorted(changes, key=lambda change: change[0]):
-            describe()
+        for _, append_change in sorted(changes, key=lambda change: change[0]):
+            append_change()
         text: bytes = etree.tostring(diff, encoding="utf-8", xml_declaration=False)
         return text
 
@@ -297,55 +306,55 @@ class Edit:
     def _save_attributes(self, element: Element) -> None:
         if element in self.modified:
             return
-        before = attributes_of(element)
-        self.modified[element] = before
-        indexed = self._in_configuration(element)
+        old_attributes = attributes_of(element)
+        self.modified[element] = old_attributes
+        is_indexed = self._in_configuration(element)
 
         def undo() -> None:
-            if indexed:
+            if is_indexed:
                 self.cib.unindex_subtree(element)
             element.attrib.clear()
-            for name, value in before:
+            for name, value in old_attributes:
                 element.set(name, value)
-            if indexed:
+            if is_indexed:
                 self.cib.index_subtree(element)
 
-        self._undo.append(undo)
+        self._undo_actions.append(undo)
 
     def _in_configuration(self, element: Element) -> bool:
         """Return whether an element is in the configuration section. The first call must come while it is attached; the
         answer is cached.
         """
-        cached = self._configuration.get(element)
+        cached = self._in_configuration_cache.get(element)
         if cached is not None:
             return cached
-        inside = False
+        is_inside = False
         current: Element | None = element
         while current is not None:
             if current.tag == "configuration":
                 parent = current.getparent()
-                inside = parent is not None and parent is self.cib.root
+                is_inside = parent is not None and parent is self.cib.root
                 break
             current = current.getparent()
-        self._configuration[element] = inside
-        return inside
+        self._in_configuration_cache[element] = is_inside
+        return is_inside
 
     def _is_configuration(self, parent: Element, element: Element) -> bool:
         """Return whether the element is the configuration section itself, which a patch may remove and replace."""
         if element.tag != "configuration" or parent is not self.cib.root:
             return False
-        self._configuration[element] = True
+        self._in_configuration_cache[element] = True
         return True
 
-    def _count_change(self, inside: bool) -> None:
-        if inside:
+    def _count_change(self, is_in_configuration: bool) -> None:
+        if is_in_configuration:
             self.cib.note_configuration_change()
 
     def _is_attached(self, element: Element) -> bool:
         return self.cib.contains(element)
 
 
-_INDEXED = frozenset({"id", *REFERENCE_ATTRIBUTES})
+_INDEXED_ATTRIBUTES = frozenset({"id", *REFERENCE_ATTRIBUTES})
 
 
 def _attach(parent: Element, before: Element | None, element: Element) -> None:
@@ -355,13 +364,17 @@ def _attach(parent: Element, before: Element | None, element: Element) -> None:
         before.addprevious(element)
 
 
-def too_many_attributes(element: Element, limit: int) -> Diagnostic:
+def too_many_attributes_diagnostic(element: Element, limit: int) -> Diagnostic:
     message, location = (
         say("configuration.crowded", most=limit),
         Location(element=str(element.tag), id=element.get("id")),
     )
     return Diagnostic(
-        code=CROWDED, what=message, place=location, remedy=say("configuration.leave-out"), exit_code=ExitCode.DATAERR
+        code=TOO_MANY_ATTRIBUTES_CODE,
+        what=message,
+        place=location,
+        remedy=say("configuration.leave-out"),
+        exit_code=ExitCode.DATAERR,
     )
 
 
@@ -369,19 +382,21 @@ class _DocumentPositions:
     """Computes sort keys in document order. The key of an element is its position at each level."""
 
     def __init__(self) -> None:
-        self._known: dict[Element, tuple[float, ...]] = {}
+        self._keys: dict[Element, tuple[float, ...]] = {}
 
-    def of(self, element: Element) -> tuple[float, ...]:
-        key = self._known.get(element)
+    def sort_key(self, element: Element) -> tuple[float, ...]:
+        key = self._keys.get(element)
         if key is None:
-            parent, before = element.getparent(), element.getprevious()
+            parent, previous_sibling = element.getparent(), element.getprevious()
             if parent is None:
                 key = ()
-            elif before is not None and before in self._known:  # This avoids counting all earlier siblings.
-                key = (*self._known[before][:-1], self._known[before][-1] + 1)
+            elif (
+                previous_sibling is not None and previous_sibling in self._keys
+            ):  # This avoids counting all earlier siblings.
+                key = (*self._keys[previous_sibling][:-1], self._keys[previous_sibling][-1] + 1)
             else:
-                key = (*self.of(parent), parent.index(element))
-            self._known[element] = key
+                key = (*self.sort_key(parent), parent.index(element))
+            self._keys[element] = key
         return key
 
 
@@ -395,7 +410,7 @@ def new_patchset(source: CibVersion, target: CibVersion) -> Element:
     return diff
 
 
-def _describe_attributes(
+def _append_attribute_change(
     diff: Element, element: Element, before: list[tuple[str, str]], always_listed: Collection[str]
 ) -> None:
     """Add the changes of an element's attributes to a patch set. The names in `always_listed` are included even if
@@ -418,7 +433,7 @@ def _describe_attributes(
         result.set(name, value)
 
 
-def _describe_create_or_move(diff: Element, operation: str, element: Element, parent: Element, position: int) -> None:
+def _append_create_or_move(diff: Element, operation: str, element: Element, parent: Element, position: int) -> None:
     path = element_path(parent) if operation == "create" else element_path(element)
     change = etree.SubElement(diff, "change", operation=operation, path=path, position=str(position))
     if operation == "create":

@@ -13,12 +13,12 @@ from quorate.model.sentences import Said, Sentence, say
 from quorate.model.words import in_words
 
 from .document import Cib, Element
-from .holdings import NEVER_BEGUN, number_in
+from .holdings import NEVER_STARTED_ATTRIBUTE, number_in
 from .status import COMPLETE, TIMEOUT, find_node_state, has_failed
 from .status_marks import exit_reason
 
 _REASON_CHARACTERS_MAX = 240
-_CODES = frozenset(
+_FAILURE_CODES = frozenset(
     {
         "reasons.resource-failed",
         "reasons.stop-failed",
@@ -27,24 +27,24 @@ _CODES = frozenset(
         "reasons.failed-why",
     }
 )
-_ASKED = "reasons.asked"
+_REQUESTED_CODE = "reasons.asked"
 _FAILURE_TEXT = lazy_pattern(r"^(?:\S+ of )?(\S+) (?:could not be stopped|failed) there\b")
 
 
 def failed_resource(cause: Said) -> str:
     """Return the resource whose failure caused a fencing, or "" if the node was lost or the fencing was requested."""
     if isinstance(cause, Sentence):
-        return str(cause.fields["resource"]) if cause.code in _CODES else ""
+        return str(cause.fields["resource"]) if cause.code in _FAILURE_CODES else ""
     match = _FAILURE_TEXT.match(cause)
     return match[1] if match else ""
 
 
 def is_requested(cause: Said) -> bool:
     """Return whether a node is fenced on request."""
-    return cause.code == _ASKED if isinstance(cause, Sentence) else cause.startswith("asked for by ")
+    return cause.code == _REQUESTED_CODE if isinstance(cause, Sentence) else cause.startswith("asked for by ")
 
 
-def failure_on(cib: Cib, node: str, resource: str = "") -> Said:
+def describe_failure(cib: Cib, node: str, resource: str = "") -> Said:
     """Return a message that says which operation of the resource failed on the node and why, or "" if its history there
     has no failure.
 
@@ -54,35 +54,37 @@ def failure_on(cib: Cib, node: str, resource: str = "") -> Said:
     state = find_node_state(cib, node)
     histories = state.iterfind("lrm/lrm_resources/lrm_resource") if state is not None else ()
     names = (resource, resource.partition(":")[0])
-    failed = [
+    failures = [
         (record.get("operation") == "stop", number_in(record, "last-rc-change"), history.get("id", ""), record)
         for history in histories
         if not resource or history.get("id") in names
         for record in history.iterchildren("lrm_rsc_op")
         if _has_failed(record) and (resource or record.get("operation") == "stop")
     ]
-    if not failed:
+    if not failures:
         return ""
-    *_, name, record = max(failed, key=lambda failure: failure[:3])
+    *_, name, record = max(failures, key=lambda failure: failure[:3])
     return _failure_message(name, record)
 
 
 def _has_failed(record: Element) -> bool:
-    counts = has_failed(number_in(record, "rc-code"), number_in(record, "op-status"), record.get("transition-key", ""))
-    return counts and record.get(NEVER_BEGUN) != "true"
+    is_failure = has_failed(
+        number_in(record, "rc-code"), number_in(record, "op-status"), record.get("transition-key", "")
+    )
+    return is_failure and record.get(NEVER_STARTED_ATTRIBUTE) != "true"
 
 
 def _failure_message(resource: str, record: Element) -> Sentence:
     operation = record.get("operation", "")
-    why = _failure_detail(record)
+    detail = _failure_detail(record)
     if operation == "stop":
         return (
-            say("reasons.stop-failed-why", resource=resource, why=why)
-            if why
+            say("reasons.stop-failed-why", resource=resource, why=detail)
+            if detail
             else say("reasons.stop-failed", resource=resource)
         )
-    if why:
-        return say("reasons.failed-why", operation=operation, resource=resource, why=why)
+    if detail:
+        return say("reasons.failed-why", operation=operation, resource=resource, why=detail)
     return say("reasons.failed", operation=operation, resource=resource)
 
 

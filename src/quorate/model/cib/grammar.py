@@ -18,7 +18,7 @@ from ..patterns import lazy_pattern
 from ..sentences import Said, Sentence, say
 from .document import Element
 
-MANY = 1 << 30
+UNBOUNDED = 1 << 30
 
 
 class AttributeType(msgspec.Struct, frozen=True, kw_only=True):
@@ -30,7 +30,7 @@ class AttributeType(msgspec.Struct, frozen=True, kw_only=True):
     is_reference: bool = False  # The value refers to an ID.
 
 
-def _pattern(expression: str) -> Callable[[str], bool]:
+def _pattern_matcher(expression: str) -> Callable[[str], bool]:
     compiled = lazy_pattern(expression)
     return lambda value: compiled.fullmatch(value) is not None
 
@@ -40,17 +40,17 @@ def one_of(*values: str) -> AttributeType:
     return AttributeType(text=say("configuration.one-of", values=values), matches=lambda value: value in allowed)
 
 
-_NAME = _pattern(r"[^\W\d][\w.·-]*")
+_NAME = _pattern_matcher(r"[^\W\d][\w.·-]*")
 TEXT = AttributeType(text=say("configuration.a-text"), matches=lambda value: True)
 ID = AttributeType(text=say("configuration.an-id"), matches=_NAME, is_id=True)
 REFERENCE = AttributeType(text=say("configuration.a-reference"), matches=_NAME, is_reference=True)
 BOOLEAN = one_of("true", "false", "1", "0")
-INTEGER = AttributeType(text=say("configuration.an-integer"), matches=_pattern(r"\s*[+-]?[0-9]+\s*"))
-COUNT = AttributeType(text=say("configuration.a-count"), matches=_pattern(r"\s*\+?[0-9]+\s*"))
-POSITIVE = AttributeType(text=say("configuration.positive"), matches=_pattern(r"\s*\+?0*[1-9][0-9]*\s*"))
-SCORE = AttributeType(text=say("configuration.a-score"), matches=_pattern(r"\s*[+-]?[0-9]+\s*|[+-]?INFINITY"))
-PORTS = AttributeType(text=say("configuration.a-port"), matches=_pattern(r"[0-9]+(-[0-9]+)?"))
-DEVICES = AttributeType(text=say("configuration.devices"), matches=_pattern(r"[^,]+(,[^,]+)*"))
+INTEGER = AttributeType(text=say("configuration.an-integer"), matches=_pattern_matcher(r"\s*[+-]?[0-9]+\s*"))
+COUNT = AttributeType(text=say("configuration.a-count"), matches=_pattern_matcher(r"\s*\+?[0-9]+\s*"))
+POSITIVE = AttributeType(text=say("configuration.positive"), matches=_pattern_matcher(r"\s*\+?0*[1-9][0-9]*\s*"))
+SCORE = AttributeType(text=say("configuration.a-score"), matches=_pattern_matcher(r"\s*[+-]?[0-9]+\s*|[+-]?INFINITY"))
+PORTS = AttributeType(text=say("configuration.a-port"), matches=_pattern_matcher(r"[0-9]+(-[0-9]+)?"))
+DEVICES = AttributeType(text=say("configuration.devices"), matches=_pattern_matcher(r"[^,]+(,[^,]+)*"))
 ROLE = one_of("Stopped", "Started", "Promoted", "Unpromoted", "Master", "Slave")
 ACTION = one_of("start", "promote", "demote", "stop")
 ORDER_KIND = one_of("Optional", "Mandatory", "Serialize")
@@ -58,7 +58,7 @@ ORDER_KIND = one_of("Optional", "Mandatory", "Serialize")
 Check = Callable[[Element], Sentence | None]
 
 
-class Shape(msgspec.Struct, frozen=True, kw_only=True):
+class ElementGrammar(msgspec.Struct, frozen=True, kw_only=True):
     """The grammar of one element."""
 
     attributes: Mapping[str, AttributeType] = msgspec.field(default_factory=dict)
@@ -68,8 +68,8 @@ class Shape(msgspec.Struct, frozen=True, kw_only=True):
     check: Check | None = None  # Checks what the tables cannot express, and returns an error message or None.
 
 
-def _any(*tags: str) -> dict[str, tuple[int, int]]:
-    return dict.fromkeys(tags, (0, MANY))
+def _any_number_of(*tags: str) -> dict[str, tuple[int, int]]:
+    return dict.fromkeys(tags, (0, UNBOUNDED))
 
 
 def _check_resource_class(element: Element) -> Sentence | None:
@@ -121,16 +121,17 @@ def _check_location(element: Element) -> Sentence | None:
     return None if element.find("rule") is not None else say("configuration.node-or-rule")
 
 
-def _pair_or_sets(first: str, second: str) -> Check:
+def _pair_or_sets_check(first: str, second: str) -> Check:
     """Return a check that a constraint names either both resources (the attributes `first` and `second`) or resource
     sets.
     """
+
     def check(element: Element) -> Sentence | None:
-        both = element.get(first) is not None and element.get(second) is not None
-        neither = element.get(first) is None and element.get(second) is None
-        if both and not _has_sets(element):
+        has_both = element.get(first) is not None and element.get(second) is not None
+        has_neither = element.get(first) is None and element.get(second) is None
+        if has_both and not _has_sets(element):
             return None
-        if neither and _has_sets(element):
+        if has_neither and _has_sets(element):
             return None
         return say("configuration.pair-or-sets", first=first, second=second)
 
@@ -140,7 +141,7 @@ def _pair_or_sets(first: str, second: str) -> Check:
 def _check_order(element: Element) -> Sentence | None:
     if element.get("score") is not None and element.get("kind") is not None:
         return say("configuration.order-score")
-    return _pair_or_sets("first", "then")(element)
+    return _pair_or_sets_check("first", "then")(element)
 
 
 def _check_ticket(element: Element) -> Sentence | None:
@@ -171,12 +172,13 @@ def _check_only_reference(element: Element, allowed: tuple[str, ...]) -> Sentenc
     return None
 
 
-def _id_or_reference(*needed: str) -> Check:
+def _id_or_reference_check(*required_names: str) -> Check:
     """Return a check that an element either is a bare `id-ref`, or has an ID and the required attributes."""
+
     def check(element: Element) -> Sentence | None:
         if element.get("id-ref") is not None:
-            return _check_only_reference(element, needed)
-        for name in ("id", *needed):
+            return _check_only_reference(element, required_names)
+        for name in ("id", *required_names):
             if element.get(name) is None:
                 return say("configuration.needs-id") if name == "id" else say("configuration.needs", name=name)
         return None
@@ -185,7 +187,7 @@ def _id_or_reference(*needed: str) -> Check:
 
 
 def _check_resource_set(element: Element) -> Sentence | None:
-    problem = _id_or_reference()(element)
+    problem = _id_or_reference_check()(element)
     if problem is not None or element.get("id-ref") is not None:
         return problem
     if element.get("score") is not None and element.get("kind") is not None:
@@ -207,13 +209,13 @@ def _check_rule(element: Element) -> Sentence | None:
 
 def _check_date_expression(element: Element) -> Sentence | None:
     operation = element.get("operation")
-    start, end = element.get("start") is not None, element.get("end") is not None
+    has_start, has_end = element.get("start") is not None, element.get("end") is not None
     if operation in (None, "in_range"):
-        return None if start or end else say("configuration.needs-range")
+        return None if has_start or has_end else say("configuration.needs-range")
     if operation == "gt":
-        return None if start else say("configuration.needs-start")
+        return None if has_start else say("configuration.needs-start")
     if operation == "lt":
-        return None if end else say("configuration.needs-end")
+        return None if has_end else say("configuration.needs-end")
     return None if element.find("date_spec") is not None else say("configuration.needs-spec")
 
 
@@ -229,8 +231,8 @@ def _check_storage_source(element: Element) -> Sentence | None:
 
 
 def _check_promoted_max(element: Element) -> Sentence | None:
-    both = element.get("masters") is not None and element.get("promoted-max") is not None
-    return say("configuration.masters") if both else None
+    has_both = element.get("masters") is not None and element.get("promoted-max") is not None
+    return say("configuration.masters") if has_both else None
 
 
 def _check_old_acl(element: Element) -> Sentence | None:
@@ -258,13 +260,13 @@ _DATE_PARTS = dict.fromkeys(
     ),
     TEXT,
 )
-_NVSET = Shape(
+_NVSET = ElementGrammar(
     attributes={"id": ID, "id-ref": REFERENCE, "score": SCORE},
-    children={"nvpair": (0, MANY), "rule": (0, 1)},
-    check=_id_or_reference(),
+    children={"nvpair": (0, UNBOUNDED), "rule": (0, 1)},
+    check=_id_or_reference_check(),
 )
-_EXTRA = _any("meta_attributes", "instance_attributes")
-_CONTAINER = Shape(
+_ATTRIBUTE_SETS = _any_number_of("meta_attributes", "instance_attributes")
+_CONTAINER = ElementGrammar(
     attributes={
         "image": TEXT,
         "replicas": INTEGER,
@@ -278,25 +280,25 @@ _CONTAINER = Shape(
     required=("image",),
     check=_check_promoted_max,
 )
-_CLONE = Shape(
+_CLONE = ElementGrammar(
     attributes={"id": ID, "description": TEXT},
     required=("id",),
-    children=_EXTRA | _any("primitive", "group"),
+    children=_ATTRIBUTE_SETS | _any_number_of("primitive", "group"),
     check=_check_one_resource,
 )
 _CLASS = one_of("ocf", "lsb", "heartbeat", "stonith", "upstart", "service", "systemd", "nagios")
-_OLD_ACL = Shape(
+_OLD_ACL = ElementGrammar(
     attributes={"id": ID, "tag": TEXT, "ref": REFERENCE, "xpath": TEXT, "attribute": TEXT},
     required=("id",),
     check=_check_old_acl,
 )
-_REFERENCE_BY_ID = Shape(attributes={"id": REFERENCE}, required=("id",))
-_ACL_TARGET = Shape(attributes={"id": TEXT, "name": TEXT}, required=("id",), children=_any("role"))
-_ACL_GROUP = Shape(attributes={"id": ID, "name": TEXT}, required=("id",), children=_any("role"))
-_SETS_OR_LIFETIME = {"resource_set": (0, MANY), "lifetime": (0, 1)}
+_REFERENCE_BY_ID = ElementGrammar(attributes={"id": REFERENCE}, required=("id",))
+_ACL_TARGET = ElementGrammar(attributes={"id": TEXT, "name": TEXT}, required=("id",), children=_any_number_of("role"))
+_ACL_GROUP = ElementGrammar(attributes={"id": ID, "name": TEXT}, required=("id",), children=_any_number_of("role"))
+_SETS_OR_LIFETIME = {"resource_set": (0, UNBOUNDED), "lifetime": (0, 1)}
 
-ELEMENTS: dict[str, Shape] = {
-    "configuration": Shape(
+ELEMENTS: dict[str, ElementGrammar] = {
+    "configuration": ElementGrammar(
         children={
             "crm_config": (1, 1),
             "nodes": (1, 1),
@@ -310,19 +312,19 @@ ELEMENTS: dict[str, Shape] = {
             "alerts": (0, 1),
         }
     ),
-    "crm_config": Shape(children=_any("cluster_property_set")),
-    "rsc_defaults": Shape(children=_any("meta_attributes")),
-    "op_defaults": Shape(children=_any("meta_attributes")),
+    "crm_config": ElementGrammar(children=_any_number_of("cluster_property_set")),
+    "rsc_defaults": ElementGrammar(children=_any_number_of("meta_attributes")),
+    "op_defaults": ElementGrammar(children=_any_number_of("meta_attributes")),
     "cluster_property_set": _NVSET,
     "meta_attributes": _NVSET,
     "instance_attributes": _NVSET,
     "utilization": _NVSET,
-    "nvpair": Shape(
-        attributes={"id": ID, "id-ref": REFERENCE, "name": TEXT, "value": TEXT}, check=_id_or_reference("name")
+    "nvpair": ElementGrammar(
+        attributes={"id": ID, "id-ref": REFERENCE, "name": TEXT, "value": TEXT}, check=_id_or_reference_check("name")
     ),
     # nodes
-    "nodes": Shape(children=_any("node")),
-    "node": Shape(
+    "nodes": ElementGrammar(children=_any_number_of("node")),
+    "node": ElementGrammar(
         attributes={
             "id": TEXT,
             "uname": TEXT,
@@ -331,11 +333,11 @@ ELEMENTS: dict[str, Shape] = {
             "score": SCORE,
         },
         required=("id", "uname"),
-        children=_any("instance_attributes", "utilization"),
+        children=_any_number_of("instance_attributes", "utilization"),
     ),
     # resources
-    "resources": Shape(children=_any("primitive", "template", "group", "clone", "master", "bundle")),
-    "primitive": Shape(
+    "resources": ElementGrammar(children=_any_number_of("primitive", "template", "group", "clone", "master", "bundle")),
+    "primitive": ElementGrammar(
         attributes={
             "id": ID,
             "class": _CLASS,
@@ -345,24 +347,26 @@ ELEMENTS: dict[str, Shape] = {
             "description": TEXT,
         },
         required=("id",),
-        children=_EXTRA | {"operations": (0, 1), "utilization": (0, MANY)},
+        children=_ATTRIBUTE_SETS | {"operations": (0, 1), "utilization": (0, UNBOUNDED)},
         check=_check_resource_class,
     ),
-    "template": Shape(
+    "template": ElementGrammar(
         attributes={"id": ID, "class": _CLASS, "provider": TEXT, "type": TEXT, "description": TEXT},
         required=("id",),
-        children=_EXTRA | {"operations": (0, 1), "utilization": (0, MANY)},
+        children=_ATTRIBUTE_SETS | {"operations": (0, 1), "utilization": (0, UNBOUNDED)},
         check=_check_resource_class,
     ),
-    "group": Shape(
-        attributes={"id": ID, "description": TEXT}, required=("id",), children=_EXTRA | {"primitive": (1, MANY)}
+    "group": ElementGrammar(
+        attributes={"id": ID, "description": TEXT},
+        required=("id",),
+        children=_ATTRIBUTE_SETS | {"primitive": (1, UNBOUNDED)},
     ),
     "clone": _CLONE,
     "master": _CLONE,
-    "bundle": Shape(
+    "bundle": ElementGrammar(
         attributes={"id": ID, "description": TEXT},
         required=("id",),
-        children=_EXTRA
+        children=_ATTRIBUTE_SETS
         | {
             "docker": (0, 1),
             "podman": (0, 1),
@@ -376,7 +380,7 @@ ELEMENTS: dict[str, Shape] = {
     "docker": _CONTAINER,
     "podman": _CONTAINER,
     "rkt": _CONTAINER,
-    "network": Shape(
+    "network": ElementGrammar(
         attributes={
             "ip-range-start": TEXT,
             "control-port": INTEGER,
@@ -384,21 +388,21 @@ ELEMENTS: dict[str, Shape] = {
             "host-netmask": INTEGER,
             "add-host": BOOLEAN,
         },
-        children=_any("port-mapping"),
+        children=_any_number_of("port-mapping"),
     ),
-    "port-mapping": Shape(
+    "port-mapping": ElementGrammar(
         attributes={"id": ID, "port": INTEGER, "internal-port": INTEGER, "range": PORTS},
         required=("id",),
         check=_check_port_mapping,
     ),
-    "storage": Shape(children=_any("storage-mapping")),
-    "storage-mapping": Shape(
+    "storage": ElementGrammar(children=_any_number_of("storage-mapping")),
+    "storage-mapping": ElementGrammar(
         attributes={"id": ID, "source-dir": TEXT, "source-dir-root": TEXT, "target-dir": TEXT, "options": TEXT},
         required=("id", "target-dir"),
         check=_check_storage_source,
     ),
-    "operations": Shape(attributes={"id": ID, "id-ref": REFERENCE}, children=_any("op")),
-    "op": Shape(
+    "operations": ElementGrammar(attributes={"id": ID, "id-ref": REFERENCE}, children=_any_number_of("op")),
+    "op": ElementGrammar(
         attributes={
             "id": ID,
             "name": TEXT,
@@ -414,11 +418,11 @@ ELEMENTS: dict[str, Shape] = {
             "on-fail": one_of("ignore", "block", "demote", "stop", "restart", "standby", "fence", "restart-container"),
         },
         required=("id", "name", "interval"),
-        children=_EXTRA,
+        children=_ATTRIBUTE_SETS,
     ),
     # constraints
-    "constraints": Shape(children=_any("rsc_location", "rsc_colocation", "rsc_order", "rsc_ticket")),
-    "rsc_location": Shape(
+    "constraints": ElementGrammar(children=_any_number_of("rsc_location", "rsc_colocation", "rsc_order", "rsc_ticket")),
+    "rsc_location": ElementGrammar(
         attributes={
             "id": ID,
             "rsc": REFERENCE,
@@ -429,10 +433,10 @@ ELEMENTS: dict[str, Shape] = {
             "resource-discovery": one_of("always", "never", "exclusive"),
         },
         required=("id",),
-        children=_SETS_OR_LIFETIME | {"rule": (0, MANY)},
+        children=_SETS_OR_LIFETIME | {"rule": (0, UNBOUNDED)},
         check=_check_location,
     ),
-    "rsc_colocation": Shape(
+    "rsc_colocation": ElementGrammar(
         attributes={
             "id": ID,
             "rsc": REFERENCE,
@@ -449,9 +453,9 @@ ELEMENTS: dict[str, Shape] = {
         },
         required=("id",),
         children=_SETS_OR_LIFETIME,
-        check=_pair_or_sets("rsc", "with-rsc"),
+        check=_pair_or_sets_check("rsc", "with-rsc"),
     ),
-    "rsc_order": Shape(
+    "rsc_order": ElementGrammar(
         attributes={
             "id": ID,
             "first": REFERENCE,
@@ -469,7 +473,7 @@ ELEMENTS: dict[str, Shape] = {
         children=_SETS_OR_LIFETIME,
         check=_check_order,
     ),
-    "rsc_ticket": Shape(
+    "rsc_ticket": ElementGrammar(
         attributes={
             "id": ID,
             "rsc": REFERENCE,
@@ -478,10 +482,10 @@ ELEMENTS: dict[str, Shape] = {
             "loss-policy": one_of("stop", "demote", "fence", "freeze"),
         },
         required=("id", "ticket"),
-        children={"resource_set": (0, MANY)},
+        children={"resource_set": (0, UNBOUNDED)},
         check=_check_ticket,
     ),
-    "resource_set": Shape(
+    "resource_set": ElementGrammar(
         attributes={
             "id": ID,
             "id-ref": REFERENCE,
@@ -493,13 +497,13 @@ ELEMENTS: dict[str, Shape] = {
             "score": SCORE,
             "kind": ORDER_KIND,
         },
-        children=_any("resource_ref"),
+        children=_any_number_of("resource_ref"),
         check=_check_resource_set,
     ),
     "resource_ref": _REFERENCE_BY_ID,
-    "lifetime": Shape(children={"rule": (1, MANY)}),
+    "lifetime": ElementGrammar(children={"rule": (1, UNBOUNDED)}),
     # rules
-    "rule": Shape(
+    "rule": ElementGrammar(
         attributes={
             "id": ID,
             "id-ref": REFERENCE,
@@ -508,10 +512,10 @@ ELEMENTS: dict[str, Shape] = {
             "role": TEXT,
             "boolean-op": one_of("or", "and"),
         },
-        children=_any(*_CONDITIONS),
+        children=_any_number_of(*_CONDITIONS),
         check=_check_rule,
     ),
-    "expression": Shape(
+    "expression": ElementGrammar(
         attributes={
             "id": ID,
             "attribute": TEXT,
@@ -522,19 +526,21 @@ ELEMENTS: dict[str, Shape] = {
         },
         required=("id", "attribute", "operation"),
     ),
-    "date_expression": Shape(
+    "date_expression": ElementGrammar(
         attributes={"id": ID, "operation": one_of("in_range", "gt", "lt", "date_spec"), "start": TEXT, "end": TEXT},
         required=("id",),
         children={"duration": (0, 1), "date_spec": (0, 1)},
         check=_check_date_expression,
     ),
-    "duration": Shape(attributes={"id": ID, **_DATE_PARTS}, required=("id",)),
-    "date_spec": Shape(attributes={"id": ID, **_DATE_PARTS}, required=("id",)),
-    "rsc_expression": Shape(attributes={"id": ID, "class": TEXT, "provider": TEXT, "type": TEXT}, required=("id",)),
-    "op_expression": Shape(attributes={"id": ID, "name": TEXT, "interval": TEXT}, required=("id", "name")),
+    "duration": ElementGrammar(attributes={"id": ID, **_DATE_PARTS}, required=("id",)),
+    "date_spec": ElementGrammar(attributes={"id": ID, **_DATE_PARTS}, required=("id",)),
+    "rsc_expression": ElementGrammar(
+        attributes={"id": ID, "class": TEXT, "provider": TEXT, "type": TEXT}, required=("id",)
+    ),
+    "op_expression": ElementGrammar(attributes={"id": ID, "name": TEXT, "interval": TEXT}, required=("id", "name")),
     # fencing, acls, tags, alerts
-    "fencing-topology": Shape(children=_any("fencing-level")),
-    "fencing-level": Shape(
+    "fencing-topology": ElementGrammar(children=_any_number_of("fencing-level")),
+    "fencing-level": ElementGrammar(
         attributes={
             "id": ID,
             "target": TEXT,
@@ -547,18 +553,20 @@ ELEMENTS: dict[str, Shape] = {
         required=("id", "index", "devices"),
         check=_check_fencing_level,
     ),
-    "acls": Shape(children=_any("acl_target", "acl_group", "acl_role", "acl_user")),
+    "acls": ElementGrammar(children=_any_number_of("acl_target", "acl_group", "acl_role", "acl_user")),
     "acl_target": _ACL_TARGET,
     "acl_group": _ACL_GROUP,
-    "acl_role": Shape(
+    "acl_role": ElementGrammar(
         attributes={"id": ID, "description": TEXT},
         required=("id",),
-        children=_any("acl_permission", "read", "write", "deny"),
+        children=_any_number_of("acl_permission", "read", "write", "deny"),
     ),
-    "acl_user": Shape(attributes={"id": ID}, required=("id",), children=_any("role_ref", "read", "write", "deny")),
+    "acl_user": ElementGrammar(
+        attributes={"id": ID}, required=("id",), children=_any_number_of("role_ref", "read", "write", "deny")
+    ),
     "role": _REFERENCE_BY_ID,
     "role_ref": _REFERENCE_BY_ID,
-    "acl_permission": Shape(
+    "acl_permission": ElementGrammar(
         attributes={
             "id": ID,
             "kind": one_of("read", "write", "deny"),
@@ -574,29 +582,29 @@ ELEMENTS: dict[str, Shape] = {
     "read": _OLD_ACL,
     "write": _OLD_ACL,
     "deny": _OLD_ACL,
-    "tags": Shape(children=_any("tag")),
-    "tag": Shape(attributes={"id": ID}, required=("id",), children={"obj_ref": (1, MANY)}),
-    "obj_ref": Shape(attributes={"id": TEXT}, required=("id",)),
-    "alerts": Shape(children=_any("alert")),
-    "alert": Shape(
+    "tags": ElementGrammar(children=_any_number_of("tag")),
+    "tag": ElementGrammar(attributes={"id": ID}, required=("id",), children={"obj_ref": (1, UNBOUNDED)}),
+    "obj_ref": ElementGrammar(attributes={"id": TEXT}, required=("id",)),
+    "alerts": ElementGrammar(children=_any_number_of("alert")),
+    "alert": ElementGrammar(
         attributes={"id": ID, "description": TEXT, "path": TEXT},
         required=("id", "path"),
-        children=_EXTRA | {"select": (0, 1), "recipient": (0, MANY)},
+        children=_ATTRIBUTE_SETS | {"select": (0, 1), "recipient": (0, UNBOUNDED)},
     ),
-    "recipient": Shape(
-        attributes={"id": ID, "description": TEXT, "value": TEXT}, required=("id", "value"), children=_EXTRA
+    "recipient": ElementGrammar(
+        attributes={"id": ID, "description": TEXT, "value": TEXT}, required=("id", "value"), children=_ATTRIBUTE_SETS
     ),
-    "select": Shape(
+    "select": ElementGrammar(
         children=dict.fromkeys(("select_attributes", "select_fencing", "select_nodes", "select_resources"), (0, 1))
     ),
-    "select_attributes": Shape(children=_any("attribute")),
-    "select_fencing": Shape(),
-    "select_nodes": Shape(),
-    "select_resources": Shape(),
-    "attribute": Shape(attributes={"id": ID, "name": TEXT}, required=("id", "name")),
+    "select_attributes": ElementGrammar(children=_any_number_of("attribute")),
+    "select_fencing": ElementGrammar(),
+    "select_nodes": ElementGrammar(),
+    "select_resources": ElementGrammar(),
+    "attribute": ElementGrammar(attributes={"id": ID, "name": TEXT}, required=("id", "name")),
 }
 
-ROOT = Shape(
+ROOT = ElementGrammar(
     attributes={
         "crm_feature_set": TEXT,
         "validate-with": TEXT,
@@ -632,7 +640,7 @@ ROOT = Shape(
 )
 
 # Elements whose `id` names something else, such as a node or a user, and need not be unique.
-OUTSIDE_IDS = frozenset({"node", "acl_target", "obj_ref", "resource_ref", "role", "role_ref"})
+NON_UNIQUE_ID_TAGS = frozenset({"node", "acl_target", "obj_ref", "resource_ref", "role", "role_ref"})
 SCHEMA_NAMES = lazy_pattern(
     r"none|pacemaker-next|pacemaker-0\.[67]|transitional-0\.6|pacemaker-1\.[0-3]"
     r"|pacemaker-2\.(10|[0-9])|pacemaker-3\.(10|[0-9])|pacemaker-4\.[0-9]+"

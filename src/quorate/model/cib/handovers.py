@@ -14,12 +14,12 @@ from collections.abc import Collection
 
 from . import status
 from .document import Cib, Element
-from .holdings import ARRIVING, forget_what_is_probed, newest_record, number_in
-from .private import known_attribute
+from .holdings import ARRIVING_FROM_ATTRIBUTE, newest_record, number_in, reset_history_for_probing
+from .private import get_any_attribute
 from .remotes import is_connection_element
 from .status_marks import is_sought
 
-ATTRIBUTE = "#reload"  # Its value is the time at which it was set.
+RELOAD_ATTRIBUTE = "#reload"  # Its value is the time at which it was set.
 STOPPED, STARTED, PROMOTED = "stopped", "started", "promoted"
 _STATE_BY_MONITOR_RC = {0: STARTED, 7: STOPPED, 8: PROMOTED, 190: STARTED, 191: PROMOTED}
 _STATE_AFTER_OPERATION = {
@@ -32,30 +32,30 @@ _STATE_AFTER_OPERATION = {
 }
 
 
-def is_replaced(cib: Cib, node: str) -> bool:
-    return known_attribute(cib, node, ATTRIBUTE) is not None
+def is_reloading(cib: Cib, node: str) -> bool:
+    return get_any_attribute(cib, node, RELOAD_ATTRIBUTE) is not None
 
 
-def hand_over(cib: Cib, node: str, active: Collection[str], *, arrivals: bool = True) -> None:
+def hand_over_history(cib: Cib, node: str, active: Collection[str], *, trust_migrations: bool = True) -> None:
     """Update a node's history when its new manager has joined, in the same boot.
 
     `active` lists the resources that may run there, according to what the previous manager left behind. With
     `trust_migrations`, the state of a resource that arrived by live migration also counts as unambiguous; members of an
     earlier release probe for it instead.
     """
-    suffixes = ("_last_0", "_migrate_from_0") if arrivals else ("_last_0",)
-    unambiguous = [history for history in _histories(cib, node) if _is_clear(history, suffixes)]
-    kept = [
+    suffixes = ("_last_0", "_migrate_from_0") if trust_migrations else ("_last_0",)
+    unambiguous_histories = [history for history in _histories(cib, node) if _is_unambiguous(history, suffixes)]
+    kept_histories = [
         history
-        for history in unambiguous
+        for history in unambiguous_histories
         if (history.get("id") in active) == (_resource_state(_latest_record(history, suffixes)) != STOPPED)
     ]
-    for history in kept:
+    for history in kept_histories:
         kept_suffixes = suffixes if is_connection_element(history) else (*suffixes, "_last_failure_0")
         for record in history.findall("lrm_rsc_op"):
             if not record.get("id", "").endswith(kept_suffixes):
                 history.remove(record)
-    forget_what_is_probed(cib, node, keep={history.get("id", "") for history in kept})
+    reset_history_for_probing(cib, node, keep={history.get("id", "") for history in kept_histories})
 
 
 def active_on(cib: Cib, node: str) -> dict[str, bool]:
@@ -66,7 +66,7 @@ def active_on(cib: Cib, node: str) -> dict[str, bool]:
     return {id: state == PROMOTED for id, state in states.items() if state in (STARTED, PROMOTED)}
 
 
-def last_call(cib: Cib) -> int:
+def highest_call_id(cib: Cib) -> int:
     """Return the highest call ID in the status section. Of two operations, the one with the higher call ID is the later
     one.
     """
@@ -78,20 +78,22 @@ def _histories(cib: Cib, node: str) -> list[Element]:
     return state.findall("lrm/lrm_resources/lrm_resource") if state is not None else []
 
 
-def _latest_record(resource: Element, suffixes: tuple[str, ...]) -> Element | None:
+def _latest_record(history: Element, suffixes: tuple[str, ...]) -> Element | None:
     """Return the latest of the records whose IDs end with one of the suffixes."""
-    records = [record for record in resource.findall("lrm_rsc_op") if record.get("id", "").endswith(suffixes)]
+    records = [record for record in history.findall("lrm_rsc_op") if record.get("id", "").endswith(suffixes)]
     return max(records, key=lambda record: number_in(record, "call-id"), default=None)
 
 
-def _is_clear(resource: Element, suffixes: tuple[str, ...]) -> bool:
+def _is_unambiguous(history: Element, suffixes: tuple[str, ...]) -> bool:
     """Return whether only monitors are pending, and the last operation alone shows the same state as the whole history."""
-    one_shot = [record for record in resource.iterchildren("lrm_rsc_op") if record.get("interval", "0") == "0"]
-    is_pending = any(number_in(record, "op-status") == status.PENDING for record in one_shot)
-    if is_pending or is_sought(resource) or ARRIVING in resource.attrib:
+    non_recurring_records = [
+        record for record in history.iterchildren("lrm_rsc_op") if record.get("interval", "0") == "0"
+    ]
+    is_pending = any(number_in(record, "op-status") == status.PENDING for record in non_recurring_records)
+    if is_pending or is_sought(history) or ARRIVING_FROM_ATTRIBUTE in history.attrib:
         return False
-    state = _resource_state(_latest_record(resource, suffixes))
-    return bool(state) and state == _resource_state(newest_record(resource))
+    state = _resource_state(_latest_record(history, suffixes))
+    return bool(state) and state == _resource_state(newest_record(history))
 
 
 def _resource_state(record: Element | None) -> str:

@@ -19,36 +19,36 @@ from quorate.model.values import is_true, parse_digits
 
 from . import status
 from .document import Cib, CibError, parse_fragment
-from .holdings import holders, keep_only, mark_holding
+from .holdings import holders, keep_only_histories, mark_holding
 
-ATTRIBUTE = "#held-tickets"  # Its value is a `tickets` element.
+HELD_TICKETS_ATTRIBUTE = "#held-tickets"  # Its value is a `tickets` element.
 
 
 def hold_tickets(cib: Cib, node: str, boot_id: str) -> None:
     """Record the granted tickets in the state of the last node that leaves, if services keep running anywhere."""
-    granted = [state for state in cib.status.iterfind("tickets/ticket_state") if is_true(state.get("granted"))]
-    holding = holders(cib)
-    if not granted or not holding:
+    granted_tickets = [state for state in cib.status.iterfind("tickets/ticket_state") if is_true(state.get("granted"))]
+    holder_nodes = holders(cib)
+    if not granted_tickets or not holder_nodes:
         return
-    if node not in holding:
-        keep_only(cib, node, ())
+    if node not in holder_nodes:
+        keep_only_histories(cib, node, ())
         mark_holding(cib, node, boot_id)  # A node's state is read back from disk only if it has this mark.
     tickets = etree.Element("tickets")
-    tickets.extend(copy.deepcopy(state) for state in granted)
-    status.set_attribute(cib, node, ATTRIBUTE, etree.tostring(tickets, encoding="unicode"))
+    tickets.extend(copy.deepcopy(state) for state in granted_tickets)
+    status.set_attribute(cib, node, HELD_TICKETS_ATTRIBUTE, etree.tostring(tickets, encoding="unicode"))
 
 
-def unexpired_tickets(text: str, wall: int) -> bytes | None:
+def unexpired_tickets(text: str, now: int) -> bytes | None:
     """Return a `tickets` element with the recorded grants that have not expired by booth's `expires`, or None if there
     are none.
     """
     try:
-        recorded = parse_fragment(text.encode())
+        recorded_tickets = parse_fragment(text.encode())
     except CibError:
         return None  # The attribute has been overwritten.
     tickets = etree.Element("tickets")
-    for state in recorded.iterchildren("ticket_state"):
+    for state in recorded_tickets.iterchildren("ticket_state"):
         expires = state.get("expires", "")
-        if not expires.isdecimal() or not 0 < parse_digits(expires) <= wall:
+        if not expires.isdecimal() or not 0 < parse_digits(expires) <= now:
             tickets.append(copy.deepcopy(state))
     return etree.tostring(tickets) if len(tickets) else None

@@ -20,16 +20,16 @@ from .document import Cib, Element
 from .status import COMPLETE, NOT_INSTALLED, PENDING, find_history, find_node_state, has_failed, set_attribute
 from .status_marks import is_sought, mark_sought
 
-HOLDING = "holding"  # An attribute of a holder's node_state. Its value is the boot ID.
+HOLDING_ATTRIBUTE = "holding"  # An attribute of a holder's node_state. Its value is the boot ID.
 UNKNOWN_BOOT = "unknown"
 # An attribute of the same node_state, for the scheduler only: the node may be about to rejoin.
-AWAITED = "return-awaited"
+RETURN_AWAITED_ATTRIBUTE = "return-awaited"
 # An attribute of an `lrm_resource`: the source node of a live migration to this node (`migrations`).
-ARRIVING = "arriving-from"
+ARRIVING_FROM_ATTRIBUTE = "arriving-from"
 # An attribute of a pending probe's record: nothing was known about the resource on that node before.
-FIRST = "first-probe"
+FIRST_PROBE_ATTRIBUTE = "first-probe"
 # An attribute of a stop's record: there was no reason to think that the resource was running.
-NEVER_BEGUN = "never-begun"
+NEVER_STARTED_ATTRIBUTE = "never-begun"
 # The OCF exit codes of a monitor that found the resource active.
 ACTIVE_CODES = frozenset({0, 8, 9, 190, 191})
 RC_INVALID, RC_NOT_INSTALLED, RC_NOT_RUNNING = 2, 5, 7
@@ -38,7 +38,7 @@ _REFUSAL_CODES = frozenset(
     # The exit codes with which an agent refuses to do anything: bad arguments, missing privileges, or something not
     # installed.
 )
-_CONNECTION = ("ocf", "pacemaker", "remote")  # The agent of a connection to a remote node.
+_REMOTE_CONNECTION_AGENT = ("ocf", "pacemaker", "remote")  # The agent of a connection to a remote node.
 _ACTIVATING_OPERATIONS = frozenset({"start", "promote", "demote", "migrate_from", "migrate_to"})
 
 
@@ -49,16 +49,20 @@ def possibly_active(cib: Cib, node: str) -> tuple[str, ...]:
     """
     state = find_node_state(cib, node)
     histories = state.findall("lrm/lrm_resources/lrm_resource") if state is not None else []
-    has_left = state is not None and HOLDING in state.attrib
+    has_left = state is not None and HOLDING_ATTRIBUTE in state.attrib
     return tuple(
         history.get("id", "")
         for history in histories
         if history.get("class") != "stonith"
-        and (may_run(history) or is_sought(history) and (has_left or not _is_probed(cib, history.get("id", ""))))
+        and (
+            may_run(history)
+            or is_sought(history)
+            and (has_left or not _is_configured_instance(cib, history.get("id", "")))
+        )
     )
 
 
-def host_of(cib: Cib, remote: str) -> str:
+def connection_host(cib: Cib, remote: str) -> str:
     """Return the member that runs the connection to a remote or guest node, or "" if it is not connected."""
     names = (
         state.get("uname", "") for state in cib.status.iterchildren("node_state") if state.get("remote_node") != "true"
@@ -68,7 +72,7 @@ def host_of(cib: Cib, remote: str) -> str:
     )
 
 
-def mark_holding(cib: Cib, node: str, boot: str | None) -> None:
+def mark_holding(cib: Cib, node: str, boot_id: str | None) -> None:
     """Mark that the node left the cluster during this boot, and that the resources in its history may still run. None
     removes the mark.
 
@@ -77,32 +81,32 @@ def mark_holding(cib: Cib, node: str, boot: str | None) -> None:
     state = find_node_state(cib, node)
     if state is None:
         return
-    if boot is not None:
-        state.set(HOLDING, boot or UNKNOWN_BOOT)
-    elif HOLDING in state.attrib:
-        del state.attrib[HOLDING]
+    if boot_id is not None:
+        state.set(HOLDING_ATTRIBUTE, boot_id or UNKNOWN_BOOT)
+    elif HOLDING_ATTRIBUTE in state.attrib:
+        del state.attrib[HOLDING_ATTRIBUTE]
 
 
-def mark_awaited(cib: Cib, node: str) -> None:
+def mark_return_awaited(cib: Cib, node: str) -> None:
     state = find_node_state(cib, node)
     if state is not None:
-        state.set(AWAITED, "true")
+        state.set(RETURN_AWAITED_ATTRIBUTE, "true")
 
 
 def holders(cib: Cib) -> dict[str, str]:
     """Map each node that left with resources running to the boot ID at that time, or to "" if that is unknown."""
-    marked = {state.get("uname", ""): state.get(HOLDING) for state in cib.status.iterchildren("node_state")}
-    return {node: "" if boot == UNKNOWN_BOOT else boot for node, boot in marked.items() if boot is not None}
+    boot_ids = {state.get("uname", ""): state.get(HOLDING_ATTRIBUTE) for state in cib.status.iterchildren("node_state")}
+    return {node: "" if boot == UNKNOWN_BOOT else boot for node, boot in boot_ids.items() if boot is not None}
 
 
 def forget_all_but_holders(cib: Cib) -> None:
     """Clear the status section, which is volatile, except for the states of holders, which cannot be discovered again."""
     for child in list(cib.status):
-        if child.get(HOLDING) is None:
+        if child.get(HOLDING_ATTRIBUTE) is None:
             cib.status.remove(child)
 
 
-def keep_only(cib: Cib, node: str, resources: Collection[str]) -> None:
+def keep_only_histories(cib: Cib, node: str, resources: Collection[str]) -> None:
     """Remove the node's history of all resources except these."""
     state = find_node_state(cib, node)
     for history in state.findall("lrm/lrm_resources/lrm_resource") if state is not None else ():
@@ -111,7 +115,7 @@ def keep_only(cib: Cib, node: str, resources: Collection[str]) -> None:
             parent.remove(history)
 
 
-def forget_what_is_probed(cib: Cib, node: str, keep: Collection[str] = ()) -> None:
+def reset_history_for_probing(cib: Cib, node: str, keep: Collection[str] = ()) -> None:
     """Reset the history of a node whose new manager does not know what is running, and has not been asked to leave.
 
     A configured resource is marked as sought, so that it is probed even if it is deleted before it was found. A
@@ -130,8 +134,8 @@ def forget_what_is_probed(cib: Cib, node: str, keep: Collection[str] = ()) -> No
             history.get("class"),
             history.get("provider"),
             history.get("type"),
-        ) == _CONNECTION  # The new manager has re-established the connection.
-        if not is_connection and _is_probed(cib, id):
+        ) == _REMOTE_CONNECTION_AGENT  # The new manager has re-established the connection.
+        if not is_connection and _is_configured_instance(cib, id):
             mark_sought(history)
             continue
         for record in history.findall("lrm_rsc_op"):
@@ -140,14 +144,14 @@ def forget_what_is_probed(cib: Cib, node: str, keep: Collection[str] = ()) -> No
     set_attribute(cib, node, "shutdown", None)
 
 
-def _is_probed(cib: Cib, id: str) -> bool:
+def _is_configured_instance(cib: Cib, id: str) -> bool:
     """Return whether the configuration contains this exact instance, as far as the names show."""
     base, _, number = id.rpartition(":")
-    exact, plain = _primitive(cib, id), _primitive(cib, base) if number.isdecimal() else None
-    if exact is not None:
-        return not any(_is_unique(clone) for clone in exact.iterancestors("clone", "master"))
-    if plain is not None:
-        return any(True for _ in plain.iterancestors("clone", "master", "bundle"))
+    exact_primitive, base_primitive = _primitive(cib, id), _primitive(cib, base) if number.isdecimal() else None
+    if exact_primitive is not None:
+        return not any(_is_unique(clone) for clone in exact_primitive.iterancestors("clone", "master"))
+    if base_primitive is not None:
+        return any(True for _ in base_primitive.iterancestors("clone", "master", "bundle"))
     resources = cib.section("resources")
     bundles = resources.iterfind("bundle") if resources is not None else ()
     return any(id.startswith(f"{bundle.get('id')}-") for bundle in bundles)
@@ -165,7 +169,7 @@ def _is_unique(clone: Element) -> bool:
 
 def may_run(resource: Element) -> bool:
     """Return whether a resource is not certainly stopped on a node. `resource` is its history there, an `lrm_resource`."""
-    if ARRIVING in resource.attrib or any(
+    if ARRIVING_FROM_ATTRIBUTE in resource.attrib or any(
         number_in(record, "op-status") == PENDING for record in resource.iterchildren("lrm_rsc_op")
     ):
         return True
@@ -186,7 +190,7 @@ def is_probe_that_found_active(record: Element) -> bool:
     return is_probe and number_in(record, "rc-code") in (0, 8) and number_in(record, "op-status") == COMPLETE
 
 
-def forget(resource: Element) -> None:
+def forget_history(resource: Element) -> None:
     """Forget everything about a resource on a node, except that it may be running. `resource` is its history, an
     `lrm_resource`.
     """
@@ -206,10 +210,10 @@ def _counts_as_stopped(resource: Element) -> bool:
         return False
     if newest.get("operation") == "monitor" and newest.get("interval", "0") == "0":
         return number_in(newest, "rc-code") == RC_INVALID
-    return newest.get("operation") == "stop" and newest.get(NEVER_BEGUN) == "true"
+    return newest.get("operation") == "stop" and newest.get(NEVER_STARTED_ATTRIBUTE) == "true"
 
 
-def is_doubtful_stop(cib: Cib, node: str, resource: str, operation: str) -> bool:
+def is_stop_of_never_started(cib: Cib, node: str, resource: str, operation: str) -> bool:
     """Return whether this operation stops a resource that was never known to be active there: no start was tried, and
     no probe found it.
 
@@ -218,19 +222,19 @@ def is_doubtful_stop(cib: Cib, node: str, resource: str, operation: str) -> bool
     if operation != "stop":
         return False
     history = _history(cib, node, resource)
-    if history is None or len(history) == 0 or ARRIVING in history.attrib:
+    if history is None or len(history) == 0 or ARRIVING_FROM_ATTRIBUTE in history.attrib:
         return False
     return not any(_suggests_activity(record) for record in history.iterchildren("lrm_rsc_op"))
 
 
-def mark_doubtful(cib: Cib, node: str, resource: str) -> None:
+def mark_never_started(cib: Cib, node: str, resource: str) -> None:
     """Mark a stop as that of a resource that never started. The mark is kept on the stop, because the stop's record
     replaces the evidence.
     """
     history = _history(cib, node, resource)
     for record in history.iterchildren("lrm_rsc_op") if history is not None else ():
         if record.get("operation") == "stop":
-            record.set(NEVER_BEGUN, "true")
+            record.set(NEVER_STARTED_ATTRIBUTE, "true")
 
 
 def is_first_probe(cib: Cib, request: ActionRequest) -> bool:
@@ -244,7 +248,7 @@ def is_first_probe(cib: Cib, request: ActionRequest) -> bool:
 def mark_first_probe(cib: Cib, request: ActionRequest) -> None:
     history = _history(cib, request.node, request.resource)
     for record in history.iterchildren("lrm_rsc_op") if history is not None else ():
-        record.set(FIRST, "true")
+        record.set(FIRST_PROBE_ATTRIBUTE, "true")
 
 
 def forget_first_probes(cib: Cib, node: str) -> None:
@@ -253,7 +257,7 @@ def forget_first_probes(cib: Cib, node: str) -> None:
     """
     state = find_node_state(cib, node)
     for history in (
-        state.findall(f"lrm/lrm_resources/lrm_resource[lrm_rsc_op]/lrm_rsc_op[@{FIRST}]/..")
+        state.findall(f"lrm/lrm_resources/lrm_resource[lrm_rsc_op]/lrm_rsc_op[@{FIRST_PROBE_ATTRIBUTE}]/..")
         if state is not None
         else ()
     ):
@@ -282,7 +286,7 @@ def _suggests_activity(record: Element) -> bool:
     if operation == "monitor":
         return status in (COMPLETE, PENDING) and rc in ACTIVE_CODES
     if operation == "stop":
-        return record.get(NEVER_BEGUN) != "true"
+        return record.get(NEVER_STARTED_ATTRIBUTE) != "true"
     if operation in _ACTIVATING_OPERATIONS:
         return not (
             has_failed(rc, status, record.get("transition-key", ""))

@@ -5,14 +5,14 @@ from __future__ import annotations
 from .document import Cib, Element
 from .nvpairs import ordered_sets, pair_value
 
-_PARENTS = ("group", "clone", "master", "bundle")
+_PARENT_TAGS = ("group", "clone", "master", "bundle")
 
 
 def find_meta(cib: Cib, resource: str, name: str) -> str | None:
     """Return the value from the primitive, its template, its parents or the defaults, in this order. Sets with a rule
     are ignored.
     """
-    values = (pair_value(ordered_sets(holder, "meta_attributes"), name) for holder in _find_holders(cib, resource))
+    values = (pair_value(ordered_sets(holder, "meta_attributes"), name) for holder in _meta_sources(cib, resource))
     return next((value for value in values if value is not None), None)
 
 
@@ -20,7 +20,7 @@ def find_possible_meta(cib: Cib, resource: str, name: str) -> list[str]:
     """Return every value that may be in effect: that of `find_meta`, and those of sets with a rule."""
     value = find_meta(cib, resource, name)
     conditional_pairs = [
-        pair for holder in _find_holders(cib, resource) for pair in holder.iterfind("meta_attributes[rule]/nvpair")
+        pair for holder in _meta_sources(cib, resource) for pair in holder.iterfind("meta_attributes[rule]/nvpair")
     ]
     return [
         *([] if value is None else [value]),
@@ -28,17 +28,17 @@ def find_possible_meta(cib: Cib, resource: str, name: str) -> list[str]:
     ]
 
 
-def _find_holders(cib: Cib, resource: str) -> list[Element]:
+def _meta_sources(cib: Cib, resource: str) -> list[Element]:
     """Return the elements that may hold a meta attribute of the resource, in order of precedence."""
     primitive = cib.find_configured(resource)
     if primitive is None:
         primitive = cib.find_configured(resource.rpartition(":")[0])  # The ID may be that of a clone instance.
     if primitive is None:
         return []
-    holders = (
+    sources = (
         primitive,
         cib.find_id(primitive.get("template", "")),
-        *primitive.iterancestors(*_PARENTS),
+        *primitive.iterancestors(*_PARENT_TAGS),
         cib.section("rsc_defaults"),
     )
-    return [holder for holder in holders if holder is not None]
+    return [holder for holder in sources if holder is not None]

@@ -15,7 +15,7 @@ from collections.abc import Mapping
 from quorate.model.entries import ActionResult
 
 from .document import Cib, Element
-from .holdings import ARRIVING, may_run
+from .holdings import ARRIVING_FROM_ATTRIBUTE, may_run
 from .status import COMPLETE, PENDING, RC_REFUSED, find_history, find_node_state
 from .status_marks import mark_sought
 
@@ -23,7 +23,7 @@ from .status_marks import mark_sought
 _REPORTING_OPERATIONS = frozenset({"start", "stop", "monitor", "migrate_from"})
 
 
-def note_departure(cib: Cib, resource: str, operation: str, endpoints: Mapping[str, str | None]) -> None:
+def mark_migration_target(cib: Cib, resource: str, operation: str, endpoints: Mapping[str, str | None]) -> None:
     """On a `migrate_to`, mark in the target's history that the resource may be arriving, which outdates that history.
 
     `endpoints` holds migrate_source and migrate_target.
@@ -32,26 +32,26 @@ def note_departure(cib: Cib, resource: str, operation: str, endpoints: Mapping[s
     if operation == "migrate_to" and source and target:
         target_history = find_history(cib, target, resource)
         if target_history is not None:
-            target_history.set(ARRIVING, source)
+            target_history.set(ARRIVING_FROM_ATTRIBUTE, source)
 
 
-def note_result(cib: Cib, result: ActionResult) -> None:
+def update_migration_marks(cib: Cib, result: ActionResult) -> None:
     """Update the marks of a migration after a result was recorded."""
     resource, operation = result.resource, result.operation
     if result.rc == RC_REFUSED:  # The operation was never executed.
         target_history = find_history(cib, result.migrate_target or "", resource) if operation == "migrate_to" else None
-        if target_history is not None and target_history.get(ARRIVING) == result.node:
-            del target_history.attrib[ARRIVING]
+        if target_history is not None and target_history.get(ARRIVING_FROM_ATTRIBUTE) == result.node:
+            del target_history.attrib[ARRIVING_FROM_ATTRIBUTE]
         return
-    note_departure(
+    mark_migration_target(
         cib, resource, operation, {"migrate_source": result.migrate_source, "migrate_target": result.migrate_target}
     )
     history = find_history(cib, result.node, resource)
     if history is None or result.interval_ms or operation not in _REPORTING_OPERATIONS:
         return
-    source = history.get(ARRIVING)
+    source = history.get(ARRIVING_FROM_ATTRIBUTE)
     if source is not None:
-        del history.attrib[ARRIVING]
+        del history.attrib[ARRIVING_FROM_ATTRIBUTE]
         _finish_migration(cib, resource, source, result.node)
     if operation == "stop" and not may_run(history):
         for record in history.findall("lrm_rsc_op[@migrate_target]"):
@@ -62,7 +62,10 @@ def is_outdated(cib: Cib, result: ActionResult) -> bool:
     """Return whether a result is that of an abandoned probe, which began before the resource was migrated to this node."""
     history = find_history(cib, result.node, result.resource)
     return (
-        history is not None and ARRIVING in history.attrib and result.operation == "monitor" and not result.interval_ms
+        history is not None
+        and ARRIVING_FROM_ATTRIBUTE in history.attrib
+        and result.operation == "monitor"
+        and not result.interval_ms
     )
 
 
@@ -82,7 +85,7 @@ def _finish_migration(cib: Cib, resource: str, source: str, target: str) -> None
         source_history is not None
         and may_run(source_history)
         or target_history is not None
-        and target_history.get(ARRIVING) == source
+        and target_history.get(ARRIVING_FROM_ATTRIBUTE) == source
     ):
         return
     if (
@@ -97,12 +100,13 @@ def _finish_migration(cib: Cib, resource: str, source: str, target: str) -> None
         target_history.remove(arrival)
 
 
-def _migration_record(history: Element | None, operation: str, other: str) -> Element | None:
-    """Return the record of one end of a migration from that node's history. `other` is the node at the other end."""
+def _migration_record(history: Element | None, operation: str, peer_node: str) -> Element | None:
+    """Return the record of one end of a migration from that node's history. `peer_node` is the node at the other end."""
     attribute = "migrate_target" if operation == "migrate_to" else "migrate_source"
     records = history.iterchildren("lrm_rsc_op") if history is not None else ()
     return next(
-        (record for record in records if record.get("operation") == operation and record.get(attribute) == other), None
+        (record for record in records if record.get("operation") == operation and record.get(attribute) == peer_node),
+        None,
     )
 
 
@@ -111,22 +115,24 @@ def assume_arrived(cib: Cib, node: str) -> None:
     asked.
     """
     state = find_node_state(cib, node)
-    for history in state.findall(f"lrm/lrm_resources/lrm_resource[@{ARRIVING}]") if state is not None else ():
-        resource, source = history.get("id", ""), history.get(ARRIVING, "")
+    for history in (
+        state.findall(f"lrm/lrm_resources/lrm_resource[@{ARRIVING_FROM_ATTRIBUTE}]") if state is not None else ()
+    ):
+        resource, source = history.get("id", ""), history.get(ARRIVING_FROM_ATTRIBUTE, "")
         departure = _migration_record(find_history(cib, source, resource), "migrate_to", node)
-        del history.attrib[ARRIVING]
+        del history.attrib[ARRIVING_FROM_ATTRIBUTE]
         if departure is None or any(record.get("op-status") == str(PENDING) for record in history):
             continue  # The node's own record is sufficient.
         for old_record in history.findall("lrm_rsc_op[@operation='migrate_from']"):
             history.remove(old_record)
-        newest = max((int(record.get("call-id", "0")) for record in history), default=0)
-        identity = f"{resource}_migrate_from_0"
+        highest_call = max((int(record.get("call-id", "0")) for record in history), default=0)
+        record_id = f"{resource}_migrate_from_0"
         values = {str(name): str(value) for name, value in departure.items()} | {
-            "id": identity,
-            "operation_key": identity,
+            "id": record_id,
+            "operation_key": record_id,
             "operation": "migrate_from",
             "on_node": node,
-            "call-id": str(newest + 1),
+            "call-id": str(highest_call + 1),
             "rc-code": "0",
             "op-status": str(COMPLETE),
             "exit-reason": "",
@@ -135,19 +141,21 @@ def assume_arrived(cib: Cib, node: str) -> None:
         history.append(history.makeelement("lrm_rsc_op", values))
 
 
-def doubt_arrivals(cib: Cib) -> None:
+def probe_unconfirmed_arrivals(cib: Cib) -> None:
     """Mark a resource for probing on its migration target if the source's record of the migration is gone.
 
     Call this after histories were cleared.
     """
     for state in cib.status.iterchildren("node_state"):
-        for history in state.findall(f"lrm/lrm_resources/lrm_resource[@{ARRIVING}]"):
+        for history in state.findall(f"lrm/lrm_resources/lrm_resource[@{ARRIVING_FROM_ATTRIBUTE}]"):
             resource = history.get("id", "")
-            is_known = (
+            has_source_record = (
                 _migration_record(
-                    find_history(cib, history.get(ARRIVING, ""), resource), "migrate_to", state.get("uname", "")
+                    find_history(cib, history.get(ARRIVING_FROM_ATTRIBUTE, ""), resource),
+                    "migrate_to",
+                    state.get("uname", ""),
                 )
                 is not None
             )
-            if not is_known and not any(record.get("op-status") == str(PENDING) for record in history):
+            if not has_source_record and not any(record.get("op-status") == str(PENDING) for record in history):
                 mark_sought(history)

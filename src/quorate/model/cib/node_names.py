@@ -19,79 +19,79 @@ from quorate.model.sentences import Said, say
 
 from .document import Cib, Element
 
-_ATTRIBUTES = {
+_NODE_NAME_ATTRIBUTES = {
     "node": "uname",
     "node_state": "uname",
     "lrm_rsc_op": "on_node",
     "rsc_location": "node",
     "fencing-level": "target",
 }
-_LIST, _MAP = "pcmk_host_list", "pcmk_host_map"
-_MAPS = (_MAP, "pcmk_delay_base", "pcmk_delay_max")
+_HOST_LIST, _HOST_MAP = "pcmk_host_list", "pcmk_host_map"
+_MAP_PARAMETERS = (_HOST_MAP, "pcmk_delay_base", "pcmk_delay_max")
 _ELECTORATE = "quorate-electorate"  # A cluster property whose value lists node names, separated by spaces.
 _NODE_TAGS = ("node", "node_state", "lrm_rsc_op")  # These elements are removed together with the node.
 
 
-class Mention(msgspec.Struct, frozen=True, kw_only=True):
+class NodeReference(msgspec.Struct, frozen=True, kw_only=True):
     """A reference to a node in the configuration."""
 
     id: str  # The ID of the constraint, fencing level or resource.
     what: Said  # A description of the reference.
     # True if it certainly refers to the node. False if a value merely contains the name as a word.
-    is_meant: bool = True
+    is_certain: bool = True
 
 
-def mentions(cib: Cib, name: str) -> tuple[Mention, ...]:
+def node_references(cib: Cib, name: str) -> tuple[NodeReference, ...]:
     """Return the references that would be left if a node were removed or renamed, without duplicates and in document
     order.
     """
-    return tuple(dict.fromkeys(_mentions(cib, name)))
+    return tuple(dict.fromkeys(_iter_references(cib, name)))
 
 
-def _mentions(cib: Cib, name: str) -> Iterator[Mention]:
+def _iter_references(cib: Cib, name: str) -> Iterator[NodeReference]:
     for element in cib.configuration.iter(etree.Element):
         if element.tag in _NODE_TAGS:
             continue
         key = element.get("name", "")
-        if _names_in_attribute(element, name):
+        if _refers_to_node(element, name):
             description = say(
                 "configuration.a-level" if element.tag == "fencing-level" else "configuration.a-constraint"
             )
-            yield Mention(id=_owner(element), what=description)
+            yield NodeReference(id=_owner_id(element), what=description)
         elif element.tag != "nvpair" or not element.get("value") or key in (_ELECTORATE, "quorate-settings"):
             continue
-        elif key == _LIST or key in _MAPS:
-            if name in names(element.get("value", ""), is_map=key != _LIST):
-                yield Mention(id=_owner(element), what=say("configuration.a-device", parameter=key))
+        elif key == _HOST_LIST or key in _MAP_PARAMETERS:
+            if name in host_names(element.get("value", ""), is_map=key != _HOST_LIST):
+                yield NodeReference(id=_owner_id(element), what=say("configuration.a-device", parameter=key))
         elif name in re.split(r"[\s,;:=@/]+", element.get("value", "")):
-            yield Mention(id=_owner(element), what=f"{key}={element.get('value')}", is_meant=False)
+            yield NodeReference(id=_owner_id(element), what=f"{key}={element.get('value')}", is_certain=False)
 
 
-def rename_node(cib: Cib, old_name: str, name: str) -> None:
+def rename_node(cib: Cib, old_name: str, new_name: str) -> None:
     """Rename a node everywhere at once. The result is the same on every member for the same document."""
     for element in list(cib.root.iter(etree.Element)):
-        if _names_in_attribute(element, old_name):
-            element.set(_attribute(element), name)
+        if _refers_to_node(element, old_name):
+            element.set(_node_name_attribute(element), new_name)
         elif element.tag == "nvpair":
-            _rename_pair(cib, element, old_name, name)
-    cib.touch()
+            _rename_pair(cib, element, old_name, new_name)
+    cib.invalidate_caches()
 
 
-def _attribute(element: Element) -> str:
+def _node_name_attribute(element: Element) -> str:
     """Return the name of the attribute in which this element can name a node, or "" if it has none."""
     if element.tag == "expression" and element.get("attribute") == "#uname":
         return "value"
     if element.tag == "fencing-level" and element.get("target-attribute") == "#uname":
         return "target-value"
-    return _ATTRIBUTES.get(element.tag, "")
+    return _NODE_NAME_ATTRIBUTES.get(element.tag, "")
 
 
-def _names_in_attribute(element: Element, name: str) -> bool:
-    attribute = _attribute(element)
+def _refers_to_node(element: Element, name: str) -> bool:
+    attribute = _node_name_attribute(element)
     return bool(attribute) and element.get(attribute) == name
 
 
-def _owner(element: Element) -> str:
+def _owner_id(element: Element) -> str:
     """Return the ID of the constraint, fencing level or resource that contains the element."""
     ancestor: Element | None = element
     while ancestor is not None and ancestor.tag not in (
@@ -107,37 +107,37 @@ def _owner(element: Element) -> str:
     return (element if ancestor is None else ancestor).get("id", "")
 
 
-def _rename_pair(cib: Cib, pair: Element, old_name: str, name: str) -> None:
+def _rename_pair(cib: Cib, pair: Element, old_name: str, new_name: str) -> None:
     key, text = pair.get("name", ""), pair.get("value", "")
     if key == _ELECTORATE:
-        pair.set("value", " ".join(name if word == old_name else word for word in text.split(" ")))
+        pair.set("value", " ".join(new_name if word == old_name else word for word in text.split(" ")))
         return
-    if (key != _LIST and key not in _MAPS) or old_name not in names(text, is_map=key != _LIST):
+    if (key != _HOST_LIST and key not in _MAP_PARAMETERS) or old_name not in host_names(text, is_map=key != _HOST_LIST):
         return
-    pair.set("value", _rename(text, old_name, name, is_map=key != _LIST))
-    if key == _LIST:
-        _keep_alias(cib, pair, old_name, name)
+    pair.set("value", _rename_host(text, old_name, new_name, is_map=key != _HOST_LIST))
+    if key == _HOST_LIST:
+        _keep_alias(cib, pair, old_name, new_name)
 
 
-def _keep_alias(cib: Cib, host_list: Element, old_name: str, name: str) -> None:
+def _keep_alias(cib: Cib, host_list: Element, old_name: str, new_name: str) -> None:
     """Map the node's new name to its old one for a fence device, unless the device's host map already has an entry for
     it.
     """
-    holder = host_list.getparent()
-    assert holder is not None
-    host_map = _map_of(cib, holder.getparent())
+    pair_set = host_list.getparent()
+    assert pair_set is not None
+    host_map = _find_host_map(cib, pair_set.getparent())
     if host_map is None:
-        identity = f"{holder.get('id')}-{_MAP}"
-        etree.SubElement(holder, "nvpair", {"id": identity, "name": _MAP, "value": f"{name}:{old_name}"})
-    elif not {old_name, name} & set(names(host_map.get("value", ""), is_map=True)):
-        host_map.set("value", f"{host_map.get('value', '').rstrip('; ')};{name}:{old_name}")
+        pair_id = f"{pair_set.get('id')}-{_HOST_MAP}"
+        etree.SubElement(pair_set, "nvpair", {"id": pair_id, "name": _HOST_MAP, "value": f"{new_name}:{old_name}"})
+    elif not {old_name, new_name} & set(host_names(host_map.get("value", ""), is_map=True)):
+        host_map.set("value", f"{host_map.get('value', '').rstrip('; ')};{new_name}:{old_name}")
 
 
-def _map_of(cib: Cib, resource: Element | None) -> Element | None:
+def _find_host_map(cib: Cib, resource: Element | None) -> Element | None:
     """Return the host map pair of a resource, or else that of its template."""
     while resource is not None:
         for pair in resource.iterfind("instance_attributes/nvpair"):
-            if pair.get("name") == _MAP:
+            if pair.get("name") == _HOST_MAP:
                 return pair
         template = resource.get("template")
         resource = cib.find_id(template) if template else None
@@ -152,11 +152,11 @@ LIST_WORD = lazy_pattern(r"[^\s,;]+")
 MAP_WORD = lazy_pattern(r"(?s:\\.|[^\s;\\])+")
 
 
-def read_list(text: str) -> list[str]:
+def parse_host_list(text: str) -> list[str]:
     return [match[0] for match in LIST_WORD.finditer(text)]
 
 
-def read_map(text: str) -> dict[str, str]:
+def parse_host_map(text: str) -> dict[str, str]:
     """Return the port of each node in a host map. Malformed entries are skipped."""
     hosts = {}
     for match in MAP_WORD.finditer(text):
@@ -166,12 +166,12 @@ def read_map(text: str) -> dict[str, str]:
     return hosts
 
 
-def names(text: str, *, is_map: bool) -> list[str]:
+def host_names(text: str, *, is_map: bool) -> list[str]:
     """Return the node names in a host list or map."""
     return [re.split("[:=]", match[0])[0] for match in (MAP_WORD if is_map else LIST_WORD).finditer(text)]
 
 
-def _rename(text: str, old_name: str, name: str, *, is_map: bool) -> str:
+def _rename_host(text: str, old_name: str, new_name: str, *, is_map: bool) -> str:
     """Return a host list or map with a node's new name. Everything else stays as it was written."""
     name_pattern = re.compile(rf"\A{re.escape(old_name)}(?=[:=]|\Z)")
-    return (MAP_WORD if is_map else LIST_WORD).sub(lambda match: name_pattern.sub(lambda _: name, match[0]), text)
+    return (MAP_WORD if is_map else LIST_WORD).sub(lambda match: name_pattern.sub(lambda _: new_name, match[0]), text)

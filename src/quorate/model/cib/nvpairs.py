@@ -14,12 +14,12 @@ from lxml import etree
 
 from quorate.model.reports import Diagnostic, ExitCode, Location
 from quorate.model.sentences import say
-from quorate.model.values import score
+from quorate.model.values import score_or_zero
 
 from .document import Cib, CibError, Element
 from .operations import Operation
 
-BOOTSTRAP = "cib-bootstrap-options"
+BOOTSTRAP_SET_ID = "cib-bootstrap-options"
 
 
 class PairLocation(msgspec.Struct, frozen=True, kw_only=True):
@@ -32,7 +32,7 @@ class PairLocation(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def cluster_options_location() -> PairLocation:
-    return PairLocation(section="crm_config", set_tag="cluster_property_set", set_id=BOOTSTRAP)
+    return PairLocation(section="crm_config", set_tag="cluster_property_set", set_id=BOOTSTRAP_SET_ID)
 
 
 def defaults_location(section: str) -> PairLocation:
@@ -61,12 +61,14 @@ def resource_location(cib: Cib, resource: str, set_tag: str) -> PairLocation:
     )
 
 
-def ordered_sets(holder: Element, set_tag: str, first: str | None = None) -> list[Element]:
+def ordered_sets(parent: Element, set_tag: str, first: str | None = None) -> list[Element]:
     """Return the sets without rules in order of precedence: the one with the ID `first`, then by descending score, then
     in document order.
     """
-    sets = [pair_set for pair_set in holder.iterchildren(set_tag) if pair_set.find("rule") is None]
-    return sorted(sets, key=lambda pair_set: (pair_set.get("id") != first, -score(pair_set.get("score") or "0")))
+    sets = [pair_set for pair_set in parent.iterchildren(set_tag) if pair_set.find("rule") is None]
+    return sorted(
+        sets, key=lambda pair_set: (pair_set.get("id") != first, -score_or_zero(pair_set.get("score") or "0"))
+    )
 
 
 def pair_value(sets: list[Element], name: str) -> str | None:
@@ -77,7 +79,7 @@ def pair_value(sets: list[Element], name: str) -> str | None:
     return None
 
 
-def own_set_value(cib: Cib, set_id: str, name: str) -> str:
+def internal_property_value(cib: Cib, set_id: str, name: str) -> str:
     """Return a value from a property set that the cluster maintains itself, ignoring all other sets. Return "" if there
     is none.
     """
@@ -88,13 +90,13 @@ def own_set_value(cib: Cib, set_id: str, name: str) -> str:
     return ""
 
 
-def written_parameters(primitive: Element, template: Element | None = None) -> dict[str, str]:
+def literal_parameters(primitive: Element, template: Element | None = None) -> dict[str, str]:
     """Return a resource's literal parameters, ignoring sets with rules. The resource's own value overrides its
     template's.
     """
     parameters: dict[str, str] = {}
-    for holder in (primitive, template):
-        sets = ordered_sets(holder, "instance_attributes") if holder is not None else []
+    for source in (primitive, template):
+        sets = ordered_sets(source, "instance_attributes") if source is not None else []
         names = {pair.get("name") or "" for pair_set in sets for pair in pair_set.iterchildren("nvpair")}
         parameters = {name: pair_value(sets, name) or "" for name in sorted(names)} | parameters
     return parameters
@@ -106,39 +108,39 @@ def find_pairs(
     """Return the pairs at a location that have this name (any name if None), optionally only from one set or with one
     ID.
     """
-    holder = _holder(cib, location)
-    return [] if holder is None else pairs_in(holder, name, location.set_tag, set_id, pair_id)
+    parent = _parent_of_sets(cib, location)
+    return [] if parent is None else pairs_in(parent, name, location.set_tag, set_id, pair_id)
 
 
-def pairs_in(holder: Element, name: str | None, set_tag: str, set_id: str | None, pair_id: str | None) -> list[Element]:
+def pairs_in(parent: Element, name: str | None, set_tag: str, set_id: str | None, pair_id: str | None) -> list[Element]:
     """Return the matching pairs in the sets of one element, as `find_pairs` does for a location."""
     return [
         pair
-        for pair_set in holder.iterchildren(set_tag)
+        for pair_set in parent.iterchildren(set_tag)
         if set_id is None or pair_set.get("id") == set_id
         for pair in pair_set.iterchildren("nvpair")
         if (name is None or pair.get("name") == name) and (pair_id is None or pair.get("id") == pair_id)
     ]
 
 
-def values(cib: Cib, location: PairLocation) -> dict[str, str]:
+def values_at(cib: Cib, location: PairLocation) -> dict[str, str]:
     """Return all values at a location. If several pairs have one name, the first counts."""
     return {name: value or "" for name, value in _first_value_by_name(cib, location).items()}
 
 
 def _first_value_by_name(cib: Cib, location: PairLocation) -> dict[str, str | None]:
     by_name: dict[str, str | None] = {}
-    holder = _holder(cib, location)
-    if holder is not None:
-        for pair_set in ordered_sets(holder, location.set_tag, BOOTSTRAP):
+    parent = _parent_of_sets(cib, location)
+    if parent is not None:
+        for pair_set in ordered_sets(parent, location.set_tag, BOOTSTRAP_SET_ID):
             for pair in pair_set.iterchildren("nvpair"):
                 by_name.setdefault(pair.get("name", ""), pair.get("value"))
     return by_name
 
 
-def _holder(cib: Cib, location: PairLocation) -> Element | None:
-    holder = cib.section(location.section)
-    return holder if holder is None or location.resource is None else cib.find_id(location.resource[1])
+def _parent_of_sets(cib: Cib, location: PairLocation) -> Element | None:
+    section = cib.section(location.section)
+    return section if section is None or location.resource is None else cib.find_id(location.resource[1])
 
 
 def set_pair(
@@ -159,11 +161,11 @@ def set_pair(
     else:
         target_set_id = set_id or location.set_id
         target_pair_id = pair_id or sanitize_id(f"{target_set_id}-{name}")
-    top = pairs = etree.Element(location.set_tag, id=target_set_id)
+    top = pair_set = etree.Element(location.set_tag, id=target_set_id)
     if location.resource is not None:
         top = etree.Element(location.resource[0], id=location.resource[1])
-        top.append(pairs)
-    pair = etree.SubElement(pairs, "nvpair", id=target_pair_id)
+        top.append(pair_set)
+    pair = etree.SubElement(pair_set, "nvpair", id=target_pair_id)
     pair.set("name", name)
     pair.set("value", value)
     return Operation(
@@ -173,8 +175,8 @@ def set_pair(
 
 def sanitize_id(text: str) -> str:
     """Return a valid XML ID, in which each character that is not allowed is replaced by a dot."""
-    safe = re.sub(r"[^\w.-]", ".", text)
-    return safe if re.match(r"[^\W\d]", safe) else f"_{safe}"
+    sanitized_id = re.sub(r"[^\w.-]", ".", text)
+    return sanitized_id if re.match(r"[^\W\d]", sanitized_id) else f"_{sanitized_id}"
 
 
 def _ambiguous_pair_error(name: str, matches: list[Element]) -> CibError:

@@ -70,8 +70,9 @@ class Operation(msgspec.Struct, frozen=True, kw_only=True):
     accepted: bool = False  # The operation was checked when it was first made, and is only being replayed.
 
 
-class _Refused(Exception):
+class _RefusedError(Exception):
     """Aborts an operation. `outcome` is the result that `apply` returns for it."""
+
     def __init__(self, rc: int, message: Said, *reports: Diagnostic) -> None:
         self.outcome = failure(rc, message, *reports)
 
@@ -90,14 +91,14 @@ def apply(
     )
     checker = ChangeChecker(cib, operation.user or "", operation.groups, operation.within) if needs_acl_check else None
     try:
-        _run(edit, operation)
+        _run_operation(edit, operation)
         if checker is not None:
             _check_access(checker, edit)
-        _check_age(source, cib.version)
+        _check_not_older(source, cib.version)
         if validate and not operation.accepted:
             _check_schema(edit, operation)
         config_changed = _increment_version(edit, source, operation)
-    except _Refused as refusal:
+    except _RefusedError as refusal:
         edit.undo()
         return refusal.outcome
     except CibError as error:
@@ -120,37 +121,37 @@ def apply(
     )
 
 
-def _run(edit: Edit, operation: Operation) -> None:
+def _run_operation(edit: Edit, operation: Operation) -> None:
     action = _ACTIONS.get(operation.kind)
     if action is None:
-        raise _Refused(ExitCode.USAGE, say("configuration.no-kind", kind=operation.kind, kinds=KINDS))
+        raise _RefusedError(ExitCode.USAGE, say("configuration.no-kind", kind=operation.kind, kinds=KINDS))
     action(edit, operation)
 
 
 def _check_access(checker: ChangeChecker, edit: Edit) -> None:
     reports = checker.violations(edit)
     if reports:
-        raise _Refused(ExitCode.INSUFFICIENT_PRIV, say("configuration.denied", reason=reports[0].said), *reports)
+        raise _RefusedError(ExitCode.INSUFFICIENT_PRIV, say("configuration.denied", reason=reports[0].said), *reports)
 
 
-def _check_age(source: CibVersion, now: CibVersion) -> None:
-    if (now.admin_epoch, now.epoch) < (source.admin_epoch, source.epoch):
-        raise _Refused(ExitCode.OLD, say("configuration.older", offered=str(now), present=str(source)))
+def _check_not_older(source: CibVersion, current: CibVersion) -> None:
+    if (current.admin_epoch, current.epoch) < (source.admin_epoch, source.epoch):
+        raise _RefusedError(ExitCode.OLD, say("configuration.older", offered=str(current), present=str(source)))
 
 
 def _increment_version(edit: Edit, source: CibVersion, operation: Operation) -> bool:
     """Increment the version, and return whether the change must be written to disk."""
     root = edit.cib.root
-    now = edit.cib.version
+    current = edit.cib.version
     if edit.configuration_changed or edit.schema_changed:
-        if now.epoch >= VERSION_MAX:
-            raise _Refused(ExitCode.CONFIG, say("configuration.epoch-full", epoch=now.epoch))
-        edit.set(root, "epoch", str(now.epoch + 1))
+        if current.epoch >= VERSION_MAX:
+            raise _RefusedError(ExitCode.CONFIG, say("configuration.epoch-full", epoch=current.epoch))
+        edit.set(root, "epoch", str(current.epoch + 1))
         edit.set(root, "num_updates", "0")
         _record_author(edit, operation)
         return True
     if edit.has_changes:
-        edit.set(root, "num_updates", str(min(now.num_updates + 1, VERSION_MAX)))
+        edit.set(root, "num_updates", str(min(current.num_updates + 1, VERSION_MAX)))
     return edit.is_durable(source)
 
 
@@ -174,12 +175,12 @@ def _check_schema(edit: Edit, operation: Operation) -> None:
         message = say("configuration.invalid", problem=errors[0].said)
         if len(errors) > 1:
             message = say("configuration.invalid-and-more", problem=errors[0].said, more=len(errors) - 1)
-        raise _Refused(ExitCode.CONFIG, message, *errors)
+        raise _RefusedError(ExitCode.CONFIG, message, *errors)
 
 
 def _parse_input(operation: Operation) -> Element:
     if not operation.xml:
-        raise _Refused(ExitCode.USAGE, say("configuration.needs-xml", kind=operation.kind))
+        raise _RefusedError(ExitCode.USAGE, say("configuration.needs-xml", kind=operation.kind))
     return parse_fragment(operation.xml)
 
 
@@ -187,7 +188,7 @@ def _scope_element(edit: Edit, operation: Operation) -> Element | None:
     try:
         return edit.cib.section(operation.section)
     except ValueError as error:
-        raise _Refused(ExitCode.USAGE, error_message(error)) from None
+        raise _RefusedError(ExitCode.USAGE, error_message(error)) from None
 
 
 def xpath_elements(cib: Cib, xpath: str) -> list[Element]:
@@ -228,11 +229,11 @@ def _matches(edit: Edit, operation: Operation) -> list[Element]:
     )
 
 
-def _no_match(operation: Operation) -> _Refused:
-    return _Refused(ExitCode.NOSUCH, say("configuration.no-match", xpath=operation.xpath or ""))
+def _no_match_error(operation: Operation) -> _RefusedError:
+    return _RefusedError(ExitCode.NOSUCH, say("configuration.no-match", xpath=operation.xpath or ""))
 
 
-def _find(cib: Cib, start: Element, pattern: Element) -> Element | None:
+def _find_by_tag_and_id(cib: Cib, start: Element, pattern: Element) -> Element | None:
     """Return the first element at or below `start` with the tag and ID of `pattern`. A pattern without an ID matches
     only elements without one.
     """
@@ -248,14 +249,14 @@ def _find(cib: Cib, start: Element, pattern: Element) -> Element | None:
     for child in start.iterchildren(tag):
         if child.get("id") == id:
             return child
-    if start.tag in CONFIGURATION_SECTIONS and tag not in _REFERENCES:
+    if start.tag in CONFIGURATION_SECTIONS and tag not in _REFERENCE_TAGS:
         return None  # The index covers all IDs of this section.
     matches = _find_by_id(start, tag=tag, id=id)
     return matches[0] if matches else None
 
 
 # Elements whose `id` refers to another element.
-_REFERENCES = frozenset({"obj_ref", "resource_ref", "role", "role_ref"})
+_REFERENCE_TAGS = frozenset({"obj_ref", "resource_ref", "role", "role_ref"})
 
 
 def _is_below(element: Element, top: Element) -> bool:
@@ -267,31 +268,31 @@ def _is_below(element: Element, top: Element) -> bool:
     return False
 
 
-class _Children:
+class _ChildIndex:
     """An index of an element's children by tag and ID, so that many children can be merged in one pass."""
 
-    __slots__ = ("_first",)
+    __slots__ = ("_first_by_key",)
 
     def __init__(self, parent: Element) -> None:
-        self._first: dict[tuple[object, str | None], Element] = {}
+        self._first_by_key: dict[tuple[object, str | None], Element] = {}
         for child in parent:
             self.add(child)
 
     def add(self, child: Element) -> None:
         if is_comment(child):
-            self._first.setdefault((etree.Comment, child.text), child)
+            self._first_by_key.setdefault((etree.Comment, child.text), child)
             return
         # A pattern without an ID matches any child with the tag.
-        self._first.setdefault((child.tag, None), child)
-        self._first.setdefault((child.tag, child.get("id")), child)
+        self._first_by_key.setdefault((child.tag, None), child)
+        self._first_by_key.setdefault((child.tag, child.get("id")), child)
 
     def find_match(self, pattern: Element) -> Element | None:
-        return self._first.get(
+        return self._first_by_key.get(
             (etree.Comment, pattern.text) if is_comment(pattern) else (pattern.tag, pattern.get("id"))
         )
 
 
-def _describe(element: Element) -> str:
+def _format_element(element: Element) -> str:
     id = element.get("id")
     return f"<{element.tag} id={id!r}>" if id is not None else f"<{element.tag}>"
 
@@ -301,8 +302,8 @@ def _create(edit: Edit, operation: Operation) -> None:
     if operation.xpath is not None:
         matches = _matches(edit, operation)
         if not matches:
-            raise _no_match(operation)
-        _add(edit, matches[0], new, _Children(matches[0]))
+            raise _no_match_error(operation)
+        _add_child(edit, matches[0], new, _ChildIndex(matches[0]))
         return
     if operation.section in (None, "all", "cib") or new.tag == "cib":
         _modify(edit, operation)
@@ -314,9 +315,9 @@ def _create(edit: Edit, operation: Operation) -> None:
     )
     if parent is None:
         parent = _ensure_section(edit, str(operation.section))
-    children = _Children(parent)
+    children = _ChildIndex(parent)
     for child in list(new) if new.tag == operation.section else [new]:
-        _add(edit, parent, child, children)
+        _add_child(edit, parent, child, children)
 
 
 def _ensure_section(edit: Edit, section: str | None) -> Element:
@@ -329,16 +330,16 @@ def _ensure_section(edit: Edit, section: str | None) -> Element:
     return element
 
 
-def _add(edit: Edit, parent: Element, new: Element, children: _Children) -> None:
+def _add_child(edit: Edit, parent: Element, new: Element, children: _ChildIndex) -> None:
     if not is_comment(new) and children.find_match(new) is not None:
         report = Diagnostic(
             code="cib-exists",
-            what=say("configuration.exists", element=_describe(new)),
+            what=say("configuration.exists", element=_format_element(new)),
             exit_code=ExitCode.EXISTS,
             place=Location(element=str(new.tag), id=new.get("id")),
             remedy=say("configuration.modify-it"),
         )
-        raise _Refused(ExitCode.EXISTS, say("configuration.file-exists", element=_describe(new)), report)
+        raise _RefusedError(ExitCode.EXISTS, say("configuration.file-exists", element=_format_element(new)), report)
     new_element = copy.deepcopy(new)
     edit.insert(parent, None, new_element)
     children.add(new_element)
@@ -349,24 +350,24 @@ def _modify(edit: Edit, operation: Operation) -> None:
     if operation.xpath is not None:
         matches = _matches(edit, operation)
         if not matches:
-            raise _no_match(operation)
+            raise _no_match_error(operation)
         start = matches[0]
     elif (scope := _scope_element(edit, operation)) is not None:
         start = scope
     elif operation.allow_create or update.tag == operation.section:
         start = _ensure_section(edit, operation.section)
     else:
-        raise _Refused(ExitCode.NOSUCH, say("configuration.section-absent", section=operation.section or ""))
-    target = _find(edit.cib, start, update)
+        raise _RefusedError(ExitCode.NOSUCH, say("configuration.section-absent", section=operation.section or ""))
+    target = _find_by_tag_and_id(edit.cib, start, update)
     if target is not None:
         _merge(edit, target, update, {})
     elif operation.allow_create and operation.xpath is None and operation.kind == "modify":
         edit.insert(start, None, copy.deepcopy(update))
     else:
-        raise _Refused(ExitCode.NOSUCH, say("configuration.absent", element=_describe(update)))
+        raise _RefusedError(ExitCode.NOSUCH, say("configuration.absent", element=_format_element(update)))
 
 
-def _merge(edit: Edit, target: Element, update: Element, child_indexes: dict[Element, _Children]) -> None:
+def _merge(edit: Edit, target: Element, update: Element, child_indexes: dict[Element, _ChildIndex]) -> None:
     """Merge an update into `target`: set its attributes, merge children with the same tag and ID, and append the
     others.
 
@@ -376,7 +377,7 @@ def _merge(edit: Edit, target: Element, update: Element, child_indexes: dict[Ele
     for name, value in attributes_of(update):
         edit.set(target, name, expand_score(target.get(name), name, value))
     if len(update) and target not in child_indexes:
-        child_indexes[target] = _Children(target)
+        child_indexes[target] = _ChildIndex(target)
     for child in update:
         match = child_indexes[target].find_match(child)
         if match is None:
@@ -392,18 +393,18 @@ def _replace(edit: Edit, operation: Operation) -> None:
     if operation.xpath is not None:
         matches = _matches(edit, operation)
         if not matches:
-            raise _no_match(operation)
+            raise _no_match_error(operation)
         _replace_element(edit, matches[0], new)
         return
     if new.tag == "cib":
         _replace_from_cib(edit, operation, new)
         return
     start = edit.cib.root if new.tag == operation.section else _scope_element(edit, operation)
-    target = None if start is None else _find(edit.cib, start, new)
+    target = None if start is None else _find_by_tag_and_id(edit.cib, start, new)
     if target is None and new.tag in OPTIONAL_SECTIONS and new.tag == (operation.section or new.tag):
         target = _ensure_section(edit, str(new.tag))
     if target is None:
-        raise _Refused(ExitCode.NOSUCH, say("configuration.absent", element=_describe(new)))
+        raise _RefusedError(ExitCode.NOSUCH, say("configuration.absent", element=_format_element(new)))
     _replace_element(edit, target, new)
 
 
@@ -413,7 +414,7 @@ def _replace_element(edit: Edit, old: Element, new: Element) -> None:
         return
     parent = old.getparent()
     if parent is None:
-        raise _Refused(ExitCode.CONFIG, say("configuration.root-replaced", element=_describe(new)))
+        raise _RefusedError(ExitCode.CONFIG, say("configuration.root-replaced", element=_format_element(new)))
     position = parent.index(old)
     edit.remove(old)
     edit.insert(parent, position, copy.deepcopy(new))
@@ -429,16 +430,18 @@ def _replace_from_cib(edit: Edit, operation: Operation, new: Element) -> None:
         )
         part = new.find(str(path))
         if part is None or operation.section not in (*CONFIGURATION_SECTIONS, "configuration", "status"):
-            raise _Refused(ExitCode.NOSUCH, say("configuration.section-not-given", section=str(operation.section)))
+            raise _RefusedError(ExitCode.NOSUCH, say("configuration.section-not-given", section=str(operation.section)))
         target = edit.cib.section(operation.section)
         reconcile(edit, target if target is not None else _ensure_section(edit, operation.section), part)
         return
-    offered = Cib(new).version
-    current = edit.cib.version
-    if offered < current:
-        raise _Refused(ExitCode.OLD, say("configuration.older", offered=str(offered), present=str(current)))
+    new_version = Cib(new).version
+    current_version = edit.cib.version
+    if new_version < current_version:
+        raise _RefusedError(
+            ExitCode.OLD, say("configuration.older", offered=str(new_version), present=str(current_version))
+        )
     if new.find("configuration") is None:
-        raise _Refused(ExitCode.CONFIG, say("configuration.bare"))
+        raise _RefusedError(ExitCode.CONFIG, say("configuration.bare"))
     if new.find("status") is None:
         new.append(copy.deepcopy(edit.cib.status))
     for name in ("crm_feature_set", "validate-with"):
@@ -463,7 +466,7 @@ def _delete(edit: Edit, operation: Operation) -> None:
     for pattern in targets:
         if is_comment(pattern):
             continue
-        while (match := finder.next(pattern)) is not None:
+        while (match := finder.find_next(pattern)) is not None:
             _delete_element(edit, match)
             # The status section is emptied, not removed.
             if operation.kind != "delete-all" or match is edit.cib.status:
@@ -472,7 +475,7 @@ def _delete(edit: Edit, operation: Operation) -> None:
 
 def _delete_element(edit: Edit, element: Element) -> None:
     if element is edit.cib.root:
-        raise _Refused(ExitCode.CONFIG, say("configuration.root-deleted"))
+        raise _RefusedError(ExitCode.CONFIG, say("configuration.root-deleted"))
     if element is edit.cib.status:
         for child in reversed(list(element)):
             edit.remove(child)
@@ -496,13 +499,13 @@ class _DeletionFinder:
             str, dict[tuple[str, str] | None, list[Element]]
         ] = {}  # By tag, and then by attribute. The key None lists all elements with the tag.
 
-    def next(self, pattern: Element) -> Element | None:
+    def find_next(self, pattern: Element) -> Element | None:
         attributes = attributes_of(pattern)
         if (
-            self._is_start_gone
+            self._is_start_deleted
             and pattern.tag == self._start.tag
             and "id" not in pattern.attrib
-            and _has(self._start, attributes)
+            and _has_attributes(self._start, attributes)
         ):
             return self._start  # Deleting it again is refused. The outcome must be the same in every release.
         key = (str(pattern.tag), frozenset(attributes))
@@ -511,7 +514,7 @@ class _DeletionFinder:
         return next((element for element in self._remaining[key] if _is_below(element, self._start)), None)
 
     @property
-    def _is_start_gone(self) -> bool:
+    def _is_start_deleted(self) -> bool:
         """Return whether a deletion within a section has deleted the section itself."""
         return self._start is not self._cib.root and self._start.getparent() is None
 
@@ -520,12 +523,12 @@ class _DeletionFinder:
             yield from [
                 candidate
                 for candidate in self._cib.ids().get(id, ())
-                if candidate.tag == tag and _has(candidate, attributes)
+                if candidate.tag == tag and _has_attributes(candidate, attributes)
             ]
-            if self._start.tag in CONFIGURATION_SECTIONS and tag not in _REFERENCES:
+            if self._start.tag in CONFIGURATION_SECTIONS and tag not in _REFERENCE_TAGS:
                 return
         for element in list(self._start.iter(tag)) if self._is_single else self._candidates(tag, attributes):
-            if _has(element, attributes):
+            if _has_attributes(element, attributes):
                 yield element
 
     def _candidates(self, tag: str, attributes: list[tuple[str, str]]) -> list[Element]:
@@ -539,16 +542,16 @@ class _DeletionFinder:
         return min((index.get(attribute, []) for attribute in attributes), key=len, default=index[None])
 
 
-def _has(element: Element, attributes: list[tuple[str, str]]) -> bool:
+def _has_attributes(element: Element, attributes: list[tuple[str, str]]) -> bool:
     return all(element.get(name) == value for name, value in attributes)
 
 
 def _patch(edit: Edit, operation: Operation) -> None:
     if not operation.xml:
-        raise _Refused(ExitCode.USAGE, say("configuration.needs-xml", kind=operation.kind))
+        raise _RefusedError(ExitCode.USAGE, say("configuration.needs-xml", kind=operation.kind))
     problem = patch_edit(edit, operation.xml)
     if problem is not None:
-        refusal = _Refused(problem.rc, problem.said)
+        refusal = _RefusedError(problem.rc, problem.said)
         refusal.outcome = problem
         raise refusal
 
@@ -559,7 +562,7 @@ def _bump(edit: Edit, operation: Operation) -> None:
 
 def _erase(edit: Edit, operation: Operation) -> None:
     if not operation.force:
-        raise _Refused(ExitCode.UNSAFE, say("configuration.erase-by-force"))
+        raise _RefusedError(ExitCode.UNSAFE, say("configuration.erase-by-force"))
     configuration = edit.cib.configuration
     for section in reversed(list(configuration)):
         if section.tag not in REQUIRED_SECTIONS:
@@ -599,20 +602,22 @@ def query(
     """
     if xpath is None:
         element = cib.section(section)
-        return None if element is None else _dump(element, no_children, pretty)
+        return None if element is None else _serialize(element, no_children, pretty)
     matches = xpath_elements(cib, xpath)
     if not matches:
         return None
     if len(matches) == 1:
-        return _dump(matches[0], no_children, pretty)
+        return _serialize(matches[0], no_children, pretty)
     # The daemon's replies take this path. Copying thousands of matches into one document would take three times as
     # long.
     if not pretty:
-        return b"<xpath-query>" + b"".join(_dump(match, no_children, False) for match in matches) + b"</xpath-query>"
+        return (
+            b"<xpath-query>" + b"".join(_serialize(match, no_children, False) for match in matches) + b"</xpath-query>"
+        )
     answer = etree.Element("xpath-query")
     for match in matches:
-        answer.append(_shallow(match) if no_children else copy.deepcopy(match))
-    return _dump(answer, False, pretty)
+        answer.append(_copy_without_children(match) if no_children else copy.deepcopy(match))
+    return _serialize(answer, False, pretty)
 
 
 def query_paths(cib: Cib, xpath: str) -> list[str]:
@@ -620,15 +625,15 @@ def query_paths(cib: Cib, xpath: str) -> list[str]:
     return [element_path(element) for element in xpath_elements(cib, xpath)]
 
 
-def _shallow(element: Element) -> Element:
-    bare = etree.Element(element.tag)
+def _copy_without_children(element: Element) -> Element:
+    element_copy = etree.Element(element.tag)
     for name, value in element.attrib.items():
-        bare.set(name, value)
-    return bare
+        element_copy.set(name, value)
+    return element_copy
 
 
-def _dump(element: Element, no_children: bool, pretty: bool) -> bytes:
+def _serialize(element: Element, no_children: bool, pretty: bool) -> bytes:
     if no_children:
-        element = _shallow(element)
+        element = _copy_without_children(element)
     text: bytes = etree.tostring(element, encoding="utf-8", xml_declaration=False, pretty_print=pretty, with_tail=False)
     return text

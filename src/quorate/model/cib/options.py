@@ -1,9 +1,8 @@
-"""Read the cluster options from a CIB, with their rules evaluated for a given time. The result is cached in the `Cib`.
-"""
+"""Read the cluster options from a CIB, with their rules evaluated for a given time. The result is cached in the `Cib`."""
 
 from __future__ import annotations
 
-from quorate.model.options import CLUSTER, ClusterOptions, Reading, read_options
+from quorate.model.options import CLUSTER_BY_NAME, ClusterOptions, ParsedOptions, read_options
 from quorate.model.zones import UTC, LocalTime, Zone, zone_of
 
 from .document import Cib
@@ -14,10 +13,10 @@ def options_at(cib: Cib, now: int, zone: Zone = UTC) -> ClusterOptions:
 
     When a log entry is applied, pass the entry's time, so that every replica reads the same values.
     """
-    return reading_at(cib, now, zone).options
+    return parsed_options_at(cib, now, zone).options
 
 
-def reading_at(cib: Cib, now: int, zone: Zone = UTC) -> Reading:
+def parsed_options_at(cib: Cib, now: int, zone: Zone = UTC) -> ParsedOptions:
     """Return the parsed options. They are cached until the configuration changes, or for one second if they have rules.
 
     The cache matters because a daemon calls this a dozen times after every change.
@@ -40,7 +39,7 @@ def option_name(cib: Cib | None, name: str) -> str:
     set_names = (
         {pair.get("name") for pair in section.iterfind("cluster_property_set/nvpair")} if section is not None else set()
     )
-    return next((alias for alias in CLUSTER[name].names if alias in set_names), name)
+    return next((alias for alias in CLUSTER_BY_NAME[name].names if alias in set_names), name)
 
 
 def option_texts(cib: Cib, name: str) -> list[str]:
@@ -50,4 +49,4 @@ def option_texts(cib: Cib, name: str) -> list[str]:
     """
     section = cib.section("crm_config")
     pairs = section.iterfind("cluster_property_set/nvpair") if section is not None else ()
-    return [pair.get("value") or "" for pair in pairs if pair.get("name") in CLUSTER[name].names]
+    return [pair.get("value") or "" for pair in pairs if pair.get("name") in CLUSTER_BY_NAME[name].names]

@@ -42,7 +42,7 @@ class _Step(msgspec.Struct):
         )
 
 
-class Finder:
+class PathFinder:
     """Finds elements by path in a document that is being changed.
 
     Report changes with `on_remove` and `on_attributes_changed`. Newly inserted elements are not found.
@@ -64,24 +64,24 @@ class Finder:
             child = parent[position]
             return child if is_comment(child) else None
         self._lookup_count += 1
-        steps = _steps(path) if self._lookup_count > INDEX_THRESHOLD else None
+        steps = _parse_steps(path) if self._lookup_count > INDEX_THRESHOLD else None
         if steps is None:
-            return _by_xpath(self._root, path)
+            return _find_by_xpath(self._root, path)
         top = steps[0]
         return (
             next(self._matches(self._root, steps, 1), None)
-            if self._root.tag == top.tag and _has(self._root, top)
+            if self._root.tag == top.tag and _passes_tests(self._root, top)
             else None
         )
 
-    def _matches(self, parent: Element, steps: list[_Step], at: int) -> Iterator[Element]:
-        if at == len(steps):
+    def _matches(self, parent: Element, steps: list[_Step], depth: int) -> Iterator[Element]:
+        if depth == len(steps):
             yield parent
             return
-        step = steps[at]
+        step = steps[depth]
         for child in self._child_index(parent).get(step.key, ()):
-            if _has(child, step):
-                yield from self._matches(child, steps, at + 1)
+            if _passes_tests(child, step):
+                yield from self._matches(child, steps, depth + 1)
 
     def _child_index(self, parent: Element) -> dict[Key, dict[Element, None]]:
         index = self._children.get(parent)
@@ -99,12 +99,12 @@ class Finder:
             for key in keys_of(element):
                 index[key].pop(element, None)
 
-    def on_attributes_changed(self, element: Element, before: list[Key]) -> None:
-        """Update the index after an element's attributes have changed. `before` holds its previous keys."""
+    def on_attributes_changed(self, element: Element, old_keys: list[Key]) -> None:
+        """Update the index after an element's attributes have changed. `old_keys` holds its previous keys."""
         parent, keys = element.getparent(), keys_of(element)
-        if keys == before or parent is None or (index := self._children.get(parent)) is None:
+        if keys == old_keys or parent is None or (index := self._children.get(parent)) is None:
             return
-        for key in before[1:]:
+        for key in old_keys[1:]:
             index[key].pop(element, None)
         # The document order decides which comes first, so the index must be rebuilt.
         if any(index.get(key) for key in keys[1:]):
@@ -125,28 +125,28 @@ def keys_of(element: Element) -> list[Key]:
 
 def is_indexable(path: str) -> bool:
     """Return whether a path can be resolved without scanning all siblings."""
-    return _steps(path.removesuffix("/comment")) is not None
+    return _parse_steps(path.removesuffix("/comment")) is not None
 
 
-def _has(element: Element, step: _Step) -> bool:
+def _passes_tests(element: Element, step: _Step) -> bool:
     return all(element.get(name) == value for name, value in step.tests)
 
 
-def _steps(path: str) -> list[_Step] | None:
+def _parse_steps(path: str) -> list[_Step] | None:
     """Return the steps of a path, or None if it is not a path of names and IDs."""
     if len(path) > LENGTH_MAX:
         return None
     steps: list[_Step] = []
-    at = 0
-    while at < len(path):
-        if (step := _STEP.match(path, at)) is None:
+    offset = 0
+    while offset < len(path):
+        if (step := _STEP.match(path, offset)) is None:
             return None
         steps.append(_Step(step[1], [(name, value[1:-1]) for name, value in _TESTS.findall(step[2])]))
-        at = step.end()
+        offset = step.end()
     return steps or None
 
 
-def _by_xpath(root: Element, path: str) -> Element | None:
+def _find_by_xpath(root: Element, path: str) -> Element | None:
     try:
         matches = root.xpath(path)
     except etree.XPathError:
@@ -169,20 +169,20 @@ def displaced_siblings(candidates: Iterable[T], before: Sequence[T], after: Sequ
     """
     if before == after:
         return []
-    left_old, left_new = list(before), list(after)
+    remaining_before, remaining_after = list(before), list(after)
     moved = []
     for sibling in candidates:
-        old, new = left_old.index(sibling), left_new.index(sibling)
-        if old == new:
+        old_position, new_position = remaining_before.index(sibling), remaining_after.index(sibling)
+        if old_position == new_position:
             continue
         moved.append(sibling)
-        (left_old if old > new else left_new).pop(max(old, new))
+        (remaining_before if old_position > new_position else remaining_after).pop(max(old_position, new_position))
     return moved
 
 
 def displaced_attributes(before: list[tuple[str, str]], after: list[tuple[str, str]]) -> list[str]:
     """Return the names of the attributes that kept their value but changed position."""
-    kept = dict(after)
+    new_values = dict(after)
     return displaced_siblings(
-        [name for name, value in before if kept.get(name) == value], [n for n, _ in before], [n for n, _ in after]
+        [name for name, value in before if new_values.get(name) == value], [n for n, _ in before], [n for n, _ in after]
     )

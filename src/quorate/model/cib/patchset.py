@@ -23,7 +23,7 @@ from quorate.model.values import parse_digits
 from .document import Cib, CibError, CibVersion, Element, attributes_of, is_comment, line_of, parse_fragment
 from .edit import Edit, new_patchset
 from .outcome import CibResult, failure
-from .patch_paths import Finder, displaced_attributes, displaced_siblings, keys_of
+from .patch_paths import PathFinder, displaced_attributes, displaced_siblings, keys_of
 
 _VERSION_PARTS = ("admin_epoch", "epoch", "num_updates")
 
@@ -36,18 +36,18 @@ def diff(old: Cib, new: Cib, *, with_digest: bool = False, all_moves: bool = Fal
     of two elements that swapped positions, and, without a digest, also reordered attributes. Applying it has the same
     effect.
     """
-    work = old.copy()
-    edit = Edit(work)
+    working_copy = old.copy()
+    edit = Edit(working_copy)
     if all_moves:
-        record_moves(edit, work.root, new.root, attributes=not with_digest)
-    reconcile(edit, work.root, new.root)
+        record_moves(edit, working_copy.root, new.root, attributes=not with_digest)
+    reconcile(edit, working_copy.root, new.root)
     text = edit.patch(old.version)
     if not with_digest:
         return text
     element = etree.fromstring(text)
-    element.set("digest", work.digest())
-    signed: bytes = etree.tostring(element, encoding="utf-8", xml_declaration=False)
-    return signed
+    element.set("digest", working_copy.digest())
+    text_with_digest: bytes = etree.tostring(element, encoding="utf-8", xml_declaration=False)
+    return text_with_digest
 
 
 class _PendingWork(msgspec.Struct, frozen=True, eq=False):
@@ -56,7 +56,7 @@ class _PendingWork(msgspec.Struct, frozen=True, eq=False):
     old: Element
     new: Element
     matches: dict[int, Element]  # For each position among the new children, the old child that is kept for it.
-    inner: list[_PendingWork]
+    child_work: list[_PendingWork]
 
 
 def record_moves(edit: Edit, old: Element, new: Element, *, attributes: bool) -> None:
@@ -64,8 +64,8 @@ def record_moves(edit: Edit, old: Element, new: Element, *, attributes: bool) ->
     `reconcile`.
     """
     if attributes and (names := displaced_attributes(attributes_of(old), attributes_of(new))):
-        edit.arrange(old, attributes_of(new), names)
-    matches = _matches(list(old), list(new))
+        edit.set_ordered_attributes(old, attributes_of(new), names)
+    matches = _match_children(list(old), list(new))
     partners = {child: position for position, child in matches.items()}
     after = [matches[position] for position in sorted(matches)]
     before = [child for child in old if child in partners]
@@ -81,7 +81,7 @@ def reconcile(edit: Edit, old: Element, new: Element) -> None:
     """Make `old` equal to `new` with few changes. `new` is not modified."""
     pending = _remove_obsolete(edit, old, new)
     if pending is not None:
-        _complete(edit, pending)
+        _apply_pending_work(edit, pending)
 
 
 def _remove_obsolete(edit: Edit, old: Element, new: Element) -> _PendingWork | None:
@@ -91,63 +91,66 @@ def _remove_obsolete(edit: Edit, old: Element, new: Element) -> _PendingWork | N
     """
     if etree.tostring(old) == etree.tostring(new):
         return None
-    before, new_children = list(old), list(new)
-    matches = _matches(before, new_children)
+    old_children, new_children = list(old), list(new)
+    matches = _match_children(old_children, new_children)
     partners = {child: new_children[position] for position, child in matches.items()}
-    inner = []
-    for child in before:
+    child_work = []
+    for child in old_children:
         partner = partners.get(child)
         if partner is None:
             edit.remove(child)
         elif not is_comment(child) and (pending := _remove_obsolete(edit, child, partner)) is not None:
-            inner.append(pending)
-    return _PendingWork(old, new, matches, inner)
+            child_work.append(pending)
+    return _PendingWork(old, new, matches, child_work)
 
 
-def _complete(edit: Edit, pending: _PendingWork) -> None:
+def _apply_pending_work(edit: Edit, pending: _PendingWork) -> None:
     old = pending.old
     _copy_attributes(edit, old, pending.new)
     cursor = next(iter(old), None)  # The first child that is not in its final position yet.
     for position, child in enumerate(pending.new):
         match = pending.matches.get(position)
         if match is None:
-            edit.put(old, cursor, copy.deepcopy(child))
+            edit.insert_before(old, cursor, copy.deepcopy(child))
             continue
         if is_comment(match):
             while (
                 cursor is not None and cursor is not match
             ):  # Only elements are in between, because the comments that are kept stay in order.
-                following = cursor.getnext()
+                next_sibling = cursor.getnext()
                 edit.move(cursor, None)
-                cursor = following
+                cursor = next_sibling
         elif cursor is not match:
             edit.move(match, cursor)
             continue
         cursor = match.getnext()
-    for child_work in pending.inner:
-        _complete(edit, child_work)
+    for child_work in pending.child_work:
+        _apply_pending_work(edit, child_work)
 
 
-def _matches(before: list[Element], new_children: list[Element]) -> dict[int, Element]:
+def _match_children(old_children: list[Element], new_children: list[Element]) -> dict[int, Element]:
     """Return the existing children that are kept, keyed by their positions among the new children."""
-    old_keys, new_keys = [(_key(child), child) for child in before], [(_key(child), child) for child in new_children]
-    ambiguous = _ambiguous(old_keys) | _ambiguous(new_keys)
-    if ambiguous:
-        ambiguous -= _equal_groups(old_keys, new_keys, ambiguous)
+    old_keys, new_keys = (
+        [(_sibling_key(child), child) for child in old_children],
+        [(_sibling_key(child), child) for child in new_children],
+    )
+    ambiguous_keys = _duplicate_keys(old_keys) | _duplicate_keys(new_keys)
+    if ambiguous_keys:
+        ambiguous_keys -= _equal_groups(old_keys, new_keys, ambiguous_keys)
     positions: dict[tuple[str, str], deque[int]] = {}
     for position, (key, child) in enumerate(new_keys):
-        if not is_comment(child) and key not in ambiguous:
+        if not is_comment(child) and key not in ambiguous_keys:
             positions.setdefault(key, deque()).append(position)
     matches = {
         positions[key].popleft(): child for key, child in old_keys if not is_comment(child) and positions.get(key)
     }
-    if any(is_comment(child) for child in before):
-        matches |= _staying_comments(before, new_children, matches)
+    if any(is_comment(child) for child in old_children):
+        matches |= _match_comments(old_children, new_children, matches)
     return matches
 
 
-def _staying_comments(
-    before: list[Element], new_children: list[Element], staying: dict[int, Element]
+def _match_comments(
+    old_children: list[Element], new_children: list[Element], kept_elements: dict[int, Element]
 ) -> dict[int, Element]:
     """Return the comments that are kept, keyed by their new positions.
 
@@ -159,30 +162,30 @@ def _staying_comments(
     for position in range(len(new_children) - 1, -1, -1):
         if is_comment(new_children[position]):
             positions.setdefault((new_children[position].text or "", next_kept), deque()).appendleft(position)
-        next_kept = staying.get(position, next_kept)
-    kept = set(staying.values())
+        next_kept = kept_elements.get(position, next_kept)
+    kept_children = set(kept_elements.values())
     owners: list[tuple[Element, Element | None]] = []
     next_kept = None
-    for child in reversed(before):
+    for child in reversed(old_children):
         if is_comment(child):
             owners.append((child, next_kept))
-        elif child in kept:
+        elif child in kept_children:
             next_kept = child
     kept_comments: dict[int, Element] = {}
-    old_positions = {child: position for position, child in enumerate(before)}
-    last = -1
+    old_positions = {child: position for position, child in enumerate(old_children)}
+    last_position = -1
     for child, owner in reversed(owners):
         candidates = positions.get((child.text or "", owner), deque())
-        while candidates and candidates[0] <= last:
+        while candidates and candidates[0] <= last_position:
             candidates.popleft()
         position = candidates.popleft() if candidates else old_positions[child]
         if (
-            last < position < len(new_children)
+            last_position < position < len(new_children)
             and is_comment(new_children[position])
             and new_children[position].text == child.text
         ):
-            last = position
-            kept_comments[last] = child
+            last_position = position
+            kept_comments[last_position] = child
     return kept_comments
 
 
@@ -194,7 +197,7 @@ def _copy_attributes(edit: Edit, target: Element, source: Element) -> None:
         edit.set(target, name, value)
 
 
-def _key(child: Element) -> tuple[str, str]:
+def _sibling_key(child: Element) -> tuple[str, str]:
     if is_comment(child):
         return ("comment()", "")
     id = child.get("id")
@@ -204,21 +207,21 @@ def _key(child: Element) -> tuple[str, str]:
     return (str(child.tag), "=" + id)
 
 
-def _ambiguous(children: list[tuple[tuple[str, str], Element]]) -> set[tuple[str, str]]:
+def _duplicate_keys(children: list[tuple[tuple[str, str], Element]]) -> set[tuple[str, str]]:
     return {key for key, count in Counter(key for key, _ in children).items() if count > 1}
 
 
 def _equal_groups(
-    before: list[tuple[tuple[str, str], Element]],
+    old_children: list[tuple[tuple[str, str], Element]],
     new_children: list[tuple[tuple[str, str], Element]],
     keys: set[tuple[str, str]],
 ) -> set[tuple[str, str]]:
     """Return the keys of the groups of indistinguishable siblings that are equal in both documents, and so can be kept."""
-    old, new = _texts(before, keys), _texts(new_children, keys)
+    old, new = _serialize_by_key(old_children, keys), _serialize_by_key(new_children, keys)
     return {key for key in keys if old.get(key) == new.get(key)}
 
 
-def _texts(
+def _serialize_by_key(
     children: list[tuple[tuple[str, str], Element]], keys: set[tuple[str, str]]
 ) -> dict[tuple[str, str], list[bytes]]:
     texts: dict[tuple[str, str], list[bytes]] = {}
@@ -228,15 +231,15 @@ def _texts(
     return texts
 
 
-def patch(cib: Cib, patch_xml: bytes, *, versioned: bool = True, takes_version: bool = True) -> CibResult:
+def patch(cib: Cib, patch_xml: bytes, *, check_version: bool = True, takes_version: bool = True) -> CibResult:
     """Apply a patch set atomically. Afterwards the document has the patch set's target version.
 
-    If `versioned` is false, it applies to a document of any version. If `takes_version` is false, the version changes
+    If `check_version` is false, it applies to a document of any version. If `takes_version` is false, the version changes
     only as far as the patch set's own changes say.
     """
     edit = Edit(cib)
     source = cib.version
-    problem = patch_edit(edit, patch_xml, versioned=versioned, takes_version=takes_version)
+    problem = patch_edit(edit, patch_xml, check_version=check_version, takes_version=takes_version)
     if problem is not None:
         edit.undo()
         return problem
@@ -248,7 +251,7 @@ def patch(cib: Cib, patch_xml: bytes, *, versioned: bool = True, takes_version: 
     )
 
 
-def for_any_version(patch_xml: bytes) -> bytes:
+def strip_root_versions(patch_xml: bytes) -> bytes:
     """Remove the versions from the changes of a patch set that names no version (`crm_diff --no-version`).
 
     Such a patch set is meant for any version. But if an attribute of the root has changed, it repeats all root
@@ -268,23 +271,25 @@ def for_any_version(patch_xml: bytes) -> bytes:
     return text
 
 
-def patch_edit(edit: Edit, patch_xml: bytes, *, versioned: bool = True, takes_version: bool = True) -> CibResult | None:
+def patch_edit(
+    edit: Edit, patch_xml: bytes, *, check_version: bool = True, takes_version: bool = True
+) -> CibResult | None:
     """Apply a patch set through `edit`. Return the failure if there is one; the caller must then undo the edit."""
     try:
         element = parse_fragment(patch_xml)
     except CibError as error:
         return failure(ExitCode.CONFIG, error.report.what, error.report)
     if element.tag != "diff" or element.get("format") not in ("2", None):
-        form = repr(element.get("format"))
-        return failure(ExitCode.DATAERR, say("configuration.no-patch", element=str(element.tag), format=form))
-    problem = _check_source(edit.cib, element) if versioned else None
+        patch_format = repr(element.get("format"))
+        return failure(ExitCode.DATAERR, say("configuration.no-patch", element=str(element.tag), format=patch_format))
+    problem = _check_source(edit.cib, element) if check_version else None
     if problem is not None:
         return problem
     problem = _apply_changes(edit, element)
     if problem is not None:
         return problem
     target = element.find("version/target")
-    if target is not None and versioned and takes_version:
+    if target is not None and check_version and takes_version:
         for part in _VERSION_PARTS:
             if (value := target.get(part)) is not None:
                 edit.set(edit.cib.root, part, value)
@@ -314,8 +319,8 @@ def _check_source(cib: Cib, element: Element) -> CibResult | None:
 
 
 def _apply_changes(edit: Edit, element: Element) -> CibResult | None:
-    placing: list[tuple[int, int, Element, Element]] = []
-    finder = Finder(edit.cib.root)
+    placements: list[tuple[int, int, Element, Element]] = []
+    finder = PathFinder(edit.cib.root)
     for order, change in enumerate(element.iterchildren("change")):
         operation, path = change.get("operation"), change.get("path")
         if operation is None:
@@ -334,57 +339,59 @@ def _apply_changes(edit: Edit, element: Element) -> CibResult | None:
         if target is None:
             return failure(ExitCode.ERROR, say("configuration.patch-nothing", path=path))
         if operation == "modify":
-            before = keys_of(target)
+            old_keys = keys_of(target)
             _apply_attributes(edit, target, change)
-            finder.on_attributes_changed(target, before)
+            finder.on_attributes_changed(target, old_keys)
         elif operation in ("create", "move"):
-            placing.append((position if position is not None else 1 << 30, order, change, target))
+            placements.append((position if position is not None else 1 << 30, order, change, target))
         else:
             return failure(
                 ExitCode.DATAERR, say("configuration.patch-operation", line=line_of(change) or 0, operation=operation)
             )
-    _create_and_move(edit, [entry[2:] for entry in sorted(placing, key=lambda entry: entry[:2])])
+    _create_and_move(edit, [entry[2:] for entry in sorted(placements, key=lambda entry: entry[:2])])
     return None
 
 
-def _create_and_move(edit: Edit, placing: list[tuple[Element, Element]]) -> None:
+def _create_and_move(edit: Edit, placements: list[tuple[Element, Element]]) -> None:
     """Apply the creations and moves, which are sorted by position.
 
     All elements that will move are first parked at the end, because the positions refer to the finished document.
     """
     child_lists: dict[Element, _ChildList] = {}
-    placed: set[Element] = set()
-    for change, target in placing:
+    moved_elements: set[Element] = set()
+    for change, target in placements:
         parent = target.getparent()
         if change.get("operation") == "move" and parent is not None:
             edit.move(target, None)
-            _child_list(child_lists, parent).parked += 1
-    for change, target in placing:
+            _child_list(child_lists, parent).parked_count += 1
+    for change, target in placements:
         position = _position(change)
-        moving = change.get("operation") == "move"
-        parent = target.getparent() if moving else target
+        is_move = change.get("operation") == "move"
+        parent = target.getparent() if is_move else target
         if parent is None:
             continue
         child_list = _child_list(child_lists, parent)
         index = child_list.placed_count if position is None else min(position, child_list.placed_count)
-        if moving:
-            child_list.parked -= 1
+        if is_move:
+            child_list.parked_count -= 1
             if (
-                target in placed or index < 0
+                target in moved_elements or index < 0
             ):  # This happens only if an element is named twice. The outcome must be the same in every release.
-                others = [sibling for sibling in parent if sibling is not target]
-                edit.move(target, others[index] if -len(others) <= index < len(others) else None, always=index < 0)
-                child_list.remember(None, 0)
+                siblings = [sibling for sibling in parent if sibling is not target]
+                edit.move(
+                    target, siblings[index] if -len(siblings) <= index < len(siblings) else None, always=index < 0
+                )
+                child_list.set_cursor(None, 0)
             else:
-                edit.move(target, child_list.at(index))
-                child_list.remember(target, index)
-            placed.add(target)
+                edit.move(target, child_list.child_at(index))
+                child_list.set_cursor(target, index)
+            moved_elements.add(target)
         else:
             for child in list(change)[:1]:
                 new_element = copy.deepcopy(child)
-                edit.put(parent, child_list.at(index), new_element)
+                edit.insert_before(parent, child_list.child_at(index), new_element)
                 child_list.count += 1
-                child_list.remember(new_element, index)
+                child_list.set_cursor(new_element, index)
 
 
 def _child_list(child_lists: dict[Element, _ChildList], parent: Element) -> _ChildList:
@@ -396,20 +403,20 @@ def _child_list(child_lists: dict[Element, _ChildList], parent: Element) -> _Chi
 class _ChildList:
     """The children of an element, for insertions at ascending positions. Each lookup continues from the previous one."""
 
-    __slots__ = ("_last", "_parent", "_last_position", "parked", "count")
+    __slots__ = ("_last", "_parent", "_last_position", "parked_count", "count")
 
     def __init__(self, parent: Element) -> None:
         self._parent = parent
         self._last: Element | None = None
         self._last_position = 0
         self.count = len(parent)
-        self.parked = 0  # The number of children that are parked at the end.
+        self.parked_count = 0  # The number of children that are parked at the end.
 
     @property
     def placed_count(self) -> int:
-        return self.count - self.parked
+        return self.count - self.parked_count
 
-    def at(self, position: int) -> Element | None:
+    def child_at(self, position: int) -> Element | None:
         if not -self.count <= position < self.count:
             return None
         if self._last is None or position < self._last_position:
@@ -419,7 +426,7 @@ class _ChildList:
             child = child.getnext() if child is not None else None
         return child
 
-    def remember(self, element: Element | None, position: int) -> None:
+    def set_cursor(self, element: Element | None, position: int) -> None:
         self._last, self._last_position = element, position
 
 
@@ -439,4 +446,4 @@ def _apply_attributes(edit: Edit, target: Element, change: Element) -> None:
             edit.set(target, name, None if entry.get("operation") == "unset" else entry.get("value", ""))
 
 
-__all__ = ["diff", "for_any_version", "new_patchset", "patch", "patch_edit", "reconcile"]
+__all__ = ["diff", "new_patchset", "patch", "patch_edit", "reconcile", "strip_root_versions"]

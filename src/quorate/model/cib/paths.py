@@ -34,23 +34,23 @@ PARTS_MAX = 4
 _WHOLE_NAME = r"[A-Za-z_][\w.-]*(?![\w.-])"
 _SEARCH_STEP = lazy_pattern(rf"(//?)({_WHOLE_NAME}|\*)", re.ASCII)
 _VALUE = r"""(?:'[^']*'|"[^"]*")\s*"""
-_NEXT = r"(and\b|or\b|\])"
-TESTS = lazy_pattern(rf"\s*@{_WHOLE_NAME}\s*(?:=\s*{_VALUE})?{_NEXT}", re.ASCII)
+_TEST_TERMINATOR = r"(and\b|or\b|\])"
+TESTS = lazy_pattern(rf"\s*@{_WHOLE_NAME}\s*(?:=\s*{_VALUE})?{_TEST_TERMINATOR}", re.ASCII)
 _CONDITION = (
     rf"(?:@{_WHOLE_NAME}\s*(?:!?=\s*{_VALUE})?|(?:contains|starts-with)\(\s*@{_WHOLE_NAME}\s*,\s*{_VALUE}\)\s*)"
 )
 # The tests that `acl` allows.
-ACL_TESTS = lazy_pattern(rf"\s*(?:{_CONDITION}|not\(\s*{_CONDITION}\)\s*){_NEXT}", re.ASCII)
+ACL_TESTS = lazy_pattern(rf"\s*(?:{_CONDITION}|not\(\s*{_CONDITION}\)\s*){_TEST_TERMINATOR}", re.ASCII)
 _POSITION = lazy_pattern(r"\[\s*\d{1,6}\s*\]", re.ASCII)
 _ATTRIBUTE = lazy_pattern(rf"/@({_WHOLE_NAME})", re.ASCII)
-_TESTED = lazy_pattern(rf"@({_WHOLE_NAME})", re.ASCII)
+_TESTED_ATTRIBUTE = lazy_pattern(rf"@({_WHOLE_NAME})", re.ASCII)
 
 
-class _Part(msgspec.Struct):
+class _Segment(msgspec.Struct):
     """The part of a search from one // to the next."""
 
     path: str
-    below: int = 0  # The number of steps from its first element down to its matches.
+    depth: int = 0  # The number of steps from its first element down to its matches.
 
 
 def is_quick(search: str, tests: re.Pattern[str] = TESTS) -> bool:
@@ -58,7 +58,7 @@ def is_quick(search: str, tests: re.Pattern[str] = TESTS) -> bool:
 
     `tests` matches what is allowed in brackets. A change can identify its matches only by the values in TESTS.
     """
-    return _parts(search, tests) is not None
+    return _parse_segments(search, tests) is not None
 
 
 def quick_search(root: Element, search: str, tests: re.Pattern[str] = TESTS) -> list[Element] | None:
@@ -66,7 +66,7 @@ def quick_search(root: Element, search: str, tests: re.Pattern[str] = TESTS) -> 
 
     Return None for any other search, and if libxml2 refuses it, which has limits of its own.
     """
-    parts = _parts(search, tests)
+    parts = _parse_segments(search, tests)
     if parts is None:
         return None
     matches: list[Element] = []
@@ -80,66 +80,66 @@ def quick_search(root: Element, search: str, tests: re.Pattern[str] = TESTS) -> 
             part_matches = [
                 element
                 for element in part_matches
-                if not outer_matches.isdisjoint(islice(element.iterancestors(), part.below, None))
+                if not outer_matches.isdisjoint(islice(element.iterancestors(), part.depth, None))
             ]
         matches = part_matches
     return matches
 
 
-def _parts(search: str, tests: re.Pattern[str] = TESTS) -> list[_Part] | None:
+def _parse_segments(search: str, tests: re.Pattern[str] = TESTS) -> list[_Segment] | None:
     """Return the parts of a quick search, or None if the search is not quick."""
-    if len(search) > LENGTH_MAX or len(_TESTED.findall(search)) > TESTS_MAX:
+    if len(search) > LENGTH_MAX or len(_TESTED_ATTRIBUTE.findall(search)) > TESTS_MAX:
         return None
-    parts: list[_Part] = []
-    at = 0
-    while at < len(search):
-        if parts and (attribute := _ATTRIBUTE.fullmatch(search, at)) is not None:
+    parts: list[_Segment] = []
+    offset = 0
+    while offset < len(search):
+        if parts and (attribute := _ATTRIBUTE.fullmatch(search, offset)) is not None:
             parts[-1].path += f"[@{attribute[1]}]"
             break
-        step = _SEARCH_STEP.match(search, at)
+        step = _SEARCH_STEP.match(search, offset)
         if step is None:
             return None
         end = _end_of_tests(search, step.end(), tests, is_child=step[1] == "/")
         if end is None:
             return None
         if step[1] == "//":
-            parts.append(_Part(f"/descendant::{search[step.start(2) : end]}"))
+            parts.append(_Segment(f"/descendant::{search[step.start(2) : end]}"))
         elif parts:
-            parts[-1].path += search[at:end]
-            parts[-1].below += 1
+            parts[-1].path += search[offset:end]
+            parts[-1].depth += 1
         else:
-            parts.append(_Part(search[at:end]))
-        at = end
+            parts.append(_Segment(search[offset:end]))
+        offset = end
     return parts if 0 < len(parts) <= PARTS_MAX else None
 
 
-def _end_of_tests(search: str, at: int, tests: re.Pattern[str], *, is_child: bool) -> int | None:
-    """Return the offset after the brackets at `at`, or None if they are not allowed.
+def _end_of_tests(search: str, offset: int, tests: re.Pattern[str], *, is_child: bool) -> int | None:
+    """Return the offset after the brackets at `offset`, or None if they are not allowed.
 
     A position counts within one parent, so it is not allowed after //.
     """
-    while search.startswith("[", at):
-        if is_child and (position := _POSITION.match(search, at)) is not None:
-            at = position.end()
+    while search.startswith("[", offset):
+        if is_child and (position := _POSITION.match(search, offset)) is not None:
+            offset = position.end()
             continue
-        at += 1
-        while (test := tests.match(search, at)) is not None and test[1] != "]":
-            at = test.end()
+        offset += 1
+        while (test := tests.match(search, offset)) is not None and test[1] != "]":
+            offset = test.end()
         if test is None:
             return None
-        at = test.end()
-    return at
+        offset = test.end()
+    return offset
 
 
 def is_path(text: str) -> bool:
     """Return whether the text is a path that descends step by step from the root, like those of patch sets."""
-    parts = _parts(text)
+    parts = _parse_segments(text)
     return parts is not None and len(parts) == 1 and not text.startswith("//")
 
 
 def tested_attributes(search: str) -> list[str]:
     """Return the names of the attributes that a search tests."""
-    return list(dict.fromkeys(_TESTED.findall(search)))
+    return list(dict.fromkeys(_TESTED_ATTRIBUTE.findall(search)))
 
 
 _FIRST_MATCH_KINDS = ("create", "modify", "replace", "delete")
@@ -154,25 +154,25 @@ def affected_matches(kind: str, matches: list[Element]) -> list[Element]:
     return matches[:1] if kind in _FIRST_MATCH_KINDS else matches
 
 
-def path_to(elements: list[Element], search: str) -> str | None:
-    """Return a path that replaces a search with a single match, or None if a patch set is needed instead (`deletions`)."""
-    return _path(elements[0], search) if len(elements) == 1 and not is_comment(elements[0]) else None
+def single_match_path(elements: list[Element], search: str) -> str | None:
+    """Return a path that replaces a search with a single match, or None if a patch set is needed instead (`deletion_patch`)."""
+    return _guarded_path(elements[0], search) if len(elements) == 1 and not is_comment(elements[0]) else None
 
 
-def deletions(elements: list[Element], search: str) -> bytes:
+def deletion_patch(elements: list[Element], search: str) -> bytes:
     """Return a patch set that deletes the elements from any version. The last are deleted first, so that the other
     positions stay valid.
     """
     diff = etree.Element("diff", format="2")
     for element in reversed(elements):
-        change = etree.SubElement(diff, "change", operation="delete", path=_path(element, search))
+        change = etree.SubElement(diff, "change", operation="delete", path=_guarded_path(element, search))
         if is_comment(element) and (parent := element.getparent()) is not None:
             change.set("position", str(parent.index(element)))
     text: bytes = etree.tostring(diff)
     return text
 
 
-def _path(element: Element, search: str) -> str:
+def _guarded_path(element: Element, search: str) -> str:
     """Return an element's path by IDs, with the attribute values that the search tested.
 
     If another change modifies those first, the path matches nothing.

@@ -23,7 +23,7 @@ from .document import Cib, Element, detach
 from .remotes import remote_names
 
 # The private attributes that quorate itself uses.
-OWN_NAMES = frozenset(
+INTERNAL_ATTRIBUTE_NAMES = frozenset(
     (
         "#disabled-parts",
         "#faulty-links",
@@ -42,12 +42,12 @@ OWN_NAMES = frozenset(
 # Marks a member's nvpair that is private because a member requested it. Earlier releases did not record who had
 # requested it.
 _REQUESTED_BY_MEMBER = "chosen"
-_PUBLIC = tuple(f"transient_attributes/{kind}" for kind in status.SET_TYPES)
+_PUBLIC_SET_PATHS = tuple(f"transient_attributes/{kind}" for kind in status.SET_TYPES)
 
 
-def known_attribute(cib: Cib, node: str, name: str, set_type: str = "instance_attributes") -> str | None:
+def get_any_attribute(cib: Cib, node: str, name: str, set_type: str = "instance_attributes") -> str | None:
     """Return the value of a node's attribute, whether it is private or not."""
-    pair = _pair(cib, node, name)
+    pair = _find_private_pair(cib, node, name)
     return status.get_attribute(cib, node, name, set_type) if pair is None else pair.get("value")
 
 
@@ -56,46 +56,53 @@ def is_private(cib: Cib, name: str) -> bool:
 
     This is called for every attribute that is set, so it checks all nodes in one pass.
     """
-    return _is_in(cib, status.PRIVATE, name)
+    return _exists_on_any_node(cib, status.PRIVATE_SET_TAG, name)
 
 
-def becomes_private(cib: Cib, name: str) -> bool:
+def can_become_private(cib: Cib, name: str) -> bool:
     """Return whether `--private` takes effect for this attribute, which it does only for a new one."""
-    return not any(_is_in(cib, part, name) for part in _PUBLIC)
+    return not any(_exists_on_any_node(cib, part, name) for part in _PUBLIC_SET_PATHS)
 
 
-def _is_in(cib: Cib, part: str, name: str) -> bool:
+def _exists_on_any_node(cib: Cib, set_path: str, name: str) -> bool:
     text = status.xml_text(name)
-    return any(pair.get("name") == text for pair in cib.status.iterfind(f"node_state/{part}/nvpair"))
+    return any(pair.get("name") == text for pair in cib.status.iterfind(f"node_state/{set_path}/nvpair"))
 
 
 def is_private_on(cib: Cib, node: str, name: str) -> bool:
     """Return whether an attribute is private on this node."""
-    return _pair(cib, node, name) is not None or bool(_pairs_of_members(cib, (status.PRIVATE,), name))
+    return _find_private_pair(cib, node, name) is not None or bool(
+        _pairs_of_members(cib, (status.PRIVATE_SET_TAG,), name)
+    )
 
 
 def set_attribute(
-    cib: Cib, node: str, name: str, value: str | None, set_type: str, set_id: str | None, *, asks_private: bool
+    cib: Cib, node: str, name: str, value: str | None, set_type: str, set_id: str | None, *, private_requested: bool
 ) -> bool:
     """Set an attribute, or delete it if `value` is None, as private or public by the rule `MEMBERS_PRIVACY`. Return
     whether anything changed.
     """
     is_remote = _is_remote(cib, status.find_node_state(cib, node), node)
-    hidden = _pairs_of_members(cib, (status.PRIVATE,), name)
+    private_pairs = _pairs_of_members(cib, (status.PRIVATE_SET_TAG,), name)
     changed = False
-    if hidden and not (
-        is_remote or asks_private or name in OWN_NAMES or any(pair.get(_REQUESTED_BY_MEMBER) for pair in hidden)
+    if private_pairs and not (
+        is_remote
+        or private_requested
+        or name in INTERNAL_ATTRIBUTE_NAMES
+        or any(pair.get(_REQUESTED_BY_MEMBER) for pair in private_pairs)
     ):
         # An earlier release may have hidden it at a remote node's request.
-        changed, hidden = _publish(cib, hidden), []
-    stays_private = bool(hidden) or (is_remote and _pair(cib, node, name) is not None)
-    if not stays_private and not (asks_private and (name in OWN_NAMES or not _pairs_of_members(cib, _PUBLIC, name))):
+        changed, private_pairs = _make_public(cib, private_pairs), []
+    stays_private = bool(private_pairs) or (is_remote and _find_private_pair(cib, node, name) is not None)
+    if not stays_private and not (
+        private_requested and (name in INTERNAL_ATTRIBUTE_NAMES or not _pairs_of_members(cib, _PUBLIC_SET_PATHS, name))
+    ):
         return status.set_attribute(cib, node, name, value, set_type, set_id) or changed
     changed = set_private(cib, node, name, value) | status.set_attribute(cib, node, name, None, set_type)
     if (
-        asks_private
+        private_requested
         and not is_remote
-        and (pair := _pair(cib, node, name)) is not None
+        and (pair := _find_private_pair(cib, node, name)) is not None
         and not pair.get(_REQUESTED_BY_MEMBER)
     ):
         pair.set(_REQUESTED_BY_MEMBER, "true")
@@ -105,22 +112,22 @@ def set_attribute(
 
 def publish_hidden_by_remotes(cib: Cib) -> None:
     """Make the members' attributes public again that an earlier release may have hidden at a remote node's request."""
-    remotes = [
+    remote_states = [
         state for state in cib.status.iterchildren("node_state") if _is_remote(cib, state, state.get("uname", ""))
     ]
     names = {
-        pair.get("name", "") for state in remotes for pair in state.iterfind(f"{status.PRIVATE}/nvpair")
-    } - OWN_NAMES
-    hidden: dict[str, list[Element]] = {}
+        pair.get("name", "") for state in remote_states for pair in state.iterfind(f"{status.PRIVATE_SET_TAG}/nvpair")
+    } - INTERNAL_ATTRIBUTE_NAMES
+    private_pairs: dict[str, list[Element]] = {}
     for state in _states_of_members(cib) if names else ():
-        for pair in state.iterfind(f"{status.PRIVATE}/nvpair"):
-            hidden.setdefault(pair.get("name", ""), []).append(pair)
-    for name in sorted(names & hidden.keys()):
-        if not any(pair.get(_REQUESTED_BY_MEMBER) for pair in hidden[name]):
-            _publish(cib, hidden[name])
+        for pair in state.iterfind(f"{status.PRIVATE_SET_TAG}/nvpair"):
+            private_pairs.setdefault(pair.get("name", ""), []).append(pair)
+    for name in sorted(names & private_pairs.keys()):
+        if not any(pair.get(_REQUESTED_BY_MEMBER) for pair in private_pairs[name]):
+            _make_public(cib, private_pairs[name])
 
 
-def _publish(cib: Cib, pairs: list[Element]) -> bool:
+def _make_public(cib: Cib, pairs: list[Element]) -> bool:
     for pair in pairs:
         node = next(pair.iterancestors("node_state")).get("uname", "")
         detach(pair)
@@ -138,19 +145,21 @@ def _states_of_members(cib: Cib) -> list[Element]:
     ]
 
 
-def _pairs_of_members(cib: Cib, parts: tuple[str, ...], name: str) -> list[Element]:
+def _pairs_of_members(cib: Cib, set_paths: tuple[str, ...], name: str) -> list[Element]:
     text = status.xml_text(name)
-    pairs = (pair for state in _states_of_members(cib) for part in parts for pair in state.iterfind(f"{part}/nvpair"))
+    pairs = (
+        pair for state in _states_of_members(cib) for part in set_paths for pair in state.iterfind(f"{part}/nvpair")
+    )
     return [pair for pair in pairs if pair.get("name") == text]
 
 
 def set_private(cib: Cib, node: str, name: str, value: str | None) -> bool:
     """Set a private attribute, or delete it if `value` is None. Return whether the value changed."""
-    pair, text = _pair(cib, node, name), None if value is None else status.xml_text(value)
+    pair, text = _find_private_pair(cib, node, name), None if value is None else status.xml_text(value)
     if pair is None:
         if text is None:
             return False
-        pair = etree.SubElement(_holder(cib, node), "nvpair", name=status.xml_text(name))
+        pair = etree.SubElement(_ensure_private_set(cib, node), "nvpair", name=status.xml_text(name))
     if pair.get("value") == text:
         return False
     if text is None:
@@ -169,11 +178,11 @@ def delete_private(cib: Cib, node: str, pattern: str) -> bool:
     except PatternError:
         return False
     state = status.find_node_state(cib, node)
-    pairs = state.findall(f"{status.PRIVATE}/nvpair") if state is not None else []
-    matching = [pair for pair in pairs if "value" in pair.attrib and expression.search(pair.get("name", ""))]
-    for pair in matching:
+    pairs = state.findall(f"{status.PRIVATE_SET_TAG}/nvpair") if state is not None else []
+    matching_pairs = [pair for pair in pairs if "value" in pair.attrib and expression.search(pair.get("name", ""))]
+    for pair in matching_pairs:
         del pair.attrib["value"]
-    return bool(matching)
+    return bool(matching_pairs)
 
 
 @contextmanager
@@ -181,31 +190,31 @@ def without_private(cib: Cib) -> Iterator[None]:
     """Hide the private attributes for the duration of the block. Afterwards they are restored on the nodes that still
     exist.
     """
-    hidden_parts = [
+    private_sets = [
         (state.get("uname", ""), state.index(part), part)
         for state in cib.status
-        for part in state.iterchildren(status.PRIVATE)
+        for part in state.iterchildren(status.PRIVATE_SET_TAG)
     ]
-    for _, _, part in hidden_parts:
+    for _, _, part in private_sets:
         detach(part)
     try:
         yield
     finally:
-        for part in [part for state in cib.status for part in state.iterchildren(status.PRIVATE)]:
+        for part in [part for state in cib.status for part in state.iterchildren(status.PRIVATE_SET_TAG)]:
             detach(part)
-        for node, position, part in hidden_parts:
+        for node, position, part in private_sets:
             state = status.find_node_state(cib, node)
             if state is not None:
                 state.insert(position, part)
 
 
-def _pair(cib: Cib, node: str, name: str) -> Element | None:
+def _find_private_pair(cib: Cib, node: str, name: str) -> Element | None:
     state = status.find_node_state(cib, node)
-    pairs = state.iterfind(f"{status.PRIVATE}/nvpair") if state is not None else ()
+    pairs = state.iterfind(f"{status.PRIVATE_SET_TAG}/nvpair") if state is not None else ()
     return next((pair for pair in pairs if pair.get("name") == status.xml_text(name)), None)
 
 
-def _holder(cib: Cib, node: str) -> Element:
+def _ensure_private_set(cib: Cib, node: str) -> Element:
     state = status.ensure_node_state(cib, node)
-    holder = state.find(status.PRIVATE)
-    return etree.SubElement(state, status.PRIVATE) if holder is None else holder
+    private_set = state.find(status.PRIVATE_SET_TAG)
+    return etree.SubElement(state, status.PRIVATE_SET_TAG) if private_set is None else private_set

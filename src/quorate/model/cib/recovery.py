@@ -25,11 +25,11 @@ RECOVERY_META = "recovery"  # The meta attribute that carries the prediction in 
 Recovery = Literal["polled", "restart", "move", "lasting"]
 
 _PROMOTED_RC = 8
-_RESTARTING = ("restart", "ignore", "nothing")
-_STAYS_DOWN = ("block", "stop_only")
+_RESTARTING_ON_FAIL_VALUES = ("restart", "ignore", "nothing")
+_STAY_DOWN_MULTIPLE_ACTIVE_VALUES = ("block", "stop_only")
 
 
-def mentions_events(cib: Cib) -> bool:
+def has_event_option(cib: Cib) -> bool:
     """Return whether any resource may have events turned off. This is much cheaper than checking each resource."""
     return bool(cib.root.xpath("boolean(configuration//meta_attributes/nvpair[@name=$name])", name=EVENT_OPTION))
 
@@ -41,7 +41,7 @@ def is_monitored_on_event(cib: Cib, resource: str) -> bool:
 
 def restarts_on_failure(request: ActionRequest) -> bool:
     """Return whether the operation's `on-fail` asks for nothing more than a restart."""
-    return request.meta.get("on_fail", "restart").lower() in _RESTARTING
+    return request.meta.get("on_fail", "restart").lower() in _RESTARTING_ON_FAIL_VALUES
 
 
 def predict_recovery(cib: Cib, monitor: ActionRequest) -> Recovery:
@@ -51,9 +51,12 @@ def predict_recovery(cib: Cib, monitor: ActionRequest) -> Recovery:
         return "polled"
     if monitor.target_rc == _PROMOTED_RC or not restarts_on_failure(monitor):
         return "lasting"
-    if _count_failures(cib, monitor) + 1 < _find_threshold(cib, resource):
+    if _count_failures(cib, monitor) + 1 < _migration_threshold(cib, resource):
         return "restart"
-    stays_down = any(value.lower() in _STAYS_DOWN for value in find_possible_meta(cib, resource, "multiple-active"))
+    stays_down = any(
+        value.lower() in _STAY_DOWN_MULTIPLE_ACTIVE_VALUES
+        for value in find_possible_meta(cib, resource, "multiple-active")
+    )
     return "lasting" if stays_down else "move"
 
 
@@ -68,6 +71,6 @@ def _count_failures(cib: Cib, monitor: ActionRequest) -> int:
     return sum(parse_score(pair.get("value")) or 0 for pair in pairs if pair.get("name", "").startswith("fail-count-"))
 
 
-def _find_threshold(cib: Cib, resource: str) -> int:
+def _migration_threshold(cib: Cib, resource: str) -> int:
     thresholds = [parse_score(value) or 0 for value in find_possible_meta(cib, resource, "migration-threshold")]
     return min((threshold for threshold in thresholds if threshold > 0), default=INFINITY)

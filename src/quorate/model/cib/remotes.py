@@ -9,12 +9,12 @@ from typing import Protocol
 
 from quorate.model.entries import BUNDLES, REMOTE_NODES
 
-from .bundles import has_nodes, nodes_in
+from .bundles import has_guest_nodes, nodes_in
 from .document import Cib, Element
 from .status import ensure_node_state, find_node_state
 
-_KEY = "remote-names"
-CONNECTION = ("ocf", "pacemaker", "remote")
+_CACHE_KEY = "remote-names"
+CONNECTION_AGENT = ("ocf", "pacemaker", "remote")
 GUEST = "remote-node"  # The meta attribute of a resource that provides a guest node.
 
 
@@ -31,7 +31,7 @@ class _HasAgent(Protocol):
 
 def is_connection(action: _HasAgent) -> bool:
     """Return whether an action belongs to a connection to a remote or guest node."""
-    return (action.agent_class, action.provider, action.agent) == CONNECTION
+    return (action.agent_class, action.provider, action.agent) == CONNECTION_AGENT
 
 
 def is_connection_element(element: Element) -> bool:
@@ -39,28 +39,28 @@ def is_connection_element(element: Element) -> bool:
 
     `element` is a `primitive` without a template, a `template` or an `lrm_resource`.
     """
-    return (element.get("class"), element.get("provider"), element.get("type")) == CONNECTION
+    return (element.get("class"), element.get("provider"), element.get("type")) == CONNECTION_AGENT
 
 
 def remote_names(cib: Cib) -> frozenset[str]:
     """Return the names of the configured remote and guest nodes. The result is cached until the configuration changes."""
-    cached = cib.derived.get(_KEY)
+    cached = cib.derived.get(_CACHE_KEY)
     if cached is None or cached[0] != cib.configuration_changes:
         resources = cib.section("resources")
-        cached = cib.derived[_KEY] = (
+        cached = cib.derived[_CACHE_KEY] = (
             cib.configuration_changes,
-            frozenset(names_in(resources) if resources is not None else ()),
+            frozenset(remote_and_guest_names(resources) if resources is not None else ()),
         )
     assert isinstance(cached[1], frozenset)
     return cached[1]
 
 
-def least_rules(cib: Cib) -> int:
+def min_rules_version(cib: Cib) -> int:
     """Return the version of the replicated log's rules that a member must support if there are remote nodes."""
-    return BUNDLES if has_nodes(cib) else REMOTE_NODES
+    return BUNDLES if has_guest_nodes(cib) else REMOTE_NODES
 
 
-def connected_in(resources: Element) -> list[str]:
+def remote_nodes_in(resources: Element) -> list[str]:
     """Return the remote nodes in a resources section. Unlike guest nodes, a fence device can power these off."""
     templates = {template.get("id") for template in resources.iter("template") if is_connection_element(template)}
     primitives = resources.iter("primitive")
@@ -74,15 +74,15 @@ def connected_in(resources: Element) -> list[str]:
 def remote_nodes(cib: Cib) -> tuple[str, ...]:
     """Return the names of the remote nodes. Guest nodes, which are resources, are not included."""
     resources = cib.section("resources")
-    return tuple(connected_in(resources)) if resources is not None else ()
+    return tuple(remote_nodes_in(resources)) if resources is not None else ()
 
 
-def names_in(resources: Element) -> list[str]:
+def remote_and_guest_names(resources: Element) -> list[str]:
     """Return the names of the remote nodes, guest nodes and bundle nodes, each group in document order.
 
     `resources` is the resources section or any ancestor.
     """
-    remotes = connected_in(resources)
+    remotes = remote_nodes_in(resources)
     pairs = resources.iterfind(".//meta_attributes/nvpair")
     return (
         remotes
@@ -93,17 +93,17 @@ def names_in(resources: Element) -> list[str]:
 
 def mark_connected(cib: Cib, name: str) -> None:
     """Mark a remote node as connected, and clear the mark of any earlier fencing."""
-    _mark(cib, name, in_ccm="true", fenced="0")
+    _set_remote_state(cib, name, in_ccm="true", fenced="0")
 
 
 def mark_disconnected(cib: Cib, name: str, *, is_fenced: bool = False) -> None:
     """Mark a remote node as not connected. `is_fenced` says that it has just been fenced, which stays marked until it
     reconnects.
     """
-    _mark(cib, name, in_ccm="false", fenced="1" if is_fenced else None)
+    _set_remote_state(cib, name, in_ccm="false", fenced="1" if is_fenced else None)
 
 
-def _mark(cib: Cib, name: str, *, in_ccm: str, fenced: str | None) -> None:
+def _set_remote_state(cib: Cib, name: str, *, in_ccm: str, fenced: str | None) -> None:
     state = ensure_node_state(cib, name)
     state.set("remote_node", "true")
     state.set("in_ccm", in_ccm)

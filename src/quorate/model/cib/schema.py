@@ -12,23 +12,23 @@ from itertools import islice
 
 from lxml import etree
 
-from quorate.model.options import CLUSTER
+from quorate.model.options import CLUSTER_BY_NAME
 from quorate.model.patterns import lazy_pattern
 from quorate.model.reports import Diagnostic, ExitCode, Location
 from quorate.model.sentences import Sentence, say
 
-from .document import SCHEMA_DEFAULT, Cib, Element, attributes_of, identity, line_of
+from .document import SCHEMA_DEFAULT, Cib, Element, attributes_of, id_and_references, line_of
 from .edit import Edit
-from .grammar import ELEMENTS, OUTSIDE_IDS, ROOT, SCHEMA_NAMES, Shape
+from .grammar import ELEMENTS, NON_UNIQUE_ID_TAGS, ROOT, SCHEMA_NAMES, ElementGrammar
 
 REPORTS_MAX = 200
 
 
 def validate(cib: Cib) -> list[Diagnostic]:
     """Return the errors of the document in document order, at most REPORTS_MAX."""
-    if _is_unchecked(cib):
+    if _is_validation_disabled(cib):
         return []
-    reports, ids = _check_root(cib), _Ids(cib)
+    reports, ids = _check_root(cib), _IdOwners(cib)
     for element in cib.configuration.iter(etree.Element):
         reports += _check_element(ids, element)
         if len(reports) >= REPORTS_MAX:
@@ -41,16 +41,16 @@ def validate_edit(edit: Edit) -> list[Diagnostic]:
     still valid.
     """
     cib = edit.cib
-    if _is_unchecked(cib):
+    if _is_validation_disabled(cib):
         return []
     reports: list[Diagnostic] = []
-    parents, ids = dict(edit.parents), _Ids(cib)
+    parents, ids = dict(edit.changed_parents), _IdOwners(cib)
     if cib.root in edit.modified or cib.root in parents:
         reports += _check_root(cib)
     for element in edit.inserted:
         if _in_configuration(cib, element):
-            for inner in element.iter(etree.Element):
-                reports += _check_element(ids, inner, new=True)
+            for descendant in element.iter(etree.Element):
+                reports += _check_element(ids, descendant, is_new=True)
     for element in edit.modified:
         if element is not cib.root and _in_configuration(cib, element):
             reports += _check_element(ids, element)
@@ -62,7 +62,7 @@ def validate_edit(edit: Edit) -> list[Diagnostic]:
     return reports[:REPORTS_MAX]
 
 
-class _Ids:
+class _IdOwners:
     """Caches the owners of each ID for one validation. Thousands of elements may share an ID, and each of them looks it
     up.
     """
@@ -74,17 +74,17 @@ class _Ids:
         self._cache: dict[str, tuple[Element, ...]] = {}
 
     def owners(self, id: str) -> tuple[Element, ...]:
-        """Return the first two elements that define an ID. Elements in `OUTSIDE_IDS` do not count, because their IDs
+        """Return the first two elements that define an ID. Elements in `NON_UNIQUE_ID_TAGS` do not count, because their IDs
         need not be unique.
         """
         cached = self._cache.get(id)
         if cached is None:
-            owners = (element for element in self._index.get(id, ()) if element.tag not in OUTSIDE_IDS)
+            owners = (element for element in self._index.get(id, ()) if element.tag not in NON_UNIQUE_ID_TAGS)
             cached = self._cache[id] = tuple(islice(owners, 2))
         return cached
 
 
-def _is_unchecked(cib: Cib) -> bool:
+def _is_validation_disabled(cib: Cib) -> bool:
     return cib.root.get("validate-with") == "none"
 
 
@@ -97,14 +97,14 @@ def _in_configuration(cib: Cib, element: Element) -> bool:
     return False
 
 
-def _report(element: Element, code: str, message: Sentence, remedy: Sentence) -> Diagnostic:
+def _schema_error(element: Element, code: str, message: Sentence, remedy: Sentence) -> Diagnostic:
     location = Location(element=str(element.tag), id=element.get("id"), line=line_of(element))
     return Diagnostic(code=code, what=message, place=location, remedy=remedy, exit_code=ExitCode.CONFIG)
 
 
 def _check_root(cib: Cib) -> list[Diagnostic]:
     root = cib.root
-    reports = _check_shape(root, ROOT)
+    reports = _check_grammar(root, ROOT)
     schema = root.get("validate-with")
     if schema is None or SCHEMA_NAMES.fullmatch(schema) is None:
         message = (
@@ -112,120 +112,127 @@ def _check_root(cib: Cib) -> list[Diagnostic]:
             if schema is None
             else say("configuration.schema-unknown", schema=schema)
         )
-        reports.append(_report(root, "cib-schema", message, say("configuration.set-schema")))
+        reports.append(_schema_error(root, "cib-schema", message, say("configuration.set-schema")))
     return reports
 
 
-def _check_element(ids: _Ids, element: Element, *, new: bool = False) -> list[Diagnostic]:
-    shape = ELEMENTS.get(str(element.tag))
-    if shape is None:
+def _check_element(ids: _IdOwners, element: Element, *, is_new: bool = False) -> list[Diagnostic]:
+    grammar = ELEMENTS.get(str(element.tag))
+    if grammar is None:
         return []  # The check of its parent reports the unknown element.
-    reports = _check_shape(element, shape)
-    reports += _check_id(ids, element, new=new)
-    reports += _check_references(ids, element, shape)
+    reports = _check_grammar(element, grammar)
+    reports += _check_id(ids, element, is_new=is_new)
+    reports += _check_references(ids, element, grammar)
     return reports
 
 
-def _check_shape(element: Element, shape: Shape) -> list[Diagnostic]:
+def _check_grammar(element: Element, grammar: ElementGrammar) -> list[Diagnostic]:
     reports: list[Diagnostic] = []
     for name, value in attributes_of(element):
         if len(reports) >= REPORTS_MAX:
             break
-        kind = shape.attributes.get(name)
-        if kind is None:
+        attribute_type = grammar.attributes.get(name)
+        if attribute_type is None:
             remedy = say("configuration.known-none")
-            if shape.attributes:
-                remedy = say("configuration.known-attributes", names=tuple(sorted(shape.attributes)))
+            if grammar.attributes:
+                remedy = say("configuration.known-attributes", names=tuple(sorted(grammar.attributes)))
             reports.append(
-                _report(element, "cib-attribute", say("configuration.attribute", name=name, value=value), remedy)
+                _schema_error(element, "cib-attribute", say("configuration.attribute", name=name, value=value), remedy)
             )
-        elif not kind.matches(value):
-            remedy = say("configuration.must-be", name=name, kind=kind.text)
-            reports.append(_report(element, "cib-value", say("configuration.value", name=name, value=value), remedy))
-    for name in shape.required:
+        elif not attribute_type.matches(value):
+            remedy = say("configuration.must-be", name=name, kind=attribute_type.text)
+            reports.append(
+                _schema_error(element, "cib-value", say("configuration.value", name=name, value=value), remedy)
+            )
+    for name in grammar.required:
         if name not in element.attrib:
             message = say("configuration.attribute-missing", name=name)
-            reports.append(_report(element, "cib-missing", message, say("configuration.add-attribute", name=name)))
-    reports += _check_children(element, shape)
-    if shape.check is not None and (problem := shape.check(element)) is not None:
-        reports.append(_report(element, "cib-condition", problem, say("configuration.correct-element")))
+            reports.append(
+                _schema_error(element, "cib-missing", message, say("configuration.add-attribute", name=name))
+            )
+    reports += _check_children(element, grammar)
+    if grammar.check is not None and (problem := grammar.check(element)) is not None:
+        reports.append(_schema_error(element, "cib-condition", problem, say("configuration.correct-element")))
     return reports
 
 
-def _check_children(element: Element, shape: Shape) -> list[Diagnostic]:
+def _check_children(element: Element, grammar: ElementGrammar) -> list[Diagnostic]:
     reports = []
     counts: Counter[str] = Counter()
     for child in element.iterchildren(etree.Element):
         tag = str(child.tag)
-        if tag not in shape.children:
+        if tag not in grammar.children:
             parent_text = (
                 f"<{element.tag} id={element.get('id')!r}>" if element.get("id") is not None else f"<{element.tag}>"
             )
             remedy = say("configuration.allowed-none")
-            if shape.children:
-                remedy = say("configuration.allowed", elements=tuple(shape.children))
-            reports.append(_report(child, "cib-element", say("configuration.misplaced", element=parent_text), remedy))
+            if grammar.children:
+                remedy = say("configuration.allowed", elements=tuple(grammar.children))
+            reports.append(
+                _schema_error(child, "cib-element", say("configuration.misplaced", element=parent_text), remedy)
+            )
         counts[tag] += 1
-    for tag, (minimum, maximum) in shape.children.items():
+    for tag, (minimum, maximum) in grammar.children.items():
         if counts[tag] < minimum:
             message, remedy = (
                 say("configuration.child-missing", element=tag),
                 say("configuration.add-child", element=tag),
             )
-            reports.append(_report(element, "cib-missing", message, remedy))
+            reports.append(_schema_error(element, "cib-missing", message, remedy))
         elif counts[tag] > maximum:
             message = say("configuration.too-many", count=counts[tag], element=tag, most=maximum)
-            reports.append(_report(element, "cib-element", message, say("configuration.merge")))
+            reports.append(_schema_error(element, "cib-element", message, say("configuration.merge")))
     return reports
 
 
-def _check_id(ids: _Ids, element: Element, *, new: bool) -> Iterable[Diagnostic]:
-    """Report a duplicate ID. The later element is at fault, or with `is_new` this element, regardless of its position.
-    """
+def _check_id(ids: _IdOwners, element: Element, *, is_new: bool) -> Iterable[Diagnostic]:
+    """Report a duplicate ID. The later element is at fault, or with `is_new` this element, regardless of its position."""
     id = element.get("id")
-    if id is None or element.tag in OUTSIDE_IDS:
+    if id is None or element.tag in NON_UNIQUE_ID_TAGS:
         return
     owners = ids.owners(id)
-    first = next((other for other in owners if other is not element), None)
-    if first is not None and (new or owners[0] is not element):
-        message, line = say("configuration.id-twice", element=str(first.tag)), line_of(first)
+    other_owner = next((other for other in owners if other is not element), None)
+    if other_owner is not None and (is_new or owners[0] is not element):
+        message, line = say("configuration.id-twice", element=str(other_owner.tag)), line_of(other_owner)
         if line:
-            message = say("configuration.id-twice-at", element=str(first.tag), line=line)
-        yield _report(element, "cib-id-twice", message, say("configuration.other-id"))
+            message = say("configuration.id-twice-at", element=str(other_owner.tag), line=line)
+        yield _schema_error(element, "cib-id-twice", message, say("configuration.other-id"))
 
 
-def _check_references(ids: _Ids, element: Element, shape: Shape) -> Iterable[Diagnostic]:
-    for name, kind in shape.attributes.items():
-        target = element.get(name) if kind.is_reference else None
+def _check_references(ids: _IdOwners, element: Element, grammar: ElementGrammar) -> Iterable[Diagnostic]:
+    for name, attribute_type in grammar.attributes.items():
+        target = element.get(name) if attribute_type.is_reference else None
         if target is not None and not ids.owners(target):
             message = say("configuration.reference", name=name, id=target)
-            yield _report(element, "cib-reference", message, say("configuration.define-first", id=target))
+            yield _schema_error(element, "cib-reference", message, say("configuration.define-first", id=target))
 
 
-def _check_dangling(ids: _Ids, edit: Edit) -> Iterable[Diagnostic]:
+def _check_dangling(ids: _IdOwners, edit: Edit) -> Iterable[Diagnostic]:
     """Report the references to IDs that the edit has removed or renamed."""
     removed_ids: dict[str, None] = {}
     for path, _, top in edit.removed:
         if path.startswith("/cib/configuration"):
             for element in top.iter(etree.Element):
-                id, _targets = identity(element)
+                id, _targets = id_and_references(element)
                 if id is not None:
                     removed_ids[id] = None
-    for element, before in edit.modified.items():
-        old_id = dict(before).get("id")
+    for element, old_attributes in edit.modified.items():
+        old_id = dict(old_attributes).get("id")
         if old_id is not None and old_id != element.get("id"):
             removed_ids[old_id] = None
     for id in removed_ids:
         if not ids.owners(id):
             yield from (
-                _dangling(referrer, id)
+                _dangling_reference_error(referrer, id)
                 for referrer in edit.cib.references().get(id, ())
                 if referrer.tag not in _MAY_DANGLE
             )
 
 
-def _dangling(referrer: Element, id: str) -> Diagnostic:
-    return _report(referrer, "cib-reference", say("configuration.dangling", id=id), say("configuration.keep-it", id=id))
+def _dangling_reference_error(referrer: Element, id: str) -> Diagnostic:
+    return _schema_error(
+        referrer, "cib-reference", say("configuration.dangling", id=id), say("configuration.keep-it", id=id)
+    )
 
 
 _MAY_DANGLE = frozenset({"obj_ref"})  # Elements that may refer to an ID that no longer exists.
@@ -236,25 +243,25 @@ _MAY_DANGLE = frozenset({"obj_ref"})  # Elements that may refer to an ID that no
 # schemas refuse is changed: ACLs in the original syntax, old names of cluster options, and `requires` on operations.
 # Source: Pacemaker Explained, "Upgrading the configuration", and what `cibadmin --upgrade` makes of such documents.
 
-_GENERATION = lazy_pattern(r"pacemaker-(\d+)\.(\d+)")
+_SCHEMA_VERSION_PATTERN = lazy_pattern(r"pacemaker-(\d+)\.(\d+)")
 
 
-def generation(schema: str | None) -> tuple[int, int] | None:
+def schema_version(schema: str | None) -> tuple[int, int] | None:
     """Return the version of a schema, such as (3, 9) for pacemaker-3.9, or None if it has no number (none,
     pacemaker-next).
     """
-    match = _GENERATION.fullmatch(schema or "")
+    match = _SCHEMA_VERSION_PATTERN.fullmatch(schema or "")
     return None if match is None else (int(match[1]), int(match[2]))
 
 
 def upgrade(edit: Edit) -> None:
     """Upgrade the document to the newest schema. Do nothing if it is already that new, or if its schema has no version."""
     root = edit.cib.root
-    current, newest = generation(root.get("validate-with")), generation(SCHEMA_DEFAULT)
+    current, newest = schema_version(root.get("validate-with")), schema_version(SCHEMA_DEFAULT)
     if current is None or newest is None or current >= newest:
         return
     if current < (2, 0):
-        _upgrade_access(edit)
+        _upgrade_acls(edit)
     _rename_options(edit)
     for operation in list(edit.cib.configuration.iter("op")):
         _move_requirement(edit, operation)
@@ -263,32 +270,32 @@ def upgrade(edit: Edit) -> None:
 
 def _rename_options(edit: Edit) -> None:
     for pair in edit.cib.configuration.iterfind("crm_config/cluster_property_set/nvpair"):
-        option = CLUSTER.get(pair.get("name", ""))
-        if option is not None and pair.get("name") in option.older:
+        option = CLUSTER_BY_NAME.get(pair.get("name", ""))
+        if option is not None and pair.get("name") in option.older_names:
             edit.set(pair, "name", option.name)
 
 
 def _move_requirement(edit: Edit, operation: Element) -> None:
     """Turn `requires` on an operation into a meta attribute of the resource, unless the resource already has one."""
-    required = operation.get("requires")
-    if required is None:
+    requirement = operation.get("requires")
+    if requirement is None:
         return
     edit.set(operation, "requires", None)
     resource = next(operation.iterancestors("primitive", "template"), None)
     if resource is None or resource.find("meta_attributes/nvpair[@name='requires']") is not None:
         return
     set_id = f"{resource.get('id')}-meta_attributes"
-    pairs = next(
+    meta_set = next(
         (pair_set for pair_set in resource.iterchildren("meta_attributes") if pair_set.get("id") == set_id), None
     )
-    if pairs is None:
-        pairs = etree.Element("meta_attributes", id=set_id)
-        edit.insert(resource, None, pairs)
-    pair = etree.Element("nvpair", id=f"{set_id}-requires", name="requires", value=required)
-    edit.insert(pairs, None, pair)
+    if meta_set is None:
+        meta_set = etree.Element("meta_attributes", id=set_id)
+        edit.insert(resource, None, meta_set)
+    pair = etree.Element("nvpair", id=f"{set_id}-requires", name="requires", value=requirement)
+    edit.insert(meta_set, None, pair)
 
 
-def _upgrade_access(edit: Edit) -> None:
+def _upgrade_acls(edit: Edit) -> None:
     acls = edit.cib.section("acls")
     if acls is None:
         return

@@ -29,7 +29,7 @@ from . import bundles, status_marks
 from .digests import META_TIMEOUT, operation_digest
 from .document import Cib, Element, detach, parse_fragment
 from .options import options_at
-from .status_marks import ORIGIN, clear_sought, is_sought, mark_sought
+from .status_marks import PENDING_ORIGIN, clear_sought, is_sought, mark_sought
 
 FEATURE_SET = "3.16.1"  # That of Pacemaker 2.1.5. Agents see it, and it is stored with each operation.
 
@@ -42,13 +42,13 @@ RC_REFUSED = 99
 INFINITY = 1_000_000
 HISTORIES_MAX = 20_000  # The size limit of the cache `Cib.histories`.
 SET_TYPES = ("instance_attributes", "utilization")
-PRIVATE = "private_attributes"  # See the module `private`.
+PRIVATE_SET_TAG = "private_attributes"  # See the module `private`.
 # The children of a node_state that hold the node's history and attributes.
-_OWN_PARTS = ("lrm", "transient_attributes", PRIVATE)
+_NODE_REPORTED_TAGS = ("lrm", "transient_attributes", PRIVATE_SET_TAG)
 _FAILED_STATUS = frozenset({TIMEOUT, NOT_SUPPORTED, ERROR, NOT_CONNECTED, NOT_INSTALLED, INVALID, 10, 11})
 
-_ORIGIN = "do_update_resource"  # The crm-debug-origin of a completed operation, as Pacemaker writes it.
-_NOT_RECORDED = frozenset({"notify", "cancel", "delete", "meta-data"})
+_RESULT_ORIGIN = "do_update_resource"  # The crm-debug-origin of a completed operation, as Pacemaker writes it.
+_UNRECORDED_OPERATIONS = frozenset({"notify", "cancel", "delete", "meta-data"})
 _MIGRATIONS = frozenset({"migrate_to", "migrate_from"})
 _RELOADS = frozenset({"reload", "reload-agent"})
 
@@ -58,12 +58,12 @@ def _compile_query(path: str) -> Callable[..., list[Element]]:
     return lambda top, **names: xpath(top, **{name: xml_text(value) for name, value in names.items()})
 
 
-_not_xml = lazy_pattern("[^\t\n\r\x20-\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]")
+_NON_XML_CHARACTER = lazy_pattern("[^\t\n\r\x20-\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]")
 
 
 def xml_text(text: str) -> str:
     """Replace the characters that XML cannot hold with question marks. Agents and clients may send any characters."""
-    return _not_xml.sub("?", text)
+    return _NON_XML_CHARACTER.sub("?", text)
 
 
 _resource_by_id = _compile_query("lrm/lrm_resources/lrm_resource[@id=$id]")
@@ -98,7 +98,7 @@ def set_node_state(
     As in Pacemaker 2.1.5, `crmd` is online or offline, `join` is member, down or pending, and `expected` is member or
     down.
     """
-    state, changed = _node_state(cib, name, id)
+    state, changed = _get_or_create_node_state(cib, name, id)
     new_values = (
         ("in_ccm", None if in_ccm is None else ("true" if in_ccm else "false")),
         ("crmd", crmd),
@@ -107,7 +107,7 @@ def set_node_state(
         ("expected", expected),
     )
     for attribute, value in new_values:
-        changed |= _set(state, attribute, value)
+        changed |= _set_if_changed(state, attribute, value)
     return changed
 
 
@@ -116,7 +116,7 @@ def erase_node(cib: Cib, name: str) -> bool:
     state = find_node_state(cib, name)
     if state is None:
         return False
-    parts = [part for tag in _OWN_PARTS for part in state.findall(tag)]
+    parts = [part for tag in _NODE_REPORTED_TAGS for part in state.findall(tag)]
     for part in parts:
         state.remove(part)
     return bool(parts)
@@ -132,13 +132,13 @@ def replace_node_state(cib: Cib, element: Element | bytes) -> bool:
     name = source.get("uname")
     if source.tag != "node_state" or not name:
         raise ValueError(f"<{source.tag}> is not a node_state with a uname")
-    state, changed = _node_state(cib, name, source.get("id"))
-    before = [etree.tostring(part) for part in _own_parts(state)]
-    if not changed and before == [etree.tostring(part) for part in _own_parts(source)]:
+    state, changed = _get_or_create_node_state(cib, name, source.get("id"))
+    before = [etree.tostring(part) for part in _history_and_attributes(state)]
+    if not changed and before == [etree.tostring(part) for part in _history_and_attributes(source)]:
         return False
-    for part in _own_parts(state):
+    for part in _history_and_attributes(state):
         state.remove(part)
-    for part in _own_parts(source):
+    for part in _history_and_attributes(source):
         state.append(parse_fragment(etree.tostring(part)))
     return True
 
@@ -151,15 +151,15 @@ def node_state_bytes(cib: Cib, name: str) -> bytes | None:
     return None if state is None else etree.tostring(state)
 
 
-def _own_parts(state: Element) -> list[Element]:
-    return [part for part in state if part.tag in _OWN_PARTS]
+def _history_and_attributes(state: Element) -> list[Element]:
+    return [part for part in state if part.tag in _NODE_REPORTED_TAGS]
 
 
 def ensure_node_state(cib: Cib, name: str) -> Element:
-    return _node_state(cib, name)[0]
+    return _get_or_create_node_state(cib, name)[0]
 
 
-def _node_state(cib: Cib, name: str, id: str | None = None) -> tuple[Element, bool]:
+def _get_or_create_node_state(cib: Cib, name: str, id: str | None = None) -> tuple[Element, bool]:
     """Return a node's node_state, creating it if necessary, and whether that changed anything."""
     state = find_node_state(cib, name)
     if state is not None:
@@ -179,7 +179,7 @@ def _configured_id(cib: Cib, name: str) -> str:
     return (nodes[0].get("id") if nodes else None) or name
 
 
-def _set(element: Element, attribute: str, value: str | None) -> bool:
+def _set_if_changed(element: Element, attribute: str, value: str | None) -> bool:
     if value is None or element.get(attribute) == value:
         return False
     element.set(attribute, value)
@@ -222,7 +222,7 @@ def record_pending(cib: Cib, request: ActionRequest, feature_set: str = FEATURE_
 
     `at` is the time in wall-clock seconds, if every replica knows it.
     """
-    if request.operation in _NOT_RECORDED:
+    if request.operation in _UNRECORDED_OPERATIONS:
         return False
     if request.agent_class == "" or request.operation == "" or _is_monitor_of_sought(cib, request):
         return False
@@ -242,24 +242,24 @@ def record_pending(cib: Cib, request: ActionRequest, feature_set: str = FEATURE_
     if at:
         values |= {"last-rc-change": str(at)}
     values |= {"exec-time": "0", "queue-time": "0"}
-    values |= _migration(request.operation, request.meta.get("migrate_source"), request.meta.get("migrate_target"))
-    values |= {"op-digest": digest}
-    resource = _ensure_history(
-        cib, request.node, request.resource, request.agent_class, request.provider, request.agent
+    values |= _migration_attributes(
+        request.operation, request.meta.get("migrate_source"), request.meta.get("migrate_target")
     )
+    values |= {"op-digest": digest}
+    history = _ensure_history(cib, request.node, request.resource, request.agent_class, request.provider, request.agent)
     if (
         bundles.NODE in request.meta and "container" in request.meta
     ):  # Once the replica is deleted, nothing else shows which container the connection led to.
-        resource.set("container", request.meta["container"])
-    record_id = _plain_id(request.resource, request.operation, request.interval_ms)
-    return _write_operation(resource, record_id, values)
+        history.set("container", request.meta["container"])
+    record_id = _success_record_id(request.resource, request.operation, request.interval_ms)
+    return _write_operation(history, record_id, values)
 
 
 def record_result(cib: Cib, result: ActionResult, feature_set: str = FEATURE_SET) -> bool:
     """Record the result of an operation, replacing the record that it supersedes."""
     if result.status == CANCELLED:
         return _forget_recurring(cib, result.node, result.resource, result.operation, result.interval_ms)
-    if result.operation in _NOT_RECORDED:
+    if result.operation in _UNRECORDED_OPERATIONS:
         return False
     if _is_monitor_of_sought(cib, result):
         return False
@@ -268,7 +268,7 @@ def record_result(cib: Cib, result: ActionResult, feature_set: str = FEATURE_SET
     operation, interval_ms = result.operation, result.interval_ms
     if operation in _RELOADS:  # A reload is recorded as a new start, or as a failed monitor.
         operation = "start" if result.status == COMPLETE else "monitor"
-    failed = has_failed(result.rc, result.status, result.key)
+    is_failure = has_failed(result.rc, result.status, result.key)
     values = _operation_values(
         resource=result.resource,
         operation=operation,
@@ -277,7 +277,7 @@ def record_result(cib: Cib, result: ActionResult, feature_set: str = FEATURE_SET
         feature_set=feature_set,
         rc=result.rc,
         status=result.status,
-        reason=result.reason if failed else "",
+        reason=result.reason if is_failure else "",
         executor=result.executor,
         call_id=result.call_id,
     )
@@ -287,22 +287,22 @@ def record_result(cib: Cib, result: ActionResult, feature_set: str = FEATURE_SET
         "exec-time": str(result.execution_ms),
         "queue-time": str(result.queue_ms),
     }
-    values |= _migration(result.operation, result.migrate_source, result.migrate_target)
+    values |= _migration_attributes(result.operation, result.migrate_source, result.migrate_target)
     values |= {"op-digest": result.digest}
     if result.restart_digest is not None:
         values |= {"op-force-restart": result.restart_parameters or "", "op-restart-digest": result.restart_digest}
-    if failed:
+    if is_failure:
         values |= {
             name: xml_text(value) for name, value in status_marks.localized_reason_attribute(result.said).items()
         }
     if result.secure_digest is not None:
         values |= {"op-secure-params": result.secure_parameters or "", "op-secure-digest": result.secure_digest}
-    resource = _ensure_history(cib, result.node, result.resource, result.agent_class, result.provider, result.agent)
+    history = _ensure_history(cib, result.node, result.resource, result.agent_class, result.provider, result.agent)
     changed = False
-    for record_id in _record_ids(result.resource, operation, interval_ms, failed):
-        changed |= _write_operation(resource, record_id, values)
-    if failed and interval_ms:
-        changed |= _drop_pending(resource, _plain_id(result.resource, operation, interval_ms))
+    for record_id in _record_ids(result.resource, operation, interval_ms, is_failure):
+        changed |= _write_operation(history, record_id, values)
+    if is_failure and interval_ms:
+        changed |= _drop_pending(history, _success_record_id(result.resource, operation, interval_ms))
     return changed
 
 
@@ -311,7 +311,7 @@ def record_cancel(cib: Cib, cancel: ActionCancel) -> bool:
     return _forget_recurring(cib, cancel.node, cancel.resource, cancel.operation, cancel.interval_ms)
 
 
-def void_pending(cib: Cib, node: str, running: Collection[str] = ()) -> bool:
+def drop_pending_records(cib: Cib, node: str, running_keys: Collection[str] = ()) -> bool:
     """Drop a node's pending records, except those whose transition key is in `running_keys`.
 
     The dropped requests became void at a membership change, or were lost when the node's manager daemon exited. The
@@ -320,7 +320,7 @@ def void_pending(cib: Cib, node: str, running: Collection[str] = ()) -> bool:
     state = find_node_state(cib, node)
     changed = False
     for record in list(state.iter("lrm_rsc_op")) if state is not None else []:
-        if record.get("op-status") == str(PENDING) and record.get("transition-key") not in running:
+        if record.get("op-status") == str(PENDING) and record.get("transition-key") not in running_keys:
             _forget_record(record)
             changed = True
     return changed
@@ -332,9 +332,9 @@ def _forget_record(record: Element) -> None:
     If it is the last operation, the resource's whole history is dropped, because an older monitor alone would be
     misleading.
     """
-    resource = record.getparent()
-    if resource is not None and record.get("id", "").endswith("_last_0"):
-        mark_sought(resource)
+    history = record.getparent()
+    if history is not None and record.get("id", "").endswith("_last_0"):
+        mark_sought(history)
     else:
         detach(record)
 
@@ -348,11 +348,11 @@ def pending_keys(cib: Cib, node: str) -> tuple[str, ...]:
     return tuple(record.get("transition-key", "") for record in records if record.get("op-status") == str(PENDING))
 
 
-def request_digest(request: ActionRequest, without: Collection[str] = ()) -> str:
-    """Return the `op-digest` of a request. With the secret parameters in `without`, it is the digest of what is not
+def request_digest(request: ActionRequest, excluded_names: Collection[str] = ()) -> str:
+    """Return the `op-digest` of a request. With the secret parameters in `excluded_names`, it is the digest of what is not
     secret.
     """
-    parameters = {name: value for name, value in request.parameters.items() if name not in without}
+    parameters = {name: value for name, value in request.parameters.items() if name not in excluded_names}
     if request.interval_ms:
         parameters[META_TIMEOUT] = request.meta.get("timeout") or str(request.timeout_ms)
     return operation_digest(parameters, interval_ms=request.interval_ms)
@@ -374,7 +374,7 @@ def _operation_values(
     return {
         "operation_key": f"{resource}_{operation}_{interval_ms}",
         "operation": operation,
-        "crm-debug-origin": ORIGIN if status == PENDING else _ORIGIN,
+        "crm-debug-origin": PENDING_ORIGIN if status == PENDING else _RESULT_ORIGIN,
         "crm_feature_set": feature_set,
         "transition-key": xml_text(key),
         "transition-magic": f"{status}:{rc};{xml_text(key)}",
@@ -387,13 +387,13 @@ def _operation_values(
     }
 
 
-def _migration(operation: str, source: str | None, target: str | None) -> dict[str, str]:
+def _migration_attributes(operation: str, source: str | None, target: str | None) -> dict[str, str]:
     if operation not in _MIGRATIONS:
         return {}
     return {name: value for name, value in (("migrate_source", source), ("migrate_target", target)) if value}
 
 
-def _plain_id(resource: str, operation: str, interval_ms: int) -> str:
+def _success_record_id(resource: str, operation: str, interval_ms: int) -> str:
     """Return the record ID for an operation that has not failed: that of the last operation, except for recurring
     operations and migrations.
     """
@@ -402,23 +402,23 @@ def _plain_id(resource: str, operation: str, interval_ms: int) -> str:
     return f"{resource}_last_0"
 
 
-def _record_ids(resource: str, operation: str, interval_ms: int, failed: bool) -> tuple[str, ...]:
+def _record_ids(resource: str, operation: str, interval_ms: int, is_failure: bool) -> tuple[str, ...]:
     """Return the IDs of the records that a result is written to.
 
     A migration has its own record. A failure is stored separately and, unless the operation is recurring, also as the
     last operation.
     """
-    plain = _plain_id(resource, operation, interval_ms)
-    if not failed or operation in _MIGRATIONS:
-        return (plain,)
-    failure = f"{resource}_last_failure_0"
-    return (failure,) if interval_ms else (failure, plain)
+    success_id = _success_record_id(resource, operation, interval_ms)
+    if not is_failure or operation in _MIGRATIONS:
+        return (success_id,)
+    failure_id = f"{resource}_last_failure_0"
+    return (failure_id,) if interval_ms else (failure_id, success_id)
 
 
-def _write_operation(resource: Element, record_id: str, values: dict[str, str]) -> bool:
+def _write_operation(history: Element, record_id: str, values: dict[str, str]) -> bool:
     """Write a record, replacing all attributes of an existing one. Return whether anything changed."""
-    existing = _operation_by_id(resource, id=record_id)
-    record = existing[0] if existing else etree.SubElement(resource, "lrm_rsc_op")
+    existing = _operation_by_id(history, id=record_id)
+    record = existing[0] if existing else etree.SubElement(history, "lrm_rsc_op")
     new_attributes = {"id": record_id, **values}
     if existing:
         if dict(record.items()) == new_attributes:
@@ -430,19 +430,19 @@ def _write_operation(resource: Element, record_id: str, values: dict[str, str]) 
 
 
 def _ensure_history(cib: Cib, node: str, id: str, agent_class: str, provider: str | None, agent: str) -> Element:
-    state, _ = _node_state(cib, node)
-    resource = _resource_in(cib, state, node, id)
-    if resource is not None:
-        clear_sought(resource)
-        _set(resource, "type", agent)
-        _set(resource, "class", agent_class)
-        _set(resource, "provider", provider)
-        return resource
-    resource = etree.SubElement(_ensure_lrm_resources(state, node), "lrm_resource", id=id, type=agent)
-    resource.set("class", agent_class)
+    state, _ = _get_or_create_node_state(cib, node)
+    history = _lookup_history(cib, state, node, id)
+    if history is not None:
+        clear_sought(history)
+        _set_if_changed(history, "type", agent)
+        _set_if_changed(history, "class", agent_class)
+        _set_if_changed(history, "provider", provider)
+        return history
+    history = etree.SubElement(_ensure_lrm_resources(state, node), "lrm_resource", id=id, type=agent)
+    history.set("class", agent_class)
     if provider:
-        resource.set("provider", provider)
-    return resource
+        history.set("provider", provider)
+    return history
 
 
 def _ensure_lrm_resources(state: Element, node: str) -> Element:
@@ -456,8 +456,8 @@ def _ensure_lrm_resources(state: Element, node: str) -> Element:
 
 def put_history(cib: Cib, node: str, history: Element) -> Element:
     """Replace a node's history of a resource with `history`, an `lrm_resource`."""
-    state, _ = _node_state(cib, node)
-    existing = _resource_in(cib, state, node, history.get("id", ""))
+    state, _ = _get_or_create_node_state(cib, node)
+    existing = _lookup_history(cib, state, node, history.get("id", ""))
     if existing is not None:
         detach(existing)
     _ensure_lrm_resources(state, node).append(history)
@@ -467,10 +467,10 @@ def put_history(cib: Cib, node: str, history: Element) -> Element:
 def find_history(cib: Cib, node: str, id: str) -> Element | None:
     """Return a node's history of a resource, an `lrm_resource`, or None."""
     state = find_node_state(cib, node)
-    return None if state is None else _resource_in(cib, state, node, id)
+    return None if state is None else _lookup_history(cib, state, node, id)
 
 
-def _resource_in(cib: Cib, state: Element, node: str, id: str) -> Element | None:
+def _lookup_history(cib: Cib, state: Element, node: str, id: str) -> Element | None:
     """Return a node's history of a resource from the cache if that is still valid, or else by searching the node's
     resources.
     """
@@ -501,14 +501,14 @@ def _is_monitor_of_sought(cib: Cib, operation: ActionRequest | ActionResult) -> 
 
 
 def _forget_recurring(cib: Cib, node: str, resource: str, operation: str, interval_ms: int) -> bool:
-    element = find_history(cib, node, resource)
-    if element is None or not interval_ms:
+    history = find_history(cib, node, resource)
+    if history is None or not interval_ms:
         return False
-    records = _operation_by_id(element, id=f"{resource}_{operation}_{interval_ms}")
+    records = _operation_by_id(history, id=f"{resource}_{operation}_{interval_ms}")
     for record in records:
-        element.remove(record)
-    if records and len(element) == 0:
-        mark_sought(element)
+        history.remove(record)
+    if records and len(history) == 0:
+        mark_sought(history)
     return bool(records)
 
 
@@ -516,10 +516,10 @@ def _forget_pending(cib: Cib, node: str, resource: str, key: str) -> bool:
     """Drop the pending record of a refused operation. That is no failure, but the resource's state is then unknown, so
     it is probed.
     """
-    element = find_history(cib, node, resource)
-    if element is None:
+    history = find_history(cib, node, resource)
+    if history is None:
         return False
-    records = [record for record in element if record.get("transition-key") == key]
+    records = [record for record in history if record.get("transition-key") == key]
     records = [record for record in records if record.get("op-status") == str(PENDING)]
     for record in records:
         _forget_record(record)
@@ -528,23 +528,23 @@ def _forget_pending(cib: Cib, node: str, resource: str, key: str) -> bool:
 
 def drop_pending_monitors(cib: Cib, node: str, resource: str) -> None:
     """Drop the records of a resource's pending monitors. Once its monitors are stopped, these will never get a result."""
-    element = find_history(cib, node, resource)
-    for record in list(element) if element is not None else ():
+    history = find_history(cib, node, resource)
+    for record in list(history) if history is not None else ():
         if record.get("op-status") == str(PENDING) and record.get("interval", "0") != "0":
             detach(record)
 
 
-def _drop_pending(resource: Element, record_id: str) -> bool:
-    records = [r for r in _operation_by_id(resource, id=record_id) if r.get("op-status") == str(PENDING)]
+def _drop_pending(history: Element, record_id: str) -> bool:
+    records = [r for r in _operation_by_id(history, id=record_id) if r.get("op-status") == str(PENDING)]
     for record in records:
-        resource.remove(record)
+        history.remove(record)
     return bool(records)
 
 
 def is_known_failure(cib: Cib, result: ActionResult) -> bool:
     """Return whether this failure of a recurring operation is already recorded, and differs only in its message."""
-    resource = find_history(cib, result.node, result.resource) if result.interval_ms else None
-    records = [] if resource is None else _operation_by_id(resource, id=f"{result.resource}_last_failure_0")
+    history = find_history(cib, result.node, result.resource) if result.interval_ms else None
+    records = [] if history is None else _operation_by_id(history, id=f"{result.resource}_last_failure_0")
     magic = f"{result.status}:{result.rc};{xml_text(result.key)}"
     return any((r.get("transition-magic"), r.get("last-rc-change")) == (magic, str(result.changed_at)) for r in records)
 
@@ -557,30 +557,30 @@ def count_failure(cib: Cib, result: ActionResult) -> bool:
     """
     if result.rc == RC_REFUSED or not has_failed(effective_rc(result.rc), result.status, result.key):
         return False
-    fatal = False
+    is_fatal = False
     if result.operation == "start" and not result.interval_ms:
         # Evaluated at the result's time, so every replica agrees.
-        fatal = options_at(cib, result.changed_at).start_failure_is_fatal
+        is_fatal = options_at(cib, result.changed_at).start_failure_is_fatal
     elif result.operation == "stop":
-        fatal = True
+        is_fatal = True
     elif not result.interval_ms and result.operation not in ("promote", "demote", "asyncmon"):
         return False
-    if operation_value("on-fail", _on_fail(cib, result)) == "ignore":
+    if operation_value("on-fail", _configured_on_fail(cib, result)) == "ignore":
         return False
     suffix = _failure_suffix(result.resource, result.operation, result.interval_ms)
-    count = INFINITY if fatal else _score(get_attribute(cib, result.node, f"fail-count-{suffix}")) + 1
-    at = str(
+    count = INFINITY if is_fatal else _parse_score(get_attribute(cib, result.node, f"fail-count-{suffix}")) + 1
+    failed_at = str(
         (result.started_at or result.changed_at) + result.execution_ms // 1000
     )  # The failure dates from the end of the operation.
-    changed = set_attribute(cib, result.node, f"fail-count-{suffix}", _score_text(count))
-    return set_attribute(cib, result.node, f"last-failure-{suffix}", at) or changed
+    changed = set_attribute(cib, result.node, f"fail-count-{suffix}", _format_score(count))
+    return set_attribute(cib, result.node, f"last-failure-{suffix}", failed_at) or changed
 
 
 def _failure_suffix(resource: str, operation: str, interval_ms: int) -> str:
     return f"{resource}#{operation}_{interval_ms}"
 
 
-def _score(text: str | None) -> int:
+def _parse_score(text: str | None) -> int:
     if not text:
         return 0
     if text.lstrip("+").upper() == "INFINITY":
@@ -591,16 +591,16 @@ def _score(text: str | None) -> int:
         return 0
 
 
-def _score_text(score: int) -> str:
+def _format_score(score: int) -> str:
     return "INFINITY" if score >= INFINITY else str(score)
 
 
-def _on_fail(cib: Cib, result: ActionResult) -> str | None:
+def _configured_on_fail(cib: Cib, result: ActionResult) -> str | None:
     """Return the configured on-fail of an operation: its own, or else its template's, or else the operation default."""
     primitive = _configured_primitive(cib, result.resource)
     while primitive is not None:
         for operation in primitive.iterfind("operations/op"):
-            if operation.get("name") == result.operation and _same_interval(operation, result.interval_ms):
+            if operation.get("name") == result.operation and _has_interval(operation, result.interval_ms):
                 value = operation.get("on-fail") or _pair_value(operation.iterfind("meta_attributes/nvpair"), "on-fail")
                 if value is not None:
                     return value
@@ -619,7 +619,7 @@ def _pair_value(pairs: Iterator[Element], name: str) -> str | None:
     return next((pair.get("value") for pair in pairs if pair.get("name") == name), None)
 
 
-def _same_interval(operation: Element, interval_ms: int) -> bool:
+def _has_interval(operation: Element, interval_ms: int) -> bool:
     try:
         return parse_interval_ms(operation.get("interval"), 0) == interval_ms
     except ValueError:
@@ -632,7 +632,7 @@ def get_attribute(cib: Cib, node: str, name: str, set_type: str = "instance_attr
     return pairs[0].get("value") if pairs else None
 
 
-def attributes(cib: Cib, node: str, set_type: str = "instance_attributes") -> dict[str, str]:
+def transient_attributes(cib: Cib, node: str, set_type: str = "instance_attributes") -> dict[str, str]:
     """Return a node's transient attributes, in document order."""
     state = find_node_state(cib, node)
     sets = _sets_by_tag(state, set=set_type) if state is not None else []
@@ -651,13 +651,13 @@ def set_attribute(
     if value is None:
         state = find_node_state(cib, node)
         return state is not None and _delete_pairs(state, set_type, lambda other: other == name)
-    state, _ = _node_state(cib, node)
+    state, _ = _get_or_create_node_state(cib, node)
     pairs = _pair_by_name(state, set=set_type, name=name)
     if pairs:
-        return _set(pairs[0], "value", xml_text(value))
+        return _set_if_changed(pairs[0], "value", xml_text(value))
     if set_type not in SET_TYPES:
         return False
-    parent = _attribute_set(state, set_type, set_id)
+    parent = _ensure_attribute_set(state, set_type, set_id)
     pair = etree.SubElement(parent, "nvpair", id=_sanitize_id(f"{parent.get('id')}-{name}"), name=xml_text(name))
     pair.set("value", xml_text(value))
     return True
@@ -673,15 +673,15 @@ def delete_attributes(cib: Cib, node: str, pattern: str, set_type: str = "instan
     return state is not None and _delete_pairs(state, set_type, lambda name: expression.search(name) is not None)
 
 
-def _attribute_set(state: Element, set_type: str, set_id: str | None) -> Element:
+def _ensure_attribute_set(state: Element, set_type: str, set_id: str | None) -> Element:
     top = state.find("transient_attributes")
     if top is None:
         top = etree.SubElement(state, "transient_attributes", id=state.get("id", ""))
-    for part in top.iterchildren(set_type):
-        if set_id is None or part.get("id") == set_id:
-            return part
-    plain = f"status-{state.get('id')}"
-    default_id = plain if set_type == "instance_attributes" else f"{plain}-{set_type}"
+    for attribute_set in top.iterchildren(set_type):
+        if set_id is None or attribute_set.get("id") == set_id:
+            return attribute_set
+    base_id = f"status-{state.get('id')}"
+    default_id = base_id if set_type == "instance_attributes" else f"{base_id}-{set_type}"
     return etree.SubElement(top, set_type, id=_sanitize_id(set_id or default_id))
 
 
@@ -692,9 +692,9 @@ def _sanitize_id(id: str) -> str:
 
 def _delete_pairs(state: Element, set_type: str, should_delete: Callable[[str], bool]) -> bool:
     changed = False
-    for part in _sets_by_tag(state, set=set_type):
-        for pair in part.findall("nvpair"):
+    for attribute_set in _sets_by_tag(state, set=set_type):
+        for pair in attribute_set.findall("nvpair"):
             if should_delete(pair.get("name", "")):
-                part.remove(pair)
+                attribute_set.remove(pair)
                 changed = True
     return changed

@@ -18,7 +18,7 @@ from .document import Element
 # executor may have lost them, whereas quorate's are in the replicated log and end exactly once. The scheduler relies on
 # that, so it must be able to tell them apart.
 
-ORIGIN = "quorate"  # The value of crm-debug-origin, which is free text in Pacemaker's format.
+PENDING_ORIGIN = "quorate"  # The value of crm-debug-origin, which is free text in Pacemaker's format.
 
 
 # The marks of a resource that was never seen running on a node: the probe after the node's boot failed, and perhaps the
@@ -28,24 +28,24 @@ ORIGIN = "quorate"  # The value of crm-debug-origin, which is free text in Pacem
 # everything the cluster has done there since the node booted (`FOLLOWED_SINCE_BOOT`). `core/replication/unseen` writes
 # the marks, and `core/scheduler/facts/unseen` interprets them.
 
-FOLLOWED = "followed-since-boot"  # An attribute of a node_state.
-UNSEEN = "never-seen"  # An attribute of an operation record.
-RESTING = (
+FOLLOWED_SINCE_BOOT = "followed-since-boot"  # An attribute of a node_state.
+NEVER_SEEN = "never-seen"  # An attribute of an operation record.
+NEVER_SEEN_SUSPENDED = (
     # Replaces NEVER_SEEN while a member of an earlier release is present; only the scheduler uses it.
     "never-seen-before"
 )
-ASKED, ASKED_AT = (
+RETRY_COUNT, RETRIED_AT = (
     "asked-again",
     "asked-at",
     # Attributes of the same record: the number of retries on the node since its stop failed, and the time of the last
     # one, in seconds of the DC's clock.
 )
-ENDS_DOUBT = (
+RESOLVES_NEVER_SEEN = (
     # A meta attribute of a stop or probe whose success settles whether the resource runs there. A new transition is
     # computed after it.
     "ends_doubt"
 )
-HERE, ELSEWHERE = (
+NEVER_SEEN_HERE, SERVED_ELSEWHERE = (
     "here",
     "served-elsewhere",
     # The values of NEVER_SEEN. SERVED_ELSEWHERE means that another node was running the resource while this node was
@@ -53,21 +53,21 @@ HERE, ELSEWHERE = (
 )
 
 
-def mark_of(record: Element) -> str | None:
+def never_seen_mark(record: Element) -> str | None:
     """Return a record's never-seen mark, in either of its two attributes."""
-    return record.get(UNSEEN) or record.get(RESTING)
+    return record.get(NEVER_SEEN) or record.get(NEVER_SEEN_SUSPENDED)
 
 
 def is_never_seen(history: Element) -> bool:
     """Return whether all that is known of a resource on a node is that its agent failed. `history` is an
     `lrm_resource`.
     """
-    return len(history) > 0 and all(UNSEEN in record.attrib for record in history.iterchildren("lrm_rsc_op"))
+    return len(history) > 0 and all(NEVER_SEEN in record.attrib for record in history.iterchildren("lrm_rsc_op"))
 
 
 def is_served_elsewhere(history: Element) -> bool:
     return is_never_seen(history) and any(
-        record.get(UNSEEN) == ELSEWHERE for record in history.iterchildren("lrm_rsc_op")
+        record.get(NEVER_SEEN) == SERVED_ELSEWHERE for record in history.iterchildren("lrm_rsc_op")
     )
 
 
@@ -81,37 +81,37 @@ SOUGHT = "sought"  # An attribute of an `lrm_resource`: it may run there, and no
 _IDENTITY_ATTRIBUTES = frozenset({"id", "class", "provider", "type", "container"})
 
 
-def mark_sought(resource: Element) -> None:
+def mark_sought(history: Element) -> None:
     """Mark a resource as sought on a node, and clear the rest of its `history`, an `lrm_resource`.
 
     A resource that was never seen there is removed entirely.
     """
-    parent = resource.getparent()
-    if is_never_seen(resource) and parent is not None:
-        parent.remove(resource)
+    parent = history.getparent()
+    if is_never_seen(history) and parent is not None:
+        parent.remove(history)
         return
-    for record in list(resource):
-        resource.remove(record)
-    for name in [name for name in resource.attrib if name not in _IDENTITY_ATTRIBUTES]:
-        del resource.attrib[name]
-    resource.set(SOUGHT, "true")
+    for record in list(history):
+        history.remove(record)
+    for name in [name for name in history.attrib if name not in _IDENTITY_ATTRIBUTES]:
+        del history.attrib[name]
+    history.set(SOUGHT, "true")
 
 
-def is_sought(resource: Element) -> bool:
-    return SOUGHT in resource.attrib
+def is_sought(history: Element) -> bool:
+    return SOUGHT in history.attrib
 
 
-def clear_sought(resource: Element) -> None:
+def clear_sought(history: Element) -> None:
     """Remove the sought mark of a resource, because an operation is being recorded for it."""
-    if SOUGHT in resource.attrib:
-        del resource.attrib[SOUGHT]
+    if SOUGHT in history.attrib:
+        del history.attrib[SOUGHT]
 
 
 # Why an operation failed, as stored in its record. Pacemaker's `exit-reason` has the English text. A second attribute
 # has the same message with its code, so that it can be shown in other languages. Text that an agent wrote has no code,
 # nor has text from earlier releases or from Pacemaker.
 
-REASON = "exit-reason"
+EXIT_REASON = "exit-reason"
 LOCALIZED_REASON = "exit-reason-said"  # The localized message (a `Sentence`) as JSON.
 
 _decoder: msgspec.json.Decoder[Sentence] = msgspec.json.Decoder(Sentence)
@@ -125,7 +125,7 @@ def exit_reason(record: Element) -> Said:
     """Return why the operation of an `lrm_rsc_op` failed: as a localized message, or as plain text if that cannot be
     decoded.
     """
-    text, encoded = record.get(REASON) or "", record.get(LOCALIZED_REASON)
+    text, encoded = record.get(EXIT_REASON) or "", record.get(LOCALIZED_REASON)
     if not text or encoded is None:
         return text
     try:

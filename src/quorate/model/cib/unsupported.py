@@ -15,18 +15,21 @@ from quorate.model.values import is_true
 from .document import Cib, CibError, Element, parse_fragment
 
 # Agents that cannot work without the DLM, unlike those that `dlm_users` finds.
-DAEMONS = ("controld", "o2cb", "clvm")
-_RAID_SETS = ("Raid1", "mdraid")
-_MARKS = (b"rkt", *(name.encode() for name in DAEMONS))  # XML that contains none of these needs no parsing.
+DLM_DAEMON_AGENTS = ("controld", "o2cb", "clvm")
+_RAID_AGENTS = ("Raid1", "mdraid")
+_KEYWORDS = (
+    b"rkt",
+    *(name.encode() for name in DLM_DAEMON_AGENTS),
+)  # XML that contains none of these needs no parsing.
 
 
-def objection(cib: Cib, xml: bytes | None) -> tuple[Sentence, bool] | None:
+def unsupported_reason(cib: Cib, xml: bytes | None) -> tuple[Sentence, bool] | None:
     """Return why a change must not add this XML, and whether the resource would stay inactive if it were stored anyway.
 
     The message includes the remedy. Return None if the change is allowed. Resources that the configuration already has
     are tolerated.
     """
-    if xml is None or not any(mark in xml for mark in _MARKS):
+    if xml is None or not any(keyword in xml for keyword in _KEYWORDS):
         return None
     try:
         top = parse_fragment(xml)
@@ -70,7 +73,7 @@ def dlm_daemons(top: Element) -> Iterator[tuple[str, Sentence]]:
     ancestor.
     """
     for resource in top.iter("primitive", "template"):
-        if resource.get("class") == "ocf" and resource.get("type") in DAEMONS:
+        if resource.get("class") == "ocf" and resource.get("type") in DLM_DAEMON_AGENTS:
             yield resource.get("id", ""), say("configuration.dlm", agent=resource.get("type", ""))
 
 
@@ -99,6 +102,6 @@ def _dlm_setting(resource: Element) -> str:
         return f"fstype={parameters['fstype']}"
     if agent == "LVM-activate" and parameters.get("vg_access_mode") in ("lvmlockd", "clvmd"):
         return f"vg_access_mode={parameters['vg_access_mode']}"
-    if agent in _RAID_SETS and is_true(parameters.get("force_clones"), False):
+    if agent in _RAID_AGENTS and is_true(parameters.get("force_clones"), False):
         return "force_clones"
     return agent if agent == "lvmlockd" else ""

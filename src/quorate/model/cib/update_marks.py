@@ -2,7 +2,7 @@
 
 The state is in an internal property set, which clients cannot read or replace (`core/replication/guard`).
 The same set holds the marks: the node that is being drained, and the services that prefer an updated node. Clients that
-read the CIB find the same marks on each `node_state`, so that their scheduler decides as the cluster's does. The marks
+read the CIB find the same marks on each `format_node_state`, so that their scheduler decides as the cluster's does. The marks
 are separate from `standby`, which belongs to the user.
 """
 
@@ -19,34 +19,34 @@ from quorate.model.update import Updates
 
 from .document import Cib, Element
 
-SET = "quorate-update"
+UPDATE_SET_ID = "quorate-update"
 PREFERENCE_NAME = "quorate-update"  # The name of the preference in the scheduler's explanations.
 # Usually more than stickiness and preferences, but less than INFINITY, so that mandatory constraints still win.
-SCORE = 500_000
-_EMPTIED, _PREFERRED = "update-emptied", "update-preferred"
-_NOTHING = Updates()
+PREFERENCE_SCORE = 500_000
+_DRAINED_MARK, _PREFERRED_MARK = "update-emptied", "update-preferred"
+_NO_UPDATES = Updates()
 
 
 def property_set_xml(updates: Updates | None) -> bytes:
     """Return the XML of the property set for a CIB change. If `updates` is None, return the XML for deleting the set."""
-    element = etree.Element("cluster_property_set", id=SET)
+    element = etree.Element("cluster_property_set", id=UPDATE_SET_ID)
     if updates is not None:
         run = updates.run
-        preferred = " ".join(f"{service}={node}" for service, node in run.trial_placements) if run is not None else ""
+        preferences = " ".join(f"{service}={node}" for service, node in run.trial_placements) if run is not None else ""
         for name, value in (
-            (SET, updates.text),
-            (_EMPTIED, run.emptied if run is not None else ""),
-            (_PREFERRED, preferred),
+            (UPDATE_SET_ID, updates.text),
+            (_DRAINED_MARK, run.drained_node if run is not None else ""),
+            (_PREFERRED_MARK, preferences),
         ):
-            etree.SubElement(element, "nvpair", id=f"{SET}-{name}", name=name, value=value)
+            etree.SubElement(element, "nvpair", id=f"{UPDATE_SET_ID}-{name}", name=name, value=value)
     return etree.tostring(element)
 
 
 def proposed_updates(xml: bytes | None) -> Updates | None:
     """Return the update state that a CIB change contains, or None. Raises msgspec.MsgspecError."""
-    if not xml or SET.encode() not in xml:
+    if not xml or UPDATE_SET_ID.encode() not in xml:
         return None
-    text = _value(etree.fromstring(xml), SET)
+    text = _update_property(etree.fromstring(xml), UPDATE_SET_ID)
     return decode_json(text, Updates) if text else None
 
 
@@ -54,23 +54,26 @@ def updates_in(cib: Cib) -> Updates | None:
     """Return the update state in the CIB, or None if a later release wrote it. The result is cached until the
     configuration changes.
     """
-    cached = cib.derived.get(SET)
+    cached = cib.derived.get(UPDATE_SET_ID)
     if cached is None or cached[0] != cib.configuration_changes:
-        cached = cib.derived[SET] = (cib.configuration_changes, _read(_value(cib.section("crm_config"), SET)))
+        cached = cib.derived[UPDATE_SET_ID] = (
+            cib.configuration_changes,
+            _decode_updates(_update_property(cib.section("crm_config"), UPDATE_SET_ID)),
+        )
     assert cached[1] is None or isinstance(cached[1], Updates)
     return cached[1]
 
 
-def _read(text: str) -> Updates | None:
+def _decode_updates(text: str) -> Updates | None:
     try:
-        return decode_json(text, Updates) if text else _NOTHING
+        return decode_json(text, Updates) if text else _NO_UPDATES
     except msgspec.MsgspecError:
         return None
 
 
-def _value(options: Element | None, name: str) -> str:
+def _update_property(options: Element | None, name: str) -> str:
     for pair_set in options.iterchildren("cluster_property_set") if options is not None else ():
-        if pair_set.get("id") == SET:
+        if pair_set.get("id") == UPDATE_SET_ID:
             return next((pair.get("value", "") for pair in pair_set if pair.get("name") == name), "")
     return ""
 
@@ -79,35 +82,38 @@ def drained_node(root: Element) -> str:
     """Return the node that must not run services, or "". `root` may be that of the cluster's own document or of a
     client's copy.
     """
-    marked_nodes = (state.get("uname", "") for state in root.iterfind(f"status/node_state[@{_EMPTIED}]"))
-    return _value(root.find("configuration/crm_config"), _EMPTIED) or next(marked_nodes, "")
+    marked_nodes = (state.get("uname", "") for state in root.iterfind(f"status/node_state[@{_DRAINED_MARK}]"))
+    return _update_property(root.find("configuration/crm_config"), _DRAINED_MARK) or next(marked_nodes, "")
 
 
 def preferred_nodes(root: Element) -> list[tuple[str, str]]:
     """Return (service, node) for each node that an update prefers for a service, from either kind of document."""
-    from_set = [pair.partition("=")[::2] for pair in _value(root.find("configuration/crm_config"), _PREFERRED).split()]
-    states = root.iterfind(f"status/node_state[@{_PREFERRED}]")
+    from_set = [
+        pair.partition("=")[::2]
+        for pair in _update_property(root.find("configuration/crm_config"), _PREFERRED_MARK).split()
+    ]
+    states = root.iterfind(f"status/node_state[@{_PREFERRED_MARK}]")
     return from_set or [
-        (service, state.get("uname", "")) for state in states for service in state.get(_PREFERRED, "").split()
+        (service, state.get("uname", "")) for state in states for service in state.get(_PREFERRED_MARK, "").split()
     ]
 
 
 @contextmanager
 def with_update_marks(cib: Cib) -> Iterator[None]:
-    """Put the marks of an update on the `node_state` of their nodes for the duration of the block."""
+    """Put the marks of an update on the `format_node_state` of their nodes for the duration of the block."""
     options = cib.section("crm_config")
-    if not _value(options, _EMPTIED) and not _value(options, _PREFERRED):
+    if not _update_property(options, _DRAINED_MARK) and not _update_property(options, _PREFERRED_MARK):
         yield
         return
     node, pairs = drained_node(cib.root), preferred_nodes(cib.root)
     for state in cib.status.iterchildren("node_state"):
         if node and state.get("uname") == node:
-            state.set(_EMPTIED, "true")
+            state.set(_DRAINED_MARK, "true")
         if services := " ".join(service for service, name in pairs if name == state.get("uname")):
-            state.set(_PREFERRED, services)
+            state.set(_PREFERRED_MARK, services)
     try:
         yield
     finally:
         for state in cib.status.iterchildren("node_state"):
-            state.attrib.pop(_EMPTIED, "")
-            state.attrib.pop(_PREFERRED, "")
+            state.attrib.pop(_DRAINED_MARK, "")
+            state.attrib.pop(_PREFERRED_MARK, "")

@@ -18,15 +18,15 @@ from quorate.model.decoding import decoded
 
 MESSAGE_BYTES_MAX: Final = 64 * 1024
 NAME_CHARACTERS_MAX: Final = 64
-RESERVED: Final = "quorate."  # The prefix of quorate's own groups, which only root may join.
-ENVELOPE: Final = b"\xc1G"
+RESERVED_PREFIX: Final = "quorate."  # The prefix of quorate's own groups, which only root may join.
+ENVELOPE_PREFIX: Final = b"\xc1G"
 
 # The engine's membership view (counter, coordinator, minor), and a count of the group's changes within it.
 GroupViewId = tuple[int, int, int, int]
 
 
 def is_reserved(name: str) -> bool:
-    return name.startswith(RESERVED)
+    return name.startswith(RESERVED_PREFIX)
 
 
 class GroupJoin(msgspec.Struct, frozen=True, kw_only=True, tag="group-join"):
@@ -85,26 +85,25 @@ GroupEvent = Union[GroupView, GroupMessage, GroupLost, GroupEnded]
 
 
 class _Enveloped(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """The base class of the messages between engines, which are sent with the prefix `ENVELOPE`."""
+    """The base class of the messages between engines, which are sent with the prefix `ENVELOPE_PREFIX`."""
 
     pass
 
 
-Settlement = tuple[int, int, int]  # The ID of the engine's view in which all nodes exchanged their rosters.
+RosterViewId = tuple[int, int, int]  # The ID of the engine's view in which all nodes exchanged their rosters.
 
 
 class Roster(_Enveloped, frozen=True, array_like=True, gc=False, tag=1):
-    """All (group, member) pairs on the sender's node. It is sent at the beginning of the engine's view `roster_view`.
-    """
+    """All (group, member) pairs on the sender's node. It is sent at the beginning of the engine's view `roster_view`."""
 
-    settlement: Settlement
+    roster_view: RosterViewId = msgspec.field(name="settlement")
     members: tuple[tuple[str, int], ...]
 
 
 class Joined(_Enveloped, frozen=True, array_like=True, gc=False, tag=2):
     """A member has joined a group. Like the two messages below, it is ignored in any view other than `roster_view`."""
 
-    settlement: Settlement
+    roster_view: RosterViewId = msgspec.field(name="settlement")
     group: str
     member: int
 
@@ -112,7 +111,7 @@ class Joined(_Enveloped, frozen=True, array_like=True, gc=False, tag=2):
 class Left(_Enveloped, frozen=True, array_like=True, gc=False, tag=3):
     """A member has left a group."""
 
-    settlement: Settlement
+    roster_view: RosterViewId = msgspec.field(name="settlement")
     group: str
     member: int
 
@@ -120,14 +119,14 @@ class Left(_Enveloped, frozen=True, array_like=True, gc=False, tag=3):
 class MemberMessage(_Enveloped, frozen=True, array_like=True, gc=False, tag=4):
     """A message that a member has sent to its group."""
 
-    settlement: Settlement
+    roster_view: RosterViewId = msgspec.field(name="settlement")
     group: str
     member: int
     payload: bytes
 
 
 class Wrapped(_Enveloped, frozen=True, array_like=True, gc=False, tag=5):
-    """A message of the manager that happens to begin with `ENVELOPE`."""
+    """A message of the manager that happens to begin with `ENVELOPE_PREFIX`."""
 
     payload: bytes
 
@@ -135,9 +134,9 @@ class Wrapped(_Enveloped, frozen=True, array_like=True, gc=False, tag=5):
 Enveloped = Union[Roster, Joined, Left, MemberMessage, Wrapped]
 
 _encoder = msgspec.msgpack.Encoder()
-_enveloped: msgspec.msgpack.Decoder[Enveloped] = msgspec.msgpack.Decoder(Enveloped)
-_requests: msgspec.msgpack.Decoder[GroupRequest] = msgspec.msgpack.Decoder(GroupRequest)
-_events: msgspec.msgpack.Decoder[GroupEvent] = msgspec.msgpack.Decoder(GroupEvent)
+_envelope_decoder: msgspec.msgpack.Decoder[Enveloped] = msgspec.msgpack.Decoder(Enveloped)
+_request_decoder: msgspec.msgpack.Decoder[GroupRequest] = msgspec.msgpack.Decoder(GroupRequest)
+_event_decoder: msgspec.msgpack.Decoder[GroupEvent] = msgspec.msgpack.Decoder(GroupEvent)
 
 
 def encode(value: GroupRequest | GroupEvent) -> bytes:
@@ -146,18 +145,18 @@ def encode(value: GroupRequest | GroupEvent) -> bytes:
 
 def decode_request(data: bytes) -> GroupRequest:
     """Decode a program's request. Raises msgspec.ValidationError or msgspec.DecodeError (both are ValueError)."""
-    return decoded(_requests, data)
+    return decoded(_request_decoder, data)
 
 
 def decode_event(data: bytes) -> GroupEvent:
     """Decode an event for a program. Raises msgspec.ValidationError or msgspec.DecodeError (both are ValueError)."""
-    return decoded(_events, data)
+    return decoded(_event_decoder, data)
 
 
-def seal(value: Enveloped) -> bytes:
-    return ENVELOPE + _encoder.encode(value)
+def encode_enveloped(value: Enveloped) -> bytes:
+    return ENVELOPE_PREFIX + _encoder.encode(value)
 
 
-def unseal(payload: bytes) -> Enveloped:
+def decode_enveloped(payload: bytes) -> Enveloped:
     """Decode a payload that begins with ENVELOPE_PREFIX. Raises ValueError."""
-    return decoded(_enveloped, memoryview(payload)[len(ENVELOPE) :])
+    return decoded(_envelope_decoder, memoryview(payload)[len(ENVELOPE_PREFIX) :])

@@ -30,31 +30,36 @@ class PeerKeys(msgspec.Struct, frozen=True, kw_only=True):
     """What an engine knows about a peer's keys."""
 
     peer: str
-    sends: int  # The epoch that the peer encrypts with; 0 if it has not been heard since this engine started.
-    holds: int  # The newest epoch that the peer is known to have.
-    is_heard: bool
+    sending_epoch: int = msgspec.field(
+        name="sends"
+    )  # The epoch that the peer encrypts with; 0 if it has not been heard since this engine started.
+    newest_epoch: int = msgspec.field(name="holds")  # The newest epoch that the peer is known to have.
+    is_up: bool = msgspec.field(name="is_heard")
 
 
 class KeyStatus(msgspec.Struct, frozen=True, kw_only=True, tag="key-status"):
     """The keys that an engine uses."""
 
-    sends: int  # The epoch that it encrypts with.
-    accepts: tuple[int, ...]  # The epochs that it accepts, newest first.
+    sending_epoch: int = msgspec.field(name="sends")  # The epoch that it encrypts with.
+    accepted_epochs: tuple[int, ...] = msgspec.field(name="accepts")  # The epochs that it accepts, newest first.
     peers: tuple[PeerKeys, ...]
     problem: str = ""  # Why a reload was refused; empty if it was not.
-    leaving: tuple[int, ...] = ()  # The accepted epochs that are no longer in the key file.
+    retiring_epochs: tuple[int, ...] = msgspec.field(
+        default=(), name="leaving"
+    )  # The accepted epochs that are no longer in the key file.
 
 
 class Unsupported(msgspec.Struct, frozen=True, kw_only=True, tag="unsupported"):
     """The reply of an engine that does not support the request."""
+
     cause: str
 
 
 ControlAnswer = Union[KeyStatus, Unsupported]
 
 _encoder = msgspec.msgpack.Encoder()
-_requests: msgspec.msgpack.Decoder[ControlRequest] = msgspec.msgpack.Decoder(ControlRequest)
-_answers: msgspec.msgpack.Decoder[ControlAnswer] = msgspec.msgpack.Decoder(ControlAnswer)
+_request_decoder: msgspec.msgpack.Decoder[ControlRequest] = msgspec.msgpack.Decoder(ControlRequest)
+_answer_decoder: msgspec.msgpack.Decoder[ControlAnswer] = msgspec.msgpack.Decoder(ControlAnswer)
 
 
 def encode(value: ControlRequest | ControlAnswer) -> bytes:
@@ -63,9 +68,9 @@ def encode(value: ControlRequest | ControlAnswer) -> bytes:
 
 def decode_request(data: bytes) -> ControlRequest:
     """Decode an operator's request. Raises msgspec.ValidationError or msgspec.DecodeError (both are ValueError)."""
-    return decoded(_requests, data)
+    return decoded(_request_decoder, data)
 
 
 def decode_answer(data: bytes) -> ControlAnswer:
     """Decode the engine's answer. Raises msgspec.ValidationError or msgspec.DecodeError (both are ValueError)."""
-    return decoded(_answers, data)
+    return decoded(_answer_decoder, data)

@@ -30,7 +30,7 @@ from quorate.model.ids import SECOND, NodeId, ViewId
 from quorate.model.settings.agreed import Agreed
 
 MESSAGE_BYTES_MAX = 16 * 1024 * 1024
-DIAGNOSIS_GAP_NS = 10 * SECOND  # The minimum time between two diagnoses of the same kind.
+DIAGNOSIS_INTERVAL_NS = 10 * SECOND  # The minimum time between two diagnoses of the same kind.
 MTU_RESTORED = "mtu-restored"  # The code of the only Diagnosis that reports a recovery.
 
 
@@ -68,7 +68,7 @@ class SubmissionLost(msgspec.Struct, frozen=True, kw_only=True, tag="lost"):
     cause: str
 
 
-ENGINE_ENDED = frozenset(
+ENGINE_EXIT_CAUSES = frozenset(
     {"the peer restarted", "the peer said good-bye"}
 )  # The causes of a link going down that show that the peer's machine is still alive.
 
@@ -132,7 +132,7 @@ class KeyState(msgspec.Struct, frozen=True, kw_only=True, tag="keys"):
     """The state of the engine's keys. It is sent when it changes, and after `StatusAsked`."""
 
     newest: int  # The newest key epoch that is accepted.
-    sends: int  # The key epoch that is used for sending.
+    sending_epoch: int = msgspec.field(name="sends")  # The key epoch that is used for sending.
     # The nodes that are not known to use the newest epoch; empty while there is only one.
     behind: tuple[NodeId, ...]
 
@@ -146,7 +146,7 @@ class Reconfigured(msgspec.Struct, frozen=True, kw_only=True, tag="reconfigured"
     problem: str
 
 
-class SettingsHeard(msgspec.Struct, frozen=True, kw_only=True, tag="settings-heard"):
+class NewerSettingsSeen(msgspec.Struct, frozen=True, kw_only=True, tag="settings-heard"):
     """A peer that shares no view with this node uses newer settings. They affect only which nodes the engine may talk
     to.
     """
@@ -172,7 +172,7 @@ EngineEvent = Union[
     EngineStatus,
     KeyState,
     Reconfigured,
-    SettingsHeard,
+    NewerSettingsSeen,
     EngineGone,
 ]
 

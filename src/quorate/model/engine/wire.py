@@ -42,10 +42,10 @@ RUN_MASK: Final = (1 << 63) - 1
 
 _HEADER: Final = struct.Struct(">BBHIBB16s6s")
 HEADER_BYTES: Final = _HEADER.size
-SEAL_BYTES: Final = 16  # The size of the AEAD tag.
+AEAD_TAG_BYTES: Final = 16  # The size of the AEAD tag.
 
 
-class HeaderFault(ValueError):
+class HeaderError(ValueError):
     """A datagram does not start with a valid header. `code` is the Diagnosis code."""
 
     def __init__(self, code: str, text: str) -> None:
@@ -85,12 +85,12 @@ class Header(msgspec.Struct, frozen=True, kw_only=True):
 def unpack_header(data: bytes) -> Header:
     """Parse the cleartext header of a datagram, reading only its first 32 bytes. Raises HeaderError."""
     if len(data) < HEADER_BYTES:
-        raise HeaderFault("garbage", f"{len(data)} bytes are shorter than a header")
+        raise HeaderError("garbage", f"{len(data)} bytes are shorter than a header")
     magic, versions, cluster, source, link, key_epoch, incarnation, sequence = _HEADER.unpack_from(data)
     if magic != MAGIC:
-        raise HeaderFault("garbage", f"the first byte is {magic:#04x}, not {MAGIC:#04x}")
+        raise HeaderError("garbage", f"the first byte is {magic:#04x}, not {MAGIC:#04x}")
     if not 0 < versions & 0x0F <= versions >> 4:
-        raise HeaderFault("garbage", f"versions {versions >> 4} and {versions & 0x0F} are none of a packet of ours")
+        raise HeaderError("garbage", f"versions {versions >> 4} and {versions & 0x0F} are none of a packet of ours")
     return Header(
         version=versions >> 4,
         oldest=versions & 0x0F,
@@ -128,11 +128,11 @@ class RelayedRow(_Packet, frozen=True, array_like=True, gc=False):
     is_rejoining: bool = False  # The node is returning from a pause.
 
 
-class Beat(_Packet, frozen=True, array_like=True, gc=False, tag=1):
+class Heartbeat(_Packet, frozen=True, array_like=True, gc=False, tag=1):
     """The heartbeat, which is sent once per link and interval."""
 
     number: int  # Counts the heartbeats on this link; packet loss is computed from it.
-    stamp: int  # The sender's clock, in microseconds.
+    timestamp_us: int = msgspec.field(name="stamp")  # The sender's clock, in microseconds.
     view: ViewKey
     counter: int  # The highest view counter that the sender has seen.
     flags: int  # The FLAG_* bits, and the method by which the link sends.
@@ -140,7 +140,7 @@ class Beat(_Packet, frozen=True, array_like=True, gc=False, tag=1):
     hears_here: tuple[int, ...] | None  # The peers that are up on this link; None if the same as `hears`.
     # The heard peers that have the sender's view, hear the same nodes (counting themselves), and are not returning from
     # a pause. None means all heard peers.
-    alike: tuple[int, ...] | None
+    matching_peers: tuple[int, ...] | None = msgspec.field(name="alike")
     rows: tuple[RelayedRow, ...]  # The state of the other heard peers.
     # For a few peers in turn: (peer, the last `timestamp_us` heard from it on this link, microseconds since then).
     echoes: tuple[tuple[int, int, int], ...]
@@ -150,8 +150,10 @@ class Beat(_Packet, frozen=True, array_like=True, gc=False, tag=1):
     # The counter of the view since which the sender has been together with its current peers (conclusion.py).
     since: int = 0
     # The `since` of each node in `matching_peers`, minus the sender's. Empty if all equal the sender's.
-    alike_since: tuple[int, ...] = ()
-    speaks: tuple[int, int] = (1, 1)  # The oldest and the newest protocol version that the sender supports.
+    matching_since: tuple[int, ...] = msgspec.field(default=(), name="alike_since")
+    version_range: tuple[int, int] = msgspec.field(
+        default=(1, 1), name="speaks"
+    )  # The oldest and the newest protocol version that the sender supports.
     padding: bytes = b""  # Makes some heartbeats as large as the largest packets.
     # The epoch of the agreed settings that the sender uses; 0 from a release that does not report it.
     epoch: int = 0
@@ -163,21 +165,21 @@ class Beat(_Packet, frozen=True, array_like=True, gc=False, tag=1):
         """Return whether the sender hears the node on this link."""
         return node in (self.hears if self.hears_here is None else self.hears_here)
 
-    def all_alike(self) -> list[tuple[int, int]]:
+    def matching_peers_with_since(self) -> list[tuple[int, int]]:
         """Return (node, since) for each node of `matching_peers`."""
-        nodes = self.hears if self.alike is None else self.alike
+        nodes = self.hears if self.matching_peers is None else self.matching_peers
         return [
             (node, self.since + offset)
-            for node, offset in zip(nodes, self.alike_since or (0,) * len(nodes), strict=False)
+            for node, offset in zip(nodes, self.matching_since or (0,) * len(nodes), strict=False)
         ]
 
 
 FLAG_STARTING: Final = 1  # This run has no view yet, so peers should answer with heartbeats at once.
 # The sender requests a new round even if the members stay the same, because it was paused or is stuck.
 FLAG_REFORM: Final = 2
-FLAG_NARROW: Final = 4  # The sender reaches some member of its view only over slow links.
+FLAG_SLOW_LINKS: Final = 4  # The sender reaches some member of its view only over slow links.
 FLAG_FROZEN: Final = 8  # The sender is taking part in a round.
-FLAGS_OF_NODE: Final = 15  # The mask of the flags above. The remaining bits describe the link.
+NODE_FLAGS_MASK: Final = 15  # The mask of the flags above. The remaining bits describe the link.
 METHOD_SHIFT: Final = 4  # Three bits: 0 if unspecified, else the position in METHODS, counted from 1.
 FLAG_LARGE_LOST: Final = 128  # The sender does not receive the large heartbeats of some peer on this link.
 METHODS: Final = ("udp", "multicast", "broadcast", "serial")
@@ -222,15 +224,15 @@ class StatePacket(_Packet, frozen=True, array_like=True, gc=False, tag=5):
     received: int  # It holds or has delivered all blocks up to this number.
     # The blocks held above the first gap, as (number, sender, sender's run, last submission completed by that block or
     # 0).
-    beyond: tuple[tuple[int, int, int, int], ...]
+    out_of_order_blocks: tuple[tuple[int, int, int, int], ...] = msgspec.field(name="beyond")
     # For each node: (node, run, highest submission ordered up to `received`, view counter of the last change).
-    marks: tuple[tuple[int, int, int, int], ...]
+    submission_marks: tuple[tuple[int, int, int, int], ...] = msgspec.field(name="marks")
     manager: int  # The incarnation of the manager that is joined now; 0 for none.
     manager_before: int  # The incarnation of the manager that was a member of the old view.
     newest: int = 1  # The newest protocol version that it supports.
 
 
-class Section(_Packet, frozen=True, array_like=True, gc=False):
+class ViewCut(_Packet, frozen=True, array_like=True, gc=False):
     """The point at which the members that come from one old view end that view."""
 
     view: ViewKey
@@ -245,8 +247,8 @@ class Install(_Packet, frozen=True, array_like=True, gc=False, tag=6):
 
     round: ViewKey
     members: tuple[tuple[int, int, int], ...]  # (node, run, incarnation of its manager or 0)
-    sections: tuple[Section, ...]
-    marks: tuple[tuple[int, int, int, int], ...]  # As in `StatePacket`.
+    sections: tuple[ViewCut, ...]
+    submission_marks: tuple[tuple[int, int, int, int], ...] = msgspec.field(name="marks")  # As in `StatePacket`.
     # The protocol version of the view's packets, which is the newest that all members support.
     version: int = 1
 
@@ -306,7 +308,7 @@ class Ack(_Packet, frozen=True, array_like=True, gc=False, tag=9):
     missing: tuple[tuple[int, int], ...]  # The inclusive ranges to retransmit.
 
 
-class Top(_Packet, frozen=True, array_like=True, gc=False, tag=10):
+class OrderProgress(_Packet, frozen=True, array_like=True, gc=False, tag=10):
     """The coordinator's report of how far the order has advanced. A member answers with an Ack."""
 
     view: ViewKey
@@ -321,7 +323,7 @@ class Fetch(_Packet, frozen=True, array_like=True, gc=False, tag=11):
     ranges: tuple[tuple[int, int], ...]
 
 
-class Filled(_Packet, frozen=True, array_like=True, gc=False, tag=12):
+class FetchReply(_Packet, frozen=True, array_like=True, gc=False, tag=12):
     """The reply to Fetch: blocks of the old view, numbered from `first`."""
 
     view: ViewKey
@@ -363,7 +365,7 @@ class SettingsPacket(_Packet, frozen=True, array_like=True, gc=False, tag=15):
 
 
 Packet = Union[
-    Beat,
+    Heartbeat,
     GoodBye,
     Propose,
     Refuse,
@@ -372,9 +374,9 @@ Packet = Union[
     Submitted,
     Ordered,
     Ack,
-    Top,
+    OrderProgress,
     Fetch,
-    Filled,
+    FetchReply,
     Challenge,
     ChallengeAnswer,
     SettingsPacket,
@@ -396,11 +398,11 @@ def decode(body: bytes) -> Packet:
     return decoded(_decoder, body)
 
 
-def measures_mtu(packet: Packet) -> bool:
+def is_mtu_test(packet: Packet) -> bool:
     """Return whether a packet was padded to test the path. It must be sent as one datagram."""
-    return isinstance(packet, Beat | MtuProbe) and bool(packet.padding)
+    return isinstance(packet, Heartbeat | MtuProbe) and bool(packet.padding)
 
 
-def sealed_bytes(packet: Packet) -> int:
+def datagram_size(packet: Packet) -> int:
     """Return the size of the datagram that carries the packet, without the UDP and IP headers."""
-    return HEADER_BYTES + SEAL_BYTES + len(_encoder.encode(packet))
+    return HEADER_BYTES + AEAD_TAG_BYTES + len(_encoder.encode(packet))

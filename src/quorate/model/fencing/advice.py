@@ -14,29 +14,29 @@ from collections.abc import Iterator, Sequence
 
 import msgspec
 
-from quorate.model.cib import Cib, options_at, reading_at
-from quorate.model.cib.remotes import connected_in
+from quorate.model.cib import Cib, options_at, parsed_options_at
+from quorate.model.cib.remotes import remote_nodes_in
 from quorate.model.node_names import ByNodeName
 from quorate.model.posix import PatternError, compile_pattern
 from quorate.model.sentences import Said, Sentence, say
 from quorate.model.time import parse_interval_ms
 from quorate.model.values import parse_digits
 
-from .agents import Lack, can_stop_node, format_device_problem, lack_of, lack_of_agent
+from .agents import AgentLimitation, agent_limitation, can_stop_node, device_limitation, format_device_problem
 from .devices import (
     CHECK_TIMEOUT_MS,
-    DELAYS,
+    DELAY_OPTIONS,
     LEVEL_INDEX_MAX,
     Device,
     HostCheck,
+    fencing_levels,
     node_attributes,
     read_devices,
-    topology,
 )
 
 ACTIONS = ("reboot", "off", "on", "list", "monitor", "status")
 # The timeout that applies to an action whose pcmk_ACTION_timeout is invalid, for the message.
-_TIMEOUTS: dict[str, Said] = {
+_FALLBACK_TIMEOUTS: dict[str, Said] = {
     "list": f"{CHECK_TIMEOUT_MS // 1000}s",
     "status": f"{CHECK_TIMEOUT_MS // 1000}s",
     "monitor": say("devices.monitor-timeout"),
@@ -44,15 +44,15 @@ _TIMEOUTS: dict[str, Said] = {
 _WATCHDOG = "watchdog"  # In a fencing level, this name means the target's own watchdog.
 
 
-class Unfenceable(msgspec.Struct, frozen=True, kw_only=True):
+class UnfenceableNode(msgspec.Struct, frozen=True, kw_only=True):
     """A member that no device can fence. `reason` and `remedy` are parts of one sentence, and `commands` fix the
     problem.
     """
 
     node: str
-    why: Sentence
+    reason: Sentence
     remedy: Sentence
-    lines: tuple[str, ...] = ("crm configure edit",)
+    commands: tuple[str, ...] = ("crm configure edit",)
 
 
 def fencing_findings(cib: Cib, now: int) -> list[Sentence]:
@@ -63,7 +63,7 @@ def fencing_findings(cib: Cib, now: int) -> list[Sentence]:
     unfenceable = unfenceable_nodes(cib, now, has_watchdogs=options_at(cib, now).watchdog_wait_ms > 0)
     return [
         *option_findings(cib, now),
-        *(say("devices.unfenceable", node=entry.node, why=entry.why, remedy=entry.remedy) for entry in unfenceable),
+        *(say("devices.unfenceable", node=entry.node, why=entry.reason, remedy=entry.remedy) for entry in unfenceable),
     ]
 
 
@@ -72,18 +72,18 @@ def option_findings(cib: Cib, now: int) -> list[Sentence]:
     devices = read_devices(cib)
     if not options_at(cib, now).stonith_enabled:
         return []
-    nodes = _members(cib)
+    nodes = _member_names(cib)
     findings = [*_watchdog_findings(cib, now)]
     if not devices:
         return findings
     for device in devices:
         findings += _device_option_findings(device)
         findings += _unknown_host_findings(cib, device, nodes)
-    findings += (format_device_problem(device, lack) for device, lack in ineffective_devices(cib, devices))
+    findings += (format_device_problem(device, limitation) for device, limitation in ineffective_devices(cib, devices))
     return [*findings, *_level_findings(cib, {device.id: device for device in devices})]
 
 
-def unfenceable_nodes(cib: Cib, now: int, *, has_watchdogs: bool) -> list[Unfenceable]:
+def unfenceable_nodes(cib: Cib, now: int, *, has_watchdogs: bool) -> list[UnfenceableNode]:
     """Return the nodes that no device can fence, or [] if there is no device at all.
 
     With `has_watchdogs`, a lost node's own watchdog is relied on.
@@ -91,9 +91,9 @@ def unfenceable_nodes(cib: Cib, now: int, *, has_watchdogs: bool) -> list[Unfenc
     devices = read_devices(cib)
     if not devices or not options_at(cib, now).stonith_enabled:
         return []
-    members = _members(cib)
-    results = [_unfenceable(cib, node, devices, members, has_watchdogs) for node in members]
-    results += [_unfenceable(cib, node, devices, members, False) for node in connected_in(cib.configuration)]
+    members = _member_names(cib)
+    results = [_check_fenceable(cib, node, devices, members, has_watchdogs) for node in members]
+    results += [_check_fenceable(cib, node, devices, members, False) for node in remote_nodes_in(cib.configuration)]
     return [result for result in results if result is not None]
 
 
@@ -112,20 +112,20 @@ def ways_to_fence(
     ]
 
 
-def ineffective_devices(cib: Cib, devices: Sequence[Device]) -> list[tuple[Device, Lack]]:
+def ineffective_devices(cib: Cib, devices: Sequence[Device]) -> list[tuple[Device, AgentLimitation]]:
     """Return the devices that are configured for a node but would not stop it, alone or together with the rest of their
     level.
     """
-    by_id: dict[str, tuple[Device, Lack]] = {}
-    if all(lack_of_agent(device.agent) is None for device in devices):
+    by_id: dict[str, tuple[Device, AgentLimitation]] = {}
+    if all(agent_limitation(device.agent) is None for device in devices):
         return []
-    for node in _members(cib):
+    for node in _member_names(cib):
         ways = [way for way in _configured_ways(cib, node, devices) if way]
         has_effective_way = any(can_stop_node(way, cib, node) for way in ways)
         for device in (device for way in ways if not can_stop_node(way, cib, node) for device in way):
-            lack = lack_of(device, cib, node)
-            if lack is not None and not (lack is Lack.CRASH and has_effective_way):
-                by_id.setdefault(device.id, (device, lack))
+            limitation = device_limitation(device, cib, node)
+            if limitation is not None and not (limitation is AgentLimitation.ONLY_CONFIRMS_CRASH and has_effective_way):
+                by_id.setdefault(device.id, (device, limitation))
     return list(by_id.values())
 
 
@@ -135,7 +135,7 @@ def _configured_ways(
     """Return the configured ways to fence a node, including ineffective ones. An empty way is the node's own watchdog."""
     by_id = {device.id: device for device in devices}
     available = {*by_id, _WATCHDOG} if has_watchdogs else set(by_id)
-    levels = topology(cib, node, node_attributes(cib, node))
+    levels = fencing_levels(cib, node, node_attributes(cib, node))
     ways = [tuple(by_id[name] for name in names if name in by_id) for names in levels if available.issuperset(names)]
     return [
         way
@@ -144,7 +144,7 @@ def _configured_ways(
     ]
 
 
-def _members(cib: Cib) -> list[str]:
+def _member_names(cib: Cib) -> list[str]:
     """Return the names of the nodes that are full members."""
     section = cib.section("nodes")
     elements = section.iterchildren("node") if section is not None else ()
@@ -152,46 +152,53 @@ def _members(cib: Cib) -> list[str]:
 
 
 def _watchdog_findings(cib: Cib, now: int) -> Iterator[Sentence]:
-    reading = reading_at(cib, now)
-    wait_ms, text = reading.options.stonith_watchdog_timeout_ms, reading.given.get("stonith-watchdog-timeout", "")
+    parsed_options = parsed_options_at(cib, now)
+    wait_ms, text = (
+        parsed_options.options.stonith_watchdog_timeout_ms,
+        parsed_options.configured_texts.get("stonith-watchdog-timeout", ""),
+    )
     if wait_ms < 0:
         yield say("devices.watchdog-negative", value=text)
-    elif wait_ms and not reading.options.have_watchdog:
+    elif wait_ms and not parsed_options.options.have_watchdog:
         yield say("devices.watchdog-unused", value=text)
 
 
-def _unfenceable(
+def _check_fenceable(
     cib: Cib, node: str, devices: Sequence[Device], members: Sequence[str], has_watchdogs: bool
-) -> Unfenceable | None:
+) -> UnfenceableNode | None:
     ways = ways_to_fence(cib, node, devices, has_watchdogs=has_watchdogs)
-    others = set(members) - {node}
+    other_members = set(members) - {node}
     if ways:
-        if not others or any(others.difference(*(device.banned for device in way)) for way in ways):
+        if not other_members or any(other_members.difference(*(device.banned_nodes for device in way)) for way in ways):
             return None
         names = tuple(sorted({device.id for way in ways for device in way}))
-        return Unfenceable(
-            node=node, why=say("devices.banned", devices=names), remedy=say("devices.let-run", node=node)
+        return UnfenceableNode(
+            node=node, reason=say("devices.banned", devices=names), remedy=say("devices.let-run", node=node)
         )
-    levels = topology(cib, node, node_attributes(cib, node))
+    levels = fencing_levels(cib, node, node_attributes(cib, node))
     if has_watchdogs and not levels:
         return None
-    if configured := [way for way in _configured_ways(cib, node, devices) if way]:
-        names = tuple(sorted({device.id for way in configured for device in way}))
-        return Unfenceable(
+    if configured_ways := [way for way in _configured_ways(cib, node, devices) if way]:
+        names = tuple(sorted({device.id for way in configured_ways for device in way}))
+        return UnfenceableNode(
             node=node,
-            why=say("devices.ends-nobody", devices=names),
+            reason=say("devices.ends-nobody", devices=names),
             remedy=say("devices.give-one-that-ends", node=node),
         )
     if levels:
-        return Unfenceable(node=node, why=say("devices.no-level"), remedy=say("devices.name-in-levels", node=node))
-    mapped = [device.id for device in devices if "pcmk_host_map" in device.options]
-    name, form = ("pcmk_host_map", f"NODE:PORT;...;{node}:PORT") if mapped else ("pcmk_host_list", f"NODE ... {node}")
-    return Unfenceable(
+        return UnfenceableNode(
+            node=node, reason=say("devices.no-level"), remedy=say("devices.name-in-levels", node=node)
+        )
+    devices_with_map = [device.id for device in devices if "pcmk_host_map" in device.options]
+    name, value_template = (
+        ("pcmk_host_map", f"NODE:PORT;...;{node}:PORT") if devices_with_map else ("pcmk_host_list", f"NODE ... {node}")
+    )
+    return UnfenceableNode(
         node=node,
-        why=say("devices.not-listed"),
+        reason=say("devices.not-listed"),
         remedy=say("devices.name-it", node=node, option=name),
-        lines=(
-            f"crm_resource --resource {mapped[0] if len(mapped) == 1 else 'DEVICE'} --set-parameter {name} --parameter-value '{form}'",
+        commands=(
+            f"crm_resource --resource {devices_with_map[0] if len(devices_with_map) == 1 else 'DEVICE'} --set-parameter {name} --parameter-value '{value_template}'",
         ),
     )
 
@@ -201,8 +208,8 @@ def _may_fence(device: Device, node: str) -> bool:
     the device must be asked.
     """
     host_check = device.options.get("pcmk_host_check", "")
-    static = host_check == HostCheck.STATIC.value or (not host_check and bool(device.hosts))
-    return not static or node in device.hosts
+    is_static = host_check == HostCheck.STATIC.value or (not host_check and bool(device.hosts))
+    return not is_static or node in device.hosts
 
 
 def _unknown_host_findings(cib: Cib, device: Device, nodes: Sequence[str]) -> Iterator[Sentence]:
@@ -217,8 +224,8 @@ def _unknown_host_findings(cib: Cib, device: Device, nodes: Sequence[str]) -> It
     }
     if not nodes:
         return
-    known = ByNodeName(dict.fromkeys((*nodes, *guests, *remotes)))
-    for name in sorted(name for name in device.hosts if name not in known):
+    known_nodes = ByNodeName(dict.fromkeys((*nodes, *guests, *remotes)))
+    for name in sorted(name for name in device.hosts if name not in known_nodes):
         yield say("devices.no-node", device=device.id, node=name)
 
 
@@ -237,8 +244,10 @@ def _level_findings(cib: Cib, devices: dict[str, Device]) -> Iterator[Sentence]:
                 compile_pattern(pattern)
             except PatternError as error:
                 yield say("devices.level-pattern", level=level_id, pattern=pattern, error=error.said)
-    for node in _members(cib):
-        for name in dict.fromkeys(name for names in topology(cib, node, node_attributes(cib, node)) for name in names):
+    for node in _member_names(cib):
+        for name in dict.fromkeys(
+            name for names in fencing_levels(cib, node, node_attributes(cib, node)) for name in names
+        ):
             if name in devices and not _may_fence(devices[name], node):
                 yield say("devices.level-fails", device=name, node=node)
 
@@ -248,12 +257,12 @@ def _device_option_findings(device: Device) -> Iterator[Sentence]:
     for action in ACTIONS:
         name = f"pcmk_{action}_timeout"
         if name in options and (parse_interval_ms(options[name], None) or 0) <= 0:
-            fallback = _TIMEOUTS.get(action, "stonith-timeout")
+            fallback = _FALLBACK_TIMEOUTS.get(action, "stonith-timeout")
             yield say("devices.no-time", device=device.id, option=name, value=options[name], instead=fallback)
         name = f"pcmk_{action}_retries"
         if name in options and not options[name].isdecimal():
             yield say("devices.no-number", device=device.id, option=name, value=options[name], instead=2)
-    for name in DELAYS:
+    for name in DELAY_OPTIONS:
         for part in re.split(r"[\s;]+", options.get(name, "")):
             value = part.partition(":")[2] if ":" in part else part
             if part and parse_interval_ms(value, None) is None:

@@ -27,85 +27,90 @@ from quorate.model.sentences import Sentence, say
 
 from .devices import Device
 
-UNGUARDED = (
+UNGUARDED_ATTRIBUTE = (
     # A transient attribute: the agents that can revoke this node's disk access without the node noticing.
     "#disk-unguarded"
 )
-GUARDS = {
+GUARD_SCRIPT_PREFIXES = {
     "fence_scsi": "fence_scsi_check",
     "fence_mpath": "fence_mpath_check",
 }  # For each agent, the name prefix of its watchdog script.
 WATCHDOG_SCRIPTS = "/etc/watchdog.d"
 
 
-class Lack(enum.Enum):
+class AgentLimitation(enum.Enum):
     """Why an agent's success does not stop the node. The value is the code of the message that explains it."""
 
-    LETTER = "devices.letter-unread"  # It writes a poison pill that nothing reads.
-    CHECK = "devices.only-checks"  # It only checks whether fencing makes sense.
-    NOTICE = "devices.only-tells"  # It only notifies another system.
-    TEST = "devices.only-test"  # It is only for tests.
+    UNREAD_POISON_PILL = "devices.letter-unread"  # It writes a poison pill that nothing reads.
+    ONLY_CHECKS = "devices.only-checks"  # It only checks whether fencing makes sense.
+    ONLY_NOTIFIES = "devices.only-tells"  # It only notifies another system.
+    ONLY_FOR_TESTS = "devices.only-test"  # It is only for tests.
     NOT_RUN = "devices.not-run"  # quorate does not run this kind of agent.
-    CRASH = "devices.only-crash"  # It only confirms a kernel crash.
-    DISK = "devices.only-disk"  # It only revokes disk access.
+    ONLY_CONFIRMS_CRASH = "devices.only-crash"  # It only confirms a kernel crash.
+    ONLY_REVOKES_DISK = "devices.only-disk"  # It only revokes disk access.
 
 
-_LACKS = {
-    "fence_sbd": Lack.LETTER,
-    "fence_crosslink": Lack.CHECK,
-    "fence_compute": Lack.NOTICE,
-    "fence_evacuate": Lack.NOTICE,
-    "fence_dummy": Lack.TEST,
-    "fence_kdump": Lack.CRASH,
-    **dict.fromkeys(GUARDS, Lack.DISK),
+_LIMITATIONS = {
+    "fence_sbd": AgentLimitation.UNREAD_POISON_PILL,
+    "fence_crosslink": AgentLimitation.ONLY_CHECKS,
+    "fence_compute": AgentLimitation.ONLY_NOTIFIES,
+    "fence_evacuate": AgentLimitation.ONLY_NOTIFIES,
+    "fence_dummy": AgentLimitation.ONLY_FOR_TESTS,
+    "fence_kdump": AgentLimitation.ONLY_CONFIRMS_CRASH,
+    **dict.fromkeys(GUARD_SCRIPT_PREFIXES, AgentLimitation.ONLY_REVOKES_DISK),
 }
-_HEURISTICS = "fence_heuristics_"
+_HEURISTICS_PREFIX = "fence_heuristics_"
 
 
-def lack_of(device: Device, cib: Cib, node: str) -> Lack | None:
+def device_limitation(device: Device, cib: Cib, node: str) -> AgentLimitation | None:
     """Return why the device alone does not stop the node, or None if it does.
 
     A node that reports nothing about its disk guard is assumed to have one, because earlier releases report nothing,
     and nor does a configuration without a status.
     """
-    lack = lack_of_agent(device.agent)
-    if lack is Lack.DISK and device.agent not in (status.get_attribute(cib, node, UNGUARDED) or "").split():
+    limitation = agent_limitation(device.agent)
+    if (
+        limitation is AgentLimitation.ONLY_REVOKES_DISK
+        and device.agent not in (status.get_attribute(cib, node, UNGUARDED_ATTRIBUTE) or "").split()
+    ):
         return None
-    return lack
+    return limitation
 
 
-def lack_of_agent(agent: str) -> Lack | None:
+def agent_limitation(agent: str) -> AgentLimitation | None:
     """Return why an agent does not stop a node, judged by its name alone, or None if it does."""
     if not agent.startswith("fence_"):
-        return Lack.NOT_RUN if agent else None  # Virtual devices have no agent.
-    return Lack.CHECK if agent.startswith(_HEURISTICS) else _LACKS.get(agent)
+        return AgentLimitation.NOT_RUN if agent else None  # Virtual devices have no agent.
+    return AgentLimitation.ONLY_CHECKS if agent.startswith(_HEURISTICS_PREFIX) else _LIMITATIONS.get(agent)
 
 
-def is_proof(devices: Iterable[Device], cib: Cib, node: str) -> bool:
+def proves_node_off(devices: Iterable[Device], cib: Cib, node: str) -> bool:
     """Return whether the node is certainly off if all these devices report success."""
-    return any(lack_of(device, cib, node) in (None, Lack.CRASH) for device in devices)
+    return any(
+        device_limitation(device, cib, node) in (None, AgentLimitation.ONLY_CONFIRMS_CRASH) for device in devices
+    )
 
 
 def can_stop_node(devices: Iterable[Device], cib: Cib, node: str) -> bool:
     """Return whether these devices together can stop a running node."""
-    return any(lack_of(device, cib, node) is None for device in devices)
+    return any(device_limitation(device, cib, node) is None for device in devices)
 
 
-def format_device_problem(device: Device, lack: Lack) -> Sentence:
+def format_device_problem(device: Device, limitation: AgentLimitation) -> Sentence:
     """Return a message that says what is wrong with the device, and the remedy."""
-    return say("devices.of-device", device=device.id, what=format_agent_problem(device.agent, lack))
+    return say("devices.of-device", device=device.id, what=format_agent_problem(device.agent, limitation))
 
 
-def format_agent_problem(agent: str, lack: Lack) -> Sentence:
-    return say(lack.value, agent=agent)
+def format_agent_problem(agent: str, limitation: AgentLimitation) -> Sentence:
+    return say(limitation.value, agent=agent)
 
 
 # The known fence agents, for telling a misspelt name from an agent that is not installed. Source: the fence-agents
 # project, and quorate's own.
 
-PREFIX = "fence_"
-AGENTS = tuple(
-    f"{PREFIX}{name}"
+AGENT_PREFIX = "fence_"
+KNOWN_AGENTS = tuple(
+    f"{AGENT_PREFIX}{name}"
     for name in """
     alom aliyun amt amt_ws apc apc_snmp aws aws_vpc_net azure_arm bladecenter brocade cdu cisco_mds cisco_ucs compute crosslink
     cyberpower_ssh docker drac drac5 dummy eaton_snmp eaton_ssh ecloud emerson eps evacuate gce hds_cb hetzner_cloud
@@ -122,6 +127,6 @@ def suggest_agent(agent: str, installed: Collection[str] = ()) -> str:
     """Return the agent that a misspelt name probably means, or "" if it is correct or resembles none. `installed` lists
     further agents.
     """
-    if agent in AGENTS:
+    if agent in KNOWN_AGENTS:
         return ""
-    return next(iter(difflib.get_close_matches(agent, (*AGENTS, *installed), n=1, cutoff=_SIMILARITY_CUTOFF)), "")
+    return next(iter(difflib.get_close_matches(agent, (*KNOWN_AGENTS, *installed), n=1, cutoff=_SIMILARITY_CUTOFF)), "")

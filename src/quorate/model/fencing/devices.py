@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from quorate.model.agents import parse_metadata
-from quorate.model.agents.error_output import causes, likeliest_cause
+from quorate.model.agents.error_output import candidate_lines, likeliest_cause
 from quorate.model.cib import Cib, node_names, status
 from quorate.model.cib.nvpairs import ordered_sets
 from quorate.model.node_names import ByNodeName, canonical_name, is_same_name
@@ -35,7 +35,7 @@ CHECK_TIMEOUT_MS = 20_000  # The timeout of list and status, which is Pacemaker'
 LEVEL_INDEX_MAX = 9
 # The library of fence-agents prints this for a wrong password, a wrong address and a missing program alike.
 _GENERIC_ERROR = "Unable to obtain correct plug status or plug is not available"
-DELAYS = ("pcmk_delay_base", "pcmk_delay_max")
+DELAY_OPTIONS = ("pcmk_delay_base", "pcmk_delay_max")
 _SEPARATORS = lazy_pattern(r"[\s,;]+")
 
 
@@ -48,7 +48,7 @@ class HostCheck(enum.Enum):
     NONE = "none"
 
 
-class AgentFacts(msgspec.Struct, frozen=True, kw_only=True):
+class AgentCapabilities(msgspec.Struct, frozen=True, kw_only=True):
     """The parts of a fence agent's metadata that fencing needs."""
 
     # Empty if the metadata is unknown; the usual actions are then assumed.
@@ -62,7 +62,7 @@ class AgentFacts(msgspec.Struct, frozen=True, kw_only=True):
         return not self.actions or action in self.actions
 
 
-UNKNOWN_AGENT = AgentFacts()
+UNKNOWN_AGENT = AgentCapabilities()
 
 
 class Device(msgspec.Struct, frozen=True, kw_only=True):
@@ -75,35 +75,37 @@ class Device(msgspec.Struct, frozen=True, kw_only=True):
     parameters: Mapping[str, str]  # The agent's own parameters.
     # For each node, the name or port by which the device knows it.
     hosts: Mapping[str, str] = msgspec.field(default_factory=dict)
-    banned: frozenset[str] = frozenset()  # The nodes that may not run the device.
+    banned_nodes: frozenset[str] = msgspec.field(
+        default=frozenset(), name="banned"
+    )  # The nodes that may not run the device.
     # For a virtual device (`virtual`): no agent is run, and the fencing succeeds after this time.
     wait_ms: int = 0
 
     def __post_init__(self) -> None:
         msgspec.structs.force_setattr(self, "hosts", ByNodeName(self.hosts))
 
-    def host_check(self, facts: AgentFacts) -> HostCheck:
+    def host_check(self, capabilities: AgentCapabilities) -> HostCheck:
         """Return how to determine whether the device can fence a node.
 
         That is the configured method, or else the host lists if there are any, or else what the agent supports.
         """
         if self.wait_ms:
             return HostCheck.STATIC if self.hosts else HostCheck.NONE
-        configured = self.options.get("pcmk_host_check", "")
+        configured_check = self.options.get("pcmk_host_check", "")
         for check in HostCheck:
-            if configured == check.value:
+            if configured_check == check.value:
                 return check
         if self.hosts:
             return HostCheck.STATIC
-        if not facts.actions:
+        if not capabilities.actions:
             return HostCheck.DYNAMIC
-        if "list" in facts.actions or "list-status" in facts.actions:
+        if "list" in capabilities.actions or "list-status" in capabilities.actions:
             return HostCheck.DYNAMIC
-        return HostCheck.STATUS if "status" in facts.actions else HostCheck.NONE
+        return HostCheck.STATUS if "status" in capabilities.actions else HostCheck.NONE
 
-    def excludes(self, node: str, facts: AgentFacts) -> bool:
+    def excludes(self, node: str, capabilities: AgentCapabilities) -> bool:
         """Return whether the device's static host list rules out fencing the node."""
-        return self.host_check(facts) is HostCheck.STATIC and node not in self.hosts
+        return self.host_check(capabilities) is HostCheck.STATIC and node not in self.hosts
 
     def alias(self, node: str) -> str:
         """Return the name or port by which the device knows a node."""
@@ -117,20 +119,20 @@ class Device(msgspec.Struct, frozen=True, kw_only=True):
         value = parse_interval_ms(self.options.get(f"pcmk_{action}_timeout"), default_ms)
         return default_ms if not value or value < 0 else value
 
-    def tries(self, action: str) -> int:
+    def attempt_count(self, action: str) -> int:
         text = self.options.get(f"pcmk_{action}_retries", "")
         return max(1, min(10, parse_digits(text))) if text.isdecimal() else RETRIES_DEFAULT
 
     @property
     def action_limit(self) -> int:
         """Return how many actions one node may run on the device at once (pcmk_action_limit), or 0 for no limit."""
-        limit = _integer(self.options.get("pcmk_action_limit"), 1)
+        limit = _parse_int(self.options.get("pcmk_action_limit"), 1)
         return 0 if limit < 0 else max(1, limit)
 
     @property
     def has_delay(self) -> bool:
         """Return whether the device has a fencing delay, which prevents two nodes from fencing each other."""
-        return any(self.options.get(name, "").strip() not in ("", "0", "0s") for name in DELAYS)
+        return any(self.options.get(name, "").strip() not in ("", "0", "0s") for name in DELAY_OPTIONS)
 
     def delay_bounds_ms(self, node: str) -> tuple[int, int]:
         """Return the minimum and maximum delay before this device fences `node`."""
@@ -139,7 +141,7 @@ class Device(msgspec.Struct, frozen=True, kw_only=True):
         return base, max(base, maximum)
 
     def agent_parameters(
-        self, facts: AgentFacts, action: str, node: str | None, node_id: int, boot_id: str = ""
+        self, capabilities: AgentCapabilities, action: str, node: str | None, node_id: int, boot_id: str = ""
     ) -> dict[str, str]:
         """Return everything that is passed on the agent's standard input, including the action."""
         parameters = dict(self.parameters)
@@ -148,11 +150,11 @@ class Device(msgspec.Struct, frozen=True, kw_only=True):
             parameters["nodename"] = node
             if node_id:
                 parameters["nodeid"] = str(node_id)
-            if boot_id and facts.takes_boot_id:
+            if boot_id and capabilities.takes_boot_id:
                 parameters["boot_id"] = boot_id
             argument = self.options.get("pcmk_host_argument", "")
-            if argument != "none" and (argument or facts.port_parameter):
-                name = argument or facts.port_parameter
+            if argument != "none" and (argument or capabilities.port_parameter):
+                name = argument or capabilities.port_parameter
                 if (
                     self.parameters.get(name, "dynamic").lower() == "dynamic"
                 ):  # A fixed port= means that the device is for one node.
@@ -165,7 +167,7 @@ def failure_reason(errors: str) -> str:
     reason = likeliest_cause(errors)
     if reason != _GENERIC_ERROR:
         return reason
-    details = [line for line in causes(errors)[1] if "error" in line.lower()]
+    details = [line for line in candidate_lines(errors)[1] if "error" in line.lower()]
     return f"{reason}: {details[-1]}" if details else f"{reason}; with verbose=1 the agent says why"
 
 
@@ -173,9 +175,9 @@ def timeout_message(action: str, timeout_ms: int, errors: str = "") -> Sentence:
     """Return the message for a fence agent that was killed at its timeout. It names the option that gives the agent
     more time.
     """
-    why, option, seconds = failure_reason(errors), f"pcmk_{action}_timeout", f"{timeout_ms / 1000:g}"
-    if why:
-        return say("reasons.late-after-why", seconds=seconds, why=why, option=option)
+    reason, option, seconds = failure_reason(errors), f"pcmk_{action}_timeout", f"{timeout_ms / 1000:g}"
+    if reason:
+        return say("reasons.late-after-why", seconds=seconds, why=reason, option=option)
     return say("reasons.late-after", seconds=seconds, option=option)
 
 
@@ -184,13 +186,13 @@ def read_devices(cib: Cib) -> tuple[Device, ...]:
     resources = cib.section("resources")
     devices: list[Device] = []
     for primitive in resources.iter("primitive") if resources is not None else ():
-        device = _device(cib, primitive)
+        device = _parse_device(cib, primitive)
         if device is not None:
             devices.append(device)
     return tuple(sorted(devices, key=lambda device: (-device.priority, device.id)))
 
 
-def agents(cib: Cib) -> frozenset[str]:
+def configured_agents(cib: Cib) -> frozenset[str]:
     """Return the agents of all devices, including disabled ones."""
     resources = cib.section("resources")
     names = set()
@@ -213,7 +215,7 @@ def is_cluster_parameter(name: str) -> bool:
     return name.startswith("pcmk_") or name in ("provides", "stonith-timeout")
 
 
-def for_agent(pairs: Mapping[str, str]) -> dict[str, str]:
+def parameters_for_agent(pairs: Mapping[str, str]) -> dict[str, str]:
     """Return the parameters that are passed to the agent. The action is added at each call."""
     return {
         name: value
@@ -224,57 +226,57 @@ def for_agent(pairs: Mapping[str, str]) -> dict[str, str]:
     }
 
 
-def _device(cib: Cib, primitive: Element) -> Device | None:
+def _parse_device(cib: Cib, primitive: Element) -> Device | None:
     source = _template_or_self(cib, primitive)
     template = None if source is primitive else source
     if (primitive.get("class") or source.get("class")) != "stonith":
         return None
-    meta = _pairs(primitive, template, "meta_attributes")
-    if _role(cib, primitive, meta) == "Stopped":
+    meta = _nvpair_values(primitive, template, "meta_attributes")
+    if _target_role(cib, primitive, meta) == "Stopped":
         return None
-    pairs = _pairs(primitive, template, "instance_attributes")
+    pairs = _nvpair_values(primitive, template, "instance_attributes")
     device_id = primitive.get("id", "")
     return Device(
         id=device_id,
         agent=primitive.get("type") or source.get("type") or "",
-        priority=_integer(meta.get("priority") or pairs.get("priority")),
+        priority=_parse_int(meta.get("priority") or pairs.get("priority")),
         options={name: value for name, value in pairs.items() if name.startswith("pcmk_")},
-        parameters=for_agent(pairs),
-        hosts=_hosts(pairs),
-        banned=_banned_nodes(cib, device_id),
+        parameters=parameters_for_agent(pairs),
+        hosts=_parse_hosts(pairs),
+        banned_nodes=_banned_nodes(cib, device_id),
     )
 
 
-def _pairs(primitive: Element, template: Element | None, tag: str) -> dict[str, str]:
+def _nvpair_values(primitive: Element, template: Element | None, tag: str) -> dict[str, str]:
     values: dict[str, str] = {}
-    for holder in (primitive, template):
-        for pair_set in ordered_sets(holder, tag) if holder is not None else ():
+    for source in (primitive, template):
+        for pair_set in ordered_sets(source, tag) if source is not None else ():
             for pair in pair_set.iterchildren("nvpair"):
                 if pair.get("name") and pair.get("value") is not None:
                     values.setdefault(pair.get("name", ""), pair.get("value", ""))
     return values
 
 
-def _role(cib: Cib, primitive: Element, meta: Mapping[str, str]) -> str:
+def _target_role(cib: Cib, primitive: Element, meta: Mapping[str, str]) -> str:
     """Return the target-role of the primitive, or else of its group or clone, or else the default."""
     if "target-role" in meta:
         return meta["target-role"].capitalize()
     parent = primitive.getparent()
     while parent is not None and parent.tag in ("group", "clone", "master"):
-        role = _pairs(parent, None, "meta_attributes").get("target-role")
+        role = _nvpair_values(parent, None, "meta_attributes").get("target-role")
         if role is not None:
             return role.capitalize()
         parent = parent.getparent()
     defaults = cib.section("rsc_defaults")
-    role = _pairs(defaults, None, "meta_attributes").get("target-role") if defaults is not None else None
+    role = _nvpair_values(defaults, None, "meta_attributes").get("target-role") if defaults is not None else None
     return (role or "Started").capitalize()
 
 
-def _hosts(pairs: Mapping[str, str]) -> dict[str, str]:
+def _parse_hosts(pairs: Mapping[str, str]) -> dict[str, str]:
     """Return the hosts from pcmk_host_map ("node:port;node:port") and pcmk_host_list ("node node")."""
-    listed = {node: node for node in node_names.read_list(pairs.get("pcmk_host_list", ""))}
-    mapped = node_names.read_map(pairs.get("pcmk_host_map", ""))
-    return mapped | {node: name for node, name in listed.items() if node not in mapped}
+    from_list = {node: node for node in node_names.parse_host_list(pairs.get("pcmk_host_list", ""))}
+    from_map = node_names.parse_host_map(pairs.get("pcmk_host_map", ""))
+    return from_map | {node: name for node, name in from_list.items() if node not in from_map}
 
 
 def _banned_nodes(cib: Cib, device: str) -> frozenset[str]:
@@ -289,8 +291,8 @@ def _banned_nodes(cib: Cib, device: str) -> frozenset[str]:
     if not names:
         return frozenset()
     nodes = cib.section("nodes")
-    known = [node.get("uname", "") for node in nodes.iterchildren("node")] if nodes is not None else []
-    return frozenset(canonical_name(name, known) for name in names)
+    configured_names = [node.get("uname", "") for node in nodes.iterchildren("node")] if nodes is not None else []
+    return frozenset(canonical_name(name, configured_names) for name in names)
 
 
 def _delay_ms(text: str | None, node: str) -> int:
@@ -306,12 +308,12 @@ def _delay_ms(text: str | None, node: str) -> int:
     return max(0, parse_interval_ms(text, 0) or 0)
 
 
-def _integer(text: str | None, default: int = 0) -> int:
+def _parse_int(text: str | None, default: int = 0) -> int:
     value = parse_integer(text or "")
     return default if value is None else value
 
 
-def topology(cib: Cib, target: str, attributes: Mapping[str, str]) -> tuple[tuple[str, ...], ...]:
+def fencing_levels(cib: Cib, target: str, attributes: Mapping[str, str]) -> tuple[tuple[str, ...], ...]:
     """Return the fencing levels for `target`, lowest index first, or () if none apply. Each is the IDs of devices that
     must all succeed.
 
@@ -321,23 +323,22 @@ def topology(cib: Cib, target: str, attributes: Mapping[str, str]) -> tuple[tupl
     section = cib.section("fencing-topology")
     if section is None:
         return ()
-    by_kind: dict[int, dict[int, tuple[str, ...]]] = {}
+    levels_by_rank: dict[int, dict[int, tuple[str, ...]]] = {}
     for level in section.iterchildren("fencing-level"):
-        kind = _level_matches(level, target, attributes)
-        index = _integer(level.get("index"))
-        if kind is None or not 1 <= index <= LEVEL_INDEX_MAX:
+        rank = _level_match_rank(level, target, attributes)
+        index = _parse_int(level.get("index"))
+        if rank is None or not 1 <= index <= LEVEL_INDEX_MAX:
             continue
         devices = tuple(device for device in _SEPARATORS.split(level.get("devices", "")) if device)
-        by_kind.setdefault(kind, {}).setdefault(index, devices)
-    if not by_kind:
+        levels_by_rank.setdefault(rank, {}).setdefault(index, devices)
+    if not levels_by_rank:
         return ()
-    levels = by_kind[min(by_kind)]
+    levels = levels_by_rank[min(levels_by_rank)]
     return tuple(levels[index] for index in sorted(levels))
 
 
-def _level_matches(level: Element, target: str, attributes: Mapping[str, str]) -> int | None:
-    """Return how the level matches the target: 0 by name, 1 by pattern, 2 by attribute, or None if it does not match.
-    """
+def _level_match_rank(level: Element, target: str, attributes: Mapping[str, str]) -> int | None:
+    """Return how the level matches the target: 0 by name, 1 by pattern, 2 by attribute, or None if it does not match."""
     if level.get("target") is not None:
         return 0 if level.get("target", "").lower() == target.lower() else None
     pattern = level.get("target-pattern")
@@ -355,15 +356,15 @@ def _level_matches(level: Element, target: str, attributes: Mapping[str, str]) -
 
 def node_attributes(cib: Cib, node: str) -> dict[str, str]:
     """Return the configured and transient attributes of a node. Transient ones take precedence."""
-    configured: dict[str, str] = {}
+    configured_attributes: dict[str, str] = {}
     nodes = cib.section("nodes")
     for element in nodes.iterchildren("node") if nodes is not None else ():
         if element.get("uname") == node:
-            configured |= _pairs(element, None, "instance_attributes")
-    return configured | status.attributes(cib, node)
+            configured_attributes |= _nvpair_values(element, None, "instance_attributes")
+    return configured_attributes | status.transient_attributes(cib, node)
 
 
-def running_on(cib: Cib, device: str) -> tuple[str, ...]:
+def nodes_running_device(cib: Cib, device: str) -> tuple[str, ...]:
     """Return the nodes on which the device's resource is started according to the history, in the order of the status
     section.
     """
@@ -373,7 +374,7 @@ def running_on(cib: Cib, device: str) -> tuple[str, ...]:
 def is_starting(cib: Cib, device: str) -> bool:
     """Return whether the device's first start is pending, and no failure has been recorded for it."""
     states = (status.find_node_state(cib, node) for node in status.node_names(cib))
-    records = [record for state in states for record in _records(state, device)]
+    records = [record for state in states for record in _operation_records(state, device)]
     has_failed = any((record.get("id") or "").endswith("_last_failure_0") for record in records)
     return not has_failed and any(
         record.get("operation") == "start" and record.get("op-status") == "-1" for record in records
@@ -382,7 +383,7 @@ def is_starting(cib: Cib, device: str) -> bool:
 
 def _is_started(cib: Cib, node: str, device: str) -> bool:
     state = status.find_node_state(cib, node)
-    return _run_state(_records(state, device)) != ""
+    return _run_state(_operation_records(state, device)) != ""
 
 
 def started_resources(cib: Cib, node: str) -> tuple[tuple[str, bool], ...]:
@@ -408,7 +409,7 @@ def _run_state(records: Iterator[Element]) -> str:
     """Return "started", "promoted" or "", according to the last operation that shows the state."""
     last_call, run_state = -1, ""
     for record in records:
-        call = _integer(record.get("call-id"))
+        call = _parse_int(record.get("call-id"))
         operation, rc = record.get("operation"), record.get("rc-code")
         if call < last_call:
             continue
@@ -423,21 +424,21 @@ def _run_state(records: Iterator[Element]) -> str:
     return run_state
 
 
-def _records(state: Element | None, device: str) -> Iterator[Element]:
+def _operation_records(state: Element | None, device: str) -> Iterator[Element]:
     for resource in state.iterfind("lrm/lrm_resources/lrm_resource") if state is not None else ():
         if resource.get("id") == device:
             yield from resource.iterchildren("lrm_rsc_op")
 
 
-def parse_agent(xml: bytes, agent: str) -> AgentFacts:
+def parse_agent(xml: bytes, agent: str) -> AgentCapabilities:
     """Parse the relevant parts of a fence agent's metadata. Raises AgentError if it cannot be read."""
     metadata = parse_metadata(xml, agent)
     port = next((name for name in ("port", "plug") if metadata.parameter(name) is not None), "")
-    on = metadata.action("on")
-    return AgentFacts(
+    on_action = metadata.action("on")
+    return AgentCapabilities(
         actions=frozenset(action.name for action in metadata.actions),
         port_parameter=port,
-        on_target=on is not None and on.on_target,
+        on_target=on_action is not None and on_action.on_target,
         automatic=metadata.unfences,
         takes_boot_id=metadata.parameter("boot_id") is not None,
     )

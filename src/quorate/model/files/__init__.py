@@ -7,16 +7,18 @@ rule (`model/agents/programs`).
 
 from __future__ import annotations
 
-BYTES_MAX = 255  # The longest file name on Linux.
+NAME_BYTES_MAX = 255  # The longest file name on Linux.
 
 
-def is_name(text: str) -> bool:
+def is_plain_file_name(text: str) -> bool:
     """Return whether the text is a single file name, which cannot refer to anything outside its directory."""
     return (
-        text not in ("", ".", "..") and not {"/", "\0"} & set(text) and len(text.encode(errors="replace")) <= BYTES_MAX
+        text not in ("", ".", "..")
+        and not {"/", "\0"} & set(text)
+        and len(text.encode(errors="replace")) <= NAME_BYTES_MAX
     )
 
 
-def is_below(text: str) -> bool:
+def is_contained_path(text: str) -> bool:
     """Return whether the text is a relative path that stays within its directory."""
-    return all(map(is_name, text.split("/")))
+    return all(map(is_plain_file_name, text.split("/")))

@@ -45,7 +45,7 @@ class AuthKeyError(SaidError):
         self.problem = problem
 
 
-def accept(data: bytes, *, mode: int, owner: int, reader: int, source: str) -> tuple[AuthKey, ...]:
+def check_and_parse(data: bytes, *, mode: int, owner_uid: int, reader_uid: int, source: str) -> tuple[AuthKey, ...]:
     """Check a key file's content, mode and owner, and return its keys. `reader_uid` is the user who reads it.
 
     Raises AuthKeyError if the file is not private, belongs to another user, or is damaged.
@@ -55,8 +55,8 @@ def accept(data: bytes, *, mode: int, owner: int, reader: int, source: str) -> t
     if mode & 0o077:
         problem = say("keys.open", mode=f"{stat.S_IMODE(mode):04o}")
         raise AuthKeyError(source, with_remedy(problem, say("keys.close", file=source)))
-    if owner not in (0, reader):
-        raise AuthKeyError(source, with_remedy(say("keys.of-other", owner=owner), say("keys.give-to-root")))
+    if owner_uid not in (0, reader_uid):
+        raise AuthKeyError(source, with_remedy(say("keys.of-other", owner=owner_uid), say("keys.give-to-root")))
     if len(data) > FILE_BYTES_MAX:
         raise AuthKeyError(source, say("keys.too-long"))
     return parse(data.decode("ascii", "replace"), source)
@@ -100,7 +100,7 @@ def fingerprint(key: AuthKey) -> str:
     return hashlib.sha256(b"quorate key fingerprint" + key.secret).hexdigest()
 
 
-def render(keys: Sequence[AuthKey]) -> str:
+def format_key_file(keys: Sequence[AuthKey]) -> str:
     lines = ["# Key of a quorate cluster. Keep it secret: owner root, mode 0600, the same file on all nodes."]
     for key in keys:
         lines.append(f"key {key.epoch} {base64.b64encode(key.secret).decode()} {_checksum(key.epoch, key.secret)}")

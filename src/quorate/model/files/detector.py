@@ -116,7 +116,7 @@ def _validate(file: DetectorFile) -> Iterator[toml_file.Finding]:
             yield (*key_path, "name"), say("detector.twice", name=node.name), say("detector.list-node-once")
         names.add(node.name)
         yield from _validate_node(node, key_path)
-    seen: set[str] = set()
+    seen_addresses: set[str] = set()
     for number, virtual_ip in enumerate(file.addresses):
         key_path = ("addresses", number)
         if not _is_address(virtual_ip.address):
@@ -127,9 +127,9 @@ def _validate(file: DetectorFile) -> Iterator[toml_file.Finding]:
             )
         if virtual_ip.primary and virtual_ip.primary not in names:
             yield (*key_path, "primary"), say("detector.no-node", node=virtual_ip.primary), say("detector.name-node")
-        if virtual_ip.address in seen:
+        if virtual_ip.address in seen_addresses:
             yield (*key_path, "address"), say("detector.twice", name=virtual_ip.address), say("detector.list-once")
-        seen.add(virtual_ip.address)
+        seen_addresses.add(virtual_ip.address)
     has_checks = any(node.keepalived or node.services or node.commands for node in file.nodes)
     if file.nodes and not file.addresses and not has_checks:
         yield (), say("detector.nothing"), say("detector.add-something")
@@ -141,12 +141,12 @@ def _validate_node(node: WatchedNode, key_path: problems.Path) -> Iterator[toml_
     for mac in node.macs:
         if not _is_mac(mac):
             yield (*key_path, "macs"), say("detector.no-mac", value=mac), say("detector.write-mac")
-    services: set[str] = set()
+    service_names: set[str] = set()
     for number, service in enumerate(node.services):
         item_path: problems.Path = (*key_path, "services", number)
-        if service.name in services:
+        if service.name in service_names:
             yield (*item_path, "name"), say("detector.twice", name=service.name), say("detector.own-service-name")
-        services.add(service.name)
+        service_names.add(service.name)
         if service.kind == "tcp" and service.port is None:
             yield item_path, say("detector.no-port", service=service.name), say("detector.add-port")
         if service.address and not _is_address(service.address):

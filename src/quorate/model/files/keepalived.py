@@ -31,18 +31,18 @@ _DEPTH_MAX = 16
 _WORDS_MAX = 256  # The most words on a line, and the most definitions.
 _LINE_MAX = 1 << 16
 _DEFINITION = lazy_pattern(r"\$([A-Za-z_][A-Za-z0-9_]*)=(.*)")
-_USE = lazy_pattern(r"\$\{([A-Za-z_][A-Za-z0-9_]*)\}|\$([A-Za-z_][A-Za-z0-9_]*)")
-_ONLY_FOR = lazy_pattern(r"@(\^?)(\S*)\s*(.*)")
+_VARIABLE_USE = lazy_pattern(r"\$\{([A-Za-z_][A-Za-z0-9_]*)\}|\$([A-Za-z_][A-Za-z0-9_]*)")
+_CONDITIONAL_LINE = lazy_pattern(r"@(\^?)(\S*)\s*(.*)")
 _WORD = lazy_pattern(r'"([^"]*)"|([{}"])|([^\s{}"]+)', re.ASCII)
-_REPEATED = lazy_pattern(r"~(SEQx?|LST)\(([^)]*)\)\s*(.*)", re.DOTALL)
-_LISTED = lazy_pattern(r"\{([^{}]*)\}|([^,\s{}]+)")
-_USES_MAX = 16  # The nesting limit for definitions within definitions.
+_REPEAT_DIRECTIVE = lazy_pattern(r"~(SEQx?|LST)\(([^)]*)\)\s*(.*)", re.DOTALL)
+_LIST_ITEM = lazy_pattern(r"\{([^{}]*)\}|([^,\s{}]+)")
+_SUBSTITUTION_DEPTH_MAX = 16  # The nesting limit for definitions within definitions.
 _BOM = "\ufeff"
 _ADDRESS_BLOCKS = ("virtual_ipaddress", "virtual_ipaddress_excluded")
 _INCLUDES = ("include", "includer", "includem", "includew", "includeb", "includea")
 
 # Given a pattern and the including file, returns the name and text of each matching file.
-Include = Callable[[str, str], Sequence[tuple[str, str]]]
+IncludeReader = Callable[[str, str], Sequence[tuple[str, str]]]
 
 
 class Instance(msgspec.Struct, frozen=True, kw_only=True):
@@ -90,8 +90,8 @@ class _Statement(msgspec.Struct):
 
 class _ParserState(msgspec.Struct):
     configuration_id: str
-    include: Include | None
-    defined: dict[str, str] = msgspec.field(default_factory=dict)
+    include: IncludeReader | None
+    definitions: dict[str, str] = msgspec.field(default_factory=dict)
     problems: list[ParseProblem] = msgspec.field(default_factory=list)
     size: int = 0  # The total size of everything that was read.
 
@@ -100,14 +100,16 @@ class _ParserState(msgspec.Struct):
             self.problems.append(ParseProblem(file=line.file, line=line.number, what=message))
 
 
-def parse(text: str, configuration_id: str = "", *, file: str = "", include: Include | None = None) -> KeepalivedConf:
+def parse(
+    text: str, configuration_id: str = "", *, file: str = "", include: IncludeReader | None = None
+) -> KeepalivedConf:
     """Parse a keepalived.conf. Syntax errors are returned as problems; only `include` can raise.
 
     `configuration_id` selects the lines with `@ID`; keepalived's default is the host name. `file` is the name of the
     text.
     """
     parser = _ParserState(configuration_id, include, {"_INSTANCE": configuration_id})
-    statements = _statements(_lines(text, file, 0, parser), parser)
+    statements = _parse_statements(_expanded_lines(text, file, 0, parser), parser)
     version = 2  # The default for all instances, wherever in the file it is set.
     for statement in statements:
         if statement.words[0] == "global_defs":
@@ -118,19 +120,19 @@ def parse(text: str, configuration_id: str = "", *, file: str = "", include: Inc
             if len(instances) == INSTANCES_MAX:
                 parser.add_problem(statement.line, say("vrrp.many-instances", most=INSTANCES_MAX))
                 break
-            instance = _instance(statement, version, parser)
+            instance = _parse_instance(statement, version, parser)
             if any(other.name == instance.name for other in instances):
                 parser.add_problem(statement.line, say("vrrp.instance-twice", instance=instance.name))
             instances.append(instance)
     return KeepalivedConf(instances=tuple(instances), problems=tuple(parser.problems))
 
 
-def _lines(text: str, file: str, depth: int, parser: _ParserState) -> Iterator[_Line]:
+def _expanded_lines(text: str, file: str, depth: int, parser: _ParserState) -> Iterator[_Line]:
     """Yield the lines for this configuration ID, without comments, and with definitions and includes expanded."""
     parser.size += len(text)
-    for line in _own_lines(text, file, parser):
-        for repeated, defined in _expand_repeats(line, line.text, parser.defined, parser):
-            expanded = _substitute(repeated, defined)
+    for line in _applicable_lines(text, file, parser):
+        for repeated_text, definitions in _expand_repeats(line, line.text, parser.definitions, parser):
+            expanded = _substitute(repeated_text, definitions)
             parser.size += max(0, len(expanded) - len(line.text))
             if parser.size > FILE_BYTES_MAX:
                 parser.add_problem(line, say("vrrp.too-long", most=FILE_BYTES_MAX))
@@ -144,30 +146,30 @@ def _lines(text: str, file: str, depth: int, parser: _ParserState) -> Iterator[_
 
 
 def _expand_repeats(
-    line: _Line, text: str, defined: dict[str, str], parser: _ParserState, depth: int = 0
+    line: _Line, text: str, definitions: dict[str, str], parser: _ParserState, depth: int = 0
 ) -> Iterator[tuple[str, dict[str, str]]]:
     """Yield the text after `~SEQ(...)` or `~LST(...)` once per value of its variable, with the definitions. Yield any
     other line once.
     """
-    repeated = _REPEATED.match(text)
-    if repeated is None:
-        yield text, defined
+    directive = _REPEAT_DIRECTIVE.match(text)
+    if directive is None:
+        yield text, definitions
         return
-    kind, arguments, rest = repeated.groups()
+    kind, arguments, rest = directive.groups()
     try:
         if depth == _DEPTH_MAX:
             raise ValueError(text)
         bindings = (
             _list_values(arguments)
             if kind == "LST"
-            else _sequence_values(_substitute(arguments, defined), is_hexadecimal=kind == "SEQx")
+            else _sequence_values(_substitute(arguments, definitions), is_hexadecimal=kind == "SEQx")
         )
     except ValueError:
         parser.add_problem(line, say("vrrp.no-sequence", text=text[:60]))
         return
     for values in bindings:
         parser.size += len(rest) + 1
-        yield from _expand_repeats(line, rest, {**defined, **values}, parser, depth + 1)
+        yield from _expand_repeats(line, rest, {**definitions, **values}, parser, depth + 1)
         if parser.size > FILE_BYTES_MAX:
             return
 
@@ -192,62 +194,64 @@ def _list_values(arguments: str) -> Iterator[dict[str, str]]:
     ValueError.
     """
     names, *rows = (
-        [item.strip() for item in (group or single).split(",")] for group, single in _LISTED.findall(arguments)
+        [item.strip() for item in (group or single).split(",")] for group, single in _LIST_ITEM.findall(arguments)
     )
     if any(len(row) != len(names) for row in rows):
         raise ValueError(arguments)
     return (dict(zip(names, row, strict=True)) for row in rows)
 
 
-def _own_lines(text: str, file: str, parser: _ParserState) -> Iterator[_Line]:
+def _applicable_lines(text: str, file: str, parser: _ParserState) -> Iterator[_Line]:
     """Yield the lines of one file that apply to this configuration ID. Definitions are recorded, not yielded."""
     if "\0" in text:
         parser.add_problem(_Line(file, 1), say("vrrp.no-utf8"))
         return
-    defined = parser.defined
+    definitions = parser.definitions
     continued_name = ""  # The name of a definition whose value continues on the next line.
-    for number, raw in enumerate(text.removeprefix(_BOM).split("\n"), start=1):
-        bare = _without_comment(raw)
-        if number == 1 and bare and text.startswith(_BOM):
+    for number, raw_line in enumerate(text.removeprefix(_BOM).split("\n"), start=1):
+        content = _without_comment(raw_line)
+        if number == 1 and content and text.startswith(_BOM):
             message = say("vrrp.marked")
             parser.add_problem(_Line(file, 1), message)
-            bare = _BOM + bare
-        elif characters := invisible_names(bare):
+            content = _BOM + content
+        elif characters := invisible_names(content):
             parser.add_problem(_Line(file, number), say("vrrp.unseen", characters=characters))
         if continued_name:
-            defined[continued_name] = f"{defined[continued_name]}\n{_value(bare)}"[:_LINE_MAX]
-            continued_name = continued_name if bare.endswith("\\") else ""
+            definitions[continued_name] = f"{definitions[continued_name]}\n{_definition_value(content)}"[:_LINE_MAX]
+            continued_name = continued_name if content.endswith("\\") else ""
             continue
-        if only := _ONLY_FOR.match(bare):
-            bare = only[3] if (only[2] == parser.configuration_id) != bool(only[1]) else ""
-        if definition := _DEFINITION.match(bare):
-            if len(defined) < _WORDS_MAX:
-                defined[definition[1]] = _value(definition[2])
-                continued_name = definition[1] if bare.endswith("\\") else ""
-        elif bare:
-            yield _Line(file, number, bare)
+        if condition := _CONDITIONAL_LINE.match(content):
+            content = condition[3] if (condition[2] == parser.configuration_id) != bool(condition[1]) else ""
+        if definition := _DEFINITION.match(content):
+            if len(definitions) < _WORDS_MAX:
+                definitions[definition[1]] = _definition_value(definition[2])
+                continued_name = definition[1] if content.endswith("\\") else ""
+        elif content:
+            yield _Line(file, number, content)
 
 
 def _without_comment(raw: str) -> str:
     if "#" not in raw and "!" not in raw:
         return raw.strip()
-    kept: list[str] = []
+    characters: list[str] = []
     is_quoted, index = False, 0
     while index < len(raw):
-        character, following = raw[index], raw[index + 1 : index + 2]
-        if character == "\\" and following:
-            kept.append(following if following in "#!" and not is_quoted else character + following)
+        character, next_character = raw[index], raw[index + 1 : index + 2]
+        if character == "\\" and next_character:
+            characters.append(
+                next_character if next_character in "#!" and not is_quoted else character + next_character
+            )
             index += 2
             continue
         if character in "#!" and not is_quoted:
             break
         is_quoted ^= character == '"'
-        kept.append(character)
+        characters.append(character)
         index += 1
-    return "".join(kept).strip()
+    return "".join(characters).strip()
 
 
-def _value(text: str) -> str:
+def _definition_value(text: str) -> str:
     """Return the value on one line of a definition, without the trailing backslash that continues it."""
     return text.removesuffix("\\").strip()
 
@@ -262,50 +266,50 @@ def _included_lines(pattern: str, line: _Line, depth: int, parser: _ParserState)
     if not files and (parser.include is None or not set(pattern) & set("*?[")):
         parser.add_problem(line, say("vrrp.not-here", file=pattern))
     for file, text in files:
-        yield from _lines(text, file, depth, parser)
+        yield from _expanded_lines(text, file, depth, parser)
 
 
-def _substitute(text: str, defined: dict[str, str]) -> str:
+def _substitute(text: str, definitions: dict[str, str]) -> str:
     budget = _LINE_MAX
 
-    def value(use: re.Match[str]) -> str:
+    def expand_variable(use: re.Match[str]) -> str:
         nonlocal budget
-        replacement = defined.get(use[1] or use[2], use[0])
+        replacement = definitions.get(use[1] or use[2], use[0])
         budget -= len(replacement)
         return replacement if budget > 0 else ""
 
-    for _ in range(_USES_MAX):
-        previous, text = text, _USE.sub(value, text)
+    for _ in range(_SUBSTITUTION_DEPTH_MAX):
+        previous, text = text, _VARIABLE_USE.sub(expand_variable, text)
         if text == previous:
             break
     return text
 
 
-def _statements(lines: Iterator[_Line], parser: _ParserState) -> list[_Statement]:
+def _parse_statements(lines: Iterator[_Line], parser: _ParserState) -> list[_Statement]:
     top: list[_Statement] = []
     open_blocks: list[tuple[_Line, list[_Statement]]] = [(_Line("", 0), top)]
     for line in lines:
         words: list[str] = []
         for match in list(_WORD.finditer(line.text))[:_WORDS_MAX]:
-            quoted, sign, word = match.groups()
-            if sign == '"':
+            quoted, punctuation, word = match.groups()
+            if punctuation == '"':
                 parser.add_problem(line, say("vrrp.lone-quote"))
                 break
-            if sign == "{":
-                opened: list[_Statement] = []
-                into = open_blocks[-1][1]
+            if punctuation == "{":
+                new_block: list[_Statement] = []
+                current_block = open_blocks[-1][1]
                 if words:
-                    into.append(_Statement(line, words, opened))
-                elif into and into[-1].block is None:
-                    into[-1].block = opened  # The brace is on a line of its own.
+                    current_block.append(_Statement(line, words, new_block))
+                elif current_block and current_block[-1].block is None:
+                    current_block[-1].block = new_block  # The brace is on a line of its own.
                 else:
                     parser.add_problem(line, say("vrrp.nameless-block"))
                 if len(open_blocks) > _DEPTH_MAX:
                     parser.add_problem(line, say("vrrp.too-deep"))
                     return top
-                open_blocks.append((line, opened))
+                open_blocks.append((line, new_block))
                 words = []
-            elif sign == "}":
+            elif punctuation == "}":
                 _end_statement(words, line, open_blocks[-1][1])
                 words = []
                 if len(open_blocks) == 1:
@@ -320,35 +324,35 @@ def _statements(lines: Iterator[_Line], parser: _ParserState) -> list[_Statement
     return top
 
 
-def _end_statement(words: list[str], line: _Line, into: list[_Statement]) -> None:
+def _end_statement(words: list[str], line: _Line, block: list[_Statement]) -> None:
     if words:
-        into.append(_Statement(line, words))
+        block.append(_Statement(line, words))
 
 
 def _vrrp_version(statement: _Statement, version: int) -> int:
-    for inner in statement.block or ():
-        if inner.words[0] == "vrrp_version" and inner.words[1:2] in (["2"], ["3"]):
-            version = int(inner.words[1])
+    for child in statement.block or ():
+        if child.words[0] == "vrrp_version" and child.words[1:2] in (["2"], ["3"]):
+            version = int(child.words[1])
     return version
 
 
-def _instance(statement: _Statement, version: int, parser: _ParserState) -> Instance:
+def _parse_instance(statement: _Statement, version: int, parser: _ParserState) -> Instance:
     name = statement.words[1] if len(statement.words) > 1 else ""
     if not name or statement.block is None:
         parser.add_problem(statement.line, say("vrrp.nameless-instance"))
     interface, state, router_id, priority, advertisement = "", "BACKUP", None, 100, 1.0
-    kind = secret = ""
+    auth_type = secret = ""
     preempts = True
     addresses: list[str] = []
     peers: list[str] = []
-    for inner in statement.block or ():
-        keyword, value = inner.words[0], (inner.words[1] if len(inner.words) > 1 else "")
+    for child in statement.block or ():
+        keyword, value = child.words[0], (child.words[1] if len(child.words) > 1 else "")
         if keyword == "virtual_router_id":
-            router_id = _number(value, 1, 255, inner, parser)
+            router_id = _parse_number(value, 1, 255, child, parser)
         elif keyword == "priority":
-            priority = _number(value, 1, 255, inner, parser) or priority
+            priority = _parse_number(value, 1, 255, child, parser) or priority
         elif keyword == "advert_int":
-            advertisement = _seconds(value, inner, parser) or advertisement
+            advertisement = _parse_seconds(value, child, parser) or advertisement
         elif keyword == "preempt":
             preempts = True
         elif keyword == "nopreempt" or (keyword == "preempt_delay" and value.strip("0.")):
@@ -356,17 +360,17 @@ def _instance(statement: _Statement, version: int, parser: _ParserState) -> Inst
         elif keyword == "interface":
             interface = value
         elif keyword == "state":
-            state = _state(value, state, inner, parser)
+            state = _parse_state(value, state, child, parser)
         elif keyword == "version" and value in ("2", "3"):
             version = int(value)
         elif keyword == "authentication":
-            options = {option.words[0]: option.words[1] for option in inner.block or () if len(option.words) > 1}
+            options = {option.words[0]: option.words[1] for option in child.block or () if len(option.words) > 1}
             # Only the first eight characters count.
-            kind, secret = options.get("auth_type", ""), options.get("auth_pass", "")[:8]
+            auth_type, secret = options.get("auth_type", ""), options.get("auth_pass", "")[:8]
         elif keyword in _ADDRESS_BLOCKS:
-            addresses += _addresses(inner, parser)
+            addresses += _parse_addresses(child, parser)
         elif keyword == "unicast_peer":
-            peers += _addresses(inner, parser)
+            peers += _parse_addresses(child, parser)
     if router_id is None:
         parser.add_problem(statement.line, say("vrrp.no-router-id", instance=name))
     return Instance(
@@ -379,13 +383,13 @@ def _instance(statement: _Statement, version: int, parser: _ParserState) -> Inst
         preempts=preempts or state == "MASTER",  # As in keepalived.
         advertisement_s=advertisement,
         version=version,
-        authentication=(kind, secret),
+        authentication=(auth_type, secret),
         addresses=tuple(dict.fromkeys(addresses)),
         peers=tuple(dict.fromkeys(peers)),
     )
 
 
-def _state(value: str, previous: str, statement: _Statement, parser: _ParserState) -> str:
+def _parse_state(value: str, previous: str, statement: _Statement, parser: _ParserState) -> str:
     if value == "BACKUP" and previous == "MASTER":
         parser.add_problem(statement.line, say("vrrp.two-states"))
         return previous
@@ -395,7 +399,7 @@ def _state(value: str, previous: str, statement: _Statement, parser: _ParserStat
     return value
 
 
-def _number(value: str, lowest: int, highest: int, statement: _Statement, parser: _ParserState) -> int | None:
+def _parse_number(value: str, lowest: int, highest: int, statement: _Statement, parser: _ParserState) -> int | None:
     if value.isascii() and value.isdecimal() and lowest <= int(value[:6]) <= highest:
         return int(value)
     parser.add_problem(
@@ -404,14 +408,14 @@ def _number(value: str, lowest: int, highest: int, statement: _Statement, parser
     return None
 
 
-def _seconds(value: str, statement: _Statement, parser: _ParserState) -> float | None:
+def _parse_seconds(value: str, statement: _Statement, parser: _ParserState) -> float | None:
     if re.fullmatch(r"[0-9]{1,4}(\.[0-9]{1,6})?", value):
         return float(value)
     parser.add_problem(statement.line, say("vrrp.no-seconds", name=statement.words[0], value=value))
     return None
 
 
-def _addresses(statement: _Statement, parser: _ParserState) -> list[str]:
+def _parse_addresses(statement: _Statement, parser: _ParserState) -> list[str]:
     addresses = []
     for entry in statement.block or ():
         try:

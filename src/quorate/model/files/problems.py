@@ -52,23 +52,23 @@ class Mistake(msgspec.Struct, frozen=True, kw_only=True):
 class SettingsError(Exception):
     """The file cannot be used. `problems` holds all errors that were found, in file order."""
 
-    def __init__(self, mistakes: Sequence[Mistake]) -> None:
-        self.mistakes = tuple(mistakes)
-        super().__init__(self.mistakes)
+    def __init__(self, problems: Sequence[Mistake]) -> None:
+        self.problems = tuple(problems)
+        super().__init__(self.problems)
 
     def __str__(self) -> str:
-        return "\n".join(map(str, self.mistakes))
+        return "\n".join(map(str, self.problems))
 
 
-def lines_of(text: str) -> dict[Path, int]:
+def key_line_numbers(text: str) -> dict[Path, int]:
     """Return the line number of each table and key, counted from 1."""
     lines: dict[Path, int] = {}
-    counts: dict[Path, int] = {}
+    array_indexes: dict[Path, int] = {}
     table_path: Path = ()
     for number, line in enumerate(text.splitlines(), start=1):
         if header := _HEADER.match(line):
             table_path = _table_path(
-                tuple(part.strip('" ') for part in header[2].split(".", _DEPTH_MAX)), header[1] == "[[", counts
+                tuple(part.strip('" ') for part in header[2].split(".", _DEPTH_MAX)), header[1] == "[[", array_indexes
             )
             lines.setdefault(table_path, number)
         elif entry := _ENTRY.match(line):
@@ -82,7 +82,7 @@ def line_of(path: Path, lines: Mapping[Path, int]) -> int:
     return next((lines[candidate] for candidate in candidates if candidate in lines), 0)
 
 
-def key_text(path: Path) -> str:
+def format_key_path(path: Path) -> str:
     """Format a key path for users, who count from 1: ("nodes", 0, "address") becomes `nodes[1].address`."""
     text = ""
     for part in path:
@@ -90,12 +90,12 @@ def key_text(path: Path) -> str:
     return text
 
 
-def _table_path(names: tuple[str, ...], is_array: bool, counts: dict[Path, int]) -> Path:
+def _table_path(names: tuple[str, ...], is_array: bool, array_indexes: dict[Path, int]) -> Path:
     path: Path = ()
     for depth, name in enumerate(names):
         path = (*path, name)
         if is_array and depth == len(names) - 1:
-            counts[path] = counts.get(path, -1) + 1
-        if path in counts:
-            path = (*path, counts[path])
+            array_indexes[path] = array_indexes.get(path, -1) + 1
+        if path in array_indexes:
+            path = (*path, array_indexes[path])
     return path

@@ -32,7 +32,7 @@ class RemoteKey(msgspec.Struct, frozen=True, kw_only=True):
     keys: tuple[AuthKey, ...]  # Newest first.
 
 
-def derive(keys: Iterable[AuthKey], cluster: str, node: str) -> RemoteKey:
+def derive_remote_key(keys: Iterable[AuthKey], cluster: str, node: str) -> RemoteKey:
     """Derive the keys of a remote node from the cluster's keys.
 
     This is HKDF-Expand (RFC 5869) with one block. The extract step is not needed, because the cluster's secret is
@@ -54,7 +54,7 @@ def render(key: RemoteKey) -> str:
 
 def parse(text: str, source: str) -> RemoteKey:
     """Parse the key file of a remote node. Raises AuthKeyError with the location, the problem and the remedy."""
-    entries: list[tuple[str, AuthKey]] = []
+    node_keys: list[tuple[str, AuthKey]] = []
     for number, line in enumerate(text.splitlines(), start=1):
         fields = line.split()
         if not fields or fields[0].startswith("#"):
@@ -65,12 +65,12 @@ def parse(text: str, source: str) -> RemoteKey:
             raise AuthKeyError(
                 say("flaws.line-of", element=source, line=number), with_remedy(problem, say("keys.make-remote-anew"))
             )
-        entries.append(key)
-    if not entries:
+        node_keys.append(key)
+    if not node_keys:
         raise AuthKeyError(source, with_remedy(say("keys.none"), say("keys.make-remote")))
-    if len(entries) > KEYS_MAX or len({node for node, _ in entries}) > 1:
+    if len(node_keys) > KEYS_MAX or len({node for node, _ in node_keys}) > 1:
         raise AuthKeyError(source, with_remedy(say("keys.several-remotes"), say("keys.make-one-remote")))
-    return RemoteKey(node=entries[0][0], keys=tuple(key for _, key in entries))
+    return RemoteKey(node=node_keys[0][0], keys=tuple(key for _, key in node_keys))
 
 
 def _parse_line(fields: list[str]) -> tuple[str, AuthKey] | None:

@@ -11,19 +11,19 @@ from __future__ import annotations
 import codecs
 import re
 
-from quorate.model.escaping import visible
+from quorate.model.escaping import replace_invisible
 from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import say
 from quorate.model.words import SaidError
 
-_MARKS = (  # The longer marks come first, because that of UTF-32 begins like that of UTF-16.
+_BYTE_ORDER_MARKS = (  # The longer marks come first, because that of UTF-32 begins like that of UTF-16.
     (codecs.BOM_UTF32_LE, "utf-32"),
     (codecs.BOM_UTF32_BE, "utf-32"),
     (codecs.BOM_UTF16_LE, "utf-16"),
     (codecs.BOM_UTF16_BE, "utf-16"),
     (codecs.BOM_UTF8, "utf-8-sig"),
 )
-_KEPT = lazy_pattern(  # Matches TOML's four kinds of strings, and comments, as `kept`.
+_TOML_TOKEN = lazy_pattern(  # Matches TOML's four kinds of strings, and comments, as `kept`.
     r"""(?P<kept>\"{3}[\s\S]*?\"{3}|'{3}[\s\S]*?'{3}|"(?:[^"\\\n]|\\.)*"|'[^'\n]*'|\#[^\n]*)|[^"'\#]+|["']""",
     re.VERBOSE,
 )
@@ -39,10 +39,14 @@ class NotText(SaidError):
     """
 
 
-def text_of(data: bytes) -> str:
+def decode_configuration(data: bytes) -> str:
     """Decode a TOML configuration. Raises NotTextError."""
     text = decode_text(data)
-    return text if text.isascii() else _KEPT.sub(lambda part: part[0] if part["kept"] else visible(part[0]), text)
+    return (
+        text
+        if text.isascii()
+        else _TOML_TOKEN.sub(lambda part: part[0] if part["kept"] else replace_invisible(part[0]), text)
+    )
 
 
 def secret_in(data: bytes) -> str:
@@ -59,7 +63,7 @@ def decode_text(data: bytes, *, errors: str = "strict") -> str:
 
     Raises NotTextError.
     """
-    encoding = next((name for mark, name in _MARKS if data.startswith(mark)), "utf-8")
+    encoding = next((name for mark, name in _BYTE_ORDER_MARKS if data.startswith(mark)), "utf-8")
     if encoding == "utf-8" and b"\0" in data[:2]:
         raise NotText(say("mistakes.no-mark"))
     if encoding.startswith(("utf-16", "utf-32")):

@@ -22,35 +22,35 @@ from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import Said, Sentence, say
 
 from . import saved_text
-from .problems import Path, key_text, line_of, lines_of
+from .problems import Path, format_key_path, key_line_numbers, line_of
 
 FILE_BYTES_MAX = saved_text.CONFIGURATION_BYTES_MAX
 ERRORS_MAX = 100  # A file of the maximum size can have so many errors that listing them takes seconds.
 CORRECT_IT = say("mistakes.correct-it")
-NAME_THE_FILE = say("mistakes.name-file")
+WRONG_FILE_REMEDY = say("mistakes.name-file")
 
 Finding = tuple[Path, Said, Said]  # (key path, problem, remedy)
 _T = TypeVar("_T")
 
 
-class NotToml(ValueError):
+class TomlSyntaxError(ValueError):
     """The text is not valid TOML. The exception's own message is the parser's, and `problem` is the error for users."""
 
-    def __init__(self, error: str, mistake: Mistake) -> None:
+    def __init__(self, error: str, problem: Mistake) -> None:
         super().__init__(error)
-        self.mistake = mistake
+        self.problem = problem
 
 
-class TooDeep(NotToml):
+class TomlTooDeepError(TomlSyntaxError):
     """The text nests lists or tables more deeply than the parser can follow."""
 
 
-def text_of(data: bytes, source: str, if_too_long: Said = NAME_THE_FILE) -> str:
+def decode_file(data: bytes, source: str, too_long_remedy: Said = WRONG_FILE_REMEDY) -> str:
     """Decode the content of a file, of which the caller has read up to FILE_BYTES_MAX + 1 bytes. Raises SettingsError."""
     if len(data) > FILE_BYTES_MAX:
-        raise SettingsError([_file_error(source, say("mistakes.too-long", most=FILE_BYTES_MAX), if_too_long)])
+        raise SettingsError([_file_error(source, say("mistakes.too-long", most=FILE_BYTES_MAX), too_long_remedy)])
     try:
-        return saved_text.text_of(data)
+        return saved_text.decode_configuration(data)
     except saved_text.NotText as error:
         raise SettingsError([_file_error(source, error.said, saved_text.REMEDY)]) from None
 
@@ -60,18 +60,18 @@ def values_of(text: str, source: str = "") -> dict[str, Any]:
     try:
         return tomllib.loads(text)
     except RecursionError as error:
-        raise TooDeep(str(error), _file_error(source, say("mistakes.too-deep"), NAME_THE_FILE)) from None
+        raise TomlTooDeepError(str(error), _file_error(source, say("mistakes.too-deep"), WRONG_FILE_REMEDY)) from None
     except ValueError as error:  # A TOMLDecodeError, or a number with thousands of digits.
         position = re.search(r"at line (\d+), column (\d+)", str(error))
         line = int(position[1]) if position else text.count("\n") + 1
         problem = say("mistakes.no-toml", error=re.sub(r"(?<!\s)\s*+\(at [^()]*\)", "", str(error)))
-        raise NotToml(str(error), _file_error(source, problem, say("mistakes.correct-line"), line)) from None
+        raise TomlSyntaxError(str(error), _file_error(source, problem, say("mistakes.correct-line"), line)) from None
 
 
 def read(
     data: bytes,
     source: str,
-    kind: type[_T],
+    schema: type[_T],
     validate: Callable[[_T], Iterable[Finding]],
     *,
     remedy: Said = CORRECT_IT,
@@ -80,24 +80,24 @@ def read(
 
     `remedy` is the advice for a value of the wrong type.
     """
-    text = text_of(data, source)
-    lines = lines_of(text)
+    text = decode_file(data, source)
+    lines = key_line_numbers(text)
 
     def make_error(path: Path, problem: Said, advice: Said) -> Mistake:
-        return Mistake(source=source, line=line_of(path, lines), key=key_text(path), what=problem, remedy=advice)
+        return Mistake(source=source, line=line_of(path, lines), key=format_key_path(path), what=problem, remedy=advice)
 
     try:
-        raw = values_of(text, source)
-    except TooDeep as error:
-        raise SettingsError([error.mistake]) from None
-    except NotToml as error:
+        plain_values = values_of(text, source)
+    except TomlTooDeepError as error:
+        raise SettingsError([error.problem]) from None
+    except TomlSyntaxError as error:
         raise SettingsError(
             [make_error((), say("mistakes.other-than-toml", error=str(error)), say("mistakes.correct-text"))]
         ) from None
     try:
-        value = msgspec.convert(raw, kind)
+        value = msgspec.convert(plain_values, schema)
     except msgspec.ValidationError as error:
-        raise SettingsError([make_error(*_explain_error(str(error), kind, remedy))]) from None
+        raise SettingsError([make_error(*_explain_error(str(error), schema, remedy))]) from None
     errors = [make_error(path, problem, advice) for path, problem, advice in islice(validate(value), ERRORS_MAX + 1)]
     if len(errors) > ERRORS_MAX:
         errors[-1] = _file_error(source, say("mistakes.many", most=ERRORS_MAX), say("mistakes.correct-first"))
@@ -118,29 +118,34 @@ _TYPE_MESSAGES = {  # For each type: the message for finding such a value, and t
     "array": (say("mistakes.is-list"), say("mistakes.write-a-list")),
     "object": (say("mistakes.is-table"), say("mistakes.write-a-table")),
 }
-_KINDS = lazy_pattern(r"[Ee]xpected `(\w++)[^`]*+`, got `(\w+)`")
-_BOUND = lazy_pattern(r"[Ee]xpected `(?:int|float)` (>=|<=|>|<) (-?[\d.]+)")
-_BOUNDS = {">=": "mistakes.use-least", "<=": "mistakes.use-most", ">": "mistakes.use-above", "<": "mistakes.use-below"}
+_TYPE_MISMATCH_PATTERN = lazy_pattern(r"[Ee]xpected `(\w++)[^`]*+`, got `(\w+)`")
+_BOUND_PATTERN = lazy_pattern(r"[Ee]xpected `(?:int|float)` (>=|<=|>|<) (-?[\d.]+)")
+_BOUND_REMEDIES = {
+    ">=": "mistakes.use-least",
+    "<=": "mistakes.use-most",
+    ">": "mistakes.use-above",
+    "<": "mistakes.use-below",
+}
 
 
-def _explain_error(error: str, kind: Any, remedy: Said) -> Finding:
+def _explain_error(error: str, schema: Any, remedy: Said) -> Finding:
     """Translate a msgspec validation error into a message for users, with the values that would be allowed."""
     problem, _, path_text = error.partition(" - at `$")
     path: Path = tuple(int(part) if part.isdecimal() else part for part in re.findall(r"[A-Za-z0-9_-]+", path_text))
-    expected_type = _type_at(inspect.type_info(kind), path)
-    if unknown := re.search(r"unknown field `(.*)`", problem):
-        known = (
+    expected_type = _type_at(inspect.type_info(schema), path)
+    if unknown_field := re.search(r"unknown field `(.*)`", problem):
+        choices = (
             [field.encode_name for field in expected_type.fields]
             if isinstance(expected_type, inspect.StructType)
             else []
         )
         return (
-            (*path, unknown[1]),
+            (*path, unknown_field[1]),
             say("mistakes.no-key"),
-            _suggestion(unknown[1], known) or say("mistakes.correct-spelling"),
+            _suggestion(unknown_field[1], choices) or say("mistakes.correct-spelling"),
         )
-    if missing := re.search(r"missing required field `(.*)`", problem):
-        name = missing[1]
+    if missing_field := re.search(r"missing required field `(.*)`", problem):
+        name = missing_field[1]
         advice = (
             say("mistakes.add-table", name=name)
             if _is_table_array(_type_at(expected_type, (name,)))
@@ -148,45 +153,51 @@ def _explain_error(error: str, kind: Any, remedy: Said) -> Finding:
         )
         return path, say("mistakes.key-missing", name=name), advice
     if value := re.search(r"(?s)[Ii]nvalid enum value '?(.*?)'?$", problem):
-        known = (
+        choices = (
             [str(choice) for choice in expected_type.values] if isinstance(expected_type, inspect.LiteralType) else []
         )
-        return path, say("mistakes.no-value", value=repr(value[1])), _suggestion(value[1], known) or remedy
-    if bound := _BOUND.search(problem):
-        return path, say("mistakes.beyond"), say(_BOUNDS[bound[1]], limit=bound[2])
-    if (kinds := _KINDS.search(problem)) and kinds[1] in _TYPE_MESSAGES and kinds[2] in _TYPE_MESSAGES:
-        if kinds[1] == "array" and kinds[2] == "object":
+        return path, say("mistakes.no-value", value=repr(value[1])), _suggestion(value[1], choices) or remedy
+    if bound := _BOUND_PATTERN.search(problem):
+        return path, say("mistakes.beyond"), say(_BOUND_REMEDIES[bound[1]], limit=bound[2])
+    if (
+        (type_mismatch := _TYPE_MISMATCH_PATTERN.search(problem))
+        and type_mismatch[1] in _TYPE_MESSAGES
+        and type_mismatch[2] in _TYPE_MESSAGES
+    ):
+        if type_mismatch[1] == "array" and type_mismatch[2] == "object":
             return path, say("mistakes.one-table"), say("mistakes.write-list", name=str(path[-1]) if path else "")
-        return path, _TYPE_MESSAGES[kinds[2]][0], _TYPE_MESSAGES[kinds[1]][1]
+        return path, _TYPE_MESSAGES[type_mismatch[2]][0], _TYPE_MESSAGES[type_mismatch[1]][1]
     return path, problem[:1].lower() + problem[1:], remedy
 
 
-def _suggestion(text: str, known: list[str]) -> Sentence | None:
-    if matches := difflib.get_close_matches(text, known, n=1, cutoff=0.6):
+def _suggestion(text: str, choices: list[str]) -> Sentence | None:
+    if matches := difflib.get_close_matches(text, choices, n=1, cutoff=0.6):
         return say("mistakes.perhaps", name=matches[0])
-    return say("mistakes.use-one", names=tuple(known)) if known else None
+    return say("mistakes.use-one", names=tuple(choices)) if choices else None
 
 
-def _type_at(kind: inspect.Type | None, path: Path) -> inspect.Type | None:
+def _type_at(type_info: inspect.Type | None, path: Path) -> inspect.Type | None:
     """Return the type that the schema has at a path, or None if it has none."""
     for part in path:
-        if isinstance(kind, inspect.StructType):
-            kind = next((field.type for field in kind.fields if field.encode_name == part), None)
-        elif isinstance(kind, inspect.VarTupleType | inspect.ListType):
-            kind = kind.item_type
+        if isinstance(type_info, inspect.StructType):
+            type_info = next((field.type for field in type_info.fields if field.encode_name == part), None)
+        elif isinstance(type_info, inspect.VarTupleType | inspect.ListType):
+            type_info = type_info.item_type
         else:
             return None
-        if isinstance(kind, inspect.UnionType):
-            kind = next((member for member in kind.types if not isinstance(member, inspect.NoneType)), None)
-    return kind
+        if isinstance(type_info, inspect.UnionType):
+            type_info = next((member for member in type_info.types if not isinstance(member, inspect.NoneType)), None)
+    return type_info
 
 
-def _is_table_array(kind: inspect.Type | None) -> bool:
+def _is_table_array(type_info: inspect.Type | None) -> bool:
     """Return whether a type is an array of tables."""
-    return isinstance(kind, inspect.VarTupleType | inspect.ListType) and isinstance(kind.item_type, inspect.StructType)
+    return isinstance(type_info, inspect.VarTupleType | inspect.ListType) and isinstance(
+        type_info.item_type, inspect.StructType
+    )
 
 
-def toml_text(text: str) -> str:
+def quote_toml_string(text: str) -> str:
     """Return the text as a quoted TOML string."""
     escaped = text.replace("\\", "\\\\").replace('"', '\\"')
     return '"' + "".join(char if char >= " " and char != "\x7f" else f"\\u{ord(char):04x}" for char in escaped) + '"'

@@ -19,7 +19,7 @@ from typing import Final, Union
 import msgspec
 
 from quorate.model.decoding import decoded
-from quorate.model.files.problems import lines_of
+from quorate.model.files.problems import key_line_numbers
 from quorate.model.sentences import say
 from quorate.model.settings import FILE_BYTES_MAX, SerialLink, Settings
 from quorate.model.words import SaidError
@@ -29,8 +29,8 @@ ANSWER_BYTES_MAX: Final = FILE_BYTES_MAX + 16_384  # The file, the node names, a
 REQUEST_BYTES_MAX: Final = 1024
 
 ALPHABET: Final = "abcdefghjkmnpqrstuvwxyz23456789"  # Without i, l, o, 0 and 1, which are easily confused.
-CODE_LETTERS: Final = 28  # 138 bits
-_GROUP = 4
+CODE_LENGTH: Final = 28  # 138 bits
+_CODE_GROUP_LENGTH = 4
 
 
 class Proof(msgspec.Struct, frozen=True, kw_only=True, tag="proof"):
@@ -66,7 +66,7 @@ class Refusal(msgspec.Struct, frozen=True, kw_only=True, tag="refusal"):
     another.
     """
 
-    why: str
+    reason: str = msgspec.field(name="why")
     addresses: tuple[str, ...] = ()
 
 
@@ -75,7 +75,7 @@ class Written(msgspec.Struct, frozen=True, kw_only=True, tag="written"):
 
 
 Message = Union[Proof, Configuration, Choice, Key, Refusal, Written]
-_messages: msgspec.msgpack.Decoder[Message] = msgspec.msgpack.Decoder(Message)
+_decoder: msgspec.msgpack.Decoder[Message] = msgspec.msgpack.Decoder(Message)
 
 
 def encode(message: Message) -> bytes:
@@ -84,52 +84,52 @@ def encode(message: Message) -> bytes:
 
 def decode(data: bytes) -> Message:
     """Decode a message of an invitation. Raises msgspec.MsgspecError."""
-    return decoded(_messages, data)
+    return decoded(_decoder, data)
 
 
 def new_code(choose: Callable[[str], str]) -> str:
     """Return a new invitation code. `choose` picks a random character of a string (`secrets.choice`)."""
-    letters = "".join(choose(ALPHABET) for _ in range(CODE_LETTERS))
-    return "-".join(letters[at : at + _GROUP] for at in range(0, CODE_LETTERS, _GROUP))
+    letters = "".join(choose(ALPHABET) for _ in range(CODE_LENGTH))
+    return "-".join(letters[at : at + _CODE_GROUP_LENGTH] for at in range(0, CODE_LENGTH, _CODE_GROUP_LENGTH))
 
 
-def read_code(typed: str) -> bytes:
+def parse_code(text: str) -> bytes:
     """Return the canonical form of a typed code, ignoring case, spaces and dashes. Raises SaidError if it is not a
     valid code.
     """
-    letters = re.sub(r"[\s-]", "", typed).lower()
-    if wrong := sorted({letter for letter in letters if letter not in ALPHABET}):
-        raise SaidError(say("enrolment.no-letter", letters=tuple(wrong)))
-    if len(letters) != CODE_LETTERS:
-        raise SaidError(say("enrolment.code-length", count=len(letters), wanted=CODE_LETTERS))
+    letters = re.sub(r"[\s-]", "", text).lower()
+    if invalid_letters := sorted({letter for letter in letters if letter not in ALPHABET}):
+        raise SaidError(say("enrolment.no-letter", letters=tuple(invalid_letters)))
+    if len(letters) != CODE_LENGTH:
+        raise SaidError(say("enrolment.code-length", count=len(letters), wanted=CODE_LENGTH))
     return letters.encode()
 
 
-def text_for(text: str, changes: Mapping[str, str]) -> str:
+def rewrite_for_node(text: str, changes: Mapping[str, str]) -> str:
     """Return `text` with new values for `node` and for the paths at the top of the file.
 
     A key that has no line yet gets one below `node`. Raises SaidError if `node` has no line of its own.
     """
     lines = text.splitlines()
-    line_numbers = lines_of(text)
+    line_numbers = key_line_numbers(text)
     if ("node",) not in line_numbers:
         raise SaidError(say("enrolment.no-line-of-node"))
-    added = []
+    new_lines = []
     for key, value in changes.items():
         literal = '"' + value.replace("\\", "\\\\").replace('"', '\\"') + '"'
         if (key,) not in line_numbers:
-            added.append(f"{key} = {literal}")
+            new_lines.append(f"{key} = {literal}")
             continue
-        at = line_numbers[(key,)] - 1
-        match = re.fullmatch(r"""([^=]*=\s*)("[^"]*"|'[^']*')(\s*(?:#.*)?)""", lines[at])
+        line_index = line_numbers[(key,)] - 1
+        match = re.fullmatch(r"""([^=]*=\s*)("[^"]*"|'[^']*')(\s*(?:#.*)?)""", lines[line_index])
         if match is None:
-            raise SaidError(say("enrolment.other-form", line=at + 1, key=key))
-        lines[at] = match[1] + literal + match[3]
-    lines[line_numbers[("node",)] : line_numbers[("node",)]] = added
+            raise SaidError(say("enrolment.other-form", line=line_index + 1, key=key))
+        lines[line_index] = match[1] + literal + match[3]
+    lines[line_numbers[("node",)] : line_numbers[("node",)]] = new_lines
     return "\n".join(lines) + "\n"
 
 
-def nodes_here(settings: Settings, names: tuple[str, ...], is_local: Callable[[str], bool]) -> list[str]:
+def local_nodes(settings: Settings, names: tuple[str, ...], is_local: Callable[[str], bool]) -> list[str]:
     """Return the nodes among `names` that have an address of this machine."""
     links = [link for link in settings.links if not isinstance(link, SerialLink)]
     return [name for name in names if any(name in link.addresses and is_local(link.addresses[name]) for link in links)]

@@ -97,7 +97,7 @@ class MachineProblem(msgspec.Struct, frozen=True, kw_only=True):
     def __str__(self) -> str:
         return f"{self.severity}: {in_words(self.place)}: {in_words(self.full_message)}"
 
-    def for_any_release(self) -> MachineProblem:
+    def with_english_texts(self) -> MachineProblem:
         """Return the problem with English texts, so that a node of any release can read it."""
         return msgspec.structs.replace(self, place=in_words(self.place), text=in_words(self.full_message))
 
@@ -110,10 +110,12 @@ class Examined(msgspec.Struct, frozen=True, kw_only=True):
     wall_ms: int  # Its clock at the end of the check.
     took_ms: int = 0  # How long the check took.
     problems: tuple[MachineProblem, ...] = ()
-    tried: dict[str, FencingAttempts] = {}  # The fencing attempts that it knows of.
+    fencing_attempts: dict[str, FencingAttempts] = msgspec.field(
+        default={}, name="tried"
+    )  # The fencing attempts that it knows of.
     zone: str = ""  # Its time zone.
     offsets: tuple[int, ...] = ()  # The zone's offsets from UTC in the coming year.
-    took: dict[str, ActionStats] = {}  # How long its agents have taken.
+    action_stats: dict[str, ActionStats] = msgspec.field(default={}, name="took")  # How long its agents have taken.
     is_virtual: bool = False
     watchdog_identity: str = ""  # As its driver reports it.
     renewal_gap_ms: int = 0  # The longest time without a watchdog renewal, as in its `StatusReply`.
@@ -184,7 +186,7 @@ class NodeAnswer(msgspec.Struct, frozen=True, kw_only=True):
         return problem.code if isinstance(problem, Sentence) else ""
 
 
-def refusal(message: Said) -> NodeAnswer:
+def refusal_answer(message: Said) -> NodeAnswer:
     return NodeAnswer(problem=in_words(message), said=message if isinstance(message, Sentence) else None)
 
 
@@ -248,5 +250,5 @@ def decode_examined(data: bytes) -> Examined:
     return decoded(_examined_decoder, data)
 
 
-def decode_outcome(data: bytes) -> PeerAnswers:
+def decode_answers(data: bytes) -> PeerAnswers:
     return decoded(_answers_decoder, data)

@@ -19,15 +19,15 @@ class RequestRights(msgspec.Struct, frozen=True, kw_only=True):
     """One type of request, with its description and how far a restricted user may use it."""
 
     request: type[RequestFields]
-    what: str
+    description: str
     share: Share = Share.NOTHING
 
 
-ROWS = tuple(
-    RequestRights(request=getattr(protocol, name), what=rule.what, share=rule.share)
+REQUEST_RIGHTS = tuple(
+    RequestRights(request=getattr(protocol, name), description=rule.what, share=rule.share)
     for name, rule in MANAGER.requests.items()
 )
-OPEN_TO_RESTRICTED = tuple(row.request for row in ROWS if row.share is not Share.NOTHING)
+OPEN_TO_RESTRICTED = tuple(row.request for row in REQUEST_RIGHTS if row.share is not Share.NOTHING)
 
 
 def format_grants(row: RequestRights) -> tuple[str, str, str, str, str]:
@@ -36,5 +36,5 @@ def format_grants(row: RequestRights) -> tuple[str, str, str, str, str]:
     They are: root and hacluster, a member of haclient without ACLs, a reader (who has only read permissions), a limited
     operator, and any other user.
     """
-    reader = Share.NOTHING if row.share is Share.WRITABLE else row.share
-    return "yes", "yes", reader.value, row.share.value, "no"
+    reader_share = Share.NOTHING if row.share is Share.WRITABLE else row.share
+    return "yes", "yes", reader_share.value, row.share.value, "no"

@@ -20,7 +20,7 @@ from quorate.model.decoding import decoded
 from quorate.model.promises import Promise
 from quorate.model.sentences import Said, Sentence
 from quorate.model.state.usage import NodeUsage
-from quorate.model.store.won import Won
+from quorate.model.store.won import WonKeysReport
 from quorate.model.untrusted import decode_bounded
 from quorate.model.update import Updates
 from quorate.model.words import message_or_fallback
@@ -155,11 +155,13 @@ class TakeoverAsked(_Request, frozen=True, kw_only=True, tag="takeover"):
 
     request: str
     node: str
-    word: str  # Either "now" or "no".
+    decision: str = msgspec.field(name="word")  # Either "now" or "no".
     boot_id: str = ""  # "" for the boot that this node knows of.
-    by: str = ""  # Who decided, from a trusted proxy; empty for the user of the request.
+    decided_by: str = msgspec.field(
+        default="", name="by"
+    )  # Who decided, from a trusted proxy; empty for the user of the request.
     once: bool = False  # Refuse a request ID that is already known, instead of replying with its outcome.
-    loss: int = 0  # Which loss of the node is meant; 0 for the current one.
+    loss_number: int = msgspec.field(default=0, name="loss")  # Which loss of the node is meant; 0 for the current one.
     forced: bool = False  # Accept the decision despite signs that the node is alive.
 
 
@@ -318,11 +320,11 @@ class FenceRecord(msgspec.Struct, frozen=True, kw_only=True):
     said_reason: Sentence | None = None  # `reason` as a localized message.
 
     @property
-    def why(self) -> Said:
+    def cause_message(self) -> Said:
         return message_or_fallback(self.said_cause, self.cause)
 
     @property
-    def outcome(self) -> Said:
+    def failure_message(self) -> Said:
         """Return why the action failed."""
         return message_or_fallback(self.said_reason, self.reason)
 
@@ -335,7 +337,7 @@ class LinkState(msgspec.Struct, frozen=True, kw_only=True):
     up: bool
 
 
-class NodeFacts(msgspec.Struct, frozen=True, kw_only=True):
+class NodeInfo(msgspec.Struct, frozen=True, kw_only=True):
     """What the manager knows about one node."""
 
     id: int
@@ -348,11 +350,11 @@ class NodeFacts(msgspec.Struct, frozen=True, kw_only=True):
     votes: int
     presence: str = ""  # The name of a `core.quorum.conditions.Presence` in lower case, according to the log.
     lost_at: int = 0  # The wall-clock second at which this node lost it; 0 if it is not lost.
-    knows_remotes: bool = True  # Its release supports remote nodes.
+    supports_remotes: bool = msgspec.field(default=True, name="knows_remotes")  # Its release supports remote nodes.
     # Its release recognizes an engine or manager being replaced by `quorate reload`.
-    knows_handovers: bool = False
+    supports_handovers: bool = msgspec.field(default=False, name="knows_handovers")
     # It can be asked which services it could start, as a drill (a planned failover test) needs.
-    knows_drills: bool = False
+    supports_drills: bool = msgspec.field(default=False, name="knows_drills")
 
 
 class ArbiterState(msgspec.Struct, frozen=True, kw_only=True):
@@ -373,10 +375,10 @@ class OpenQuestion(msgspec.Struct, frozen=True, kw_only=True):
     id: str
     node: str
     # The possible answers: `now` and `no` with `TakeoverAsked`, and `off` with `FenceConfirmed`.
-    words: tuple[str, ...]
+    choices: tuple[str, ...] = msgspec.field(name="words")
     text: str  # What is waiting for the decision.
     boot_id: str = ""
-    loss: int = 0
+    loss_number: int = msgspec.field(default=0, name="loss")
     until: int = 0  # The wall-clock second at which it is decided automatically; 0 for never.
 
 
@@ -385,16 +387,20 @@ class Loss(msgspec.Struct, frozen=True, kw_only=True):
 
     node: str
     boot_id: str
-    loss: int
+    loss_number: int = msgspec.field(name="loss")
     lost_at: int
-    word: str = ""  # An operator's last decision about the failover: "now" or "no".
-    by: str = ""  # Who made that decision.
-    said_at: int = 0  # When it was made.
-    lapsed_at: int = 0  # Since this time the node counts as off without fencing.
+    decision: str = msgspec.field(
+        default="", name="word"
+    )  # An operator's last decision about the failover: "now" or "no".
+    decided_by: str = msgspec.field(default="", name="by")  # Who made that decision.
+    decided_at: int = msgspec.field(default=0, name="said_at")  # When it was made.
+    presumed_off_at: int = msgspec.field(
+        default=0, name="lapsed_at"
+    )  # Since this time the node counts as off without fencing.
     back_at: int = 0  # When the node returned.
 
 
-class Waiting(msgspec.Struct, frozen=True, kw_only=True):
+class WaitReason(msgspec.Struct, frozen=True, kw_only=True):
     """Why the cluster, or the services of a lost node, are waiting."""
 
     code: str
@@ -436,7 +442,7 @@ class StatusReply(msgspec.Struct, frozen=True, kw_only=True, tag="status-reply")
     rights: tuple[str, ...] = ()
     view: tuple[int, int, int] = (0, 0, 0)
     epoch: int = 0
-    nodes: tuple[NodeFacts, ...] = ()
+    nodes: tuple[NodeInfo, ...] = ()
     links: tuple[LinkState, ...] = ()
     fences: tuple[FenceRecord, ...] = ()
     # The warnings for the top of any status display (fencing disabled, no arbiter, forked configuration, ...),
@@ -447,28 +453,30 @@ class StatusReply(msgspec.Struct, frozen=True, kw_only=True, tag="status-reply")
     # The newest key epoch that the engine accepts; 0 if unknown, or if the key is not quorate's.
     key_epoch: int = 0
     keys_behind: tuple[str, ...] = ()  # During a key rotation, the nodes that are not known to use that epoch.
-    waiting: tuple[Waiting, ...] = ()
+    waiting: tuple[WaitReason, ...] = ()
     arbiters: tuple[ArbiterState, ...] = ()
     questions: tuple[OpenQuestion, ...] = ()
     # `banners` as localized messages, in the same order; empty from a node that has none.
-    sentences: tuple[Sentence, ...] = ()
+    banner_messages: tuple[Sentence, ...] = msgspec.field(default=(), name="sentences")
     losses: tuple[Loss, ...] = ()  # The most recent losses, oldest first.
-    polled: tuple[str, ...] = ()  # This node's services whose exit is detected only by their next monitor.
-    slow: tuple[
-        tuple[str, Sentence], ...
-    ] = ()  # The resources with a slow action on this node, each with what it is waiting for.
+    polled_services: tuple[str, ...] = msgspec.field(
+        default=(), name="polled"
+    )  # This node's services whose exit is detected only by their next monitor.
+    slow_actions: tuple[tuple[str, Sentence], ...] = msgspec.field(
+        default=(), name="slow"
+    )  # The resources with a slow action on this node, each with what it is waiting for.
     usage: tuple[NodeUsage, ...] = ()  # The resource usage of the members that report it.
     updates: Updates | None = None  # None if this user may not see it, or from a release without updates.
     # A node may act on `updates`, because they are committed and all members know them.
-    update_stands: bool = False
+    is_update_committed: bool = msgspec.field(default=False, name="update_stands")
     # What the nodes that are or may be up have won in the store of a two-node cluster.
-    won: tuple[tuple[str, Won], ...] = ()
+    won: tuple[tuple[str, WonKeysReport], ...] = ()
     promises: tuple[NodePromise, ...] = ()  # Empty in a cluster without a watchdog or an arbiter.
     # The longest time without a renewal while this node was serving, since the process that feeds its watchdog started.
     renewal_gap_ms: int = 0
 
 
-class Trouble(msgspec.Struct, frozen=True, kw_only=True):
+class NetworkProblem(msgspec.Struct, frozen=True, kw_only=True):
     """A network problem that this node has noticed. `code` and `text` are as in the log."""
 
     code: str
@@ -480,7 +488,7 @@ class Trouble(msgspec.Struct, frozen=True, kw_only=True):
 
 class TroublesReply(msgspec.Struct, frozen=True, kw_only=True, tag="troubles-reply"):
     serial: int
-    troubles: tuple[Trouble, ...] = ()
+    problems: tuple[NetworkProblem, ...] = msgspec.field(default=(), name="troubles")
 
 
 class Changed(msgspec.Struct, frozen=True, kw_only=True, tag="changed"):
@@ -490,7 +498,7 @@ class Changed(msgspec.Struct, frozen=True, kw_only=True, tag="changed"):
     view: tuple[int, int, int]
     idle: bool
     # Grows with each change that `version` does not count: permissions, links, arbiters, fencing and open questions.
-    beside: int = 0
+    other_changes: int = msgspec.field(default=0, name="beside")
 
 
 Answer = Union[Reply, AttributeReply, StatusReply, TroublesReply, Changed, SettingsReply]

@@ -28,7 +28,7 @@ FIRST_CLIENT = 1 << 40
 ForwardedEntry = Union[ActionRequest, ActionCancel, HistoryCleared]
 
 
-class Here(msgspec.Struct, frozen=True, kw_only=True, tag="here"):
+class RemoteHello(msgspec.Struct, frozen=True, kw_only=True, tag="here"):
     """The remote node's first message."""
 
     version: int
@@ -40,7 +40,7 @@ class Here(msgspec.Struct, frozen=True, kw_only=True, tag="here"):
     is_new: bool = False  # No cluster node has served it yet.
 
 
-class How(enum.Enum):
+class SessionStart(enum.Enum):
     """Why a session begins."""
 
     START = "start"  # The cluster probes everything again, so earlier monitors are cancelled.
@@ -54,7 +54,7 @@ class Begin(msgspec.Struct, frozen=True, kw_only=True, tag="begin"):
     version: int
     host: str  # The name of the cluster node.
     token: int  # The epoch of its log. A session with an older one is refused.
-    how: How
+    start_kind: SessionStart = msgspec.field(name="how")
 
 
 class Ready(msgspec.Struct, frozen=True, kw_only=True, tag="ready"):
@@ -66,7 +66,7 @@ class CallerRefused(msgspec.Struct, frozen=True, kw_only=True, tag="refused"):
     is a sentence.
     """
 
-    why: str
+    reason: str = msgspec.field(name="why")
 
 
 class Allowed(msgspec.Struct, frozen=True, kw_only=True, tag="allowed"):
@@ -148,11 +148,11 @@ class Poke(msgspec.Struct, frozen=True, kw_only=True, tag="poke"):
 
 
 ToRemote = Union[Begin, Allowed, Committed, Recorded, Secrets, Keys, Answered, End, Poke]
-FromRemote = Union[Here, Ready, CallerRefused, ActionOutcome, Question, Gone, Leaving, Poke]
+FromRemote = Union[RemoteHello, Ready, CallerRefused, ActionOutcome, Question, Gone, Leaving, Poke]
 
 _encoder = msgspec.msgpack.Encoder()
-_to_remote: msgspec.msgpack.Decoder[ToRemote] = msgspec.msgpack.Decoder(ToRemote)
-_from_remote: msgspec.msgpack.Decoder[FromRemote] = msgspec.msgpack.Decoder(FromRemote)
+_to_remote_decoder: msgspec.msgpack.Decoder[ToRemote] = msgspec.msgpack.Decoder(ToRemote)
+_from_remote_decoder: msgspec.msgpack.Decoder[FromRemote] = msgspec.msgpack.Decoder(FromRemote)
 
 
 def encode(message: ToRemote | FromRemote) -> bytes:
@@ -161,9 +161,9 @@ def encode(message: ToRemote | FromRemote) -> bytes:
 
 def decode_to_remote(data: bytes) -> ToRemote:
     """Decode a message to a remote node. Raises msgspec.MsgspecError."""
-    return decoded(_to_remote, data)
+    return decoded(_to_remote_decoder, data)
 
 
 def decode_from_remote(data: bytes) -> FromRemote:
     """Decode a message from a remote node. Raises msgspec.MsgspecError."""
-    return decode_bounded(_from_remote, data)
+    return decode_bounded(_from_remote_decoder, data)

@@ -43,7 +43,9 @@ class NodeSettings(msgspec.Struct, frozen=True, kw_only=True):
     """The settings that one node has."""
 
     node: str
-    is_here: bool  # Its manager is a member. Otherwise nothing more is known about it.
+    is_member: bool = msgspec.field(
+        name="is_here"
+    )  # Its manager is a member. Otherwise nothing more is known about it.
     epoch: int = 0  # The epoch of the settings that it uses.
     # The settings in its quorate.toml, if they differ (`model.agreed.differences` lists how).
     file: Agreed | None = None

@@ -26,6 +26,6 @@ class UpdateChange(RequestFields, frozen=True, kw_only=True, tag="update-change"
     request: str
     verb: Literal["plan", "begin", "resume", "abandon"]
     run: str = ""  # The ID of a new run, or of the run that is meant; "" for the current one.
-    by: str = ""  # The real person behind the user, as with sudo.
+    requested_by: str = msgspec.field(default="", name="by")  # The real person behind the user, as with sudo.
     turns: tuple[Turn, ...] = ()
     options: Options = msgspec.field(default_factory=Options)

@@ -89,7 +89,7 @@ class For(msgspec.Struct, frozen=True, kw_only=True, tag="for"):
 Request = Union[protocol.Request, Judge, CheckLink, Enter, OnDuty, Guest, Leave, For]
 
 
-class Judged(msgspec.Struct, frozen=True, kw_only=True):
+class AuthenticatedUser(msgspec.Struct, frozen=True, kw_only=True):
     """An authenticated user of the console, and that user's permissions."""
 
     user: str
@@ -101,7 +101,7 @@ class Judged(msgspec.Struct, frozen=True, kw_only=True):
     is_restricted: bool = False  # ACLs limit what the user may do.
 
 
-class Entered(msgspec.Struct, frozen=True, kw_only=True):
+class NewSession(msgspec.Struct, frozen=True, kw_only=True):
     """A session that was opened with a link. The browser keeps `cookie` for `seconds`."""
 
     cookie: str
@@ -115,7 +115,7 @@ class Open(msgspec.Struct, frozen=True, kw_only=True):
     scope: Scope = "configure"
 
 
-class Opened(msgspec.Struct, frozen=True, kw_only=True):
+class LoginLink(msgspec.Struct, frozen=True, kw_only=True):
     """The answer to `Open`: a login link to the console."""
 
     rc: int = 0
@@ -126,7 +126,7 @@ class Opened(msgspec.Struct, frozen=True, kw_only=True):
     authority: str = ""  # The fingerprint of the authority that signed it; "" if that is not the cluster's.
 
 
-_requests: msgspec.msgpack.Decoder[Request] = msgspec.msgpack.Decoder(Request)
+_request_decoder: msgspec.msgpack.Decoder[Request] = msgspec.msgpack.Decoder(Request)
 _encoder = msgspec.msgpack.Encoder()
 
 
@@ -136,4 +136,4 @@ def encode(request: Request) -> bytes:
 
 def decode(data: bytes) -> Request:
     """Decode a request of the console. Raises msgspec.ValidationError or msgspec.DecodeError."""
-    return decoded(_requests, data)
+    return decoded(_request_decoder, data)

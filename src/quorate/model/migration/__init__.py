@@ -1,7 +1,7 @@
 """Convert the files of a Corosync and Pacemaker cluster into quorate's, and report every difference in behaviour. The
 package does no I/O.
 
-This module defines what all its parts report: a `Difference`, or `CannotImport`.
+This module defines what all its parts report: a `Difference`, or `MigrationError`.
 """
 
 from __future__ import annotations
@@ -16,16 +16,16 @@ class Difference(msgspec.Struct, frozen=True, kw_only=True):
     """Something that behaves differently in quorate than under Corosync and Pacemaker."""
 
     place: Said  # The setting or resource that is affected.
-    what: Said  # The consequence, and the remedy if there is one.
+    consequence: Said = msgspec.field(name="what")  # The consequence, and the remedy if there is one.
 
     def __str__(self) -> str:
-        return in_words(say("flaws.at", place=self.place, problem=self.what))
+        return in_words(say("flaws.at", place=self.place, problem=self.consequence))
 
 
-class CannotImport(SaidError):
+class MigrationError(SaidError):
     """The import failed, and nothing was changed. The message is one sentence with the location and the remedy."""
 
 
-def import_error(file: str, problem: Sentence) -> CannotImport:
+def import_error(file: str, problem: Sentence) -> MigrationError:
     """Return the error for a problem that stops the import. `file` is the file that must be corrected."""
-    return CannotImport(say("flaws.at", place=file, problem=problem))
+    return MigrationError(say("flaws.at", place=file, problem=problem))

@@ -14,18 +14,18 @@ from collections.abc import Iterator, Sequence
 from quorate.model.cib import Cib, apply, bundles
 from quorate.model.cib.acl import unsupported_xpaths
 from quorate.model.cib.document import Element
-from quorate.model.cib.holdings import HOLDING, UNKNOWN_BOOT, possibly_active
+from quorate.model.cib.holdings import HOLDING_ATTRIBUTE, UNKNOWN_BOOT, possibly_active
 from quorate.model.cib.nvpairs import cluster_options_location, set_pair
 from quorate.model.cib.options import options_at
-from quorate.model.cib.remotes import names_in
+from quorate.model.cib.remotes import remote_and_guest_names
 from quorate.model.cib.status import find_node_state
 from quorate.model.cib.unsupported import dlm_resources, unsupported_resources
 from quorate.model.fencing.advice import ineffective_devices
 from quorate.model.fencing.agents import format_agent_problem
 from quorate.model.fencing.devices import read_devices
 from quorate.model.node_names import ByNodeName
-from quorate.model.options import CLUSTER
-from quorate.model.options.cluster import SILENT, no_effect_reason
+from quorate.model.options import CLUSTER_BY_NAME
+from quorate.model.options.cluster import SILENTLY_IGNORED, no_effect_reason
 from quorate.model.patterns import lazy_pattern
 from quorate.model.promises import AUTO, FAILOVER_TIME
 from quorate.model.sentences import Sentence, say
@@ -35,24 +35,24 @@ from . import Difference
 from .members import Member
 from .old_defaults import NEW_LOCATIONS, move_operations
 
-_OWN = ("dc-version", "cluster-infrastructure", "have-watchdog")  # The cluster sets these options itself.
-PAUSED = {"maintenance-mode": "true", "startup-fencing": "false"}  # In force until all nodes have joined.
+_GENERATED_OPTIONS = ("dc-version", "cluster-infrastructure", "have-watchdog")  # The cluster sets these options itself.
+PAUSE_OPTIONS = {"maintenance-mode": "true", "startup-fencing": "false"}  # In force until all nodes have joined.
 _EXTERNAL_AGENT_OPTION = lazy_pattern(r"(?:^|\s)(?:-[A-Za-z0-9]*E|--external-agent)")
 _OFFLINE_STATE = (("in_ccm", "false"), ("crmd", "offline"), ("join", "down"), ("expected", "down"))
 
 
-def first_cib(former: Cib, members: Sequence[Member], *, cluster: str, version: str, engine: str) -> Cib:
+def build_first_cib(pacemaker_cib: Cib, members: Sequence[Member], *, cluster: str, version: str, engine: str) -> Cib:
     """Return the cluster's first CIB, based on Pacemaker's. `pacemaker_cib` is not modified."""
-    cib = former.copy()
-    for step in move_operations(cib):
-        apply(cib, step)
+    cib = pacemaker_cib.copy()
+    for operation in move_operations(cib):
+        apply(cib, operation)
     for name in ("have-quorum", "dc-uuid"):
         if name in cib.root.attrib:
             del cib.root.attrib[name]
     _set_options(
         cib,
         {
-            **PAUSED,
+            **PAUSE_OPTIONS,
             "have-watchdog": "false",
             "dc-version": f"quorate-{version}",
             "cluster-infrastructure": "quorate" if engine == "heartbeat" else engine,
@@ -62,18 +62,18 @@ def first_cib(former: Cib, members: Sequence[Member], *, cluster: str, version: 
     _drop_automatic_failover_time(cib)
     _convert_nodes(cib, members)
     _convert_status(cib, members)
-    cib.touch()
+    cib.invalidate_caches()
     return cib
 
 
 def _set_options(cib: Cib, values: dict[str, str]) -> None:
     """Set cluster options to a single value each, removing them from all other sets and rules."""
-    names = {name for option in values for name in CLUSTER[option].names}
+    names = {name for option in values for name in CLUSTER_BY_NAME[option].names}
     for pair in list(cib.configuration.iterfind("crm_config/cluster_property_set/nvpair")):
-        holder = pair.getparent()
-        if holder is not None and pair.get("name") in names:
-            holder.remove(pair)
-    cib.touch()
+        property_set = pair.getparent()
+        if property_set is not None and pair.get("name") in names:
+            property_set.remove(pair)
+    cib.invalidate_caches()
     for name, value in values.items():
         apply(cib, set_pair(cib, cluster_options_location(), name, value))
 
@@ -83,35 +83,35 @@ def _drop_automatic_failover_time(cib: Cib) -> None:
 
     The configuration may have begun in a quorate cluster, but Pacemaker has ignored the option.
     """
-    for holder in cib.configuration.iterfind("crm_config/cluster_property_set"):
-        for pair in holder.findall(f"nvpair[@name='{FAILOVER_TIME}'][@value='{AUTO}']"):
-            holder.remove(pair)
-    cib.touch()
+    for property_set in cib.configuration.iterfind("crm_config/cluster_property_set"):
+        for pair in property_set.findall(f"nvpair[@name='{FAILOVER_TIME}'][@value='{AUTO}']"):
+            property_set.remove(pair)
+    cib.invalidate_caches()
 
 
 def _convert_nodes(cib: Cib, members: Sequence[Member]) -> None:
     by_name = ByNodeName({entry.name: entry for entry in members})
-    present = set()
+    configured_names = set()
     for node in list(cib.configuration.iterfind("nodes/node")):
-        member, holder = by_name.get(node.get("uname", "")), node.getparent()
+        member, parent = by_name.get(node.get("uname", "")), node.getparent()
         if member is not None:
             node.set("id", str(member.id))
             node.set("uname", member.name)
-            present.add(member.name)
-        elif holder is not None and node.get("type") in (None, "normal", "member"):
-            holder.remove(node)
+            configured_names.add(member.name)
+        elif parent is not None and node.get("type") in (None, "normal", "member"):
+            parent.remove(node)
     nodes = cib.section("nodes")
     assert nodes is not None
     for member in members:
-        if member.name not in present:
+        if member.name not in configured_names:
             nodes.append(nodes.makeelement("node", {"id": str(member.id), "uname": member.name}))
 
 
 def _convert_status(cib: Cib, members: Sequence[Member]) -> None:
     """Keep only the resource history of the nodes on which something may run. Everything else will be discovered again."""
-    holding = {member.name: member for member in members if possibly_active(cib, member.name)}
+    active_members = {member.name: member for member in members if possibly_active(cib, member.name)}
     for child in list(cib.status):
-        member = holding.get(child.get("uname", "")) if child.tag == "node_state" else None
+        member = active_members.get(child.get("uname", "")) if child.tag == "node_state" else None
         if member is None:
             cib.status.remove(child)
             continue
@@ -119,46 +119,48 @@ def _convert_status(cib: Cib, members: Sequence[Member]) -> None:
             child.remove(part)
         for lrm in child:
             lrm.set("id", str(member.id))
-        for name, value in (*_OFFLINE_STATE, ("id", str(member.id)), (HOLDING, UNKNOWN_BOOT)):
+        for name, value in (*_OFFLINE_STATE, ("id", str(member.id)), (HOLDING_ATTRIBUTE, UNKNOWN_BOOT)):
             child.set(name, value)
 
 
-def differences(former: Cib, members: Sequence[Member], now: int) -> Iterator[Difference]:
+def configuration_differences(pacemaker_cib: Cib, members: Sequence[Member], now: int) -> Iterator[Difference]:
     """Yield the parts of the configuration that have no effect in quorate, or are left out."""
-    for name, problem in unsupported_resources(former):
-        yield Difference(place=name, what=say("migration.rests", problem=problem))
-    for name, problem in dlm_resources(former.configuration):
-        yield Difference(place=name, what=problem)
-    bundle_nodes = bundles.nodes_in(former.configuration)
-    for name in [name for name in names_in(former.configuration) if name not in bundle_nodes]:
-        yield Difference(place=name, what=say("migration.remote-node"))
-    for bundle in [element for element in bundles.with_primitive(former.configuration) if element.find("rkt") is None]:
-        yield Difference(place=bundle.get("id", ""), what=say("migration.bundle"))
-    for name, problem in unsupported_xpaths(former.configuration):
-        yield Difference(place=name, what=problem)
+    for name, problem in unsupported_resources(pacemaker_cib):
+        yield Difference(place=name, consequence=say("migration.rests", problem=problem))
+    for name, problem in dlm_resources(pacemaker_cib.configuration):
+        yield Difference(place=name, consequence=problem)
+    bundle_nodes = bundles.nodes_in(pacemaker_cib.configuration)
+    for name in [name for name in remote_and_guest_names(pacemaker_cib.configuration) if name not in bundle_nodes]:
+        yield Difference(place=name, consequence=say("migration.remote-node"))
+    for bundle in [
+        element for element in bundles.with_primitive(pacemaker_cib.configuration) if element.find("rkt") is None
+    ]:
+        yield Difference(place=bundle.get("id", ""), consequence=say("migration.bundle"))
+    for name, problem in unsupported_xpaths(pacemaker_cib.configuration):
+        yield Difference(place=name, consequence=problem)
     names = ByNodeName({member.name: member for member in members})
-    for node in former.configuration.iterfind("nodes/node"):
+    for node in pacemaker_cib.configuration.iterfind("nodes/node"):
         name = node.get("uname", "")
         if name not in names and node.get("type") in (None, "normal", "member"):
-            yield Difference(place=say("migration.node", node=name), what=say("migration.node-left-out"))
-    for pair in former.configuration.iterfind("crm_config/cluster_property_set/nvpair"):
-        name, why = pair.get("name", ""), no_effect_reason(pair.get("name", ""))
+            yield Difference(place=say("migration.node", node=name), consequence=say("migration.node-left-out"))
+    for pair in pacemaker_cib.configuration.iterfind("crm_config/cluster_property_set/nvpair"):
+        name, reason = pair.get("name", ""), no_effect_reason(pair.get("name", ""))
         if (new_location := NEW_LOCATIONS.get(name.replace("_", "-"))) is not None:
             yield Difference(
-                place=name, what=say("migration.moved-default", section=new_location[0], name=new_location[1])
+                place=name, consequence=say("migration.moved-default", section=new_location[0], name=new_location[1])
             )
-        elif why and name not in SILENT:
-            yield Difference(place=name, what=say("migration.no-effect", why=why))
-    for primitive in former.configuration.iterfind("resources//primitive"):
-        if calls_program(primitive):
-            yield Difference(place=primitive.get("id") or "", what=say("migration.calls-program"))
-    for id, message in ambiguous_dates(former.configuration):
-        yield Difference(place=id, what=message)
-    options = options_at(former, now)
+        elif reason and name not in SILENTLY_IGNORED:
+            yield Difference(place=name, consequence=say("migration.no-effect", why=reason))
+    for primitive in pacemaker_cib.configuration.iterfind("resources//primitive"):
+        if is_clustermon_with_agent(primitive):
+            yield Difference(place=primitive.get("id") or "", consequence=say("migration.calls-program"))
+    for id, message in ambiguous_dates(pacemaker_cib.configuration):
+        yield Difference(place=id, consequence=message)
+    options = options_at(pacemaker_cib, now)
     if options.have_watchdog:
-        yield Difference(place="have-watchdog", what=say("migration.sbd"))
-    for device, lack in ineffective_devices(former, read_devices(former)):
-        yield Difference(place=device.id, what=format_agent_problem(device.agent, lack))
+        yield Difference(place="have-watchdog", consequence=say("migration.sbd"))
+    for device, limitation in ineffective_devices(pacemaker_cib, read_devices(pacemaker_cib)):
+        yield Difference(place=device.id, consequence=format_agent_problem(device.agent, limitation))
 
 
 def ambiguous_dates(element: Element) -> Iterator[tuple[str, Sentence]]:
@@ -169,7 +171,7 @@ def ambiguous_dates(element: Element) -> Iterator[tuple[str, Sentence]]:
                 yield expression.get("id") or "", message
 
 
-def calls_program(primitive: Element) -> bool:
+def is_clustermon_with_agent(primitive: Element) -> bool:
     """Return whether this is a ClusterMon that makes crm_mon call a program for each event. In quorate, an alert does
     that.
     """

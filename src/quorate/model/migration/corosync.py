@@ -17,14 +17,14 @@ from quorate.model.sentences import Sentence, say
 from quorate.model.settings import Settings, SettingsError
 from quorate.model.settings.corosync import Section
 
-from . import CannotImport, Difference, import_error
+from . import Difference, MigrationError, import_error
 from .members import KnownMembers, Member, members_of
 
 TOKEN_MS_DEFAULT, TOKEN_MS_MIN, TOKEN_MS_MAX = 1000, 200, 30_000
 PORT_DEFAULT = 5405
 _COEFFICIENT_DEFAULT = 650
-_NOT_IN_NAMES = lazy_pattern(r"[^A-Za-z0-9_.-]+")
-_DEVICE = """
+_INVALID_NAME_CHARACTERS = lazy_pattern(r"[^A-Za-z0-9_.-]+")
+_QUORUM_DEVICE_TEMPLATE = """
 # In place of Corosync's quorum device: a lock service on the same machine ({host}), see docs/lock-service.md.{more}
 # [[arbiters]]
 # name = "outside"
@@ -35,7 +35,7 @@ _DEVICE = """
 """
 
 
-class Imported(msgspec.Struct, frozen=True, kw_only=True):
+class ImportedSettings(msgspec.Struct, frozen=True, kw_only=True):
     """The settings that were converted from a corosync.conf. `text` is the quorate.toml of the node that was named."""
 
     text: str
@@ -44,40 +44,40 @@ class Imported(msgspec.Struct, frozen=True, kw_only=True):
     differences: tuple[Difference, ...]
 
 
-class _Quorum(msgspec.Struct, kw_only=True):
+class _QuorumConversion(msgspec.Struct, kw_only=True):
     """The converted quorum options."""
 
     lines: dict[str, str] = msgspec.field(default_factory=dict)  # The keys and values for the [quorum] table.
     differences: list[Difference] = msgspec.field(default_factory=list)
-    below: str = ""  # Text to append to the file.
+    trailing_text: str = ""  # Text to append to the file.
 
 
 def convert(
     root: Section,
-    known: KnownMembers,
+    known_members: KnownMembers,
     *,
     node: str,
     cluster: str,
     target: str,
     extra_keys: Mapping[str, str] | None = None,
-) -> Imported:
+) -> ImportedSettings:
     """Convert a corosync.conf into a quorate.toml. Raises MigrationError.
 
     `node` is the node that the file is for. `cluster` is the name to use if corosync.conf has none. `extra_keys` are
     further keys for the top of the file.
     """
-    members, differences = members_of(root, known)
+    members, differences = members_of(root, known_members)
     names = [member.name for member in members]
     if node not in names:
         code = "migration.no-such-node" if node else "migration.not-this-machine"
-        raise CannotImport(say(code, file=known.source, node=node, names="|".join(names)))
+        raise MigrationError(say(code, file=known_members.source, node=node, names="|".join(names)))
     name = _cluster_name(root, cluster, differences)
-    links = list(_links(root, members, differences))
-    token_ms = _token_ms(root, len(members), known.source, differences)
-    quorum = _quorum(root, members)
+    links = list(_format_links(root, members, differences))
+    token_ms = _token_ms(root, len(members), known_members.source, differences)
+    quorum = _convert_quorum(root, members)
     differences += [*quorum.differences, *_other_differences(root, members)]
     lines = [
-        f"# Imported from {known.source}.",
+        f"# Imported from {known_members.source}.",
         f"cluster = {_toml_string(name)}",
         f"node = {_toml_string(node)}  # the only line that differs from node to node",
         *(f"{key} = {_toml_string(value)}" for key, value in (extra_keys or {}).items()),
@@ -87,13 +87,15 @@ def convert(
     for member in members:
         lines += ["", "[[nodes]]", f"name = {_toml_string(member.name)}", f"id = {member.id}"]
         lines += [f"votes = {member.votes}"] if member.votes != 1 else []
-    text = "\n".join([*lines, *links]) + "\n" + quorum.below
+    text = "\n".join([*lines, *links]) + "\n" + quorum.trailing_text
     try:
         settings = Settings.parse(text, target)
     except SettingsError as error:
-        first = error.mistakes[0]
-        raise CannotImport(say("migration.unfit", file=known.source, key=first.key, problem=first.advice)) from None
-    return Imported(text=text, settings=settings, members=tuple(members), differences=tuple(differences))
+        first_problem = error.problems[0]
+        raise MigrationError(
+            say("migration.unfit", file=known_members.source, key=first_problem.key, problem=first_problem.advice)
+        ) from None
+    return ImportedSettings(text=text, settings=settings, members=tuple(members), differences=tuple(differences))
 
 
 def _toml_string(text: str) -> str:
@@ -101,25 +103,30 @@ def _toml_string(text: str) -> str:
 
 
 def _cluster_name(root: Section, cluster: str, differences: list[Difference]) -> str:
-    original = root.merged_section("totem").values.get("cluster_name") or cluster or "cluster"
-    name = _NOT_IN_NAMES.sub("-", original).strip("-._")[:64].rstrip("-._") or "cluster"
-    if name != original:
+    original_name = root.merged_section("totem").values.get("cluster_name") or cluster or "cluster"
+    name = _INVALID_NAME_CHARACTERS.sub("-", original_name).strip("-._")[:64].rstrip("-._") or "cluster"
+    if name != original_name:
         differences.append(
-            Difference(place="totem.cluster_name", what=say("migration.other-name", given=original, name=name))
+            Difference(
+                place="totem.cluster_name", consequence=say("migration.other-name", given=original_name, name=name)
+            )
         )
     return name
 
 
-def _links(root: Section, members: Sequence[Member], differences: list[Difference]) -> Iterator[str]:
+def _format_links(root: Section, members: Sequence[Member], differences: list[Difference]) -> Iterator[str]:
     ports = {}
-    for index, interface in enumerate(root.merged_section("totem").all("interface")):
+    for index, interface in enumerate(root.merged_section("totem").subsections("interface")):
         number = interface.values.get("linknumber", interface.values.get("ringnumber", str(index)))
         ports[number] = interface.values.get("mcastport", "")
     for ring in sorted({ring for member in members for ring in member.addresses}):
-        missing = tuple(member.name for member in members if ring not in member.addresses)
-        if missing:
+        nodes_without_address = tuple(member.name for member in members if ring not in member.addresses)
+        if nodes_without_address:
             differences.append(
-                Difference(place=say("migration.ring", ring=ring), what=say("migration.ring-of-some", nodes=missing))
+                Difference(
+                    place=say("migration.ring", ring=ring),
+                    consequence=say("migration.ring-of-some", nodes=nodes_without_address),
+                )
             )
             continue
         addresses = ", ".join(
@@ -129,46 +136,46 @@ def _links(root: Section, members: Sequence[Member], differences: list[Differenc
         yield f'\n[[links]]\nname = "ring{ring}"\nkind = "udp"\nport = {port}\naddresses = {{ {addresses} }}'
 
 
-def _token_ms(root: Section, count: int, source: str, differences: list[Difference]) -> int:
+def _token_ms(root: Section, node_count: int, source: str, differences: list[Difference]) -> int:
     """Return the token timeout for quorate.toml. A configured value is kept, but Corosync's default is not."""
     totem = root.merged_section("totem").values
     token, coefficient = totem.get("token"), totem.get("token_coefficient", str(_COEFFICIENT_DEFAULT))
     if token is None:
         differences.append(
-            Difference(place="totem.token", what=say("migration.token-default", token_ms=TOKEN_MS_DEFAULT))
+            Difference(place="totem.token", consequence=say("migration.token-default", token_ms=TOKEN_MS_DEFAULT))
         )
         return TOKEN_MS_DEFAULT
     if not token.isdecimal() or not coefficient.isdecimal():
         raise import_error(source, say("migration.no-times"))
-    effective_ms = int(token) + max(0, count - 2) * int(coefficient)
+    effective_ms = int(token) + max(0, node_count - 2) * int(coefficient)
     token_ms = min(max(effective_ms, TOKEN_MS_MIN), TOKEN_MS_MAX)
-    differences.append(Difference(place="totem.token", what=say("migration.token", token_ms=token_ms)))
+    differences.append(Difference(place="totem.token", consequence=say("migration.token", token_ms=token_ms)))
     return token_ms
 
 
-def _quorum(root: Section, members: Sequence[Member]) -> _Quorum:
+def _convert_quorum(root: Section, members: Sequence[Member]) -> _QuorumConversion:
     """Convert the quorum options as votequorum interprets them.
 
     Of two options that exclude each other, it drops one or does not start (exec/votequorum.c, votequorum_readconfig).
     """
-    section, result, count = root.merged_section("quorum"), _Quorum(), len(members)
+    section, result, node_count = root.merged_section("quorum"), _QuorumConversion(), len(members)
 
     def is_on(key: str) -> bool:
         return section.values.get(key, "0") in ("1", "yes")
 
     def report(key: str, message: Sentence) -> None:
-        result.differences.append(Difference(place=f"quorum.{key}", what=message))
+        result.differences.append(Difference(place=f"quorum.{key}", consequence=message))
 
     device = section.merged_section("device")
     has_device = bool(device.values or device.sections)
     has_tie_breaker = is_on("auto_tie_breaker") and not has_device
-    two_node = count == 2 and (is_on("two_node") or has_device) and not has_tie_breaker
+    two_node = node_count == 2 and (is_on("two_node") or has_device) and not has_tie_breaker
     waits_for_all = is_on("wait_for_all") if "wait_for_all" in section.values else is_on("two_node") or two_node
     if has_tie_breaker and not waits_for_all and sum(member.votes for member in members) % 2:
         has_tie_breaker = False
         report("auto_tie_breaker", say("migration.odd-tie"))
-    if is_on("two_node") and count != 2:
-        report("two_node", say("migration.two-node-of-many", count=count))
+    if is_on("two_node") and node_count != 2:
+        report("two_node", say("migration.two-node-of-many", count=node_count))
     elif is_on("two_node") and not two_node:
         report("two_node", say("migration.tie-of-two"))
     if is_on("two_node") and not two_node and "wait_for_all" not in section.values:
@@ -177,7 +184,7 @@ def _quorum(root: Section, members: Sequence[Member]) -> _Quorum:
         result.lines["two_node"] = "true"
     if waits_for_all != two_node:
         result.lines["wait_for_all"] = str(waits_for_all).lower()
-    if is_on("last_man_standing") and count > 2 and not has_device:
+    if is_on("last_man_standing") and node_count > 2 and not has_device:
         result.lines["last_man_standing"] = "true"
         window = section.values.get("last_man_standing_window", "")
         result.lines |= {"last_man_standing_window_ms": window} if window.isdecimal() else {}
@@ -185,26 +192,26 @@ def _quorum(root: Section, members: Sequence[Member]) -> _Quorum:
         report("last_man_standing", say("migration.not-with-device" if has_device else "migration.last-man-of-two"))
     if has_tie_breaker:
         result.lines["auto_tie_breaker"] = "true"
-        result.lines |= _tie_breaker(section.values.get("auto_tie_breaker_node", ""), members)
+        result.lines |= _tie_breaker_lines(section.values.get("auto_tie_breaker_node", ""), members)
     elif is_on("auto_tie_breaker") and has_device:
         report("auto_tie_breaker", say("migration.not-with-device"))
     if has_device:
         report("device", _device_message(device, two_node))
         host = device.merged_section("net").values.get("host") or "HOST"
         hint = "\n# Remove two_node above when it is in force." if two_node else ""
-        result.below = _DEVICE.format(host=f"[{host}]" if ":" in host else host, more=hint)
+        result.trailing_text = _QUORUM_DEVICE_TEMPLATE.format(host=f"[{host}]" if ":" in host else host, more=hint)
     _report_other_quorum_options(section, members, report)
     return result
 
 
-def _tie_breaker(configured: str, members: Sequence[Member]) -> dict[str, str]:
-    if configured in ("", "lowest"):
+def _tie_breaker_lines(configured_value: str, members: Sequence[Member]) -> dict[str, str]:
+    if configured_value in ("", "lowest"):
         return {}
     by_id = {member.former_id: member.name for member in members}
     value = (
-        configured
-        if configured == "highest"
-        else " ".join(by_id.get(node_id, node_id) for node_id in configured.split())
+        configured_value
+        if configured_value == "highest"
+        else " ".join(by_id.get(node_id, node_id) for node_id in configured_value.split())
     )
     return {"auto_tie_breaker_node": _toml_string(value)}
 
@@ -212,9 +219,9 @@ def _tie_breaker(configured: str, members: Sequence[Member]) -> dict[str, str]:
 def _device_message(device: Section, two_node: bool) -> Sentence:
     host = device.merged_section("net").values.get("host", "")
     device_name = say("migration.device-on", host=host) if host else say("migration.device")
-    until = say("migration.until-fenced" if two_node else "migration.until-voted")
-    message = say("migration.device-idle", device=device_name, until=until)
-    return say("migration.with-heuristics", device=message) if device.all("heuristics") else message
+    until_clause = say("migration.until-fenced" if two_node else "migration.until-voted")
+    message = say("migration.device-idle", device=device_name, until=until_clause)
+    return say("migration.with-heuristics", device=message) if device.subsections("heuristics") else message
 
 
 def _report_other_quorum_options(
@@ -222,9 +229,9 @@ def _report_other_quorum_options(
 ) -> None:
     if section.values.get("provider") != "corosync_votequorum":
         report("provider", say("migration.no-provider"))
-    votes, expected = sum(member.votes for member in members), section.values.get("expected_votes")
-    if expected is not None and expected != str(votes):
-        report("expected_votes", say("migration.expected-votes", expected=expected, votes=votes))
+    votes, expected_votes = sum(member.votes for member in members), section.values.get("expected_votes")
+    if expected_votes is not None and expected_votes != str(votes):
+        report("expected_votes", say("migration.expected-votes", expected=expected_votes, votes=votes))
     for key in ("allow_downscale", "expected_votes_tracking"):
         if section.values.get(key, "0") != "0":
             report(key, say("migration.no-downscale"))
@@ -232,11 +239,11 @@ def _report_other_quorum_options(
 
 def _other_differences(root: Section, members: Sequence[Member]) -> Iterator[Difference]:
     totem = root.merged_section("totem").values
-    secured = totem.get("secauth", "off") == "on" or totem.get("crypto_cipher", "none") != "none"
-    if not secured and len(members) > 1:
-        yield Difference(place="totem.crypto_cipher", what=say("migration.no-encryption"))
-    transport = totem.get("transport", "knet" if root.all("nodelist") else "udp")
+    is_encrypted = totem.get("secauth", "off") == "on" or totem.get("crypto_cipher", "none") != "none"
+    if not is_encrypted and len(members) > 1:
+        yield Difference(place="totem.crypto_cipher", consequence=say("migration.no-encryption"))
+    transport = totem.get("transport", "knet" if root.subsections("nodelist") else "udp")
     if transport == "udp" and len(members) > 1:
-        yield Difference(place="totem.transport", what=say("migration.no-group"))
-    if root.all("nozzle"):
-        yield Difference(place="nozzle", what=say("migration.no-nozzle"))
+        yield Difference(place="totem.transport", consequence=say("migration.no-group"))
+    if root.subsections("nozzle"):
+        yield Difference(place="nozzle", consequence=say("migration.no-nozzle"))

@@ -17,7 +17,7 @@ from quorate.model.sentences import say
 from quorate.model.settings import NODE_ID_MAX
 from quorate.model.settings.corosync import Section
 
-from . import CannotImport, Difference, import_error
+from . import Difference, MigrationError, import_error
 
 RINGS_MAX = 8
 AUTOMATIC_ID_MIN = 1 << 24  # An ID that is derived from an address is never lower than this.
@@ -50,30 +50,29 @@ class _RawNode(msgspec.Struct, kw_only=True):
     hosts: dict[int, str] = msgspec.field(default_factory=dict)
 
 
-def members_of(root: Section, known: KnownMembers) -> tuple[list[Member], list[Difference]]:
-    """Return the nodes of a corosync.conf, sorted by ID, and the differences that concern them. Raises MigrationError.
-    """
-    raw_nodes = list(_from_nodelist(root)) or list(_from_interfaces(root, known))
+def members_of(root: Section, known_members: KnownMembers) -> tuple[list[Member], list[Difference]]:
+    """Return the nodes of a corosync.conf, sorted by ID, and the differences that concern them. Raises MigrationError."""
+    raw_nodes = list(_nodes_from_nodelist(root)) or list(_nodes_from_interfaces(root, known_members))
     if not raw_nodes:
-        raise CannotImport(say("migration.no-nodes", file=known.source))
+        raise MigrationError(say("migration.no-nodes", file=known_members.source))
     votes = root.merged_section("quorum").values.get("votes", "1")  # Older versions had the votes here.
-    members = [_complete_node(raw, votes, known) for raw in raw_nodes]
+    members = [_complete_node(raw, votes, known_members) for raw in raw_nodes]
     differences = [
         Difference(
             place=say("migration.node", node=member.name),
-            what=say("migration.great-id", former=member.former_id, id=member.id),
+            consequence=say("migration.great-id", former=member.former_id, id=member.id),
         )
         for member in members
         if member.former_id != str(member.id)
     ]
-    if not root.merged_section("nodelist").all("node"):
+    if not root.merged_section("nodelist").subsections("node"):
         differences += _uncertain_addresses(root, members)
-    _check_unique(members, known.source)
+    _check_unique(members, known_members.source)
     return sorted(members, key=lambda member: member.id), differences
 
 
-def _from_nodelist(root: Section) -> Iterator[_RawNode]:
-    for node in root.merged_section("nodelist").all("node"):
+def _nodes_from_nodelist(root: Section) -> Iterator[_RawNode]:
+    for node in root.merged_section("nodelist").subsections("node"):
         hosts = {ring: host for ring in range(RINGS_MAX) if (host := node.values.get(f"ring{ring}_addr"))}
         yield _RawNode(
             name=node.values.get("name", ""),
@@ -83,21 +82,25 @@ def _from_nodelist(root: Section) -> Iterator[_RawNode]:
         )
 
 
-def _from_interfaces(root: Section, known: KnownMembers) -> Iterator[_RawNode]:
+def _nodes_from_interfaces(root: Section, known_members: KnownMembers) -> Iterator[_RawNode]:
     """Yield the nodes of a file without a node list.
 
     Corosync 1 lists the addresses in each interface. With multicast it lists none, and the nodes come from the CIB.
     """
-    interfaces = root.merged_section("totem").all("interface")
-    listed: dict[int, list[str]] = {}
+    interfaces = root.merged_section("totem").subsections("interface")
+    addresses_by_ring: dict[int, list[str]] = {}
     for index, interface in enumerate(interfaces):
         ring = _ring_number(interface, index)
-        listed[ring] = [entry.values.get("memberaddr", "") for entry in interface.all("member")]
-    for id, name in known.names.items():
+        addresses_by_ring[ring] = [entry.values.get("memberaddr", "") for entry in interface.subsections("member")]
+    for id, name in known_members.names.items():
         hosts = {}
         for index, interface in enumerate(interfaces):
             ring = _ring_number(interface, index)
-            host = _host_of_id(id, listed[ring] or [interface.values.get("bindnetaddr", "")], exact=bool(listed[ring]))
+            host = _host_of_id(
+                id,
+                addresses_by_ring[ring] or [interface.values.get("bindnetaddr", "")],
+                exact=bool(addresses_by_ring[ring]),
+            )
             if host or ring == 0:
                 hosts[ring] = host or name
         yield _RawNode(name=name, id=id, hosts=hosts or {0: name})
@@ -107,21 +110,23 @@ def _uncertain_addresses(root: Section, members: Sequence[Member]) -> Iterator[D
     """Report rings without addresses, and addresses that may not be those of the ring, because Corosync had discovered
     them itself.
     """
-    for index, interface in enumerate(root.merged_section("totem").all("interface")):
+    for index, interface in enumerate(root.merged_section("totem").subsections("interface")):
         ring = _ring_number(interface, index)
-        listed = tuple(entry.values.get("memberaddr", "") for entry in interface.all("member"))
+        listed_addresses = tuple(entry.values.get("memberaddr", "") for entry in interface.subsections("member"))
         network = interface.values.get("bindnetaddr", "")
         addresses = {member.name: member.addresses[ring] for member in members if ring in member.addresses}
         if not addresses:
-            message = say("migration.ring-lost", network=listed or (network,))
-            yield Difference(place=say("migration.ring", ring=ring), what=message)
+            message = say("migration.ring-lost", network=listed_addresses or (network,))
+            yield Difference(place=say("migration.ring", ring=ring), consequence=message)
         for name, address in addresses.items():
-            if address not in listed if listed else not _may_be_in(address, network):
-                message = say("migration.other-network", node=name, address=address, network=listed or (network,))
-                yield Difference(place=say("migration.ring", ring=ring), what=message)
+            if address not in listed_addresses if listed_addresses else not _may_be_in_network(address, network):
+                message = say(
+                    "migration.other-network", node=name, address=address, network=listed_addresses or (network,)
+                )
+                yield Difference(place=say("migration.ring", ring=ring), consequence=message)
 
 
-def _may_be_in(address: str, network: str) -> bool:
+def _may_be_in_network(address: str, network: str) -> bool:
     """Return whether an address may be in a network.
 
     `network` is a `bindnetaddr`, which has no mask: an address with trailing zeros, or an address of this machine.
@@ -148,8 +153,8 @@ def _host_of_id(id: str, candidates: list[str], *, exact: bool) -> str:
     if not id.isdecimal() or not AUTOMATIC_ID_MIN <= int(id) < 1 << 32:
         return ""
     for order in ("big", "little"):
-        for high in (0, 1 << 31):
-            value = int.from_bytes((int(id) | high).to_bytes(4, "little" if order == "little" else "big"), "big")
+        for high_bit in (0, 1 << 31):
+            value = int.from_bytes((int(id) | high_bit).to_bytes(4, "little" if order == "little" else "big"), "big")
             address = str(ipaddress.IPv4Address(value))
             if any(
                 address == candidate if exact else address.split(".")[:2] == candidate.split(".")[:2]
@@ -159,22 +164,26 @@ def _host_of_id(id: str, candidates: list[str], *, exact: bool) -> str:
     return ""
 
 
-def _complete_node(raw: _RawNode, votes: str, known: KnownMembers) -> Member:
-    by_name = {name: id for id, name in known.names.items()}
-    host = next(iter(raw.hosts.values()), "")
-    name = raw.name or known.names.get(raw.id, "") or ("" if _is_address(host) else host.partition(".")[0])
-    name = canonical_name(name, known.names.values())  # corosync.conf may say DB1 where the CIB says db1.
+def _complete_node(raw_node: _RawNode, votes: str, known_members: KnownMembers) -> Member:
+    ids_by_name = {name: id for id, name in known_members.names.items()}
+    host = next(iter(raw_node.hosts.values()), "")
+    name = (
+        raw_node.name
+        or known_members.names.get(raw_node.id, "")
+        or ("" if _is_address(host) else host.partition(".")[0])
+    )
+    name = canonical_name(name, known_members.names.values())  # corosync.conf may say DB1 where the CIB says db1.
     if not name:
-        raise import_error(known.source, say("migration.nameless-node", node=raw.id or host))
-    former_id = raw.id or by_name.get(name, "")
+        raise import_error(known_members.source, say("migration.nameless-node", node=raw_node.id or host))
+    former_id = raw_node.id or ids_by_name.get(name, "")
     if not former_id.isdecimal() or not int(former_id):
-        raise import_error(known.source, say("migration.no-id", node=name))
-    vote_text = raw.votes or votes
+        raise import_error(known_members.source, say("migration.no-id", node=name))
+    vote_text = raw_node.votes or votes
     if not vote_text.isdecimal():
-        raise import_error(known.source, say("migration.no-votes", node=name, value=vote_text))
-    addresses = {ring: _address(host, name, known) for ring, host in raw.hosts.items()}
+        raise import_error(known_members.source, say("migration.no-votes", node=name, value=vote_text))
+    addresses = {ring: _resolve_address(host, name, known_members) for ring, host in raw_node.hosts.items()}
     if not addresses:
-        raise import_error(known.source, say("migration.no-address", node=name))
+        raise import_error(known_members.source, say("migration.no-address", node=name))
     return Member(
         name=name, id=int(former_id) & NODE_ID_MAX, former_id=former_id, votes=int(vote_text), addresses=addresses
     )
@@ -188,14 +197,14 @@ def _is_address(text: str) -> bool:
     return True
 
 
-def _address(host: str, name: str, known: KnownMembers) -> str:
+def _resolve_address(host: str, name: str, known_members: KnownMembers) -> str:
     if _is_address(host):
         return str(ipaddress.ip_address(host))
-    address = known.resolve(host)
+    address = known_members.resolve(host)
     if not address:
-        raise import_error(known.source, say("migration.unknown-host", host=host, node=name))
+        raise import_error(known_members.source, say("migration.unknown-host", host=host, node=name))
     if ipaddress.ip_address(address).is_loopback:
-        raise import_error(known.source, say("migration.loopback", host=host, node=name, address=address))
+        raise import_error(known_members.source, say("migration.loopback", host=host, node=name, address=address))
     return address
 
 

@@ -11,9 +11,9 @@ from collections.abc import Iterator
 from lxml import etree
 
 from quorate.model.cib import Cib
-from quorate.model.cib.nvpairs import cluster_options_location, defaults_location, set_pair, values
+from quorate.model.cib.nvpairs import cluster_options_location, defaults_location, set_pair, values_at
 from quorate.model.cib.operations import Operation
-from quorate.model.cib.schema import generation
+from quorate.model.cib.schema import schema_version
 
 NEW_LOCATIONS = {
     "default-resource-stickiness": ("rsc_defaults", "resource-stickiness"),
@@ -21,7 +21,7 @@ NEW_LOCATIONS = {
     "default-resource-failure-stickiness": ("rsc_defaults", "migration-threshold"),
     "default-action-timeout": ("op_defaults", "timeout"),
 }
-_FIRST_SCHEMA_WITHOUT = (3, 0)
+_FIRST_SCHEMA_WITHOUT_OLD_DEFAULTS = (3, 0)
 
 
 def old_defaults(root: etree._Element) -> dict[str, dict[str, str]]:
@@ -30,10 +30,10 @@ def old_defaults(root: etree._Element) -> dict[str, dict[str, str]]:
     An example is {"rsc_defaults": {"resource-stickiness": "100"}}. The result is empty if the schema does not allow
     them.
     """
-    if not _has_any(root):
+    if not _has_old_defaults(root):
         return {}
     defaults: dict[str, dict[str, str]] = {}
-    for name, value in values(Cib(root), cluster_options_location()).items():
+    for name, value in values_at(Cib(root), cluster_options_location()).items():
         section, new_name = NEW_LOCATIONS.get(name.replace("_", "-"), ("", ""))
         # The old value was a score, which could stand for any number of failures.
         if new_name == "migration-threshold":
@@ -43,7 +43,7 @@ def old_defaults(root: etree._Element) -> dict[str, dict[str, str]]:
     return defaults
 
 
-def old_sets(root: etree._Element, section: str) -> list[etree._Element]:
+def old_default_sets(root: etree._Element, section: str) -> list[etree._Element]:
     """Return the old defaults as an additional set of `rsc_defaults` or `op_defaults`, for code that reads those
     sections.
     """
@@ -60,7 +60,7 @@ def move_operations(cib: Cib) -> list[Operation]:
     """Return the operations that move the old defaults to their new sections, in the order in which they must be
     applied.
     """
-    if not _has_any(cib.root):
+    if not _has_old_defaults(cib.root):
         return []
     defaults = old_defaults(cib.root)
     operations = [
@@ -68,23 +68,23 @@ def move_operations(cib: Cib) -> list[Operation]:
         for section in defaults
         for name, value in defaults[section].items()
     ]
-    for pair in _pairs(cib.root):
+    for pair in _cluster_option_pairs(cib.root):
         if _normalized_name(pair) in NEW_LOCATIONS:
-            bare = etree.Element("nvpair", id=pair.get("id") or "", name=pair.get("name") or "")
-            operations.append(Operation(kind="delete", section="crm_config", xml=etree.tostring(bare)))
+            criteria = etree.Element("nvpair", id=pair.get("id") or "", name=pair.get("name") or "")
+            operations.append(Operation(kind="delete", section="crm_config", xml=etree.tostring(criteria)))
     return operations
 
 
-def _has_any(root: etree._Element) -> bool:
-    schema = generation(root.get("validate-with"))
+def _has_old_defaults(root: etree._Element) -> bool:
+    schema = schema_version(root.get("validate-with"))
     return (
         schema is not None
-        and schema < _FIRST_SCHEMA_WITHOUT
-        and any(_normalized_name(pair) in NEW_LOCATIONS for pair in _pairs(root))
+        and schema < _FIRST_SCHEMA_WITHOUT_OLD_DEFAULTS
+        and any(_normalized_name(pair) in NEW_LOCATIONS for pair in _cluster_option_pairs(root))
     )
 
 
-def _pairs(root: etree._Element) -> Iterator[etree._Element]:
+def _cluster_option_pairs(root: etree._Element) -> Iterator[etree._Element]:
     return root.iterfind("configuration/crm_config/cluster_property_set/nvpair")
 
 

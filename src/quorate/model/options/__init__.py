@@ -8,10 +8,10 @@ from __future__ import annotations
 
 from .cluster import CLUSTER_OPTIONS, no_effect_reason
 from .lookup import (
-    CLUSTER,
-    FENCING,
-    OPERATION,
-    RESOURCE,
+    CLUSTER_BY_NAME,
+    FENCING_BY_NAME,
+    OPERATION_BY_NAME,
+    RESOURCE_BY_NAME,
     check_cluster_option,
     check_cluster_options,
     check_resource_option,
@@ -21,31 +21,31 @@ from .lookup import (
     resource_value,
 )
 from .option import Option, ValueKind
-from .reading import DEFAULTS, ClusterOptions, Reading, read_options
+from .reading import DEFAULTS, ClusterOptions, ParsedOptions, read_options
 from .resource import FENCING_OPTIONS, OPERATION_OPTIONS, PRIMITIVE_OPTIONS, RESOURCE_OPTIONS
 
 __all__ = [
-    "CLUSTER",
+    "CLUSTER_BY_NAME",
     "CLUSTER_OPTIONS",
-    "FENCING",
-    "FENCING_OPTIONS",
     "DEFAULTS",
-    "OPERATION",
+    "FENCING_BY_NAME",
+    "FENCING_OPTIONS",
+    "OPERATION_BY_NAME",
     "OPERATION_OPTIONS",
     "PRIMITIVE_OPTIONS",
-    "RESOURCE",
+    "RESOURCE_BY_NAME",
     "RESOURCE_OPTIONS",
     "ClusterOptions",
     "Option",
-    "Reading",
+    "ParsedOptions",
     "ValueKind",
     "check_cluster_option",
     "check_cluster_options",
     "check_resource_option",
     "invalid_value_messages",
+    "no_effect_reason",
     "operation_value",
     "option_value",
     "read_options",
     "resource_value",
-    "no_effect_reason",
 ]

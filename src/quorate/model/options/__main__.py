@@ -21,7 +21,7 @@ If the value of an option is not valid, the cluster uses the default instead. Fo
 `quorate doctor` and the log name such values.
 """
 
-_WITHOUT_EFFECT = """
+_NO_EFFECT_INTRODUCTION = """
 quorate accepts these options of Pacemaker, but they have no effect. A command that sets one of them says so.
 
 | Option | Why, or what to use |
@@ -61,7 +61,7 @@ def reference_page() -> str:
         )
         parts += [_format_row(option) for option in options]
         if options is CLUSTER_OPTIONS:
-            parts.append(_WITHOUT_EFFECT)
+            parts.append(_NO_EFFECT_INTRODUCTION)
             parts += [
                 f"| `{name}` | {explanation[0].upper()}{explanation[1:]}. |\n"
                 for name, explanation in WITHOUT_EFFECT.items()
@@ -74,10 +74,10 @@ def _format_row(option: Option) -> str:
     if option.values and option.kind is ValueKind.TIME:
         kind = f"time, {kind}"
     default = "" if option.default is None else f"`{option.default}`"
-    text = option.short + "." + (f" {option.long}" if option.long else "")
+    text = option.summary + "." + (f" {option.description}" if option.description else "")
     notes = []
-    if option.newer or option.older:
-        notes.append("also named " + ", ".join(f"`{name}`" for name in (*option.newer, *option.older)))
+    if option.newer_names or option.older_names:
+        notes.append("also named " + ", ".join(f"`{name}`" for name in (*option.newer_names, *option.older_names)))
     if option.generated:
         notes.append("written by the cluster")
     if option.advanced:

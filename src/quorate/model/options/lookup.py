@@ -20,9 +20,9 @@ from quorate.model.reports import NO_LOCATION, Diagnostic, Location, Severity
 from quorate.model.rules import IdIndex, PairSets
 from quorate.model.sentences import Said, Sentence, say
 
-from .cluster import CLUSTER_OPTIONS, SILENT, no_effect_reason
+from .cluster import CLUSTER_OPTIONS, SILENTLY_IGNORED, no_effect_reason
 from .option import Option, OptionError, OptionValue, ValueKind
-from .reading import BOOTSTRAP
+from .reading import BOOTSTRAP_SET_ID
 from .resource import FENCING_OPTIONS, OPERATION_OPTIONS, RESOURCE_OPTIONS
 
 
@@ -30,10 +30,10 @@ def _by_name(options: tuple[Option, ...]) -> dict[str, Option]:
     return {name: option for option in options for name in option.names}
 
 
-CLUSTER = _by_name(CLUSTER_OPTIONS)
-RESOURCE = _by_name(RESOURCE_OPTIONS)
-OPERATION = _by_name(OPERATION_OPTIONS)
-FENCING = _by_name(FENCING_OPTIONS)
+CLUSTER_BY_NAME = _by_name(CLUSTER_OPTIONS)
+RESOURCE_BY_NAME = _by_name(RESOURCE_OPTIONS)
+OPERATION_BY_NAME = _by_name(OPERATION_OPTIONS)
+FENCING_BY_NAME = _by_name(FENCING_OPTIONS)
 
 
 @functools.lru_cache(4096)
@@ -41,7 +41,7 @@ def resource_value(name: str, text: str | None) -> OptionValue:
     """Return the typed value of a resource meta attribute, given any of its names. An invalid value is treated as in
     Pacemaker.
     """
-    option = RESOURCE[name]
+    option = RESOURCE_BY_NAME[name]
     if text is None or text.lower() == "default":
         return option.default_value
     try:
@@ -53,7 +53,7 @@ def resource_value(name: str, text: str | None) -> OptionValue:
 @functools.lru_cache(4096)
 def operation_value(name: str, text: str | None) -> OptionValue:
     """Return the typed value of an operation option, given any of its names."""
-    return option_value(OPERATION[name], {} if text is None else {name: text})
+    return option_value(OPERATION_BY_NAME[name], {} if text is None else {name: text})
 
 
 def option_value(option: Option, pairs: Mapping[str, str]) -> OptionValue:
@@ -73,9 +73,9 @@ def check_cluster_option(name: str, value: str, place: Location = NO_LOCATION) -
 
     An invalid value is an error. An unknown name, or an option that has no effect, is a warning.
     """
-    option = CLUSTER.get(name)
+    option = CLUSTER_BY_NAME.get(name)
     if option is None:
-        if name in SILENT:
+        if name in SILENTLY_IGNORED:
             return None
         explanation = no_effect_reason(name)
         if explanation is not None:
@@ -86,7 +86,7 @@ def check_cluster_option(name: str, value: str, place: Location = NO_LOCATION) -
                 severity=Severity.WARNING,
                 exit_code=78,
             )
-        close_matches = difflib.get_close_matches(name, CLUSTER, n=1, cutoff=0.75)
+        close_matches = difflib.get_close_matches(name, CLUSTER_BY_NAME, n=1, cutoff=0.75)
         message = (
             say("values.perhaps", name=name, near=close_matches[0])
             if close_matches
@@ -133,18 +133,18 @@ def overruled_options(root: etree._Element) -> list[Diagnostic]:
             pairs.setdefault(pair.get("name") or "", pair)
     reports = []
     for name, pair in pairs.items():
-        option = CLUSTER.get(name)
-        winner = name if option is None else next(alias for alias in option.names if alias in pairs)
-        value, effective = pair.get("value") or "", pairs[winner].get("value") or ""
-        if option is not None and option_value(option, {name: value}) != option_value(option, {name: effective}):
+        option = CLUSTER_BY_NAME.get(name)
+        effective_name = name if option is None else next(alias for alias in option.names if alias in pairs)
+        value, effective_value = pair.get("value") or "", pairs[effective_name].get("value") or ""
+        if option is not None and option_value(option, {name: value}) != option_value(option, {name: effective_value}):
             place = Location(element="nvpair", id=pair.get("id"), line=cast("int | None", pair.sourceline))
-            message = say("values.overruled", name=name, value=value, winner=winner, counts=effective)
+            message = say("values.overruled", name=name, value=value, winner=effective_name, counts=effective_value)
             reports.append(
                 Diagnostic(
                     code="option-overruled",
                     what=message,
                     place=place,
-                    remedy=say("values.set-one", name=name, winner=winner),
+                    remedy=say("values.set-one", name=name, winner=effective_name),
                     severity=Severity.WARNING,
                     exit_code=78,
                 )
@@ -154,17 +154,17 @@ def overruled_options(root: etree._Element) -> list[Diagnostic]:
 
 def _effective_pairs(root: etree._Element) -> Iterator[etree._Element]:
     """Yield the cluster option pairs, except those that a set with higher precedence always overrides."""
-    hidden: set[str] = set()
+    overridden_names: set[str] = set()
     for property_set, has_rules in _sets_by_precedence(root):
         names = set()
         for pair in property_set.iter("nvpair"):
             name = pair.get("name") or ""
-            option = CLUSTER.get(name)
+            option = CLUSTER_BY_NAME.get(name)
             key = name if option is None else option.name
-            if key not in hidden:
+            if key not in overridden_names:
                 names.add(key)
                 yield pair
-        hidden |= set() if has_rules else names
+        overridden_names |= set() if has_rules else names
 
 
 def _sets_by_precedence(root: etree._Element) -> Iterator[tuple[etree._Element, bool]]:
@@ -172,7 +172,7 @@ def _sets_by_precedence(root: etree._Element) -> Iterator[tuple[etree._Element, 
     property_sets = {
         element.get("id") or "": element for element in root.iterfind("configuration/crm_config/cluster_property_set")
     }
-    for _, _, set_id, rules, _ in PairSets(property_sets.values(), IdIndex(root).resolve, BOOTSTRAP).sets:
+    for _, _, set_id, rules, _ in PairSets(property_sets.values(), IdIndex(root).resolve, BOOTSTRAP_SET_ID).sets:
         if (property_set := property_sets.get(set_id)) is not None:
             yield property_set, bool(rules)
 
@@ -182,13 +182,13 @@ def check_resource_option(name: str, value: str, owner: str) -> Diagnostic | Non
 
     Such a value can stop services or leave them unmanaged.
     """
-    option = RESOURCE.get(name)
+    option = RESOURCE_BY_NAME.get(name)
     if option is None or option.kind not in (ValueKind.BOOLEAN, ValueKind.SELECT) or value.lower() == "default":
         return None
     try:
         option.parse(value)
     except OptionError as error:
-        fallback = option.otherwise or option.default
+        fallback = option.fallback or option.default
         message = say("values.of-resource", owner=owner, problem=error.said)
         if fallback is not None:
             message = say("values.counts-as", owner=owner, problem=error.said, instead=fallback)
@@ -198,12 +198,14 @@ def check_resource_option(name: str, value: str, owner: str) -> Diagnostic | Non
     return None
 
 
-def misspelling_hint(name: str, known: Iterable[str]) -> Sentence | None:
+def misspelling_hint(name: str, known_names: Iterable[str]) -> Sentence | None:
     """Return a hint if an unknown name closely resembles a known one. Other unknown names may be user-defined, and get
     none.
     """
-    close_matches = difflib.get_close_matches(name, known := list(known), n=1, cutoff=0.75)
-    return None if name in known or not close_matches else say("values.misspelt", name=name, near=close_matches[0])
+    close_matches = difflib.get_close_matches(name, known_names := list(known_names), n=1, cutoff=0.75)
+    return (
+        None if name in known_names or not close_matches else say("values.misspelt", name=name, near=close_matches[0])
+    )
 
 
 def invalid_value_messages(root: etree._Element) -> list[Said]:
@@ -233,7 +235,7 @@ def _message_without_location(report: Diagnostic) -> Said:
 _NUMBER = lazy_pattern(r"\s*+([+-]?\d++)(?:\.0{0,2})?+\s*+(.*\S|)\s*+")
 _TIME = lazy_pattern(r"\s*(\d+)[.,](?!0{0,2}(?:\D|$))\d++\s*+([a-z]*+)\s*+", re.IGNORECASE)
 _NUMERIC_KINDS = (ValueKind.INTEGER, ValueKind.SCORE, ValueKind.PERCENTAGE)
-_OPTIONS_BY_SET_TAG = {"cluster_property_set": CLUSTER, "meta_attributes": RESOURCE | OPERATION}
+_OPTIONS_BY_SET_TAG = {"cluster_property_set": CLUSTER_BY_NAME, "meta_attributes": RESOURCE_BY_NAME | OPERATION_BY_NAME}
 _TIME_ATTRIBUTES = ("interval", "timeout", "start-delay")
 
 
@@ -252,8 +254,8 @@ def truncation_warnings(element: etree._Element) -> Iterator[Sentence]:
                 yield warning
         for name in _TIME_ATTRIBUTES if descendant.tag == "op" else ("score",):
             text = descendant.get(name) or ""
-            if effective := (_truncated_time if descendant.tag == "op" else _truncated_number)(text):
-                yield say("values.half-read", name=name, value=text, counts=effective)
+            if effective_text := (_truncated_time if descendant.tag == "op" else _truncated_number)(text):
+                yield say("values.half-read", name=name, value=text, counts=effective_text)
 
 
 def truncation_warning(options: Mapping[str, Option], name: str, text: str) -> Sentence | None:
@@ -261,8 +263,8 @@ def truncation_warning(options: Mapping[str, Option], name: str, text: str) -> S
     `options`.
     """
     option = options.get(name)
-    effective = _truncated_value(option, text) if option is not None else None
-    return None if effective is None else say("values.half-read", name=name, value=text, counts=effective)
+    effective_text = _truncated_value(option, text) if option is not None else None
+    return None if effective_text is None else say("values.half-read", name=name, value=text, counts=effective_text)
 
 
 def _truncated_value(option: Option, text: str) -> str | None:

@@ -12,7 +12,7 @@ from quorate.model.time import parse_interval_ms
 from quorate.model.values import INFINITY, boolean, clamp, parse_integer
 from quorate.model.words import SaidError
 
-ANY = -(1 << 62)  # Use this as `minimum` if negative values are meaningful.
+NO_MINIMUM = -(1 << 62)  # Use this as `minimum` if negative values are meaningful.
 _INFINITIES = {"INFINITY": INFINITY, "+INFINITY": INFINITY, "-INFINITY": -INFINITY}
 
 OptionValue = bool | int | str | None
@@ -40,16 +40,20 @@ class Option(msgspec.Struct, frozen=True, kw_only=True):
     name: str
     kind: ValueKind
     default: str | None  # as a user would write it; None if there is no default
-    short: str  # the one-line description
-    long: str = ""  # further description
+    summary: str = msgspec.field(name="short")  # the one-line description
+    description: str = msgspec.field(default="", name="long")  # further description
     values: tuple[str, ...] = ()  # the allowed keywords
     # pairs of an alternative keyword and the entry of `values` that it means
     synonyms: tuple[tuple[str, str], ...] = ()
-    newer: tuple[str, ...] = ()  # aliases that take precedence over `name`
-    older: tuple[str, ...] = ()  # aliases that apply only if neither `name` nor a newer alias is set
+    newer_names: tuple[str, ...] = msgspec.field(default=(), name="newer")  # aliases that take precedence over `name`
+    older_names: tuple[str, ...] = msgspec.field(
+        default=(), name="older"
+    )  # aliases that apply only if neither `name` nor a newer alias is set
     minimum: int | None = None
-    is_exact: bool = False  # Applies to keywords.
-    otherwise: str | None = None  # the value that replaces an invalid one; None means the default
+    is_case_sensitive: bool = msgspec.field(default=False, name="is_exact")  # Applies to keywords.
+    fallback: str | None = msgspec.field(
+        default=None, name="otherwise"
+    )  # the value that replaces an invalid one; None means the default
     advanced: bool = False
     generated: bool = False  # written by the cluster; a user's value is overwritten
     deprecated: bool = False
@@ -57,7 +61,7 @@ class Option(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def names(self) -> tuple[str, ...]:
         """Return all names of the option, highest precedence first."""
-        return (*self.newer, self.name, *self.older)
+        return (*self.newer_names, self.name, *self.older_names)
 
     def parse(self, text: str) -> OptionValue:
         """Return the typed value. Raises OptionError if the text is invalid."""
@@ -74,7 +78,7 @@ class Option(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def fallback_value(self) -> OptionValue:
         """Return the value that applies if the configured text is invalid."""
-        return self.default_value if self.otherwise is None else self.parse(self.otherwise)
+        return self.default_value if self.fallback is None else self.parse(self.fallback)
 
 
 def _parse_string(option: Option, text: str) -> str:
@@ -122,7 +126,7 @@ def _parse_percentage(option: Option, text: str) -> int:
 
 def _parse_select(option: Option, text: str) -> str:
     for keyword, value in (*((value, value) for value in option.values), *option.synonyms):
-        if keyword == text or (not option.is_exact and keyword.lower() == text.lower()):
+        if keyword == text or (not option.is_case_sensitive and keyword.lower() == text.lower()):
             return value
     raise OptionError(say("values.listed", name=option.name, value=text, values=option.values))
 

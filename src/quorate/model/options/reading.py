@@ -24,7 +24,7 @@ from quorate.model.zones import UTC, Zone
 from .cluster import CLUSTER_OPTIONS
 from .option import Option, OptionError, OptionValue, ValueKind
 
-BOOTSTRAP = "cib-bootstrap-options"
+BOOTSTRAP_SET_ID = "cib-bootstrap-options"
 
 
 class ClusterOptions(msgspec.Struct, frozen=True, kw_only=True):
@@ -85,7 +85,7 @@ class ClusterOptions(msgspec.Struct, frozen=True, kw_only=True):
         return self.no_quorum_policy
 
     @property
-    def is_undefended(self) -> bool:
+    def lacks_split_brain_protection(self) -> bool:
         """Return whether the cluster has neither fencing nor an arbiter (external tie-breaker) to prevent a split
         brain.
 
@@ -104,21 +104,23 @@ class ClusterOptions(msgspec.Struct, frozen=True, kw_only=True):
         return max(0, self.stonith_watchdog_timeout_ms) if self.have_watchdog else 0
 
 
-class Doubt(msgspec.Struct, frozen=True, kw_only=True):
+class InvalidOption(msgspec.Struct, frozen=True, kw_only=True):
     """A cluster option that has an invalid value."""
 
     name: str
     value: str
-    text: Said  # a message that names the option, its value, and what a valid value is
+    message: Said = msgspec.field(name="text")  # a message that names the option, its value, and what a valid value is
     default: str | None  # the value that applies instead
 
 
-class Reading(msgspec.Struct, frozen=True, kw_only=True):
+class ParsedOptions(msgspec.Struct, frozen=True, kw_only=True):
     """The result of reading the cluster options at a given time."""
 
     options: ClusterOptions
-    given: dict[str, str]  # the text of each option that is set to a valid value, by its name in the table
-    doubts: tuple[Doubt, ...] = ()
+    configured_texts: dict[str, str] = msgspec.field(
+        name="given"
+    )  # the text of each option that is set to a valid value, by its name in the table
+    invalid_options: tuple[InvalidOption, ...] = msgspec.field(default=(), name="doubts")
     has_rules: bool = False
     next_change: int | None = None  # the wall-clock second from which a date rule may change the result
     problems: tuple[Said, ...] = ()  # messages about rules that could not be understood
@@ -131,37 +133,37 @@ def field_name(option: Option) -> str:
 DEFAULTS: ClusterOptions = msgspec.convert(
     {field_name(option): option.default_value for option in CLUSTER_OPTIONS}, ClusterOptions
 )
-_ROWS = {name: (option, field_name(option)) for option in CLUSTER_OPTIONS for name in option.names}
+_OPTIONS_AND_FIELDS = {name: (option, field_name(option)) for option in CLUSTER_OPTIONS for name in option.names}
 
 
-def read_options(root: etree._Element, now: int, zone: Zone = UTC) -> Reading:
+def read_options(root: etree._Element, now: int, zone: Zone = UTC) -> ParsedOptions:
     """Read the cluster options of a `cib` element at wall-clock second `now`. Dates are interpreted in `zone`."""
     crm_config = root.find("configuration/crm_config")
     if crm_config is None:
-        return Reading(options=DEFAULTS, given={})
-    sets = PairSets(crm_config.iterchildren("cluster_property_set"), IdIndex(root).resolve, BOOTSTRAP)
+        return ParsedOptions(options=DEFAULTS, configured_texts={})
+    sets = PairSets(crm_config.iterchildren("cluster_property_set"), IdIndex(root).resolve, BOOTSTRAP_SET_ID)
     pairs: dict[str, str] = {}
     rule_input = RuleInput(now=now, zone=zone)
     sets.apply(pairs, rule_input)
-    changed: dict[str, OptionValue] = {}
+    field_values: dict[str, OptionValue] = {}
     valid_texts: dict[str, str] = {}
-    doubts: list[Doubt] = []
+    invalid_options: list[InvalidOption] = []
     for name, text in pairs.items():
-        row = _ROWS.get(name)
+        row = _OPTIONS_AND_FIELDS.get(name)
         if row is None:
             continue
         option, field = row
         if name != next(alias for alias in option.names if alias in pairs):
             continue  # another name of this option takes precedence
         try:
-            changed[field] = option.parse(text)
+            field_values[field] = option.parse(text)
             valid_texts[option.name] = text
         except OptionError as error:
-            doubts.append(Doubt(name=name, value=text, text=error.said, default=option.default))
-    return Reading(
-        options=msgspec.structs.replace(DEFAULTS, **changed) if changed else DEFAULTS,
-        given=valid_texts,
-        doubts=tuple(doubts),
+            invalid_options.append(InvalidOption(name=name, value=text, message=error.said, default=option.default))
+    return ParsedOptions(
+        options=msgspec.structs.replace(DEFAULTS, **field_values) if field_values else DEFAULTS,
+        configured_texts=valid_texts,
+        invalid_options=tuple(invalid_options),
         has_rules=sets.has_rules,
         next_change=rule_input.next_change,
         problems=tuple(rule_input.problems),

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from .option import Option, ValueKind
 
-_S, _I, _B, _T, _L, _W = (
+_STRING, _INTEGER, _BOOLEAN, _TIME, _SELECT, _SCORE = (
     ValueKind.STRING,
     ValueKind.INTEGER,
     ValueKind.BOOLEAN,
@@ -16,247 +16,267 @@ _S, _I, _B, _T, _L, _W = (
 PRIMITIVE_OPTIONS: tuple[Option, ...] = (
     Option(
         name="priority",
-        kind=_W,
+        kind=_SCORE,
         default="0",
-        short="Which resources stay active if not all can run",
-        long="Resources with a lower priority are stopped first. If two nodes fence each other, the sum of the priorities on each node "
+        summary="Which resources stay active if not all can run",
+        description="Resources with a lower priority are stopped first. If two nodes fence each other, the sum of the priorities on each node "
         "also decides which node is first (priority-fencing-delay).",
     ),
     Option(
         name="critical",
-        kind=_B,
+        kind=_BOOLEAN,
         default="true",
-        otherwise="false",
-        short="If the resource must leave a node after too many failures: whether the resources that it is colocated with also move",
+        fallback="false",
+        summary="If the resource must leave a node after too many failures: whether the resources that it is colocated with also move",
     ),
     Option(
         name="target-role",
-        kind=_L,
+        kind=_SELECT,
         default="Started",
         values=("Stopped", "Started", "Unpromoted", "Promoted"),
         synonyms=(("Slave", "Unpromoted"), ("Master", "Promoted")),
-        short="The state that the cluster brings the resource to",
+        summary="The state that the cluster brings the resource to",
     ),
     Option(
         name="is-managed",
-        kind=_B,
+        kind=_BOOLEAN,
         default="true",
-        otherwise="false",
-        short="Whether the cluster may start and stop the resource",
-        long="If false, the cluster only monitors it.",
+        fallback="false",
+        summary="Whether the cluster may start and stop the resource",
+        description="If false, the cluster only monitors it.",
     ),
     Option(
         name="maintenance",
-        kind=_B,
+        kind=_BOOLEAN,
         default="false",
-        short="Whether the cluster leaves the resource alone: no start, stop or monitor",
+        summary="Whether the cluster leaves the resource alone: no start, stop or monitor",
     ),
     Option(
         name="resource-stickiness",
-        kind=_W,
+        kind=_SCORE,
         default="0",
-        short="How much the resource prefers to stay where it is",
-        long="The default for instances of clones is 1.",
+        summary="How much the resource prefers to stay where it is",
+        description="The default for instances of clones is 1.",
     ),
     Option(
         name="requires",
-        kind=_L,
+        kind=_SELECT,
         default=None,
         values=("nothing", "quorum", "fencing", "unfencing"),
-        short="What must be true before the resource may start",
-        long="quorum: the partition has quorum. fencing: as quorum, and every failed node is fenced. unfencing: as fencing, and this node "
+        summary="What must be true before the resource may start",
+        description="quorum: the partition has quorum. fencing: as quorum, and every failed node is fenced. unfencing: as fencing, and this node "
         "is unfenced. The default for fence devices is quorum. For other resources it is unfencing if a fence device needs that. Otherwise "
         "it is fencing if fencing is enabled, and quorum if not.",
     ),
     Option(
         name="migration-threshold",
-        kind=_W,
+        kind=_SCORE,
         default="INFINITY",
-        short="After how many failures on a node the resource may no longer run there",
-        long="0 means that failures never forbid it.",
+        summary="After how many failures on a node the resource may no longer run there",
+        description="0 means that failures never forbid it.",
     ),
     Option(
         name="monitor-on-event",
-        kind=_B,
+        kind=_BOOLEAN,
         default="true",
-        short="Whether the monitor runs at once when a process, an address or a mount of the resource is gone",
-        long="If false, only the monitor's interval decides when a failure is noticed. On a remote node, a change takes effect at the next "
+        summary="Whether the monitor runs at once when a process, an address or a mount of the resource is gone",
+        description="If false, only the monitor's interval decides when a failure is noticed. On a remote node, a change takes effect at the next "
         "start of the resource.",
     ),
     Option(
         name="on-slow",
-        kind=_L,
+        kind=_SELECT,
         default="fail",
         values=("fail", "tell"),
-        short="What happens if a recurring monitor runs out of time, but the service still answers its clients",
-        long="fail: this counts as a failure. tell: the cluster shows the service as degraded, says what the monitor waited for, and "
+        summary="What happens if a recurring monitor runs out of time, but the service still answers its clients",
+        description="fail: this counts as a failure. tell: the cluster shows the service as degraded, says what the monitor waited for, and "
         "leaves the service alone for up to an hour. This does not apply on remote nodes, or if a disk of the service has stopped.",
     ),
     Option(
         name="failure-timeout",
-        kind=_T,
+        kind=_TIME,
         default="0",
-        short="After how long a failure is forgotten",
-        long="0 means never. If the option is not set, a failed start of a fence device or of one of quorate's own agents is tried again "
+        summary="After how long a failure is forgotten",
+        description="0 means never. If the option is not set, a failed start of a fence device or of one of quorate's own agents is tried again "
         "after 30 s.",
     ),
     Option(
         name="multiple-active",
-        kind=_L,
+        kind=_SELECT,
         default="stop_start",
         values=("block", "stop_only", "stop_start", "stop_unexpected"),
-        short="What to do when the resource is active on more than one node",
+        summary="What to do when the resource is active on more than one node",
     ),
     Option(
         name="allow-migrate",
-        kind=_B,
+        kind=_BOOLEAN,
         default=None,
-        short="Whether the resource is moved live if possible",
-        long="The default is true for remote nodes, and false for other resources.",
+        summary="Whether the resource is moved live if possible",
+        description="The default is true for remote nodes, and false for other resources.",
     ),
     Option(
-        name="allow-unhealthy-nodes", kind=_B, default="false", short="Whether node health is ignored for this resource"
+        name="allow-unhealthy-nodes",
+        kind=_BOOLEAN,
+        default="false",
+        summary="Whether node health is ignored for this resource",
     ),
     Option(
         name="container-attribute-target",
-        kind=_L,
+        kind=_SELECT,
         default=None,
         values=("host",),
-        short="Whether the node attributes of a bundle are stored for its host",
+        summary="Whether the node attributes of a bundle are stored for its host",
     ),
-    Option(name="remote-node", kind=_S, default=None, short="Name of the guest node that this resource provides"),
     Option(
-        name="remote-addr", kind=_S, default=None, short="Address of the guest node. If it is not set, the name is used"
+        name="remote-node", kind=_STRING, default=None, summary="Name of the guest node that this resource provides"
     ),
-    Option(name="remote-port", kind=_I, default="3121", short="Port of the guest node's executor"),
+    Option(
+        name="remote-addr",
+        kind=_STRING,
+        default=None,
+        summary="Address of the guest node. If it is not set, the name is used",
+    ),
+    Option(name="remote-port", kind=_INTEGER, default="3121", summary="Port of the guest node's executor"),
     Option(
         name="remote-connect-timeout",
-        kind=_T,
+        kind=_TIME,
         default="60s",
-        short="How long the connection to the guest node may take",
+        summary="How long the connection to the guest node may take",
     ),
-    Option(name="remote-allow-migrate", kind=_B, default="true", short="Whether the guest node may be moved live"),
+    Option(
+        name="remote-allow-migrate", kind=_BOOLEAN, default="true", summary="Whether the guest node may be moved live"
+    ),
     Option(
         name="remote-trusted",
-        kind=_B,
+        kind=_BOOLEAN,
         default="false",
-        short="Whether root of the remote or guest node may change the whole configuration",
-        long="Then this machine can run programs as root on the cluster nodes.",
+        summary="Whether root of the remote or guest node may change the whole configuration",
+        description="Then this machine can run programs as root on the cluster nodes.",
     ),
 )
 
 CLONE_OPTIONS: tuple[Option, ...] = (
     Option(
         name="clone-max",
-        kind=_I,
+        kind=_INTEGER,
         default=None,
         minimum=0,
-        short="How many instances there are",
-        long="The default is the number of nodes.",
+        summary="How many instances there are",
+        description="The default is the number of nodes.",
     ),
-    Option(name="clone-node-max", kind=_I, default="1", minimum=1, short="How many instances one node may run"),
+    Option(name="clone-node-max", kind=_INTEGER, default="1", minimum=1, summary="How many instances one node may run"),
     Option(
         name="clone-min",
-        kind=_I,
+        kind=_INTEGER,
         default="0",
         minimum=0,
-        short="How many instances must run before resources that are ordered after the clone may start",
+        summary="How many instances must run before resources that are ordered after the clone may start",
     ),
     Option(
         name="globally-unique",
-        kind=_B,
+        kind=_BOOLEAN,
         default=None,
-        short="Whether the instances differ from each other",
-        long="The default is true if clone-node-max is greater than 1, and false otherwise.",
+        summary="Whether the instances differ from each other",
+        description="The default is true if clone-node-max is greater than 1, and false otherwise.",
     ),
     Option(
         name="notify",
-        kind=_B,
+        kind=_BOOLEAN,
         default="false",
-        short="Whether all instances get a notification before and after one of them is started, stopped, promoted or demoted",
+        summary="Whether all instances get a notification before and after one of them is started, stopped, promoted or demoted",
     ),
-    Option(name="ordered", kind=_B, default="false", short="Whether instances start one after the other"),
+    Option(name="ordered", kind=_BOOLEAN, default="false", summary="Whether instances start one after the other"),
     Option(
         name="interleave",
-        kind=_B,
+        kind=_BOOLEAN,
         default="false",
-        short="If this clone is ordered after another clone: whether each instance waits only for the other clone's instance on the same "
+        summary="If this clone is ordered after another clone: whether each instance waits only for the other clone's instance on the same "
         "node",
     ),
     Option(
-        name="promotable", kind=_B, default="false", short="Whether instances have the roles Promoted and Unpromoted"
+        name="promotable",
+        kind=_BOOLEAN,
+        default="false",
+        summary="Whether instances have the roles Promoted and Unpromoted",
     ),
     Option(
         name="promoted-max",
-        kind=_I,
+        kind=_INTEGER,
         default="1",
-        older=("master-max",),
+        older_names=("master-max",),
         minimum=0,
-        short="How many instances may be promoted",
+        summary="How many instances may be promoted",
     ),
     Option(
         name="promoted-node-max",
-        kind=_I,
+        kind=_INTEGER,
         default="1",
-        older=("master-node-max",),
+        older_names=("master-node-max",),
         minimum=0,
-        short="How many instances may be promoted on one node",
+        summary="How many instances may be promoted on one node",
     ),
 )
 
 RESOURCE_OPTIONS = PRIMITIVE_OPTIONS + CLONE_OPTIONS
 
 OPERATION_OPTIONS: tuple[Option, ...] = (
-    Option(name="name", kind=_S, default=None, short="The action, such as start, stop or monitor"),
+    Option(name="name", kind=_STRING, default=None, summary="The action, such as start, stop or monitor"),
     Option(
         name="interval",
-        kind=_T,
+        kind=_TIME,
         default="0",
         minimum=0,
-        short="How often a recurring operation runs",
-        long="0 means that the operation runs only once, when it is needed.",
+        summary="How often a recurring operation runs",
+        description="0 means that the operation runs only once, when it is needed.",
     ),
     Option(
         name="timeout",
-        kind=_T,
+        kind=_TIME,
         default="20s",
         minimum=0,
-        short="How long the action may take",
-        long="After this time, the action counts as failed, and all processes that it started are killed.",
+        summary="How long the action may take",
+        description="After this time, the action counts as failed, and all processes that it started are killed.",
     ),
     Option(
         name="on-fail",
-        kind=_L,
+        kind=_SELECT,
         default=None,
         values=("ignore", "block", "demote", "stop", "restart", "standby", "fence", "restart-container"),
         synonyms=(("nothing", "ignore"),),
-        short="What happens after a failure",
-        long="The default for stop is fence if fencing is enabled, and block if not. The default for demote is demote. The default for all "
+        summary="What happens after a failure",
+        description="The default for stop is fence if fencing is enabled, and block if not. The default for demote is demote. The default for all "
         "other actions is restart.",
     ),
     Option(
         name="role",
-        kind=_L,
+        kind=_SELECT,
         default=None,
         values=("Stopped", "Started", "Unpromoted", "Promoted"),
         synonyms=(("Slave", "Unpromoted"), ("Master", "Promoted")),
-        short="The operation runs only while the resource has this role",
+        summary="The operation runs only while the resource has this role",
     ),
-    Option(name="enabled", kind=_B, default="true", short="If false, the operation is ignored"),
+    Option(name="enabled", kind=_BOOLEAN, default="true", summary="If false, the operation is ignored"),
     Option(
-        name="record-pending", kind=_B, default="true", short="Whether the operation is shown as pending while it runs"
+        name="record-pending",
+        kind=_BOOLEAN,
+        default="true",
+        summary="Whether the operation is shown as pending while it runs",
     ),
     Option(
-        name="start-delay", kind=_T, default="0", minimum=0, short="How long the cluster waits before the first run"
+        name="start-delay",
+        kind=_TIME,
+        default="0",
+        minimum=0,
+        summary="How long the cluster waits before the first run",
     ),
     Option(
         name="interval-origin",
-        kind=_S,
+        kind=_STRING,
         default=None,
-        short="A date from which intervals are counted",
-        long="Cannot be used together with start-delay.",
+        summary="A date from which intervals are counted",
+        description="Cannot be used together with start-delay.",
     ),
-    Option(name="description", kind=_S, default=None, short="Free text"),
+    Option(name="description", kind=_STRING, default=None, summary="Free text"),
 )
 
 
@@ -275,27 +295,27 @@ def _action_options(
     return (
         Option(
             name=f"pcmk_{action}_action",
-            kind=_S,
+            kind=_STRING,
             default=action,
             advanced=True,
-            short=f"The name of the action {action!r} for the agent",
-            long="Set it if the device uses another name for this action.",
+            summary=f"The name of the action {action!r} for the agent",
+            description="Set it if the device uses another name for this action.",
         ),
         Option(
             name=f"pcmk_{action}_timeout",
-            kind=_T,
+            kind=_TIME,
             default=timeout,
             advanced=True,
             minimum=0,
-            short=f"How long {action!r} may take",
-            long=timeout_help,
+            summary=f"How long {action!r} may take",
+            description=timeout_help,
         ),
         Option(
             name=f"pcmk_{action}_retries",
-            kind=_I,
+            kind=_INTEGER,
             default="2" if is_retried else None,
             advanced=True,
-            short=f"How many times {action!r} is tried at most within its timeout"
+            summary=f"How many times {action!r} is tried at most within its timeout"
             if is_retried
             else "No effect in quorate",
         ),
@@ -305,63 +325,66 @@ def _action_options(
 FENCING_OPTIONS: tuple[Option, ...] = (
     Option(
         name="pcmk_host_map",
-        kind=_S,
+        kind=_STRING,
         default=None,
-        short="Which name or plug the device uses for each node",
-        long="node1:1;node2:2,3 means plug 1 for node1, plugs 2 and 3 for node2. You can separate entries with blanks, too. "
+        summary="Which name or plug the device uses for each node",
+        description="node1:1;node2:2,3 means plug 1 for node1, plugs 2 and 3 for node2. You can separate entries with blanks, too. "
         "If the name of a plug contains a blank, write a backslash before it: node1:rack\\ 4.",
     ),
     Option(
-        name="pcmk_host_list", kind=_S, default=None, short="The nodes that this device can fence, separated by commas"
+        name="pcmk_host_list",
+        kind=_STRING,
+        default=None,
+        summary="The nodes that this device can fence, separated by commas",
     ),
     Option(
         name="pcmk_host_check",
-        kind=_L,
+        kind=_SELECT,
         default=None,
         values=("dynamic-list", "static-list", "status", "none"),
-        short="How the cluster finds out which nodes the device can fence",
-        long="dynamic-list: the agent's action list names them. static-list: pcmk_host_list or pcmk_host_map names them. status: the "
+        summary="How the cluster finds out which nodes the device can fence",
+        description="dynamic-list: the agent's action list names them. static-list: pcmk_host_list or pcmk_host_map names them. status: the "
         "agent's action status is asked for each node. none: the device can fence all nodes. The default is static-list if pcmk_host_list "
         "or pcmk_host_map is set. Otherwise it depends on what the agent supports.",
     ),
     Option(
         name="pcmk_host_argument",
-        kind=_S,
+        kind=_STRING,
         default=None,
         advanced=True,
-        short="The parameter in which the agent gets the name of the node",
-        long='The default is port, or plug if the agent has only plug. "none" means that the agent gets no name.',
+        summary="The parameter in which the agent gets the name of the node",
+        description='The default is port, or plug if the agent has only plug. "none" means that the agent gets no name.',
     ),
     Option(
         name="pcmk_delay_base",
-        kind=_S,
+        kind=_STRING,
         default="0s",
-        short="How long the device waits before it fences",
-        long="If two nodes try to fence each other, different delays let one of them be first. The value is one time for all nodes, or a "
+        summary="How long the device waits before it fences",
+        description="If two nodes try to fence each other, different delays let one of them be first. The value is one time for all nodes, or a "
         "time for each node that is fenced: node1:1s;node2:5.",
     ),
     Option(
         name="pcmk_delay_max",
-        kind=_T,
+        kind=_TIME,
         default="0s",
         minimum=0,
-        short="The longest delay before the device fences",
-        long="The device then waits for a random time between pcmk_delay_base and this value.",
+        summary="The longest delay before the device fences",
+        description="The device then waits for a random time between pcmk_delay_base and this value.",
     ),
     Option(
         name="pcmk_action_limit",
-        kind=_I,
+        kind=_INTEGER,
         default="1",
-        short="How many actions may run at once on the device",
-        long="-1 means no limit.",
+        summary="How many actions may run at once on the device",
+        description="-1 means no limit.",
     ),
     Option(
         name="provides",
-        kind=_S,
+        kind=_STRING,
         default=None,
         deprecated=True,
-        short="With the value unfencing, nodes need the device's action on before they run resources",
-        long="The cluster reads this from the agent's metadata. The option exists only for old configurations.",
+        summary="With the value unfencing, nodes need the device's action on before they run resources",
+        description="The cluster reads this from the agent's metadata. The option exists only for old configurations.",
     ),
     *_action_options("reboot"),
     *_action_options("off"),

@@ -31,14 +31,13 @@ CharSteps = tuple[CharStep, ...]
 
 
 class _StateSet:
-    """A DFA state: the NFA states reached after some characters, and the kind of the last character (`previous_kind`).
-    """
+    """A DFA state: the NFA states reached after some characters, and the kind of the last character (`previous_kind`)."""
 
-    __slots__ = ("before", "next", "closures", "states")
+    __slots__ = ("previous_kind", "next", "closures", "states")
 
-    def __init__(self, states: frozenset[int], before: int) -> None:
+    def __init__(self, states: frozenset[int], previous_kind: int) -> None:
         self.states = states
-        self.before = before
+        self.previous_kind = previous_kind
         self.next: dict[str, _StateSet | None] = {}  # the next set, by character; None: the pattern has matched
         # the closure, by the kind of the next character; None: matched
         self.closures: dict[int, CharSteps | None] = {}
@@ -62,47 +61,47 @@ class Pattern:
         """Return the match in a name, or None. Unless the pattern is anchored, it may match anywhere."""
         current = self._start
         for char in name:
-            after = current.next[char] if char in current.next else self._step(current, char)
-            if after is None:
+            next_set = current.next[char] if char in current.next else self._step(current, char)
+            if next_set is None:
                 return Match(self, name)
-            current = after
+            current = next_set
         return Match(self, name) if self._cached_closure(current, EDGE) is None else None
 
     def _step(self, current: _StateSet, char: str) -> _StateSet | None:
         """Compute and cache the transition for a character. Return None if the pattern has matched before it."""
-        following = char_kind(char) if self._has_word_anchors else OTHER
-        steps = self._cached_closure(current, following)
+        next_kind = char_kind(char) if self._has_word_anchors else OTHER
+        steps = self._cached_closure(current, next_kind)
         if steps is None:
             current.next[char] = None
             return None
         states = frozenset(
             [self.program.begin, *(step.to for step in steps if step.chars.matches(char, self.any_case))]
         )
-        after = self._sets.get((states, following))
-        if after is None:
+        next_set = self._sets.get((states, next_kind))
+        if next_set is None:
             self._cached_states += len(states) + len(steps) + 1
             if self._cached_states > CACHED_STATES_MAX:
                 self._sets, self._cached_states = {}, 0
                 self._start = _StateSet(self._start.states, EDGE)
                 current = _StateSet(
-                    current.states, current.before
+                    current.states, current.previous_kind
                 )  # the remaining old sets are freed when this search ends
-            after = self._sets[states, following] = _StateSet(states, following)
-        current.next[char] = after
-        return after
+            next_set = self._sets[states, next_kind] = _StateSet(states, next_kind)
+        current.next[char] = next_set
+        return next_set
 
-    def _cached_closure(self, current: _StateSet, following: int) -> CharSteps | None:
+    def _cached_closure(self, current: _StateSet, next_kind: int) -> CharSteps | None:
         """Return the character-consuming states that can be reached without input, or None if the accepting state can
         be reached.
         """
-        if following not in current.closures:
-            current.closures[following] = self._closure(current, following)
-        return current.closures[following]
+        if next_kind not in current.closures:
+            current.closures[next_kind] = self._closure(current, next_kind)
+        return current.closures[next_kind]
 
-    def _closure(self, current: _StateSet, following: int) -> CharSteps | None:
-        states, seen, work, steps = self.program.states, set(current.states), list(current.states), []
-        while work:
-            state = states[work.pop()]
+    def _closure(self, current: _StateSet, next_kind: int) -> CharSteps | None:
+        states, visited, stack, steps = self.program.states, set(current.states), list(current.states), []
+        while stack:
+            state = states[stack.pop()]
             match state:
                 case CharStep():
                     steps.append(state)
@@ -112,13 +111,13 @@ class Pattern:
                 case Fork():
                     targets = state.to
                 case AnchorCheck():
-                    targets = (state.to,) if anchor_matches(state.anchor, current.before, following) else ()
+                    targets = (state.to,) if anchor_matches(state.anchor, current.previous_kind, next_kind) else ()
                 case PositionMark():
                     targets = (state.to,)
             for target in targets:
-                if target not in seen:
-                    seen.add(target)
-                    work.append(target)
+                if target not in visited:
+                    visited.add(target)
+                    stack.append(target)
         return tuple(steps)
 
 
@@ -134,7 +133,7 @@ class Match:
 
     def __getitem__(self, number: int) -> str:
         if self._spans is None:
-            self._spans = spans(self._pattern.program, self._name, self._pattern.any_case)
+            self._spans = match_spans(self._pattern.program, self._name, self._pattern.any_case)
         begin, end = self._spans[number] if number < len(self._spans) else (0, 0)
         return self._name[begin:end]
 
@@ -165,14 +164,14 @@ _Path = tuple[int, _Marks]  # a state number and the marks collected so far
 _OPEN = -1 << 30  # an unfinished part will be longer than one that has ended
 
 
-def spans(program: Program, name: str, any_case: bool) -> Spans:
+def match_spans(program: Program, name: str, any_case: bool) -> Spans:
     """Return the start and end of the whole match and of each group. A group that captured nothing has (0, 0)."""
     ranked_marks = 1 + program.parts
     paths: list[_Path] = []
-    best: _Marks = ()
+    best_marks: _Marks = ()
     length = 0
     for position in range(len(name) + 1):
-        if not best:
+        if not best_marks:
             paths.append((program.begin, (position, *([_OPEN] * program.parts), *([0] * (2 * program.groups)))))
         paths.sort(key=lambda path: path[1][:ranked_marks])
         steps, final_marks = _follow_paths(
@@ -182,24 +181,24 @@ def spans(program: Program, name: str, any_case: bool) -> Spans:
             char_kind(name[position - 1 : position] if position else ""),
             char_kind(name[position : position + 1]),
         )
-        if final_marks and (not best or final_marks[0] <= best[0]):
-            best, length = final_marks, position - final_marks[0]
+        if final_marks and (not best_marks or final_marks[0] <= best_marks[0]):
+            best_marks, length = final_marks, position - final_marks[0]
         char = name[position : position + 1]
         paths = [
             (step.to, marks)
             for step, marks in steps
-            if char and (not best or marks[0] <= best[0]) and step.chars.matches(char, any_case)
+            if char and (not best_marks or marks[0] <= best_marks[0]) and step.chars.matches(char, any_case)
         ]
-        if best and not paths:
+        if best_marks and not paths:
             break
-    if not best:
+    if not best_marks:
         return ()
-    boundaries = best[ranked_marks:]
-    return ((best[0], best[0] + length), *zip(boundaries[::2], boundaries[1::2], strict=True))
+    boundaries = best_marks[ranked_marks:]
+    return ((best_marks[0], best_marks[0] + length), *zip(boundaries[::2], boundaries[1::2], strict=True))
 
 
 def _follow_paths(
-    program: Program, paths: list[_Path], position: int, before: int, after: int
+    program: Program, paths: list[_Path], position: int, previous_kind: int, next_kind: int
 ) -> tuple[list[tuple[CharStep, _Marks]], _Marks]:
     """Follow the paths as far as they go without input.
 
@@ -208,14 +207,14 @@ def _follow_paths(
     """
     steps: list[tuple[CharStep, _Marks]] = []
     final_marks: _Marks = ()
-    seen: set[int] = set()
+    visited: set[int] = set()
     for path in paths:
-        work = [path]
-        while work:
-            number, marks = work.pop()
-            if number in seen:
+        stack = [path]
+        while stack:
+            number, marks = stack.pop()
+            if number in visited:
                 continue
-            seen.add(number)
+            visited.add(number)
             state = program.states[number]
             match state:
                 case CharStep():
@@ -223,13 +222,15 @@ def _follow_paths(
                 case End():
                     final_marks = marks
                 case Fork():
-                    work += [(to, marks) for to in reversed(state.to)]
+                    stack += [(to, marks) for to in reversed(state.to)]
                 case AnchorCheck():
-                    if anchor_matches(state.anchor, before, after):
-                        work.append((state.to, marks))
+                    if anchor_matches(state.anchor, previous_kind, next_kind):
+                        stack.append((state.to, marks))
                 case PositionMark():
                     index, value = (
-                        (1 + state.number, -position) if state.part else (1 + program.parts + state.number, position)
+                        (1 + state.number, -position)
+                        if state.is_part_end
+                        else (1 + program.parts + state.number, position)
                     )
-                    work.append((state.to, (*marks[:index], value, *marks[index + 1 :])))
+                    stack.append((state.to, (*marks[:index], value, *marks[index + 1 :])))
     return steps, final_marks

@@ -40,7 +40,9 @@ class PositionMark(msgspec.Struct, frozen=True):
     """A state that records the current position in the name."""
 
     number: int  # the number of the part, or of the group boundary (two per group, from 0)
-    part: bool  # True for the end of a part of a sequence, False for a group boundary
+    is_part_end: bool = msgspec.field(
+        name="part"
+    )  # True for the end of a part of a sequence, False for a group boundary
     to: int
 
 
@@ -87,8 +89,8 @@ class Program:
                 if not 0 < node.number <= self.groups:
                     return self._build(node.body, to)
                 boundary = 2 * (node.number - 1)
-                inner = self._build(node.body, self._add(PositionMark(boundary + 1, False, to)))
-                return self._add(PositionMark(boundary, False, inner))
+                body_start = self._build(node.body, self._add(PositionMark(boundary + 1, False, to)))
+                return self._add(PositionMark(boundary, False, body_start))
             case Sequence():
                 return self._build_sequence(node, to)
             case Alternatives():
@@ -110,19 +112,19 @@ class Program:
         return to
 
     def _build_repeat(self, node: Repeat, to: int) -> int:
-        least = node.least
-        if node.most is None:
+        min_count = node.min_count
+        if node.max_count is None:
             loop = Fork(())
-            back = self._add(loop)
-            body = self._build(node.body, back)
+            loop_state = self._add(loop)
+            body = self._build(node.body, loop_state)
             loop.to = (body, to)
-            to = body if least else back
-            least -= 1
+            to = body if min_count else loop_state
+            min_count -= 1
         else:
-            after = to
-            for _ in range(node.most - least):
-                to = self._add(Fork((self._build(node.body, to), after)))
-        for _ in range(least):
+            exit_state = to
+            for _ in range(node.max_count - min_count):
+                to = self._add(Fork((self._build(node.body, to), exit_state)))
+        for _ in range(min_count):
             to = self._build(node.body, to)
         return to
 
@@ -137,18 +139,18 @@ def char_kind(char: str) -> int:
     return WORD if char == "_" or (char.isascii() and char.isalnum()) else OTHER
 
 
-def anchor_matches(anchor: str, before: int, after: int) -> bool:
+def anchor_matches(anchor: str, previous_kind: int, next_kind: int) -> bool:
     """Return whether an anchor matches between two characters of the given kinds (EDGE, WORD or OTHER)."""
     match anchor:
         case "^":
-            return before == EDGE
+            return previous_kind == EDGE
         case "$":
-            return after == EDGE
+            return next_kind == EDGE
         case "<":
-            return before != WORD and after == WORD
+            return previous_kind != WORD and next_kind == WORD
         case ">":
-            return before == WORD and after != WORD
+            return previous_kind == WORD and next_kind != WORD
         case "b":
-            return (before == WORD) != (after == WORD)
+            return (previous_kind == WORD) != (next_kind == WORD)
         case _:
-            return (before == WORD) == (after == WORD)
+            return (previous_kind == WORD) == (next_kind == WORD)

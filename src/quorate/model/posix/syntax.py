@@ -85,8 +85,8 @@ class Repeat(msgspec.Struct, frozen=True):
     """A repeated part of a pattern. `max_count` is None if there is no upper bound."""
 
     body: Node
-    least: int
-    most: int | None
+    min_count: int = msgspec.field(name="least")
+    max_count: int | None = msgspec.field(name="most")
 
 
 Node = Union[Chars, Anchor, Subpattern, Sequence, Alternatives, Repeat]
@@ -183,12 +183,12 @@ class Parser:
             low or comma
         ):
             return None  # the brace is an ordinary character
-        least = int(low or 0)
-        most = int(high) if high else None if comma else least
-        if most is not None and most < least:
+        min_count = int(low or 0)
+        max_count = int(high) if high else None if comma else min_count
+        if max_count is not None and max_count < min_count:
             raise self._error(say("patterns.times-turned", least=low, most=high))
         self._position = end + 1
-        return least, most
+        return min_count, max_count
 
     def _parse_atom(self) -> Node:
         char = self._peek()
@@ -268,19 +268,19 @@ class Parser:
         return ((first, last),)
 
     def _parse_bracket_char(self) -> str:
-        for mark in ".=":
-            if self._accept(f"[{mark}"):
-                name = self._read_until(f"{mark}]")
+        for delimiter in ".=":
+            if self._accept(f"[{delimiter}"):
+                name = self._read_until(f"{delimiter}]")
                 if len(name) != 1:
-                    raise self._error(say("patterns.no-character", mark=mark, name=name))
+                    raise self._error(say("patterns.no-character", mark=delimiter, name=name))
                 return name
         self._position += 1
         return self._text[self._position - 1]
 
-    def _read_until(self, mark: str) -> str:
-        end = self._text.find(mark, self._position)
+    def _read_until(self, terminator: str) -> str:
+        end = self._text.find(terminator, self._position)
         if end < 0:
-            raise self._error(say("patterns.no-mark", mark=mark), self._position - 2)
+            raise self._error(say("patterns.no-mark", mark=terminator), self._position - 2)
         name = self._text[self._position : end]
-        self._position = end + len(mark)
+        self._position = end + len(terminator)
         return name

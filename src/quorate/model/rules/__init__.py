@@ -64,11 +64,11 @@ def evaluate_rule(rule: etree._Element, context: RuleInput) -> bool:
     """Return whether `rule` is satisfied. A condition that cannot be understood is false, and is reported in
     `context.problems`.
     """
-    any_of = rule.get("boolean-op") == "or"
+    is_or_rule = rule.get("boolean-op") == "or"
     results = [evaluate_condition(child, context) for child in rule if isinstance(child.tag, str)]
     if not results:
-        return not any_of
-    return any(results) if any_of else all(results)
+        return not is_or_rule
+    return any(results) if is_or_rule else all(results)
 
 
 def evaluate_condition(condition: etree._Element, context: RuleInput) -> bool:
@@ -83,11 +83,11 @@ def evaluate_condition(condition: etree._Element, context: RuleInput) -> bool:
         return _evaluate_resource(condition, context)
     if tag == "op_expression":
         return _evaluate_operation(condition, context)
-    context.problems.append(say("rules.no-condition", element=str(tag), id=_id(condition)))
+    context.problems.append(say("rules.no-condition", element=str(tag), id=_condition_id(condition)))
     return False
 
 
-def _id(condition: etree._Element) -> str:
+def _condition_id(condition: etree._Element) -> str:
     return str(condition.get("id"))
 
 
@@ -125,16 +125,16 @@ def _version_key(text: str) -> list[int]:
     return [parse_digits(part) for part in re.findall(r"\d+", text)]
 
 
-def _compare_values(left: str | None, right: str | None, kind: str) -> int:
+def _compare_values(left: str | None, right: str | None, value_type: str) -> int:
     """Return -1, 0 or 1. If a value is not of the type `value_type`, the two are compared as strings."""
     if left is None or right is None:
         return (left is not None) - (right is not None)
-    if kind in ("integer", "number"):
-        convert = _as_integer if kind == "integer" else _as_number
+    if value_type in ("integer", "number"):
+        convert = _as_integer if value_type == "integer" else _as_number
         first, second = convert(left), convert(right)
         if first is not None and second is not None:
             return (first > second) - (first < second)
-    elif kind == "version":
+    elif value_type == "version":
         left_version, right_version = _version_key(left), _version_key(right)
         width = max(len(left_version), len(right_version))
         left_version += [0] * (width - len(left_version))
@@ -150,7 +150,7 @@ def _evaluate_expression(condition: etree._Element, context: RuleInput) -> bool:
     name = condition.get("attribute")
     operation = condition.get("operation")
     if name is None or operation is None:
-        context.problems.append(say("rules.incomplete", id=_id(condition)))
+        context.problems.append(say("rules.incomplete", id=_condition_id(condition)))
         return False
     if context.match is not None:
         name = context.match.expand(name)
@@ -165,12 +165,12 @@ def _evaluate_expression(condition: etree._Element, context: RuleInput) -> bool:
         expected = context.parameters.get(expected)
     elif expected is not None and source == "meta":
         expected = context.meta.get(expected)
-    kind = condition.get("type")
-    if kind is None:
-        kind = "string"
+    value_type = condition.get("type")
+    if value_type is None:
+        value_type = "string"
         if operation in ("lt", "lte", "gt", "gte"):
-            kind = "number" if "." in (actual or "") or "." in (expected or "") else "integer"
-    order = _compare_values(actual, expected, kind)
+            value_type = "number" if "." in (actual or "") or "." in (expected or "") else "integer"
+    order = _compare_values(actual, expected, value_type)
     if operation == "eq":
         return order == 0
     if operation == "ne":
@@ -185,14 +185,14 @@ def _evaluate_expression(condition: etree._Element, context: RuleInput) -> bool:
         return order > 0
     if operation == "gte":
         return order >= 0
-    context.problems.append(say("rules.unknown-operation", id=_id(condition), operation=operation))
+    context.problems.append(say("rules.unknown-operation", id=_condition_id(condition), operation=operation))
     return False
 
 
 def _duration_of(element: etree._Element) -> Duration:
     """Return the time span of a <duration> element. Raises ValueError."""
 
-    def number(name: str) -> int:
+    def read_number(name: str) -> int:
         text = element.get(name, "0")
         try:
             return int(text)
@@ -200,13 +200,13 @@ def _duration_of(element: etree._Element) -> Duration:
             raise SaidError(say("rules.no-number", text=text, unit=name)) from None
 
     return Duration(
-        years=number("years"),
-        months=number("months"),
-        weeks=number("weeks"),
-        days=number("days"),
-        hours=number("hours"),
-        minutes=number("minutes"),
-        seconds=number("seconds"),
+        years=read_number("years"),
+        months=read_number("months"),
+        weeks=read_number("weeks"),
+        days=read_number("days"),
+        hours=read_number("hours"),
+        minutes=read_number("minutes"),
+        seconds=read_number("seconds"),
     )
 
 
@@ -214,7 +214,7 @@ def _evaluate_date(condition: etree._Element, context: RuleInput) -> bool:
     try:
         return _is_date_satisfied(condition, context)
     except ValueError as error:
-        context.problems.append(say("rules.date", id=_id(condition), problem=error_message(error)))
+        context.problems.append(say("rules.date", id=_condition_id(condition), problem=error_message(error)))
         return False
 
 
@@ -284,7 +284,7 @@ def _is_date_satisfied(condition: etree._Element, context: RuleInput) -> bool:
 # rule takes effect.
 
 
-class _EveryAttribute(dict[str, str]):
+class _AllAttributesDefined(dict[str, str]):
     """The attributes of a node that has every attribute, so that every condition is evaluated."""
 
     def get(self, name: str, default: object = None, /) -> str:
@@ -298,7 +298,7 @@ def rule_problems(element: etree._Element, now: int) -> list[Said]:
         parent = rule.getparent()
         if parent is not None and parent.tag == "rule":
             continue  # evaluated as part of the enclosing rule
-        context = RuleInput(now=now, node_attributes=_EveryAttribute())
+        context = RuleInput(now=now, node_attributes=_AllAttributesDefined())
         evaluate_rule(rule, context)
         problems += context.problems
     return list(dict.fromkeys(problems))
@@ -347,48 +347,48 @@ class PairSets:
         self.sets: list[tuple[int, int, str, list[etree._Element], list[tuple[str, str]]]] = []
         self.has_rules = False
         for block in blocks:
-            resolved = resolve(block)
-            if resolved is None:
+            pair_set = resolve(block)
+            if pair_set is None:
                 continue
             rules, pairs = [], []
-            for child in resolved:
+            for child in pair_set:
                 if child.tag == "nvpair":
-                    pairs += _pair(child, resolve)
+                    pairs += _read_nvpair(child, resolve)
                 elif child.tag == "rule":
                     reference = resolve(child)
                     if reference is not None:
                         rules.append(reference)
                 elif child.tag == "attributes":
                     for grandchild in child:
-                        pairs += _pair(grandchild, resolve)
-            score = parse_score(resolved.get("score"), 0) or 0
-            special = 0 if first_id is not None and resolved.get("id") == first_id else 1
-            self.sets.append((special, -score, resolved.get("id") or "", rules, pairs))
+                        pairs += _read_nvpair(grandchild, resolve)
+            score = parse_score(pair_set.get("score"), 0) or 0
+            rank = 0 if first_id is not None and pair_set.get("id") == first_id else 1
+            self.sets.append((rank, -score, pair_set.get("id") or "", rules, pairs))
             self.has_rules = self.has_rules or bool(rules)
         if len(self.sets) > 1:
             self.sets.reverse()
             self.sets.sort(key=lambda entry: entry[:2])
 
-    def apply(self, into: dict[str, str], context: RuleInput | None, overwrite: bool = False) -> None:
+    def apply(self, values: dict[str, str], context: RuleInput | None, overwrite: bool = False) -> None:
         """Add the pairs that apply to `values`. Existing entries are kept unless `overwrite` is set.
 
         If `context` is None, sets that have rules are skipped.
         """
-        done: set[str] = set()
+        written_names: set[str] = set()
         for _, _, _, rules, pairs in self.sets:
             if rules and (context is None or not all(evaluate_rule(rule, context) for rule in rules)):
                 continue
             if overwrite:  # in this mode, the last pair with a name wins within a set
                 for name, value in dict(pairs).items():
-                    if name not in done:
-                        into[name] = value
-                        done.add(name)
+                    if name not in written_names:
+                        values[name] = value
+                        written_names.add(name)
                 continue
             for name, value in pairs:
-                into.setdefault(name, value)
+                values.setdefault(name, value)
 
 
-def _pair(element: etree._Element, resolve: Resolve) -> list[tuple[str, str]]:
+def _read_nvpair(element: etree._Element, resolve: Resolve) -> list[tuple[str, str]]:
     """Return the (name, value) of an nvpair as a list of one item, or an empty list if it sets nothing."""
     name = element.get("name")
     if element.get("id-ref") is not None:

@@ -20,9 +20,9 @@ from quorate.model.zones import Zone
 LOOKAHEAD_DAYS = 40  # if there is no change within this time, the search is repeated then
 _RANGE = lazy_pattern(r"^(\d*)(?:(-)(\d*))?$")
 # The time-of-day fields, as (name, length in seconds, highest value).
-_CLOCK = (("hours", 3600, 23), ("minutes", 60, 59), ("seconds", 1, 59))
+_TIME_FIELDS = (("hours", 3600, 23), ("minutes", 60, 59), ("seconds", 1, 59))
 _DAY_FIELDS = ("years", "months", "monthdays", "yeardays", "weekyears", "weeks", "weekdays", "moon")
-_FIELDS = frozenset((*_DAY_FIELDS, *(name for name, _, _ in _CLOCK)))
+_FIELDS = frozenset((*_DAY_FIELDS, *(name for name, _, _ in _TIME_FIELDS)))
 
 
 class Range(msgspec.Struct, frozen=True):
@@ -77,7 +77,7 @@ def evaluate_spec(attributes: tuple[tuple[str, str], ...], now: int, zone: Zone)
     return spec.matches(now), spec.next_change(now)
 
 
-_ORDER = (
+_COMPARISON_ORDER = (
     "years",
     "months",
     "monthdays",
@@ -98,7 +98,7 @@ def compare_to_spec(attributes: Iterable[tuple[str, str]], now: int, zone: Zone)
     As in Pacemaker, the first field that does not match decides.
     """
     fields, values = read_fields(attributes), _calendar_fields(now, zone)
-    for name in _ORDER:
+    for name in _COMPARISON_ORDER:
         if name in fields and not fields[name].contains(values[name]):
             low = fields[name].low
             return -1 if low is not None and values[name] < low else 1
@@ -115,14 +115,15 @@ class _Spec:
 
     def __init__(self, fields: dict[str, Range], zone: Zone) -> None:
         self._zone = zone
-        self._day = {name: fields[name] for name in _DAY_FIELDS if name in fields}
-        self._clock = [  # without fields that always match, so that a change is found in few steps
+        self._day_ranges = {name: fields[name] for name in _DAY_FIELDS if name in fields}
+        self._time_ranges = [  # without fields that always match, so that a change is found in few steps
             (name, unit, fields[name])
-            for name, unit, top in _CLOCK
-            if name in fields and not (fields[name].contains(0) and fields[name].contains(top))
+            for name, unit, highest in _TIME_FIELDS
+            if name in fields and not (fields[name].contains(0) and fields[name].contains(highest))
         ]
         self._is_impossible = any(
-            name in fields and not any(map(fields[name].contains, range(top + 1))) for name, _, top in _CLOCK
+            name in fields and not any(map(fields[name].contains, range(highest + 1)))
+            for name, _, highest in _TIME_FIELDS
         )
 
     def matches(self, moment: int) -> bool:
@@ -133,27 +134,29 @@ class _Spec:
         if all match.
         """
         values = _calendar_fields(moment, self._zone)
-        if not all(field.contains(values[name]) for name, field in self._day.items()):
+        if not all(field.contains(values[name]) for name, field in self._day_ranges.items()):
             return DAY
-        return next((unit for name, unit, field in self._clock if not field.contains(values[name])), None)
+        return next((unit for name, unit, field in self._time_ranges if not field.contains(values[name])), None)
 
     def next_change(self, now: int) -> int | None:
         """Return when the result changes next, or the end of the lookahead if that comes first. Return None if it never
         changes.
         """
-        if self._is_impossible or self._is_over(now) or not (self._day or self._clock):
+        if self._is_impossible or self._is_past_last_year(now) or not (self._day_ranges or self._time_ranges):
             return None
         matches_now = self.matches(now)
-        finest = self._clock[-1][1] if self._clock else DAY
+        finest_unit = self._time_ranges[-1][1] if self._time_ranges else DAY
         moment, end = now, now + LOOKAHEAD_DAYS * DAY
         while moment < end:
-            moment = self._next_boundary(moment, finest if matches_now else self._mismatched_unit(moment) or finest)
+            moment = self._next_boundary(
+                moment, finest_unit if matches_now else self._mismatched_unit(moment) or finest_unit
+            )
             if self.matches(moment) != matches_now:
                 return moment
         return moment
 
-    def _is_over(self, now: int) -> bool:
-        years = self._day.get("years")
+    def _is_past_last_year(self, now: int) -> bool:
+        years = self._day_ranges.get("years")
         return years is not None and years.high is not None and calendar_moment(now, self._zone).years > years.high
 
     def _next_boundary(self, moment: int, unit: int) -> int:

@@ -54,7 +54,7 @@ def decode_file(data: bytes, source: str) -> str:
     """
     from quorate.model.files import toml  # imported late, as in `Settings.parse`
 
-    return toml.text_of(data, source, say("mistakes.no-configuration"))
+    return toml.decode_file(data, source, say("mistakes.no-configuration"))
 
 
 class Settings(SharedSettings, frozen=True):
@@ -99,12 +99,12 @@ class Settings(SharedSettings, frozen=True):
         return Settings.parse(decode_file(data, source), source)
 
     @property
-    def me(self) -> ConfiguredNode:
+    def local_node(self) -> ConfiguredNode:
         return next(node for node in self.nodes if node.name == self.node)
 
     @property
     def node_id(self) -> int:
-        return self.me.id
+        return self.local_node.id
 
     def name_of(self, node_id: int) -> str | None:
         """Return the name of the node with this id, or None if the file has no such node."""
@@ -125,38 +125,38 @@ class Settings(SharedSettings, frozen=True):
         Local paths, devices and timeouts may differ. `token_ms` may not, because each node's safety depends on how long
         the others wait.
         """
-        shared: dict[str, Any] = {
+        shared_values: dict[str, Any] = {
             "cluster": self.cluster,
             "engine": self.engine,
             "token_ms": self.token_ms,
             "quorum": [self.quorum.two_node, self.quorum.wait_for_all],
             "nodes": [[node.name, node.id, node.votes] for node in self.nodes],
-            "links": [_shared_facts(link) for link in self.links],
+            "links": [_shared_link_properties(link) for link in self.links],
         }
         # Settings at their default are omitted, so that an older release computes the same digest.
-        shared |= non_default_values(self)
+        shared_values |= non_default_values(self)
         if self.arbiters:
-            shared["arbiters"] = [msgspec.to_builtins(arbiter) for arbiter in self.arbiters]
+            shared_values["arbiters"] = [msgspec.to_builtins(arbiter) for arbiter in self.arbiters]
         if any(link.number != index for index, link in enumerate(self.links)):
-            shared["numbers"] = [link.number for link in self.links]
+            shared_values["numbers"] = [link.number for link in self.links]
         if self.watchdog.device:
-            shared["watchdog"] = self.watchdog.timeout_ms
+            shared_values["watchdog"] = self.watchdog.timeout_ms
         if self.quorum.last_man_standing:
-            shared["last_man_standing"] = self.quorum.last_man_standing_window_ms
+            shared_values["last_man_standing"] = self.quorum.last_man_standing_window_ms
         if self.quorum.auto_tie_breaker:
-            shared["auto_tie_breaker"] = self.quorum.tie_breakers(self.nodes)
-        return hashlib.sha256(json.dumps(shared, sort_keys=True).encode()).hexdigest()[:32]
+            shared_values["auto_tie_breaker"] = self.quorum.tie_breakers(self.nodes)
+        return hashlib.sha256(json.dumps(shared_values, sort_keys=True).encode()).hexdigest()[:32]
 
     def advice(self) -> tuple[Advice, ...]:
         """Return advice about settings that are allowed but unwise."""
-        return tuple(_advice(self))
+        return tuple(_all_advice(self))
 
     def warnings(self) -> tuple[str, ...]:
         """Return the advice as text, including the remedies."""
         return tuple(str(advice) for advice in self.advice())
 
 
-def _shared_facts(link: Link) -> list[Any]:
+def _shared_link_properties(link: Link) -> list[Any]:
     """Return the properties of a link that must be equal on all nodes."""
     match link:
         case SerialLink():
@@ -185,7 +185,7 @@ class Advice(msgspec.Struct, frozen=True, kw_only=True):
         return in_words(with_remedy(self.what, self.remedy))
 
 
-def _advice(settings: Settings) -> Iterator[Advice]:
+def _all_advice(settings: Settings) -> Iterator[Advice]:
     """Yield all advice about the settings, the most important first."""
     yield from _node_advice(settings)
     yield from _address_advice(settings)
@@ -207,7 +207,7 @@ def _node_advice(settings: Settings) -> Iterator[Advice]:
             code="one-path",
             what=say("advice.one-path"),
             remedy=say("advice.add-path"),
-            lines=_second_link(settings),
+            lines=_second_link_template(settings),
         )
 
 
@@ -219,16 +219,16 @@ def _address_advice(settings: Settings) -> Iterator[Advice]:
     networks = [(link, link.addresses) for link in settings.links if not isinstance(link, SerialLink)]
     for (first, first_addresses), (second, second_addresses) in itertools.combinations(networks, 2):
         for node in settings.nodes:
-            others = [peer.name for peer in settings.nodes if peer.name != node.name]
+            other_nodes = [peer.name for peer in settings.nodes if peer.name != node.name]
             if (
-                others
+                other_nodes
                 and all(
                     _is_nearer(first_addresses[node.name], second_addresses[other], first_addresses[other])
-                    for other in others
+                    for other in other_nodes
                 )
                 and all(
                     _is_nearer(second_addresses[node.name], first_addresses[other], second_addresses[other])
-                    for other in others
+                    for other in other_nodes
                 )
             ):
                 yield Advice(
@@ -241,24 +241,24 @@ def _address_advice(settings: Settings) -> Iterator[Advice]:
 
 def _is_nearer(address: str, candidate: str, other: str) -> bool:
     """Return whether `address` shares more leading bits with `candidate` than with `other`."""
-    own, first, second = map(ipaddress.ip_address, (address, candidate, other))
-    if not own.version == first.version == second.version:
+    parsed_address, first, second = map(ipaddress.ip_address, (address, candidate, other))
+    if not parsed_address.version == first.version == second.version:
         return False
-    return int(own) ^ int(first) < int(own) ^ int(second)
+    return int(parsed_address) ^ int(first) < int(parsed_address) ^ int(second)
 
 
-def _second_link(settings: Settings) -> tuple[str, ...]:
+def _second_link_template(settings: Settings) -> tuple[str, ...]:
     """Return the TOML lines of a template for an additional link."""
-    known = {link.name for link in settings.links}
-    name = next(f"net{number}" for number in range(9) if f"net{number}" not in known)
+    used_names = {link.name for link in settings.links}
+    name = next(f"net{number}" for number in range(9) if f"net{number}" not in used_names)
     addresses = ", ".join(f'{node.name} = "ADDRESS"' for node in settings.nodes)
     return ("[[links]]", f'name = "{name}"', 'kind = "udp"', f"addresses = {{ {addresses} }}")
 
 
 def _quorum_advice(settings: Settings) -> Iterator[Advice]:
-    quorum, count = settings.quorum, len(settings.nodes)
+    quorum, node_count = settings.quorum, len(settings.nodes)
     has_voting_arbiter = any(arbiter.nature is Nature.VOTE for arbiter in settings.arbiters)
-    if count == 2 and not quorum.two_node and not has_voting_arbiter and not quorum.auto_tie_breaker:
+    if node_count == 2 and not quorum.two_node and not has_voting_arbiter and not quorum.auto_tie_breaker:
         yield Advice(
             code="no-majority-of-two",
             what=say("advice.no-majority-of-two"),
@@ -271,11 +271,11 @@ def _quorum_advice(settings: Settings) -> Iterator[Advice]:
             what=say("advice.no-wait-for-all"),
             remedy=say("advice.leave-wait-for-all"),
         )
-    total = sum(node.votes for node in settings.nodes)
-    if total % 2 == 0 and count > 2 and not has_voting_arbiter and not quorum.auto_tie_breaker:
+    total_votes = sum(node.votes for node in settings.nodes)
+    if total_votes % 2 == 0 and node_count > 2 and not has_voting_arbiter and not quorum.auto_tie_breaker:
         yield Advice(
             code="even-votes",
-            what=say("advice.even-votes", votes=total),
+            what=say("advice.even-votes", votes=total_votes),
             remedy=say("advice.odd-votes"),
         )
     if quorum.last_man_standing and not quorum.wait_for_all:

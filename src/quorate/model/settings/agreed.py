@@ -20,15 +20,15 @@ from quorate.model.shared_settings import SHARED_KEYS, SharedSettings, longer_or
 from quorate.model.untrusted import decode_json
 
 from . import ConfiguredNode, Link, Quorum, SerialLink, Settings
-from .options import SHARED
+from .options import SHARED_KEY_NAMES
 
 if TYPE_CHECKING:
     from quorate.model.cib import Cib
 
 
-SET = "quorate-settings"
-NAME = "quorate-settings"
-_COMMON_FIELDS = (*SHARED, "nodes", "links", "quorum", "arbiters")  # fields that `Settings` also has
+SETTINGS_SET_ID = "quorate-settings"
+SETTINGS_PAIR_NAME = "quorate-settings"
+_COMMON_FIELDS = (*SHARED_KEY_NAMES, "nodes", "links", "quorum", "arbiters")  # fields that `Settings` also has
 
 
 class AgreedError(ValueError):
@@ -79,10 +79,10 @@ class Agreed(SharedSettings, frozen=True, omit_defaults=True):
 
     def is_equivalent(self, other: Agreed) -> bool:
         """Return whether the settings are equal, ignoring `epoch`, `identity`, `former` and `awaited`."""
-        return self.bare == other.bare
+        return self.without_bookkeeping == other.without_bookkeeping
 
     @property
-    def bare(self) -> Agreed:
+    def without_bookkeeping(self) -> Agreed:
         """Return the settings without `epoch`, `identity`, `former` and `awaited`."""
         return msgspec.structs.replace(self, epoch=0, identity="", former=None, awaited=())
 
@@ -94,8 +94,8 @@ class Agreed(SharedSettings, frozen=True, omit_defaults=True):
         """
         names = {node.name for node in self.nodes}
         networks = [link for link in file.links if not isinstance(link, SerialLink)]
-        reaches = bool(networks) and all(names <= set(link.addresses) for link in networks)
-        return msgspec.structs.replace(self, links=file.links) if reaches else self
+        reaches_all_nodes = bool(networks) and all(names <= set(link.addresses) for link in networks)
+        return msgspec.structs.replace(self, links=file.links) if reaches_all_nodes else self
 
     def with_times_of(self, former: Agreed) -> Agreed:
         """Return the settings that apply while some nodes may still use `former`.
@@ -139,7 +139,7 @@ def differences(agreed: Agreed, other: Agreed) -> tuple[Sentence, ...]:
         ("arbiter", {entry.name: entry for entry in agreed.arbiters}, {entry.name: entry for entry in other.arbiters}),
     ):
         messages += _row_differences(kind, ours, theirs)
-    for name in (*SHARED, "watchdog_ms"):
+    for name in (*SHARED_KEY_NAMES, "watchdog_ms"):
         messages += _value_difference(name, getattr(agreed, name), getattr(other, name))
     for name in agreed.quorum.__struct_fields__:
         messages += _value_difference(name, getattr(agreed.quorum, name), getattr(other.quorum, name))
@@ -176,12 +176,14 @@ def agreed_settings(cib: Cib) -> Agreed | None:
 
     The result is cached until the configuration changes.
     """
-    cached = cib.derived.get(SET)
+    cached = cib.derived.get(SETTINGS_SET_ID)
     if cached is None or cached[0] != cib.configuration_changes:
         text = _stored_text(cib)
-        former = cached[1] if cached is not None and isinstance(cached[1], _CacheEntry) else _CacheEntry("")
-        entry = former if former.text == text else _CacheEntry(text, Agreed.parse(text) if text else None)
-        cached = cib.derived[SET] = (cib.configuration_changes, entry)
+        previous_entry = cached[1] if cached is not None and isinstance(cached[1], _CacheEntry) else _CacheEntry("")
+        entry = (
+            previous_entry if previous_entry.text == text else _CacheEntry(text, Agreed.parse(text) if text else None)
+        )
+        cached = cib.derived[SETTINGS_SET_ID] = (cib.configuration_changes, entry)
     assert isinstance(cached[1], _CacheEntry)
     return cached[1].agreed
 
@@ -202,9 +204,9 @@ def is_configured_node(cib: Cib, name: str) -> bool:
 
 def _stored_text(cib: Cib) -> str:
     """Return the JSON line from the CIB, or "" if there is none."""
-    from quorate.model.cib.nvpairs import own_set_value
+    from quorate.model.cib.nvpairs import internal_property_value
 
-    return own_set_value(cib, SET, NAME)
+    return internal_property_value(cib, SETTINGS_SET_ID, SETTINGS_PAIR_NAME)
 
 
 # The format of `STATE_DIR/settings`, which holds the last agreed settings for use when the node starts. The first line
@@ -212,26 +214,26 @@ def _stored_text(cib: Cib) -> str:
 # This copy lets the engine start with the right nodes and links, and identifies the cluster that the directory belongs
 # to.
 
-FORMAT = 1
-_HEAD = lazy_pattern(rb"quorate-settings (\d+)(?: sha256=([0-9a-f]{64}))?.*\n")
+FILE_FORMAT_VERSION = 1
+_HEADER_PATTERN = lazy_pattern(rb"quorate-settings (\d+)(?: sha256=([0-9a-f]{64}))?.*\n")
 
 
-class NewerFormat(Exception):
+class NewerFormatError(Exception):
     """The file was written by a newer release."""
 
 
 def pack_settings(agreed: Agreed) -> bytes:
     text = agreed.text.encode() + b"\n"
-    return f"quorate-settings {FORMAT} sha256={hashlib.sha256(text).hexdigest()}\n".encode() + text
+    return f"quorate-settings {FILE_FORMAT_VERSION} sha256={hashlib.sha256(text).hexdigest()}\n".encode() + text
 
 
 def unpack_settings(data: bytes) -> Agreed | None:
     """Return the settings in the contents of the file, or None if it is corrupt. Raises NewerFormatError."""
-    head = _HEAD.match(data)
+    head = _HEADER_PATTERN.match(data)
     if head is None:
         return None
-    if int(head[1]) > FORMAT:
-        raise NewerFormat
+    if int(head[1]) > FILE_FORMAT_VERSION:
+        raise NewerFormatError
     text = data[head.end() :]
     if hashlib.sha256(text).hexdigest().encode() != head[2]:
         return None

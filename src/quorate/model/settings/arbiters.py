@@ -19,21 +19,21 @@ class ArbiterRules(ABC):
     declared first.
     """
 
-    faulty: set[Path]  # the paths of the keys for which an error was reported
+    invalid_paths: set[Path]  # the paths of the keys for which an error was reported
 
     @abstractmethod
-    def _mistake(self, path: Path, what: Said, remedy: Said) -> None: ...
+    def _add_error(self, path: Path, problem: Said, remedy: Said) -> None: ...
 
     @abstractmethod
-    def _table(self, table: str, path: Path, raw: dict[str, Any]) -> dict[str, Any]: ...
+    def _read_table(self, table: str, path: Path, raw: dict[str, Any]) -> dict[str, Any]: ...
 
-    def _arbiters(self, raw: dict[str, Any]) -> list[Arbiter]:
+    def _read_arbiters(self, raw: dict[str, Any]) -> list[Arbiter]:
         rows = raw.get("arbiters", [])
         if not isinstance(rows, list) or not all(isinstance(row, dict) for row in rows):
-            self._mistake(("arbiters",), say("mistakes.no-list"), say("mistakes.write-list", name="arbiters"))
+            self._add_error(("arbiters",), say("mistakes.no-list"), say("mistakes.write-list", name="arbiters"))
             return []
         if len(rows) > ARBITERS_MAX:
-            self._mistake(
+            self._add_error(
                 ("arbiters",),
                 say("mistakes.many-arbiters", count=len(rows), most=ARBITERS_MAX),
                 say("mistakes.remove-some"),
@@ -41,16 +41,16 @@ class ArbiterRules(ABC):
         arbiters: list[Arbiter] = []
         for number, row in enumerate(rows[:ARBITERS_MAX]):
             path: Path = ("arbiters", number)
-            values = self._table("arbiters", path, row)
+            values = self._read_table("arbiters", path, row)
             if not values["name"] or values["kind"] not in NATURES:
                 continue
             options = self._read_options(path, values["options"] or {})
             arbiter = Arbiter(**{**values, "options": options})
             for name, problem, remedy in option_errors(arbiter.kind, options):
-                self._mistake((*path, "options", name), problem, remedy)
+                self._add_error((*path, "options", name), problem, remedy)
             self._check_times(path, arbiter, row)
             if any(other.name == arbiter.name for other in arbiters):
-                self._mistake(
+                self._add_error(
                     (*path, "name"), say("mistakes.arbiter-twice", name=arbiter.name), say("mistakes.own-arbiter-name")
                 )
             arbiters.append(arbiter)
@@ -70,44 +70,44 @@ class ArbiterRules(ABC):
                 options[name] = " ".join(value)
             else:
                 excerpt = f"{value!r}"[:60]
-                self._mistake(
+                self._add_error(
                     (*path, "options", name), say("mistakes.no-option", value=excerpt), say("mistakes.write-option")
                 )
         return options
 
     def _check_times(self, path: Path, arbiter: Arbiter, row: dict[str, Any]) -> None:
         is_voting = arbiter.nature is Nature.VOTE
-        if arbiter.nature is not Nature.POSTPONE and arbiter.counted_ms <= arbiter.renewed_ms:
-            self._mistake(
+        if arbiter.nature is not Nature.POSTPONE and arbiter.valid_ms <= arbiter.renewal_period_ms:
+            self._add_error(
                 (*path, "lease_ms"),
-                say("mistakes.lease-short", lease_ms=arbiter.lease_ms, counted_ms=arbiter.counted_ms),
-                say("mistakes.lease-longer", least_ms=arbiter.renewed_ms),
+                say("mistakes.lease-short", lease_ms=arbiter.lease_ms, counted_ms=arbiter.valid_ms),
+                say("mistakes.lease-longer", least_ms=arbiter.renewal_period_ms),
             )
         for key in ("votes", "hold"):
             if key in row and not is_voting:
-                self._mistake(
+                self._add_error(
                     (*path, key),
                     say("mistakes.grants-nothing", kind=arbiter.kind, key=key),
                     say("mistakes.remove-it-these-vote", kinds=kinds_of(Nature.VOTE)),
                 )
         if (
             arbiter.kind == "delay"
-            and not self._is_faulty(path)
-            and arbiter.number("alarm_ms") > arbiter.number("takeover_ms")
+            and not self._has_error_under(path)
+            and arbiter.int_option("alarm_ms") > arbiter.int_option("takeover_ms")
         ):
-            self._mistake(
+            self._add_error(
                 (*path, "options", "alarm_ms"),
                 say("mistakes.alarm-late"),
                 say("mistakes.alarm-earlier"),
             )
 
-    def _is_faulty(self, path: Path) -> bool:
-        return any(faulty[: len(path)] == path for faulty in self.faulty)
+    def _has_error_under(self, path: Path) -> bool:
+        return any(invalid_path[: len(path)] == path for invalid_path in self.invalid_paths)
 
     def _check_arbiters(self, arbiters: list[Arbiter], node_votes: int) -> None:
         total = sum(arbiter.weight for arbiter in arbiters)
         if total and node_votes and total >= node_votes:
-            self._mistake(
+            self._add_error(
                 ("arbiters",),
                 say("mistakes.arbiters-outvote", votes=total, of_nodes=node_votes),
                 say("mistakes.fewer-votes"),
@@ -115,28 +115,28 @@ class ArbiterRules(ABC):
 
     def _check_quorum(self, quorum: dict[str, Any], names: list[str], arbiters: list[Arbiter]) -> None:
         """Report keys of [quorum] that conflict with each other or with the arbiters."""
-        voting = tuple(arbiter.name for arbiter in arbiters if arbiter.nature is Nature.VOTE)
-        if quorum["two_node"] and voting:
-            self._mistake(
+        voting_arbiters = tuple(arbiter.name for arbiter in arbiters if arbiter.nature is Nature.VOTE)
+        if quorum["two_node"] and voting_arbiters:
+            self._add_error(
                 ("quorum", "two_node"),
-                say("mistakes.two-node-and-arbiter", arbiters=voting),
+                say("mistakes.two-node-and-arbiter", arbiters=voting_arbiters),
                 say("mistakes.remove-two-node"),
             )
         if quorum["two_node"] and quorum["auto_tie_breaker"]:
-            self._mistake(
+            self._add_error(
                 ("quorum", "auto_tie_breaker"),
                 say("mistakes.two-node-no-tie"),
                 say("mistakes.remove-one"),
             )
         for key in ("last_man_standing", "auto_tie_breaker"):
-            if quorum[key] and voting:
-                self._mistake(
+            if quorum[key] and voting_arbiters:
+                self._add_error(
                     ("quorum", key),
-                    say("mistakes.excluded-by-arbiter", key=key, arbiters=voting),
+                    say("mistakes.excluded-by-arbiter", key=key, arbiters=voting_arbiters),
                     say("mistakes.remove-one"),
                 )
         if quorum["last_man_standing"] and len(names) < 3:
-            self._mistake(
+            self._add_error(
                 ("quorum", "last_man_standing"),
                 say("mistakes.no-last-man-of-two"),
                 say("mistakes.remove-last-man"),
@@ -146,7 +146,7 @@ class ArbiterRules(ABC):
             return
         path: Path = ("quorum", "auto_tie_breaker_node")
         if not tie_breakers:
-            self._mistake(path, say("mistakes.empty"), say("mistakes.write-breakers"))
+            self._add_error(path, say("mistakes.empty"), say("mistakes.write-breakers"))
         for name in tie_breakers:
             if name not in names:
-                self._mistake(path, say("mistakes.no-node", node=name), say("mistakes.use-one", names=tuple(names)))
+                self._add_error(path, say("mistakes.no-node", node=name), say("mistakes.use-one", names=tuple(names)))

@@ -20,23 +20,23 @@ from quorate.model.sentences import Sentence, say
 
 from . import NAME_PATTERN, NODE_ID_MAX, OPTIONS, SettingsKey, SettingType
 from .agreed import Agreed
-from .options import SETTABLE
+from .options import SETTABLE_KEY_NAMES
 from .raw import ChangeError, Raw, to_raw, validate_raw
 
-NETWORKS = ("udp", "multicast", "broadcast")
-_VOTES = "votes."
+NETWORK_LINK_KINDS = ("udp", "multicast", "broadcast")
+_VOTES_PREFIX = "votes."
 
 
-def _unknown_name_error(name: str, known: Sequence[str], kind: str) -> ChangeError:
-    close_matches = difflib.get_close_matches(name, known, n=1, cutoff=0.6)
-    return ChangeError(say("changes.unknown", what=kind, name=name, there=_suggestion(close_matches, known)))
+def _unknown_name_error(name: str, known_names: Sequence[str], kind: str) -> ChangeError:
+    close_matches = difflib.get_close_matches(name, known_names, n=1, cutoff=0.6)
+    return ChangeError(say("changes.unknown", what=kind, name=name, there=_suggestion(close_matches, known_names)))
 
 
-def _suggestion(close_matches: Sequence[str], known: Sequence[str]) -> Sentence:
+def _suggestion(close_matches: Sequence[str], known_names: Sequence[str]) -> Sentence:
     """Return a message that suggests a close match, or else lists the known names."""
     if close_matches:
         return say("changes.did-you-mean", name=close_matches[0])
-    return say("changes.there-are", names=tuple(known)) if known else say("changes.there-is-none")
+    return say("changes.there-are", names=tuple(known_names)) if known_names else say("changes.there-is-none")
 
 
 def _find_row(raw: Raw, table: str, name: str) -> Raw:
@@ -48,7 +48,7 @@ def _find_row(raw: Raw, table: str, name: str) -> Raw:
     return match
 
 
-def _check_new(raw: Raw, table: str, name: str) -> None:
+def _check_new_name(raw: Raw, table: str, name: str) -> None:
     if not NAME_PATTERN.fullmatch(name):
         raise ChangeError(say("changes.no-name", name=name))
     if any(row["name"] == name for row in raw[table]):
@@ -61,7 +61,7 @@ def add_node(agreed: Agreed, name: str, addresses: Sequence[str], votes: int = 1
     links.
     """
     raw = to_raw(agreed)
-    _check_new(raw, "nodes", name)
+    _check_new_name(raw, "nodes", name)
     needed_two_node = _needs_two_node(raw)
     _set_addresses(raw, name, addresses)
     raw["nodes"].append({"name": name, "id": _next_id(raw), "votes": votes})
@@ -78,7 +78,7 @@ def set_node_addresses(agreed: Agreed, name: str, addresses: Sequence[str]) -> A
 
 
 def _set_addresses(raw: Raw, name: str, addresses: Sequence[str]) -> None:
-    networks = [link for link in raw["links"] if link["kind"] in NETWORKS]
+    networks = [link for link in raw["links"] if link["kind"] in NETWORK_LINK_KINDS]
     if not networks:
         raise ChangeError(say("changes.no-network", node=name))
     if len(addresses) != len(networks):
@@ -99,11 +99,11 @@ def _next_id(raw: Raw) -> int:
     """Return the id for a new node. While higher ids are available, it avoids ids of removed nodes, which may still be
     remembered somewhere.
     """
-    known = {node["id"] for node in raw["nodes"]}
+    used_ids = {node["id"] for node in raw["nodes"]}
     return (
-        max(known) + 1
-        if max(known) < NODE_ID_MAX
-        else next(node_id for node_id in itertools.count(1) if node_id not in known)
+        max(used_ids) + 1
+        if max(used_ids) < NODE_ID_MAX
+        else next(node_id for node_id in itertools.count(1) if node_id not in used_ids)
     )
 
 
@@ -118,25 +118,25 @@ def remove_node(agreed: Agreed, name: str) -> Agreed:
     raw["links"] = [link for link in raw["links"] if name not in link.get("devices", {})]
     for link in raw["links"]:
         link.get("addresses", {}).pop(name, None)
-    breakers = [node_name for node_name in raw["quorum"]["auto_tie_breaker_node"].split() if node_name != name]
-    raw["quorum"]["auto_tie_breaker_node"] = " ".join(breakers) or "lowest"
+    tie_breakers = [node_name for node_name in raw["quorum"]["auto_tie_breaker_node"].split() if node_name != name]
+    raw["quorum"]["auto_tie_breaker_node"] = " ".join(tie_breakers) or "lowest"
     _adjust_quorum(raw, needed_two_node)
     return validate_raw(agreed, raw)
 
 
-def rename_node(agreed: Agreed, former: str, name: str) -> Agreed:
+def rename_node(agreed: Agreed, old_name: str, new_name: str) -> Agreed:
     """Return the settings with a node renamed. The node keeps its id, by which it learns its new name."""
     raw = to_raw(agreed)
-    row = _find_row(raw, "nodes", former)
-    _check_new(raw, "nodes", name)
-    row["name"] = name
+    row = _find_row(raw, "nodes", old_name)
+    _check_new_name(raw, "nodes", new_name)
+    row["name"] = new_name
     for link in raw["links"]:
         for key in ("addresses", "devices"):
             if key in link:
-                link[key] = {name if node == former else node: value for node, value in link[key].items()}
-    breakers = raw["quorum"]["auto_tie_breaker_node"].split()
+                link[key] = {new_name if node == old_name else node: value for node, value in link[key].items()}
+    tie_breakers = raw["quorum"]["auto_tie_breaker_node"].split()
     raw["quorum"]["auto_tie_breaker_node"] = " ".join(
-        name if node_name == former else node_name for node_name in breakers
+        new_name if node_name == old_name else node_name for node_name in tie_breakers
     )
     return validate_raw(agreed, raw)
 
@@ -167,14 +167,14 @@ def add_link(agreed: Agreed, name: str, endpoints: Mapping[str, str], values: Ma
     `endpoints` has the address or device of each node. `values` has the link's other keys, as text.
     """
     raw = to_raw(agreed)
-    _check_new(raw, "links", name)
-    link: Raw = {"name": name, "number": _next_number(raw), "kind": _kind_of(endpoints)}
+    _check_new_name(raw, "links", name)
+    link: Raw = {"name": name, "number": _next_number(raw), "kind": _link_kind(endpoints)}
     raw["links"].append(link)
     _change_link(raw, link, endpoints, values)
     return validate_raw(agreed, raw)
 
 
-def _kind_of(endpoints: Mapping[str, str]) -> str:
+def _link_kind(endpoints: Mapping[str, str]) -> str:
     return "serial" if endpoints and all(endpoint.startswith("/") for endpoint in endpoints.values()) else "udp"
 
 
@@ -183,9 +183,13 @@ def _next_number(raw: Raw) -> int:
 
     Packets carry this number, so that of a recently removed link is avoided while higher numbers are available.
     """
-    known = {link["number"] for link in raw["links"]}
-    above = max(known, default=-1) + 1
-    return above if above <= 255 else next(number for number in itertools.count() if number not in known)
+    used_numbers = {link["number"] for link in raw["links"]}
+    next_number = max(used_numbers, default=-1) + 1
+    return (
+        next_number
+        if next_number <= 255
+        else next(number for number in itertools.count() if number not in used_numbers)
+    )
 
 
 def change_link(agreed: Agreed, name: str, endpoints: Mapping[str, str], values: Mapping[str, str]) -> Agreed:
@@ -218,15 +222,15 @@ def change_engine(agreed: Agreed, engine: str) -> Agreed:
     return validate_raw(agreed, {**to_raw(agreed), "engine": engine})
 
 
-def options_set(agreed: Agreed, values: Mapping[str, str]) -> Agreed:
-    """Return the settings with `values` applied. They are given as text, for keys of `SETTABLE`, keys of [quorum], or
+def set_options(agreed: Agreed, values: Mapping[str, str]) -> Agreed:
+    """Return the settings with `values` applied. They are given as text, for keys of `SETTABLE_KEY_NAMES`, keys of [quorum], or
     `votes.NODE`.
     """
     raw = to_raw(agreed)
     for name, text in values.items():
-        if name.startswith(_VOTES):
-            _find_row(raw, "nodes", name.removeprefix(_VOTES))["votes"] = _parse_value("nodes", "votes", text)
-        elif name in SETTABLE:
+        if name.startswith(_VOTES_PREFIX):
+            _find_row(raw, "nodes", name.removeprefix(_VOTES_PREFIX))["votes"] = _parse_value("nodes", "votes", text)
+        elif name in SETTABLE_KEY_NAMES:
             raw[name] = _parse_value("", name, text)
         elif name in raw["quorum"]:
             raw["quorum"][name] = _parse_value("quorum", name, text)
@@ -238,7 +242,7 @@ def options_set(agreed: Agreed, values: Mapping[str, str]) -> Agreed:
 
 
 def _not_settable_message(name: str, raw: Raw) -> Sentence:
-    elsewhere = {
+    how_to_change = {
         "engine": say("changes.by-engine"),
         "cluster": say("changes.for-life"),
         "nodes": say("changes.by-command", command="quorate node"),
@@ -246,19 +250,19 @@ def _not_settable_message(name: str, raw: Raw) -> Sentence:
         "arbiters": say("changes.by-command", command="quorate arbiter"),
         "votes": say("changes.write-votes"),
     }
-    if name in elsewhere:
-        return say("changes.not-set-so", name=name, how=elsewhere[name])
+    if name in how_to_change:
+        return say("changes.not-set-so", name=name, how=how_to_change[name])
     if any(option.name == name and option.table in ("", "watchdog", "alerts", "console") for option in OPTIONS):
         return say("changes.of-machine", name=name)
-    known = [*SETTABLE, *raw["quorum"], "votes.NODE"]
-    close_matches = difflib.get_close_matches(name, known, n=1, cutoff=0.6)
-    return say("changes.unknown", what="option", name=name, there=_suggestion(close_matches, known))
+    known_names = [*SETTABLE_KEY_NAMES, *raw["quorum"], "votes.NODE"]
+    close_matches = difflib.get_close_matches(name, known_names, n=1, cutoff=0.6)
+    return say("changes.unknown", what="option", name=name, there=_suggestion(close_matches, known_names))
 
 
 def add_arbiter(agreed: Agreed, name: str, kind: str, values: Mapping[str, str]) -> Agreed:
     """Return the settings with a new arbiter. A voting arbiter replaces `two_node`."""
     raw = to_raw(agreed)
-    _check_new(raw, "arbiters", name)
+    _check_new_name(raw, "arbiters", name)
     needed_two_node = _needs_two_node(raw)
     row: Raw = {"name": name, "kind": kind, "options": {}}
     raw["arbiters"].append(row)
@@ -302,8 +306,8 @@ def _parse_value(table: str, name: str, text: str) -> object:
     """Convert text to the TOML value of a key. Text of the wrong type is returned unchanged, for validation to reject."""
     option = next((key for key in OPTIONS if (key.table, key.name) == (table, name)), None)
     if option is None:
-        known = [key.name for key in OPTIONS if key.table == table]
-        raise _unknown_name_error(name, known, "key")
+        known_names = [key.name for key in OPTIONS if key.table == table]
+        raise _unknown_name_error(name, known_names, "key")
     return _convert(option, text)
 
 

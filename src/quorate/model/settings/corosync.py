@@ -40,7 +40,7 @@ LINK_MODE = "link_mode: active"  # send each message over all links
 _RETRANSMITS_DEFAULT = 4  # before a token counts as lost
 _RETRANSMIT_MS_MIN = 30  # Corosync rejects a file with a lower value
 _POLL_MS = 200  # how often libknet polls its links
-_PING_TIMEOUT_ALONE_MS, _PING_TIMEOUT_MS = 2000, 700
+_SINGLE_LINK_PING_TIMEOUT_MS, _PING_TIMEOUT_MS = 2000, 700
 _FORMER_PING_TIMEOUT_MS_MAX = 250  # written by earlier releases, with a fifth of it as the interval
 _LINK_FAILOVER_MS = 300  # one late poll, plus the time for the members to find each other again
 _LISTENING_FLAG = "00010000"  # __SO_ACCEPTCON of the kernel
@@ -67,13 +67,13 @@ class Section(msgspec.Struct):
     values: dict[str, str] = msgspec.field(default_factory=dict)
     sections: list[Section] = msgspec.field(default_factory=list)
 
-    def all(self, name: str) -> list[Section]:
+    def subsections(self, name: str) -> list[Section]:
         return [section for section in self.sections if section.name == name]
 
     def merged_section(self, name: str) -> Section:
         """Return all subsections with this name merged into one, as Corosync reads them."""
         merged = Section(name)
-        for section in self.all(name):
+        for section in self.subsections(name):
             merged.line = merged.line or section.line
             merged.values.update(section.values)
             merged.sections += section.sections
@@ -110,8 +110,8 @@ def rings(settings: Settings) -> dict[int, UdpLink]:
     """Return the udp links by their numbers, which Corosync uses too. Raises SaidError if Corosync cannot support the
     links.
     """
-    if serial := _serial_link_names(settings):
-        raise SaidError(say("conf.no-serial", links=serial))
+    if serial_links := _serial_link_names(settings):
+        raise SaidError(say("conf.no-serial", links=serial_links))
     links = {link.number: link for link in settings.links if isinstance(link, UdpLink)}
     if not links:
         raise SaidError(say("conf.no-udp"))
@@ -130,17 +130,17 @@ def _retransmits(token: int) -> int:
     """Return how often Corosync may retransmit the token: its default, or fewer times if the token timeout is too short
     for that.
     """
-    fitting = (
+    fitting_counts = (
         count for count in range(_RETRANSMITS_DEFAULT, 1, -1) if _retransmit_ms(token, count) >= _RETRANSMIT_MS_MIN
     )
-    return next(fitting, 1)
+    return next(fitting_counts, 1)
 
 
 def _retransmit_ms(token: int, retransmits: int) -> int:
     return int(token / (retransmits + 0.2))
 
 
-def time_lines(token_ms: int) -> list[str]:
+def format_timeout_lines(token_ms: int) -> list[str]:
     token, consensus = split_token_ms(token_ms)
     retransmits = _retransmits(token)
     return [
@@ -152,7 +152,7 @@ def time_lines(token_ms: int) -> list[str]:
     ]
 
 
-class Pings(msgspec.Struct, frozen=True):
+class PingTiming(msgspec.Struct, frozen=True):
     """The ping timing of a link. `interval_ms` is the interval that libknet really uses."""
 
     interval_ms: int
@@ -169,16 +169,16 @@ class Pings(msgspec.Struct, frozen=True):
 
 def _default_pings(is_only_link: bool) -> dict[str, str]:
     """Return the ping settings that quorate writes for a link. `is_only_link` is True if the cluster has no other link."""
-    timeout = _PING_TIMEOUT_ALONE_MS if is_only_link else _PING_TIMEOUT_MS
+    timeout = _SINGLE_LINK_PING_TIMEOUT_MS if is_only_link else _PING_TIMEOUT_MS
     return {"knet_ping_interval": str(_POLL_MS), "knet_ping_timeout": str(timeout), "knet_pong_count": "2"}
 
 
-def _pings(interface: Mapping[str, str], token: int) -> Pings:
+def _ping_timing(interface: Mapping[str, str], token: int) -> PingTiming:
     """Return the ping timing of a link, with Corosync's defaults for missing keys. Raises ValueError."""
     pongs = int(interface.get("knet_pong_count", 0)) or 2
     interval = int(interface.get("knet_ping_interval", 0)) or token // (2 * pongs)
     timeout = int(interface.get("knet_ping_timeout", 0)) or token // pongs
-    return Pings(max(1, -(-interval // _POLL_MS)) * _POLL_MS, timeout)
+    return PingTiming(max(1, -(-interval // _POLL_MS)) * _POLL_MS, timeout)
 
 
 def _has_generated_pings(interface: Mapping[str, str]) -> bool:
@@ -187,46 +187,48 @@ def _has_generated_pings(interface: Mapping[str, str]) -> bool:
     if pings in (_default_pings(True), _default_pings(False)):
         return True
     interval, timeout, pongs = pings.values()
-    is_former = (
+    is_from_earlier_release = (
         timeout.isdecimal() and int(timeout) <= _FORMER_PING_TIMEOUT_MS_MAX and interval == str(int(timeout) // 5)
     )
-    return is_former and pongs == "2"
+    return is_from_earlier_release and pongs == "2"
 
 
-def interface_lines(
-    number: int, link: UdpLink, token_ms: int, existing: Mapping[str, str], is_only_link: bool
+def format_interface_lines(
+    number: int, link: UdpLink, token_ms: int, existing_values: Mapping[str, str], is_only_link: bool
 ) -> list[str]:
-    """Return the lines of a link's `interface` section.
+    """Return the lines of a link's `interface_values` section.
 
     `existing_values` has the values that the file already has for the link. A user's ping settings are kept if they are
     adequate.
     """
-    custom_pings = {key: value for key, value in existing.items() if key.startswith(("knet_ping_", "knet_pong_"))}
+    custom_pings = {
+        key: value for key, value in existing_values.items() if key.startswith(("knet_ping_", "knet_pong_"))
+    }
     if custom_pings and not _can_keep_pings(custom_pings, token_ms, is_only_link):
-        existing = {key: value for key, value in existing.items() if key not in custom_pings}
+        existing_values = {key: value for key, value in existing_values.items() if key not in custom_pings}
         custom_pings = {}
     values = {
         **({} if custom_pings else _default_pings(is_only_link)),
-        **existing,
+        **existing_values,
         "linknumber": str(number),
         "mcastport": str(link.port),
     }
-    first = ("linknumber", "mcastport")
-    ordered = [*first, *(key for key in values if key not in first)]
-    return ["    interface {", *(f"        {key}: {values[key]}" for key in ordered), "    }"]
+    leading_keys = ("linknumber", "mcastport")
+    ordered_keys = [*leading_keys, *(key for key in values if key not in leading_keys)]
+    return ["    interface {", *(f"        {key}: {values[key]}" for key in ordered_keys), "    }"]
 
 
 def _can_keep_pings(custom_pings: Mapping[str, str], token_ms: int, is_only_link: bool) -> bool:
     if _has_generated_pings(custom_pings):
         return False  # regenerate them for the current links
     try:
-        pings = _pings(custom_pings, split_token_ms(token_ms)[0])
+        pings = _ping_timing(custom_pings, split_token_ms(token_ms)[0])
     except ValueError:
         return False
     return pings.is_steady and (is_only_link or pings.can_fail_over_within(token_ms))
 
 
-def nodelist_lines(settings: Settings, links: Mapping[int, UdpLink]) -> list[str]:
+def format_nodelist_lines(settings: Settings, links: Mapping[int, UdpLink]) -> list[str]:
     lines = ["nodelist {"]
     for node in settings.nodes:
         lines += ["    node {", f"        name: {node.name}", f"        nodeid: {node.id}"]
@@ -244,10 +246,10 @@ def needs_two_node(settings: Settings, root: Section | None = None) -> bool:
     `root` is the existing file, if there is one. Corosync rejects `two_node` together with a quorum device, which has a
     vote.
     """
-    has_device = root is not None and bool(root.merged_section("quorum").all("device"))
-    others_decide = settings.quorum.auto_tie_breaker or any(arbiter.weight for arbiter in settings.arbiters)
-    are_equal = len(settings.nodes) == 2 and all(node.votes == 1 for node in settings.nodes)
-    return settings.quorum.two_node or (are_equal and others_decide and not has_device)
+    has_device = root is not None and bool(root.merged_section("quorum").subsections("device"))
+    has_tie_breaker = settings.quorum.auto_tie_breaker or any(arbiter.weight for arbiter in settings.arbiters)
+    has_two_equal_nodes = len(settings.nodes) == 2 and all(node.votes == 1 for node in settings.nodes)
+    return settings.quorum.two_node or (has_two_equal_nodes and has_tie_breaker and not has_device)
 
 
 def format_conf(settings: Settings, log_file: str = "", key_file: str = "") -> str:
@@ -265,11 +267,11 @@ def format_conf(settings: Settings, log_file: str = "", key_file: str = "") -> s
         "    crypto_cipher: aes256",
         "    crypto_hash: sha256",
         *([f"    keyfile: {key_file}"] if key_file else []),
-        *time_lines(settings.token_ms),
+        *format_timeout_lines(settings.token_ms),
     ]
     for number, link in links.items():
-        lines += interface_lines(number, link, settings.token_ms, {}, len(links) == 1)
-    lines += ["}", "", *nodelist_lines(settings, links), "", "quorum {", "    provider: corosync_votequorum"]
+        lines += format_interface_lines(number, link, settings.token_ms, {}, len(links) == 1)
+    lines += ["}", "", *format_nodelist_lines(settings, links), "", "quorum {", "    provider: corosync_votequorum"]
     if needs_two_node(settings):
         lines += ["    two_node: 1"]
     lines += [f"    wait_for_all: {int(settings.quorum.wait_for_all)}", "}", "", "logging {"]
@@ -321,10 +323,10 @@ def _check_encoding(text: str, source: str) -> str:
     """
     if "\0" in text:
         raise ConfError(source, 1, say("conf.no-utf8"), say("conf.save-as-utf8"))
-    bare = text.removeprefix("\ufeff")
-    if bare != text and bare.partition("\n")[0].strip()[:1] not in ("", "#"):
+    text_without_bom = text.removeprefix("\ufeff")
+    if text_without_bom != text and text_without_bom.partition("\n")[0].strip()[:1] not in ("", "#"):
         raise ConfError(source, 1, say("conf.marked"), say("conf.save-without-mark"))
-    return bare
+    return text_without_bom
 
 
 def check(text: str, settings: Settings, source: str = CONF_FILE_DEFAULT) -> list[ConfProblem]:
@@ -367,9 +369,9 @@ def _check_totem(root: Section, settings: Settings) -> Iterator[_Finding]:
     transport = totem.get("transport", "knet")
     if transport != "knet":
         yield "error", "totem.transport", say("conf.other-transport", transport=transport), say("conf.use-knet")
-    secured = totem.get("secauth", "off") == "on"
-    cipher = totem.get("crypto_cipher", "aes256" if secured else "none")
-    digest = totem.get("crypto_hash", "sha256" if secured else "none")
+    has_secauth = totem.get("secauth", "off") == "on"
+    cipher = totem.get("crypto_cipher", "aes256" if has_secauth else "none")
+    digest = totem.get("crypto_hash", "sha256" if has_secauth else "none")
     if cipher == "none":
         yield "error", "totem.crypto_cipher", say("conf.no-encryption"), say("conf.encrypt")
     elif digest == "none":
@@ -383,7 +385,7 @@ def effective_times(root: Section) -> tuple[int, int]:
     Raises ValueError.
     """
     totem = root.merged_section("totem").values
-    nodes = len(root.merged_section("nodelist").all("node"))
+    nodes = len(root.merged_section("nodelist").subsections("node"))
     token = int(totem.get("token", _TOKEN_DEFAULT))
     if nodes > 2:
         token += (nodes - 2) * int(totem.get("token_coefficient", _COEFFICIENT_DEFAULT))
@@ -403,18 +405,18 @@ def is_token_accepted(root: Section) -> bool:
     return retransmission(root)[0] >= _RETRANSMIT_MS_MIN
 
 
-def is_outdated(root: Section, links: Collection[int]) -> bool:
+def has_outdated_pings(root: Section, links: Collection[int]) -> bool:
     """Return whether a link has ping settings that quorate generated in an earlier release, or for a different number
     of links.
     """
-    interfaces = [interface(root, number) for number in links]
+    interfaces = [interface_values(root, number) for number in links]
     defaults = _default_pings(len(links) == 1)
     return any(_has_generated_pings(values) and defaults.items() - values.items() for values in interfaces)
 
 
-def interface(root: Section, number: int) -> dict[str, str]:
-    """Return the values in the `interface` section of a link."""
-    sections = root.merged_section("totem").all("interface")
+def interface_values(root: Section, number: int) -> dict[str, str]:
+    """Return the values in the `interface_values` section of a link."""
+    sections = root.merged_section("totem").subsections("interface")
     return next((section.values for section in sections if section.values.get("linknumber", "0") == str(number)), {})
 
 
@@ -445,7 +447,7 @@ def _check_pings(root: Section, settings: Settings) -> Iterator[_Finding]:
         token, consensus = effective_times(root)
         retransmit_ms, retransmits = retransmission(root)
         links = [link for link in settings.links if isinstance(link, UdpLink)]
-        link_pings = [(link, _pings(interface(root, link.number), token)) for link in links]
+        link_pings = [(link, _ping_timing(interface_values(root, link.number), token)) for link in links]
     except ValueError:
         return  # reported by `_check_times`, or by Corosync itself
     if not is_token_accepted(root):
@@ -457,66 +459,69 @@ def _check_pings(root: Section, settings: Settings) -> Iterator[_Finding]:
         if not pings.is_steady:
             problem = say("conf.link-shaky", link=link.name, timeout_ms=pings.timeout_ms, interval_ms=pings.interval_ms)
             yield "warning", f"totem.interface {link.number}", problem, remedy
-    slowest, total_ms = (
+    slowest_failover_ms, total_ms = (
         max((pings.timeout_ms for _, pings in link_pings), default=0) + _LINK_FAILOVER_MS,
         token + consensus,
     )
-    if len(links) > 1 and slowest > total_ms:
+    if len(links) > 1 and slowest_failover_ms > total_ms:
         is_active = root.merged_section("totem").values.get("link_mode") == "active"
-        code, least = "conf.switched-off" if is_active else "conf.takeover-late", _PING_TIMEOUT_MS + _LINK_FAILOVER_MS
-        longer = say("conf.longer-token", token_ms=least)
+        code, min_token_ms = (
+            "conf.switched-off" if is_active else "conf.takeover-late",
+            _PING_TIMEOUT_MS + _LINK_FAILOVER_MS,
+        )
+        longer_token_remedy = say("conf.longer-token", token_ms=min_token_ms)
         yield (
             "warning",
             "totem.token",
-            say(code, needed_ms=slowest, together_ms=total_ms),
-            longer if total_ms < least else remedy,
+            say(code, needed_ms=slowest_failover_ms, together_ms=total_ms),
+            longer_token_remedy if total_ms < min_token_ms else remedy,
         )
 
 
 def _check_nodes(root: Section, settings: Settings) -> Iterator[_Finding]:
-    listed: dict[str, str] = {}
-    for number, node in enumerate(root.merged_section("nodelist").all("node"), start=1):
+    ids_by_name: dict[str, str] = {}
+    for number, node in enumerate(root.merged_section("nodelist").subsections("node"), start=1):
         name, id = node.values.get("name", ""), node.values.get("nodeid", "")
         if not name or not id:
             yield "error", f"nodelist.node {number}", say("conf.nameless-node"), say("conf.write-both")
             continue
-        listed[name] = id
-    for configured in settings.nodes:
-        id = listed.pop(configured.name, "")
+        ids_by_name[name] = id
+    for configured_node in settings.nodes:
+        id = ids_by_name.pop(configured_node.name, "")
         if not id:
             yield (
                 "error",
                 "nodelist",
-                say("conf.node-missing", node=configured.name),
-                say("conf.add-node", id=configured.id),
+                say("conf.node-missing", node=configured_node.name),
+                say("conf.add-node", id=configured_node.id),
             )
-        elif id != str(configured.id):
+        elif id != str(configured_node.id):
             yield (
                 "error",
                 "nodelist",
-                say("conf.other-id", node=configured.name, id=id, wanted=configured.id),
+                say("conf.other-id", node=configured_node.name, id=id, wanted=configured_node.id),
                 say("conf.make-equal"),
             )
-    for name in listed:
+    for name in ids_by_name:
         yield "error", "nodelist", say("conf.unknown-node", node=name), say("conf.add-or-remove-node")
 
 
 def _check_links(root: Section, settings: Settings) -> Iterator[_Finding]:
-    if serial := _serial_link_names(settings):
-        yield "error", "nodelist", say("conf.serial-there"), say("conf.remove-links", links=serial)
+    if serial_links := _serial_link_names(settings):
+        yield "error", "nodelist", say("conf.serial-there"), say("conf.remove-links", links=serial_links)
     links = {link.number: link for link in settings.links if isinstance(link, UdpLink)}
     if max(links, default=0) >= LINKS_MAX:
         yield "error", "nodelist", say("conf.number-there", most=LINKS_MAX - 1, number=max(links)), ""
     ports = {
         section.values.get("linknumber", "0"): section.values.get("mcastport")
-        for section in root.merged_section("totem").all("interface")
+        for section in root.merged_section("totem").subsections("interface")
     }
     for number, link in links.items():
         port = ports.get(str(number)) or str(PORT_DEFAULT + number)
         if port != str(link.port):
             problem = say("conf.other-port", link=link.name, port=link.port, here=port)
             yield "error", f"totem.interface {number}", problem, say("conf.write-port", port=link.port)
-    for node in root.merged_section("nodelist").all("node"):
+    for node in root.merged_section("nodelist").subsections("node"):
         name = node.values.get("name", "")
         for number, link in links.items():
             expected = link.addresses.get(name)
@@ -533,8 +538,13 @@ def _check_quorum(root: Section, settings: Settings) -> Iterator[_Finding]:
         yield "error", "quorum.provider", say("conf.no-provider"), say("conf.write-provider")
     two_node = quorum.get("two_node", "0") == "1"
     if two_node != needs_two_node(settings, root) and len(settings.nodes) == 2:
-        missing = "conf.two-node-there" if settings.quorum.two_node else "conf.two-node-decided"
-        yield "warning", "quorum.two_node", say("conf.two-node-here" if two_node else missing), say("conf.make-equal")
+        missing_code = "conf.two-node-there" if settings.quorum.two_node else "conf.two-node-decided"
+        yield (
+            "warning",
+            "quorum.two_node",
+            say("conf.two-node-here" if two_node else missing_code),
+            say("conf.make-equal"),
+        )
 
 
 def _is_same_address(actual: str, expected: str) -> bool:
@@ -550,8 +560,8 @@ def check_running(cmap: Mapping[str, int | float | str], settings: Settings) -> 
     The file may have changed since Corosync started. Timeouts that are missing from the cmap are not checked.
     """
     problems: list[Sentence] = []
-    cipher, secured = str(cmap.get("totem.crypto_cipher", "")), cmap.get("totem.secauth") == "on"
-    if cipher in ("", "none") and not (secured and not cipher):
+    cipher, has_secauth = str(cmap.get("totem.crypto_cipher", "")), cmap.get("totem.secauth") == "on"
+    if cipher in ("", "none") and not (has_secauth and not cipher):
         problems.append(say("conf.runs-open"))
     token, consensus = cmap.get("runtime.config.totem.token"), cmap.get("runtime.config.totem.consensus")
     if isinstance(token, int) and isinstance(consensus, int) and token + consensus < settings.token_ms:
@@ -562,7 +572,7 @@ def check_running(cmap: Mapping[str, int | float | str], settings: Settings) -> 
     return problems
 
 
-def answers(sockets: Iterable[str]) -> bool:
+def has_cmap_socket(sockets: Iterable[str]) -> bool:
     """Return whether one of the given lines of /proc/net/unix is Corosync's `cmap` socket.
 
     libqb creates the socket in the abstract namespace. Its name then starts and ends with zero bytes, which are shown

@@ -19,7 +19,7 @@ from quorate.model.settings import corosync as corosync_conf
 
 _TIMEOUT_KEYS = ("token", "token_coefficient", "token_retransmits_before_loss_const", "consensus")
 
-_BAD_TOKEN = ("conf.token-short", "conf.token-refused")
+_BAD_TOKEN_CODES = ("conf.token-short", "conf.token-refused")
 
 
 class ReloadPlan(msgspec.Struct, frozen=True):
@@ -28,18 +28,18 @@ class ReloadPlan(msgspec.Struct, frozen=True):
     steps: tuple[str, ...]  # the texts to write and reload, in order
     final: str  # the text that must be in place at the next start
     problem: Sentence | None = None  # why the last step is not `final`
-    is_asked: bool = True  # the new settings require the change; False if it only improves the link timeouts
+    is_required: bool = True  # the new settings require the change; False if it only improves the link timeouts
 
 
-def plan(text: str, present: Settings, following: Settings) -> ReloadPlan:
+def plan_reloads(text: str, current: Settings, target: Settings) -> ReloadPlan:
     """Plan the reloads from the corosync.conf `text` to one for the `target` settings.
 
     Raises ConfError if the text is invalid, and SaidError if Corosync cannot support the settings.
     """
-    corosync_conf.format_conf(following)
+    corosync_conf.format_conf(target)
     root = corosync_conf.parse(text, "corosync.conf")
-    errors = [problem for problem in corosync_conf.check(text, following) if problem.severity == "error"]
-    facts = [
+    errors = [problem for problem in corosync_conf.check(text, target) if problem.severity == "error"]
+    relevant_values = [
         (
             settings.nodes,
             settings.links,
@@ -47,22 +47,24 @@ def plan(text: str, present: Settings, following: Settings) -> ReloadPlan:
             settings.token_ms,
             corosync_conf.needs_two_node(settings, root),
         )
-        for settings in (present, following)
+        for settings in (current, target)
     ]
-    if not errors and facts[0] == facts[1]:
-        updated = update_pings(text, following)
-        return ReloadPlan((updated,) if updated != text else (), updated, is_asked=False)
-    links = corosync_conf.rings(following)
-    keeps_times = present.token_ms == following.token_ms and not any(error.what.code in _BAD_TOKEN for error in errors)
-    moved = tuple(number for number, link in links.items() if _is_moved(root, number, link))
-    final = _rewrite(text, root, following, links, keeps_times)
-    if not moved:
+    if not errors and relevant_values[0] == relevant_values[1]:
+        updated_text = update_pings(text, target)
+        return ReloadPlan((updated_text,) if updated_text != text else (), updated_text, is_required=False)
+    links = corosync_conf.rings(target)
+    keeps_times = current.token_ms == target.token_ms and not any(
+        error.what.code in _BAD_TOKEN_CODES for error in errors
+    )
+    moved_links = tuple(number for number, link in links.items() if _is_moved(root, number, link))
+    final = _rewrite(text, root, target, links, keeps_times)
+    if not moved_links:
         return ReloadPlan((final,), final)
-    unchanged = {number: link for number, link in links.items() if number not in moved}
-    remaining = [number for number in unchanged if _addresses(root, number)]
-    if remaining:
-        return ReloadPlan((_rewrite(text, root, following, unchanged, keeps_times), final), final)
-    return ReloadPlan((), final, say("conf.link-moved", links=tuple(links[number].name for number in moved)))
+    unchanged_links = {number: link for number, link in links.items() if number not in moved_links}
+    remaining_links = [number for number in unchanged_links if _addresses(root, number)]
+    if remaining_links:
+        return ReloadPlan((_rewrite(text, root, target, unchanged_links, keeps_times), final), final)
+    return ReloadPlan((), final, say("conf.link-moved", links=tuple(links[number].name for number in moved_links)))
 
 
 def update_pings(text: str, settings: Settings) -> str:
@@ -73,29 +75,31 @@ def update_pings(text: str, settings: Settings) -> str:
     try:
         root = corosync_conf.parse(text, "corosync.conf")
         links = corosync_conf.rings(settings)
-        if not corosync_conf.is_outdated(root, links):
+        if not corosync_conf.has_outdated_pings(root, links):
             return text
-        updated = _rewrite(text, root, settings, links, keeps_times=corosync_conf.is_token_accepted(root))
+        updated_text = _rewrite(text, root, settings, links, keeps_times=corosync_conf.is_token_accepted(root))
     except ValueError:
         return text
-    has_errors = any(problem.severity == "error" for problem in corosync_conf.check(updated, settings))
-    return text if has_errors else updated
+    has_errors = any(problem.severity == "error" for problem in corosync_conf.check(updated_text, settings))
+    return text if has_errors else updated_text
 
 
 def _addresses(root: corosync_conf.Section, number: int) -> dict[str, str]:
     """Return the addresses that the file has for a link, by node name."""
-    nodes = root.merged_section("nodelist").all("node")
+    nodes = root.merged_section("nodelist").subsections("node")
     addresses = {node.values.get("name", ""): node.values.get(f"ring{number}_addr", "") for node in nodes}
     return {name: address for name, address in addresses.items() if address}
 
 
 def _is_moved(root: corosync_conf.Section, number: int, link: UdpLink) -> bool:
     """Return whether the link is in the file with a different port or address."""
-    before = _addresses(root, number)
-    if not before:
+    old_addresses = _addresses(root, number)
+    if not old_addresses:
         return False
-    port = int(corosync_conf.interface(root, number).get("mcastport", corosync_conf.PORT_DEFAULT + number))
-    return port != link.port or any(before[name] != link.addresses[name] for name in before if name in link.addresses)
+    port = int(corosync_conf.interface_values(root, number).get("mcastport", corosync_conf.PORT_DEFAULT + number))
+    return port != link.port or any(
+        old_addresses[name] != link.addresses[name] for name in old_addresses if name in link.addresses
+    )
 
 
 def _rewrite(
@@ -103,10 +107,10 @@ def _rewrite(
 ) -> str:
     """Return the file with its nodes, links and timeouts replaced."""
     totem = [] if "link_mode" in root.merged_section("totem").values else [f"    {corosync_conf.LINK_MODE}"]
-    totem += [] if keeps_times else corosync_conf.time_lines(settings.token_ms)
+    totem += [] if keeps_times else corosync_conf.format_timeout_lines(settings.token_ms)
     for number, link in links.items():
-        totem += corosync_conf.interface_lines(
-            number, link, settings.token_ms, corosync_conf.interface(root, number), len(links) == 1
+        totem += corosync_conf.format_interface_lines(
+            number, link, settings.token_ms, corosync_conf.interface_values(root, number), len(links) == 1
         )
     quorum = [f"    expected_votes: {sum(node.votes for node in settings.nodes)}"] if 0 not in links else []
     quorum += ["    two_node: 1"] if corosync_conf.needs_two_node(settings, root) else []
@@ -114,7 +118,7 @@ def _rewrite(
     omitted_keys = {("totem", key) for key in _TIMEOUT_KEYS if not keeps_times}
     omitted_keys |= {("quorum", key) for key in ("expected_votes", "two_node", "wait_for_all")}
     lines = list(_filter_lines(text, omitted_keys, {"totem": totem, "quorum": quorum}))
-    return "\n".join([*lines, *corosync_conf.nodelist_lines(settings, links), ""])
+    return "\n".join([*lines, *corosync_conf.format_nodelist_lines(settings, links), ""])
 
 
 def _filter_lines(text: str, omitted_keys: Collection[tuple[str, str]], added: dict[str, list[str]]) -> Iterator[str]:

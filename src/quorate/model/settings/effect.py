@@ -15,12 +15,12 @@ from quorate.model.sentences import Said, Sentence, say
 
 from . import Link, SerialLink
 from .agreed import Agreed
-from .options import SETTABLE
+from .options import SETTABLE_KEY_NAMES
 
 _LEASE_KINDS = frozenset({"lock", "witness"})
 
 
-class Votes(msgspec.Struct, frozen=True, kw_only=True):
+class VoteCounts(msgspec.Struct, frozen=True, kw_only=True):
     """The vote counts of a cluster."""
 
     total: int
@@ -28,12 +28,12 @@ class Votes(msgspec.Struct, frozen=True, kw_only=True):
     may_fail: int  # how many nodes, whichever they are, may fail at once while the arbiters answer
 
 
-def count_votes(agreed: Agreed) -> Votes:
+def count_votes(agreed: Agreed) -> VoteCounts:
     node_votes = sorted((node.votes for node in agreed.nodes), reverse=True)
     total = sum(node_votes) + sum(arbiter.weight for arbiter in agreed.arbiters)
     needed = total // 2 + 1
     may_fail = sum(total - sum(node_votes[: count + 1]) >= needed for count in range(len(node_votes) - 1))
-    return Votes(total=total, needed=needed, may_fail=1 if agreed.quorum.two_node else may_fail)
+    return VoteCounts(total=total, needed=needed, may_fail=1 if agreed.quorum.two_node else may_fail)
 
 
 def no_quorum_reason(agreed: Agreed, online: Collection[str]) -> Said:
@@ -41,10 +41,10 @@ def no_quorum_reason(agreed: Agreed, online: Collection[str]) -> Said:
     if agreed.quorum.two_node and online:
         return ""
     counts, arbiter_votes = count_votes(agreed), sum(arbiter.weight for arbiter in agreed.arbiters)
-    present = sum(node.votes for node in agreed.nodes if node.name in online) + arbiter_votes
-    if present >= counts.needed:
+    online_votes = sum(node.votes for node in agreed.nodes if node.name in online) + arbiter_votes
+    if online_votes >= counts.needed:
         return ""
-    return say("changes.quorum-lost", votes=present, total=counts.total, needed=counts.needed)
+    return say("changes.quorum-lost", votes=online_votes, total=counts.total, needed=counts.needed)
 
 
 def describe_change(former: Agreed, agreed: Agreed) -> tuple[Sentence, ...]:
@@ -64,37 +64,37 @@ def _describe_pending_votes(former: Agreed, agreed: Agreed) -> Iterator[Sentence
     """Point out new arbiters that cannot vote at once. The vote counts assume that arbiters answer, but a lock service
     takes time.
     """
-    known = {arbiter.name for arbiter in former.arbiters}
+    old_names = {arbiter.name for arbiter in former.arbiters}
     new_names = tuple(
-        arbiter.name for arbiter in agreed.arbiters if arbiter.kind in _LEASE_KINDS and arbiter.name not in known
+        arbiter.name for arbiter in agreed.arbiters if arbiter.kind in _LEASE_KINDS and arbiter.name not in old_names
     )
     if new_names:
         yield say("changes.arbiter-fresh", arbiters=new_names)
 
 
 def _describe_differences(former: Agreed, agreed: Agreed) -> Iterator[Sentence]:
-    renamed = {
+    new_names = {
         old.name: new.name for old in former.nodes for new in agreed.nodes if old.id == new.id and old.name != new.name
     }
-    yield from (say("changes.node-renamed", former=old, name=new) for old, new in renamed.items())
+    yield from (say("changes.node-renamed", former=old, name=new) for old, new in new_names.items())
     old_names, names = {node.name for node in former.nodes}, {node.name for node in agreed.nodes}
     for node in agreed.nodes:
-        if node.name not in old_names and node.name not in renamed.values():
+        if node.name not in old_names and node.name not in new_names.values():
             networks = (link for link in agreed.links if not isinstance(link, SerialLink))
             addresses = tuple(
                 say("changes.address-on", address=link.addresses[node.name], link=link.name) for link in networks
             )
             yield say("changes.node-added", node=node.name, id=node.id, places=addresses)
     for node in former.nodes:
-        if node.name not in names and node.name not in renamed:
+        if node.name not in names and node.name not in new_names:
             yield say("changes.node-removed", node=node.name)
     for old_node in former.nodes:
         new_node = next((node for node in agreed.nodes if node.id == old_node.id), old_node)
         if new_node.votes != old_node.votes:
             yield say("changes.node-votes", node=new_node.name, former=old_node.votes, votes=new_node.votes)
-    yield from _describe_links(former, agreed, renamed)
+    yield from _describe_links(former, agreed, new_names)
     yield from _describe_arbiters(former, agreed)
-    for name in (*SETTABLE, "engine"):
+    for name in (*SETTABLE_KEY_NAMES, "engine"):
         old, new = getattr(former, name), getattr(agreed, name)
         if old != new:
             yield say("changes.value", name=name, former=_format_value(old), value=_format_value(new))
@@ -104,17 +104,17 @@ def _describe_differences(former: Agreed, agreed: Agreed) -> Iterator[Sentence]:
             yield say("changes.value", name=name, former=_format_value(old), value=_format_value(new))
 
 
-def _describe_links(former: Agreed, agreed: Agreed, renamed: Mapping[str, str]) -> Iterator[Sentence]:
+def _describe_links(former: Agreed, agreed: Agreed, new_names: Mapping[str, str]) -> Iterator[Sentence]:
     """Describe the changes to the links, which are matched by number."""
-    before, after = ({link.number: link for link in settings.links} for settings in (former, agreed))
-    for number, link in after.items():
-        if number not in before:
+    old_links, new_links = ({link.number: link for link in settings.links} for settings in (former, agreed))
+    for number, link in new_links.items():
+        if number not in old_links:
             yield say("changes.link-added", link=link.name, kind=link.kind, ends=_format_endpoints(link))
             continue
-        old_link = before[number]
+        old_link = old_links[number]
         endpoints, old_endpoints = (
             _endpoints(link),
-            {renamed.get(node, node): end for node, end in _endpoints(old_link).items()},
+            {new_names.get(node, node): end for node, end in _endpoints(old_link).items()},
         )
         for node in (node for node in endpoints if node in old_endpoints and endpoints[node] != old_endpoints[node]):
             yield say(
@@ -130,8 +130,8 @@ def _describe_links(former: Agreed, agreed: Agreed, renamed: Mapping[str, str]) 
                     former=_format_value(old),
                     value=_format_value(new),
                 )
-    for number, link in before.items():
-        if number not in after:
+    for number, link in old_links.items():
+        if number not in new_links:
             yield say("changes.link-removed", link=link.name)
 
 
@@ -144,41 +144,52 @@ def _format_endpoints(link: Link) -> tuple[str, ...]:
 
 
 def _describe_arbiters(former: Agreed, agreed: Agreed) -> Iterator[Sentence]:
-    before, after = ({arbiter.name: arbiter for arbiter in settings.arbiters} for settings in (former, agreed))
-    for name, arbiter in after.items():
-        if name not in before:
+    old_arbiters, new_arbiters = (
+        {arbiter.name: arbiter for arbiter in settings.arbiters} for settings in (former, agreed)
+    )
+    for name, arbiter in new_arbiters.items():
+        if name not in old_arbiters:
             yield say("changes.arbiter-added", arbiter=name, kind=arbiter.kind)
-        elif before[name] != arbiter:
-            old, new = ({**msgspec.structs.asdict(version), **version.options} for version in (before[name], arbiter))
+        elif old_arbiters[name] != arbiter:
+            old, new = (
+                {**msgspec.structs.asdict(version), **version.options} for version in (old_arbiters[name], arbiter)
+            )
             keys = [key for key in {**old, **new} if key != "options" and old.get(key) != new.get(key)]
             values = tuple(
                 mask_urls(f"{key} {_format_value(old.get(key))} -> {_format_value(new.get(key))}") for key in keys
             )
             yield say("changes.arbiter-values", arbiter=name, values=values)
-    yield from (say("changes.arbiter-removed", arbiter=name) for name in before if name not in after)
+    yield from (say("changes.arbiter-removed", arbiter=name) for name in old_arbiters if name not in new_arbiters)
 
 
 def _describe_votes(former: Agreed, agreed: Agreed) -> Iterator[Sentence]:
-    old, new = count_votes(former), count_votes(agreed)
-    if old == new and former.quorum == agreed.quorum:
+    old_counts, new_counts = count_votes(former), count_votes(agreed)
+    if old_counts == new_counts and former.quorum == agreed.quorum:
         return
-    tolerance = _describe_tolerance(agreed, new)
-    if old.total == new.total and old.needed == new.needed:
-        yield say("changes.votes", total=new.total, needed=new.needed, who=tolerance)
+    tolerance = _describe_tolerance(agreed, new_counts)
+    if old_counts.total == new_counts.total and old_counts.needed == new_counts.needed:
+        yield say("changes.votes", total=new_counts.total, needed=new_counts.needed, who=tolerance)
         return
     yield say(
-        "changes.votes-before", total=new.total, needed=new.needed, before=old.needed, of=old.total, who=tolerance
+        "changes.votes-before",
+        total=new_counts.total,
+        needed=new_counts.needed,
+        before=old_counts.needed,
+        of=old_counts.total,
+        who=tolerance,
     )
 
 
-def _describe_tolerance(agreed: Agreed, counts: Votes) -> Sentence:
+def _describe_tolerance(agreed: Agreed, counts: VoteCounts) -> Sentence:
     if len(agreed.nodes) == 1:
         return say("changes.no-other")
     if agreed.quorum.two_node:
         return say("changes.either-may-fail")
     if not counts.may_fail:
-        expendable = tuple(node.name for node in agreed.nodes if counts.total - node.votes >= counts.needed)
-        return say("changes.these-may-fail", nodes=expendable) if expendable else say("changes.none-may-fail")
+        expendable_nodes = tuple(node.name for node in agreed.nodes if counts.total - node.votes >= counts.needed)
+        return (
+            say("changes.these-may-fail", nodes=expendable_nodes) if expendable_nodes else say("changes.none-may-fail")
+        )
     return (
         say("changes.several-may-fail", count=counts.may_fail) if counts.may_fail > 1 else say("changes.one-may-fail")
     )

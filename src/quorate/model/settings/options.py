@@ -36,7 +36,7 @@ class SettingType(enum.Enum):
     PATH = "absolute path"
     NUMBER = "whole number"
     SWITCH = "true or false"
-    WORDS = "list of texts"
+    TEXT_LIST = "list of texts"
     BY_NODE = "table node = text"
     BY_NAME = "table name = value"
     REASONS = 'table finding = "reason"'
@@ -48,7 +48,7 @@ class SettingsKey(msgspec.Struct, frozen=True, kw_only=True):
     table: str  # "" for a top-level key, otherwise one of `TABLES`
     name: str
     kind: SettingType
-    text: str  # For the reference page.
+    description: str = msgspec.field(name="text")  # For the reference page.
     default: Any = None
     required: bool = False
     shared: bool = False  # a top-level key that is the same on all nodes
@@ -69,7 +69,7 @@ def _declare_shared_key(name: str) -> SettingsKey:
         maximum=key.maximum,
         values=key.values,
         shared=True,
-        text=key.text,
+        description=key.text,
     )
 
 
@@ -80,21 +80,21 @@ OPTIONS: tuple[SettingsKey, ...] = (
         kind=SettingType.NAME,
         required=True,
         shared=True,
-        text="Name of the cluster. Every packet carries it, so two clusters on one network do not disturb each other.",
+        description="Name of the cluster. Every packet carries it, so two clusters on one network do not disturb each other.",
     ),
     SettingsKey(
         table="",
         name="node",
         kind=SettingType.NAME,
         required=True,
-        text="Name of this node: one of the names under [[nodes]]. This is the only key that must differ between the nodes.",
+        description="Name of this node: one of the names under [[nodes]]. This is the only key that must differ between the nodes.",
     ),
     SettingsKey(
         table="",
         name="key_file",
         kind=SettingType.PATH,
         default="/etc/quorate/authkey",
-        text="The cluster's key file, made by `quorate keygen`: owner root, mode 0600, equal on all nodes.",
+        description="The cluster's key file, made by `quorate keygen`: owner root, mode 0600, equal on all nodes.",
     ),
     SettingsKey(
         table="",
@@ -103,7 +103,7 @@ OPTIONS: tuple[SettingsKey, ...] = (
         default="heartbeat",
         values=ENGINES,
         shared=True,
-        text="The program that sends heartbeats and messages between the nodes: `heartbeat` is part of quorate, `corosync` is Corosync 3 "
+        description="The program that sends heartbeats and messages between the nodes: `heartbeat` is part of quorate, `corosync` is Corosync 3 "
         "([corosync.md](corosync.md)).",
     ),
     SettingsKey(
@@ -114,7 +114,7 @@ OPTIONS: tuple[SettingsKey, ...] = (
         minimum=TOKEN_MS_MIN,
         maximum=30_000,
         shared=True,
-        text="Token time-out in milliseconds. A node counts as lost when no heartbeat from it has arrived on any link for this time. This "
+        description="Token time-out in milliseconds. A node counts as lost when no heartbeat from it has arrived on any link for this time. This "
         "is the largest part of an outage.",
     ),
     *map(_declare_shared_key, SHARED_KEYS),
@@ -123,14 +123,14 @@ OPTIONS: tuple[SettingsKey, ...] = (
         name="state_dir",
         kind=SettingType.PATH,
         default="/var/lib/quorate",
-        text="Directory for the cluster's configuration (CIB), its journal and the scheduler's inputs.",
+        description="Directory for the cluster's configuration (CIB), its journal and the scheduler's inputs.",
     ),
     SettingsKey(
         table="",
         name="run_dir",
         kind=SettingType.PATH,
         default="/run/quorate",
-        text="Directory for sockets and the list of running agents; it must be empty after a boot. QUORATE_RUN overrides it.",
+        description="Directory for sockets and the list of running agents; it must be empty after a boot. QUORATE_RUN overrides it.",
     ),
     SettingsKey(
         table="",
@@ -139,7 +139,7 @@ OPTIONS: tuple[SettingsKey, ...] = (
         default=10_000,
         minimum=5_000,
         maximum=600_000,
-        text="If the manager (quorate's main process) shows no activity for this time, it counts as absent and is restarted. Long "
+        description="If the manager (quorate's main process) shows no activity for this time, it counts as absent and is restarted. Long "
         "computations count as activity.",
     ),
     SettingsKey(
@@ -149,7 +149,7 @@ OPTIONS: tuple[SettingsKey, ...] = (
         default=10_000,
         minimum=0,
         maximum=600_000,
-        text="If only the manager of a node is absent, the cluster waits for it for this time and moves no services. After that, it fences "
+        description="If only the manager of a node is absent, the cluster waits for it for this time and moves no services. After that, it fences "
         "the node.",
     ),
     SettingsKey(
@@ -157,15 +157,15 @@ OPTIONS: tuple[SettingsKey, ...] = (
         name="log_file",
         kind=SettingType.TEXT,
         default="",
-        text="File for log messages: an absolute path. Empty: standard error, which is the journal under systemd. To rotate the file, "
+        description="File for log messages: an absolute path. Empty: standard error, which is the journal under systemd. To rotate the file, "
         "rename it, then send SIGHUP to `quorate run`.",
     ),
     SettingsKey(
         table="",
         name="self_fence_command",
-        kind=SettingType.WORDS,
+        kind=SettingType.TEXT_LIST,
         default=(),
-        text="Command that switches this node off or reboots it immediately, as a list: the program and its arguments. If there is none, "
+        description="Command that switches this node off or reboots it immediately, as a list: the program and its arguments. If there is none, "
         "or if it fails, the kernel restarts the node immediately (sysrq), even if it should be switched off. `poweroff` is not "
         "suitable: it waits for slow disks.",
     ),
@@ -174,21 +174,21 @@ OPTIONS: tuple[SettingsKey, ...] = (
         name="two_node",
         kind=SettingType.SWITCH,
         default=False,
-        text="For exactly two nodes: each node may continue alone after it has fenced the other one.",
+        description="For exactly two nodes: each node may continue alone after it has fenced the other one.",
     ),
     SettingsKey(
         table="quorum",
         name="wait_for_all",
         kind=SettingType.SWITCH,
         default_text="true with two_node, else false",
-        text="After each start of its cluster software, a node has no quorum until it has seen all nodes at the same time.",
+        description="After each start of its cluster software, a node has no quorum until it has seen all nodes at the same time.",
     ),
     SettingsKey(
         table="quorum",
         name="last_man_standing",
         kind=SettingType.SWITCH,
         default=False,
-        text="Nodes that stay away no longer count for quorum, so the remaining nodes keep a majority. The remaining nodes agree on each "
+        description="Nodes that stay away no longer count for quorum, so the remaining nodes keep a majority. The remaining nodes agree on each "
         "such node, one after the other. A node counts again when it is back. This needs at least three nodes, and no arbiter that votes.",
     ),
     SettingsKey(
@@ -198,14 +198,14 @@ OPTIONS: tuple[SettingsKey, ...] = (
         default=10_000,
         minimum=0,
         maximum=600_000,
-        text="For last_man_standing: how long a node must be away before it no longer counts for quorum.",
+        description="For last_man_standing: how long a node must be away before it no longer counts for quorum.",
     ),
     SettingsKey(
         table="quorum",
         name="auto_tie_breaker",
         kind=SettingType.SWITCH,
         default=False,
-        text="If the cluster splits into two equal halves, the half with the tie-breaking node has quorum. You cannot use it with two_node "
+        description="If the cluster splits into two equal halves, the half with the tie-breaking node has quorum. You cannot use it with two_node "
         "or with an arbiter that votes.",
     ),
     SettingsKey(
@@ -213,7 +213,7 @@ OPTIONS: tuple[SettingsKey, ...] = (
         name="auto_tie_breaker_node",
         kind=SettingType.TEXT,
         default="lowest",
-        text="For auto_tie_breaker: which node is the tie-breaking node. `lowest` or `highest` node id, or a list of node names separated "
+        description="For auto_tie_breaker: which node is the tie-breaking node. `lowest` or `highest` node id, or a list of node names separated "
         "by spaces. In a list, it is the first node that counts for quorum.",
     ),
     SettingsKey(
@@ -221,7 +221,7 @@ OPTIONS: tuple[SettingsKey, ...] = (
         name="device",
         kind=SettingType.TEXT,
         default="",
-        text="The watchdog device, such as `/dev/watchdog`. Empty: none. The watchdog resets this node if it runs a service and a majority "
+        description="The watchdog device, such as `/dev/watchdog`. Empty: none. The watchdog resets this node if it runs a service and a majority "
         "of the votes has not answered it in time ([split-brain.md](split-brain.md#failover-without-a-fence-device)).",
     ),
     SettingsKey(
@@ -231,7 +231,7 @@ OPTIONS: tuple[SettingsKey, ...] = (
         default=15_000,
         minimum=2_000,
         maximum=600_000,
-        text="The longest timeout of the watchdog: it resets the node if quorate has not fed it for this time. quorate sets a shorter one "
+        description="The longest timeout of the watchdog: it resets the node if quorate has not fed it for this time. quorate sets a shorter one "
         "if the cluster option `failover-time` needs it.",
     ),
     SettingsKey(
@@ -239,7 +239,7 @@ OPTIONS: tuple[SettingsKey, ...] = (
         name="name",
         kind=SettingType.NAME,
         required=True,
-        text="Name of the arbiter, for messages and commands.",
+        description="Name of the arbiter, for messages and commands.",
     ),
     SettingsKey(
         table="arbiters",
@@ -247,7 +247,7 @@ OPTIONS: tuple[SettingsKey, ...] = (
         kind=SettingType.TEXT,
         required=True,
         values=tuple(NATURES),
-        text=f"{format_kinds(Nature.VOTE, '`')} have votes. {format_kinds(Nature.VETO, '`')} can object. "
+        description=f"{format_kinds(Nature.VOTE, '`')} have votes. {format_kinds(Nature.VETO, '`')} can object. "
         f"{format_kinds(Nature.POSTPONE, '`')} postpone a takeover.",
     ),
     SettingsKey(
@@ -257,7 +257,7 @@ OPTIONS: tuple[SettingsKey, ...] = (
         default=1,
         minimum=1,
         maximum=VOTES_MAX,
-        text="Only for kinds that vote: how many votes the arbiter gives to the side that holds its grant.",
+        description="Only for kinds that vote: how many votes the arbiter gives to the side that holds its grant.",
     ),
     SettingsKey(
         table="arbiters",
@@ -266,7 +266,7 @@ OPTIONS: tuple[SettingsKey, ...] = (
         default=LEASE_MS_DEFAULT,
         minimum=1_000,
         maximum=600_000,
-        text="How long a grant is valid if it is not renewed. The same time applies to an answer without an objection. Must be more than "
+        description="How long a grant is valid if it is not renewed. The same time applies to an answer without an objection. Must be more than "
         "interval_ms plus two times timeout_ms. With three nodes or more, token_ms must fit in, too: if it does not, quorate asks for a "
         "longer lease.",
     ),
@@ -277,7 +277,7 @@ OPTIONS: tuple[SettingsKey, ...] = (
         default=TIMEOUT_MS_DEFAULT,
         minimum=100,
         maximum=60_000,
-        text="An answer that takes longer does not count. If a node has lost another one and waits for the answer, it keeps its services "
+        description="An answer that takes longer does not count. If a node has lost another one and waits for the answer, it keeps its services "
         "running for at most twice this time.",
     ),
     SettingsKey(
@@ -287,14 +287,14 @@ OPTIONS: tuple[SettingsKey, ...] = (
         default=2_000,
         minimum=100,
         maximum=60_000,
-        text="Time between two questions to the arbiter.",
+        description="Time between two questions to the arbiter.",
     ),
     SettingsKey(
         table="arbiters",
         name="hold",
         kind=SettingType.SWITCH,
         default=False,
-        text="Only for kinds that vote. `true`: the node that runs the services always holds the grant. `false` (`smart` in the status): a "
+        description="Only for kinds that vote. `true`: the node that runs the services always holds the grant. `false` (`smart` in the status): a "
         "node asks for the grant only when another node is lost.",
     ),
     SettingsKey(
@@ -304,14 +304,14 @@ OPTIONS: tuple[SettingsKey, ...] = (
         default=DRIFT_PPM_DEFAULT,
         minimum=0,
         maximum=200_000,
-        text="How much faster or slower the clock of another machine may run, in millionths (ppm). quorate shortens every lease by this "
+        description="How much faster or slower the clock of another machine may run, in millionths (ppm). quorate shortens every lease by this "
         "share.",
     ),
     SettingsKey(
         table="arbiters",
         name="options",
         kind=SettingType.BY_NAME,
-        text="The keys that this kind has, see below. Write them as a table `[arbiters.options]`, or in braces.",
+        description="The keys that this kind has, see below. Write them as a table `[arbiters.options]`, or in braces.",
     ),
     SettingsKey(
         table="alerts",
@@ -319,14 +319,14 @@ OPTIONS: tuple[SettingsKey, ...] = (
         kind=SettingType.TEXT,
         default="",
         default_text="hacluster if this user exists, else nobody",
-        text="Alert agents run as this user when the manager runs as root.",
+        description="Alert agents run as this user when the manager runs as root.",
     ),
     SettingsKey(
         table="alerts",
         name="answer_listen",
         kind=SettingType.TEXT,
         default="",
-        text="Address and port on which this node receives people's answers to alerts, such as `192.168.1.11:5480`. Empty: people "
+        description="Address and port on which this node receives people's answers to alerts, such as `192.168.1.11:5480`. Empty: people "
         "answer through the console, or by command.",
     ),
     SettingsKey(
@@ -335,37 +335,37 @@ OPTIONS: tuple[SettingsKey, ...] = (
         kind=SettingType.TEXT,
         default="",
         default_text="from answer_listen",
-        text="First part of the link in an alert: the address under which people reach this node's receiver, for example through a proxy.",
+        description="First part of the link in an alert: the address under which people reach this node's receiver, for example through a proxy.",
     ),
     SettingsKey(
         table="alerts",
         name="answer_certificate",
         kind=SettingType.TEXT,
         default="",
-        text="TLS certificate of the receiver of answers (PEM, with its chain). Empty: plain HTTP, for use behind a proxy.",
+        description="TLS certificate of the receiver of answers (PEM, with its chain). Empty: plain HTTP, for use behind a proxy.",
     ),
     SettingsKey(
         table="alerts",
         name="answer_certificate_key",
         kind=SettingType.TEXT,
         default="",
-        text="Private key of that certificate (PEM).",
+        description="Private key of that certificate (PEM).",
     ),
     SettingsKey(
         table="console",
         name="listen",
         kind=SettingType.TEXT,
         default="",
-        text="Address and port of the console on this node, such as `0.0.0.0:7480`. Empty: no console. On a loopback address it speaks "
+        description="Address and port of the console on this node, such as `0.0.0.0:7480`. Empty: no console. On a loopback address it speaks "
         "plain HTTP, else HTTPS. A change takes effect at once.",
     ),
     SettingsKey(
         table="console",
         name="names",
-        kind=SettingType.WORDS,
+        kind=SettingType.TEXT_LIST,
         default=None,
         default_text="only those that the node knows itself",
-        text='More names and addresses under which people reach this node\'s console, such as `["db1.example.org"]`. Links begin with the '
+        description='More names and addresses under which people reach this node\'s console, such as `["db1.example.org"]`. Links begin with the '
         "first one. Requests for other names are refused.",
     ),
     SettingsKey(
@@ -374,30 +374,30 @@ OPTIONS: tuple[SettingsKey, ...] = (
         kind=SettingType.TEXT,
         default="",
         default_text="one that the cluster makes and renews",
-        text="Your own TLS certificate for the console (PEM, with its chain). A renewed file is used at once.",
+        description="Your own TLS certificate for the console (PEM, with its chain). A renewed file is used at once.",
     ),
     SettingsKey(
         table="console",
         name="certificate_key",
         kind=SettingType.TEXT,
         default="",
-        text="Private key of that certificate (PEM).",
+        description="Private key of that certificate (PEM).",
     ),
     SettingsKey(
         table="console",
         name="metrics_listen",
         kind=SettingType.TEXT,
         default="",
-        text="Address and port for Prometheus, such as `0.0.0.0:9664`: plain HTTP, metrics only, for everybody who can reach the port. "
+        description="Address and port for Prometheus, such as `0.0.0.0:9664`: plain HTTP, metrics only, for everybody who can reach the port. "
         "Empty: none.",
     ),
     SettingsKey(
         table="store",
         name="nodes",
-        kind=SettingType.WORDS,
+        kind=SettingType.TEXT_LIST,
         default=None,
         default_text="no store",
-        text='The two nodes that keep the store for `quorate claim NAME`, such as `["n1", "n2"]`. Write the same on both. A change '
+        description='The two nodes that keep the store for `quorate claim NAME`, such as `["n1", "n2"]`. Write the same on both. A change '
         "takes effect at once.",
     ),
     SettingsKey(
@@ -405,7 +405,7 @@ OPTIONS: tuple[SettingsKey, ...] = (
         name="listen",
         kind=SettingType.TEXT,
         default="",
-        text="Loopback address and port where Patroni finds the store as its etcd, such as `127.0.0.1:2379` ([patroni.md](patroni.md)). "
+        description="Loopback address and port where Patroni finds the store as its etcd, such as `127.0.0.1:2379` ([patroni.md](patroni.md)). "
         "Empty: only `quorate claim NAME` uses the store. A change takes effect at once.",
     ),
     SettingsKey(
@@ -414,20 +414,20 @@ OPTIONS: tuple[SettingsKey, ...] = (
         kind=SettingType.BY_NAME,
         default=None,
         default_text='`{postgres = "/service/"}`',
-        text="Who may use the store at `listen`: users of this node, and how the names of their keys begin. root may use all these keys.",
+        description="Who may use the store at `listen`: users of this node, and how the names of their keys begin. root may use all these keys.",
     ),
     SettingsKey(
         table="doctor",
         name="accepted",
         kind=SettingType.REASONS,
-        text='Findings of `quorate doctor` that you accept, each with your reason: `one-path = "there is only one cable"`.',
+        description='Findings of `quorate doctor` that you accept, each with your reason: `one-path = "there is only one cable"`.',
     ),
     SettingsKey(
         table="nodes",
         name="name",
         kind=SettingType.NAME,
         required=True,
-        text="The node's name, as `uname -n` prints it.",
+        description="The node's name, as `uname -n` prints it.",
     ),
     SettingsKey(
         table="nodes",
@@ -436,7 +436,7 @@ OPTIONS: tuple[SettingsKey, ...] = (
         minimum=1,
         maximum=NODE_ID_MAX,
         default_text="the low 31 bits of the node's IPv4 address on the first udp link",
-        text="The node's number, unique in the cluster. Never change it.",
+        description="The node's number, unique in the cluster. Never change it.",
     ),
     SettingsKey(
         table="nodes",
@@ -445,14 +445,14 @@ OPTIONS: tuple[SettingsKey, ...] = (
         default=1,
         minimum=0,
         maximum=VOTES_MAX,
-        text="The node's votes in the quorum.",
+        description="The node's votes in the quorum.",
     ),
     SettingsKey(
         table="links",
         name="name",
         kind=SettingType.NAME,
         required=True,
-        text="Name of the heartbeat path, for messages.",
+        description="Name of the heartbeat path, for messages.",
     ),
     SettingsKey(
         table="links",
@@ -460,7 +460,7 @@ OPTIONS: tuple[SettingsKey, ...] = (
         kind=SettingType.TEXT,
         required=True,
         values=("udp", "multicast", "broadcast", "serial"),
-        text="`udp`: one packet to each node over a network. `multicast`, `broadcast`: one packet to all nodes. `serial`: a null-modem "
+        description="`udp`: one packet to each node over a network. `multicast`, `broadcast`: one packet to all nodes. `serial`: a null-modem "
         "cable between two nodes.",
     ),
     SettingsKey(
@@ -471,7 +471,7 @@ OPTIONS: tuple[SettingsKey, ...] = (
         default_text="its place in the file, from 0",
         minimum=0,
         maximum=255,
-        text="The link's number in packets. It must stay the same while the link exists. The commands that remove links write it here.",
+        description="The link's number in packets. It must stay the same while the link exists. The commands that remove links write it here.",
     ),
     SettingsKey(
         table="links",
@@ -480,19 +480,19 @@ OPTIONS: tuple[SettingsKey, ...] = (
         default=5405,
         minimum=1,
         maximum=65_535,
-        text="For all kinds except serial: the port, the same on all nodes.",
+        description="For all kinds except serial: the port, the same on all nodes.",
     ),
     SettingsKey(
         table="links",
         name="addresses",
         kind=SettingType.BY_NODE,
-        text="For all kinds except serial: each node's own IP address on this link (all IPv4 or all IPv6; no host names).",
+        description="For all kinds except serial: each node's own IP address on this link (all IPv4 or all IPv6; no host names).",
     ),
     SettingsKey(
         table="links",
         name="group",
         kind=SettingType.TEXT,
-        text="For multicast: the address of the group, such as 239.192.7.1 or ff05::7:1. quorate uses the interface that has the node's "
+        description="For multicast: the address of the group, such as 239.192.7.1 or ff05::7:1. quorate uses the interface that has the node's "
         "address from `addresses`.",
     ),
     SettingsKey(
@@ -502,14 +502,14 @@ OPTIONS: tuple[SettingsKey, ...] = (
         default=1,
         minimum=1,
         maximum=255,
-        text="For multicast: how many networks a packet may cross. With 1, it stays in the network of the sender.",
+        description="For multicast: how many networks a packet may cross. With 1, it stays in the network of the sender.",
     ),
     SettingsKey(
         table="links",
         name="broadcast",
         kind=SettingType.TEXT,
         default="255.255.255.255",
-        text="For broadcast: the network's broadcast address. With the default, packets stay in the network of `addresses`. IPv4 only.",
+        description="For broadcast: the network's broadcast address. With the default, packets stay in the network of `addresses`. IPv4 only.",
     ),
     SettingsKey(
         table="links",
@@ -517,19 +517,19 @@ OPTIONS: tuple[SettingsKey, ...] = (
         kind=SettingType.NUMBER,
         default=115_200,
         values=BAUD_RATES,
-        text="For serial: speed of the line in baud.",
+        description="For serial: speed of the line in baud.",
     ),
     SettingsKey(
         table="links",
         name="devices",
         kind=SettingType.BY_NODE,
-        text="For serial: the device on each of the two nodes that the cable connects.",
+        description="For serial: the device on each of the two nodes that the cable connects.",
     ),
 )
 
 TABLES = ("quorum", "nodes", "links", "watchdog", "alerts", "console", "store", "arbiters", "doctor")
 
 # The top-level keys that are the same on all nodes.
-SHARED = tuple(option.name for option in OPTIONS if option.shared)
+SHARED_KEY_NAMES = tuple(option.name for option in OPTIONS if option.shared)
 # The shared keys that `quorate set` can change. The cluster name is permanent, and the engine has its own command.
-SETTABLE = tuple(name for name in SHARED if name not in ("cluster", "engine"))
+SETTABLE_KEY_NAMES = tuple(name for name in SHARED_KEY_NAMES if name not in ("cluster", "engine"))

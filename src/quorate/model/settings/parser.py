@@ -13,8 +13,8 @@ from typing import Any, TypeVar
 
 import msgspec
 
-from quorate.model.files.problems import Mistake, Path, SettingsError, key_text, line_of, lines_of
-from quorate.model.files.toml import NotToml, values_of
+from quorate.model.files.problems import Mistake, Path, SettingsError, format_key_path, key_line_numbers, line_of
+from quorate.model.files.toml import TomlSyntaxError, values_of
 from quorate.model.node_names import NAME_PATTERN
 from quorate.model.sentences import Said, Sentence, say
 
@@ -32,9 +32,9 @@ from .parts import (
     SerialLink,
     UdpLink,
     WatchdogSettings,
-    alerts_table,
-    console_table,
-    store_table,
+    read_alerts_table,
+    read_console_table,
+    read_store_table,
 )
 
 _LINK_KEYS = {
@@ -73,59 +73,63 @@ class SettingsReader(ArbiterRules):
         self.text = text
         self.source = source
         self.errors: list[Mistake] = []
-        self.faulty: set[Path] = set()
-        self.lines = lines_of(text)
+        self.invalid_paths: set[Path] = set()
+        self.key_lines = key_line_numbers(text)
 
     def settings(self, make: Callable[..., SettingsT]) -> SettingsT:
         """Parse and validate the whole file, and return the result of calling `make` with all values as keyword
         arguments.
         """
         raw = self._load()
-        self._unknown_keys(raw)
-        top = self._table("", (), raw)
-        quorum = self._table("quorum", ("quorum",), self._subtable(raw, "quorum"))
-        watchdog = self._table("watchdog", ("watchdog",), self._subtable(raw, "watchdog"))
-        alerts = alerts_table(self._table("alerts", ("alerts",), self._subtable(raw, "alerts")), self._mistake)
-        console = console_table(self._table("console", ("console",), self._subtable(raw, "console")), self._mistake)
-        doctor = self._table("doctor", ("doctor",), self._subtable(raw, "doctor"))
+        self._check_unknown_keys(raw)
+        top_level = self._read_table("", (), raw)
+        quorum = self._read_table("quorum", ("quorum",), self._subtable(raw, "quorum"))
+        watchdog = self._read_table("watchdog", ("watchdog",), self._subtable(raw, "watchdog"))
+        alerts = read_alerts_table(
+            self._read_table("alerts", ("alerts",), self._subtable(raw, "alerts")), self._add_error
+        )
+        console = read_console_table(
+            self._read_table("console", ("console",), self._subtable(raw, "console")), self._add_error
+        )
+        doctor = self._read_table("doctor", ("doctor",), self._subtable(raw, "doctor"))
         node_rows = self._read_rows("nodes", raw)
         link_rows = self._read_rows("links", raw)
-        nodes = [self._table("nodes", ("nodes", number), row) for number, row in enumerate(node_rows)]
-        links = [self._table("links", ("links", number), row) for number, row in enumerate(link_rows)]
+        nodes = [self._read_table("nodes", ("nodes", number), row) for number, row in enumerate(node_rows)]
+        links = [self._read_table("links", ("links", number), row) for number, row in enumerate(link_rows)]
         names = [str(node["name"]) for node in nodes if node["name"]]
-        self._check_names(top, names)
-        store = store_table(self._table("store", ("store",), self._subtable(raw, "store")), self._mistake)
+        self._check_names(top_level, names)
+        store = read_store_table(self._read_table("store", ("store",), self._subtable(raw, "store")), self._add_error)
         built_links = [self._read_link(number, link, link_rows[number], names) for number, link in enumerate(links)]
-        usable = [
+        valid_links = [
             msgspec.structs.replace(link, number=number)
             for link, number in zip(built_links, self._assign_link_numbers(links), strict=True)
             if link is not None
         ]
-        self._check_links(usable)
-        self._check_engine(top["engine"], links)
-        self._check_paths_between(names, usable, len(usable) == len(link_rows))
-        built_nodes = self._read_nodes(nodes, usable)
+        self._check_links(valid_links)
+        self._check_engine(top_level["engine"], links)
+        self._check_paths_between(names, valid_links, len(valid_links) == len(link_rows))
+        built_nodes = self._read_nodes(nodes, valid_links)
         if quorum["two_node"] and len(node_rows) != 2:
-            self._mistake(
+            self._add_error(
                 ("quorum", "two_node"),
                 say("mistakes.two-node-of-many", count=len(node_rows)),
                 say("mistakes.two-node-off"),
             )
         if built_nodes and sum(node.votes for node in built_nodes) == 0:
-            self._mistake(("nodes",), say("mistakes.no-votes"), say("mistakes.give-votes"))
-        arbiters = self._arbiters(raw)
+            self._add_error(("nodes",), say("mistakes.no-votes"), say("mistakes.give-votes"))
+        arbiters = self._read_arbiters(raw)
         self._check_quorum(quorum, names, arbiters)
         self._check_arbiters(arbiters, sum(node.votes for node in built_nodes))
-        self._check_token(top["token_min_ms"], top["token_ms"])
+        self._check_token(top_level["token_min_ms"], top_level["token_ms"])
         self._check_absolute(("watchdog", "device"), watchdog["device"], say("mistakes.write-watchdog"))
-        self._check_absolute(("log_file",), top["log_file"], say("mistakes.begin-or-empty"))
+        self._check_absolute(("log_file",), top_level["log_file"], say("mistakes.begin-or-empty"))
         if self.errors:
             raise SettingsError(sorted(self.errors, key=lambda error: error.line or 1_000_000))
         return make(
-            **{**top, "self_fence_command": tuple(top["self_fence_command"])},
+            **{**top_level, "self_fence_command": tuple(top_level["self_fence_command"])},
             quorum=_quorum_of(quorum),
             nodes=tuple(sorted(built_nodes, key=lambda node: node.id)),
-            links=tuple(usable),
+            links=tuple(valid_links),
             arbiters=tuple(arbiters),
             watchdog=WatchdogSettings(device=watchdog["device"], timeout_ms=watchdog["timeout_ms"]),
             alerts=alerts,
@@ -137,15 +141,15 @@ class SettingsReader(ArbiterRules):
 
     def _check_absolute(self, key: Path, path: object, remedy: Sentence) -> None:
         if path and not str(path).startswith("/"):
-            self._mistake(key, say("mistakes.no-path", value=repr(path)), remedy)
+            self._add_error(key, say("mistakes.no-path", value=repr(path)), remedy)
 
-    def _check_token(self, shortest: object, token: object) -> None:
-        if not isinstance(shortest, int) or not isinstance(token, int):
+    def _check_token(self, token_min_ms: object, token_ms: object) -> None:
+        if not isinstance(token_min_ms, int) or not isinstance(token_ms, int):
             return  # already reported
-        if shortest and not TOKEN_MS_MIN <= shortest <= token:
-            self._mistake(
+        if token_min_ms and not TOKEN_MS_MIN <= token_min_ms <= token_ms:
+            self._add_error(
                 ("token_min_ms",),
-                say("mistakes.token-min", value=shortest, least=TOKEN_MS_MIN, most=token),
+                say("mistakes.token-min", value=token_min_ms, least=TOKEN_MS_MIN, most=token_ms),
                 say("mistakes.token-between"),
             )
 
@@ -154,14 +158,14 @@ class SettingsReader(ArbiterRules):
     def _load(self) -> dict[str, Any]:
         try:
             return values_of(self.text, self.source)
-        except NotToml as error:
-            raise SettingsError([error.mistake]) from error
+        except TomlSyntaxError as error:
+            raise SettingsError([error.problem]) from error
 
     def _subtable(self, raw: dict[str, Any], name: str) -> dict[str, Any]:
         value = raw.get(name, {})
         if isinstance(value, dict):
             return value
-        self._mistake((name,), say("mistakes.no-table"), say("mistakes.write-table", name=name))
+        self._add_error((name,), say("mistakes.no-table"), say("mistakes.write-table", name=name))
         return {}
 
     def _read_rows(self, name: str, raw: dict[str, Any]) -> list[dict[str, Any]]:
@@ -169,22 +173,22 @@ class SettingsReader(ArbiterRules):
         limit = NODES_MAX if name == "nodes" else LINKS_MAX
         if value is None or value == []:
             # A single node needs no heartbeat link.
-            if name == "nodes" or not _is_single(raw.get("nodes")):
-                self._mistake((name,), say("mistakes.no-rows", name=name), say("mistakes.write-rows", name=name))
+            if name == "nodes" or not _has_one_row(raw.get("nodes")):
+                self._add_error((name,), say("mistakes.no-rows", name=name), say("mistakes.write-rows", name=name))
             return []
         if not isinstance(value, list) or not all(isinstance(row, dict) for row in value):
-            self._mistake((name,), say("mistakes.no-list"), say("mistakes.write-list", name=name))
+            self._add_error((name,), say("mistakes.no-list"), say("mistakes.write-list", name=name))
             return []
         if len(value) > limit:
-            self._mistake(
+            self._add_error(
                 (name,), say("mistakes.many-rows", count=len(value), name=name, most=limit), say("mistakes.remove-some")
             )
             raise SettingsError(self.errors[-1:])  # any other error may be a mere consequence of this one
         return value
 
-    def _unknown_keys(self, raw: dict[str, Any]) -> None:
-        known = [option.name for option in OPTIONS if not option.table] + list(TABLES)
-        self._check_keys_in((), raw, known)
+    def _check_unknown_keys(self, raw: dict[str, Any]) -> None:
+        known_keys = [option.name for option in OPTIONS if not option.table] + list(TABLES)
+        self._check_keys_in((), raw, known_keys)
         for name in TABLES:
             value = raw.get(name)
             keys = [option.name for option in OPTIONS if option.table == name]
@@ -195,25 +199,25 @@ class SettingsReader(ArbiterRules):
                     if isinstance(row, dict):
                         self._check_keys_in((name, number), row, keys)
 
-    def _check_keys_in(self, path: Path, table: dict[str, Any], known: Sequence[str]) -> None:
+    def _check_keys_in(self, path: Path, table: dict[str, Any], known_keys: Sequence[str]) -> None:
         for key in table:
-            if key in known:
+            if key in known_keys:
                 continue
-            close_matches = difflib.get_close_matches(key, known, n=1, cutoff=0.6)
+            close_matches = difflib.get_close_matches(key, known_keys, n=1, cutoff=0.6)
             tables = {option.table for option in OPTIONS if option.name == key}
-            elsewhere = [table or "the top" for table in ("", *TABLES) if table in tables]
-            if elsewhere:
-                at_top = elsewhere[0] == "the top"
-                remedy = say("mistakes.of-top") if at_top else say("mistakes.of-table", table=elsewhere[0])
+            home_tables = [table or "the top" for table in ("", *TABLES) if table in tables]
+            if home_tables:
+                at_top = home_tables[0] == "the top"
+                remedy = say("mistakes.of-top") if at_top else say("mistakes.of-table", table=home_tables[0])
             elif close_matches:
                 remedy = say("mistakes.did-you-mean", name=close_matches[0])
             else:
                 remedy = say("mistakes.see-reference")
-            self._mistake((*path, key), say("mistakes.unknown-key"), remedy)
+            self._add_error((*path, key), say("mistakes.unknown-key"), remedy)
 
     # -- values --
 
-    def _table(self, table: str, path: Path, raw: dict[str, Any]) -> dict[str, Any]:
+    def _read_table(self, table: str, path: Path, raw: dict[str, Any]) -> dict[str, Any]:
         return {
             option.name: self._read_value(option, (*path, option.name), raw.get(option.name))
             for option in OPTIONS
@@ -224,43 +228,43 @@ class SettingsReader(ArbiterRules):
         fallback = _fallback(option)
         if value is None:
             if option.required:
-                self._mistake(
-                    path, say("mistakes.missing"), say("mistakes.write-key", name=option.name, text=option.text)
+                self._add_error(
+                    path, say("mistakes.missing"), say("mistakes.write-key", name=option.name, text=option.description)
                 )
             return fallback
         type_error = _type_error(option.kind, value)
         if type_error:
-            self._mistake(path, type_error, _REMEDIES[option.kind])
+            self._add_error(path, type_error, _REMEDIES[option.kind])
             return fallback
         if option.values and value not in option.values:
             close_matches = difflib.get_close_matches(
                 str(value), [str(allowed) for allowed in option.values], n=1, cutoff=0.6
             )
-            known = tuple(str(allowed) for allowed in option.values)
+            allowed_values = tuple(str(allowed) for allowed in option.values)
             remedy = (
-                say("mistakes.use-or-mean", names=known, name=close_matches[0])
+                say("mistakes.use-or-mean", names=allowed_values, name=close_matches[0])
                 if close_matches
-                else say("mistakes.use-one", names=known)
+                else say("mistakes.use-one", names=allowed_values)
             )
-            self._mistake(path, say("mistakes.no-value", value=repr(value)), remedy)
+            self._add_error(path, say("mistakes.no-value", value=repr(value)), remedy)
             return fallback
         low, high = option.minimum, option.maximum
         if low is not None and high is not None and not low <= value <= high:
-            self._mistake(
+            self._add_error(
                 path, say("mistakes.out-of-range", value=value), say("mistakes.use-between", least=low, most=high)
             )
             return fallback
         return value
 
-    def _check_names(self, top: dict[str, Any], names: list[str]) -> None:
-        seen: dict[str, int] = {}
+    def _check_names(self, top_level: dict[str, Any], names: list[str]) -> None:
+        first_index: dict[str, int] = {}
         for number, name in enumerate(names):
-            if name in seen:
-                self._mistake(
+            if name in first_index:
+                self._add_error(
                     ("nodes", number, "name"), say("mistakes.name-twice", name=name), say("mistakes.own-name")
                 )
-            seen.setdefault(name, number)
-        node = top["node"]
+            first_index.setdefault(name, number)
+        node = top_level["node"]
         if node and names and node not in names:
             close_matches = difflib.get_close_matches(node, names, n=1, cutoff=0.6)
             hint = (
@@ -268,14 +272,14 @@ class SettingsReader(ArbiterRules):
                 if close_matches
                 else say("mistakes.add-node-or-use", names=tuple(names))
             )
-            self._mistake(("node",), say("mistakes.not-in-nodes", node=node), hint)
+            self._add_error(("node",), say("mistakes.not-in-nodes", node=node), hint)
 
     # -- links --
 
     def _check_engine(self, engine: str, links: list[dict[str, Any]]) -> None:
         for number, link in enumerate(links):
             if engine == "corosync" and link["kind"] in ("multicast", "broadcast"):
-                self._mistake(
+                self._add_error(
                     ("links", number, "kind"),
                     say("mistakes.link-of-heartbeat", kind=link["kind"]),
                     say("mistakes.write-udp"),
@@ -287,11 +291,11 @@ class SettingsReader(ArbiterRules):
         if kind not in _LINK_KEYS:
             return None
         for key in raw:
-            others = [other for other, keys in _LINK_KEYS.items() if key in keys]
-            if others and kind not in others:
-                self._mistake(
+            kinds_with_key = [other for other, keys in _LINK_KEYS.items() if key in keys]
+            if kinds_with_key and kind not in kinds_with_key:
+                self._add_error(
                     (*path, key),
-                    say("mistakes.key-of-others", kinds=tuple(others), kind=kind),
+                    say("mistakes.key-of-others", kinds=tuple(kinds_with_key), kind=kind),
                     say("mistakes.remove-or-change-kind"),
                 )
         if kind == "serial":
@@ -315,23 +319,27 @@ class SettingsReader(ArbiterRules):
 
     def _assign_link_numbers(self, links: list[dict[str, Any]]) -> list[int]:
         """Return the number of each link: the one in the file, or else the next free one."""
-        explicit = [link["number"] for link in links if link["number"] is not None]
-        for number in sorted({candidate for candidate in explicit if explicit.count(candidate) > 1}):
-            self._mistake(("links",), say("mistakes.number-twice", number=number), say("mistakes.own-number"))
-        free = (number for number in itertools.count() if number not in explicit)
-        return [next(free) if link["number"] is None else link["number"] for link in links]
+        explicit_numbers = [link["number"] for link in links if link["number"] is not None]
+        for number in sorted({candidate for candidate in explicit_numbers if explicit_numbers.count(candidate) > 1}):
+            self._add_error(("links",), say("mistakes.number-twice", number=number), say("mistakes.own-number"))
+        free_numbers = (number for number in itertools.count() if number not in explicit_numbers)
+        return [next(free_numbers) if link["number"] is None else link["number"] for link in links]
 
     def _check_addresses(self, path: Path, addresses: Any, raw: dict[str, Any], names: list[str]) -> int | None:
         """Validate the addresses of a link. Return the IP version that they all share, or None if there is none."""
         key_path = (*path, "addresses")
         if addresses is None:
             if "addresses" not in raw:
-                self._mistake(key_path, say("mistakes.missing"), say("mistakes.write-addresses"))
+                self._add_error(key_path, say("mistakes.missing"), say("mistakes.write-addresses"))
             return None
         self._check_node_names(key_path, addresses, names)
-        missing = [name for name in names if name not in addresses]
-        if missing:
-            self._mistake(key_path, say("mistakes.no-address-for", nodes=tuple(missing)), say("mistakes.add-addresses"))
+        nodes_without_address = [name for name in names if name not in addresses]
+        if nodes_without_address:
+            self._add_error(
+                key_path,
+                say("mistakes.no-address-for", nodes=tuple(nodes_without_address)),
+                say("mistakes.add-addresses"),
+            )
         owners: dict[str, str] = {}
         versions: set[int] = set()
         for node, text in addresses.items():
@@ -339,7 +347,7 @@ class SettingsReader(ArbiterRules):
             if address is None:
                 continue
             if str(address) in owners:
-                self._mistake(
+                self._add_error(
                     key_path,
                     say("mistakes.address-twice", address=text, one=owners[str(address)], other=node),
                     say("mistakes.own-address"),
@@ -347,7 +355,7 @@ class SettingsReader(ArbiterRules):
             owners.setdefault(str(address), node)
             versions.add(address.version)
         if len(versions) > 1:
-            self._mistake(key_path, say("mistakes.mixed-addresses"), say("mistakes.one-kind"))
+            self._add_error(key_path, say("mistakes.mixed-addresses"), say("mistakes.one-kind"))
         return min(versions) if len(versions) == 1 else None
 
     def _parse_node_address(
@@ -356,14 +364,14 @@ class SettingsReader(ArbiterRules):
         try:
             address = ipaddress.ip_address(text)
         except ValueError:
-            self._mistake(key_path, say("mistakes.no-address", value=text, node=node), say("mistakes.write-numeric"))
+            self._add_error(key_path, say("mistakes.no-address", value=text, node=node), say("mistakes.write-numeric"))
             return None
         if address.is_unspecified or address.is_multicast or text == "255.255.255.255":
-            self._mistake(
+            self._add_error(
                 key_path, say("mistakes.not-of-one", address=text, node=node), say("mistakes.nodes-own-address")
             )
         elif address.version == 6 and address.is_link_local:
-            self._mistake(
+            self._add_error(
                 key_path,
                 say("mistakes.link-local", address=text, node=node),
                 say("mistakes.give-global"),
@@ -374,37 +382,41 @@ class SettingsReader(ArbiterRules):
         key_path = (*path, "group")
         example = "239.192.7.1" if version != 6 else "ff05::7:1"
         if text is None:
-            if key_path not in self.faulty:
-                self._mistake(key_path, say("mistakes.missing"), say("mistakes.write-group", example=example))
+            if key_path not in self.invalid_paths:
+                self._add_error(key_path, say("mistakes.missing"), say("mistakes.write-group", example=example))
             return
         try:
             group = ipaddress.ip_address(text)
         except ValueError:
-            self._mistake(key_path, say("mistakes.no-ip", value=text), say("mistakes.write-multicast", example=example))
+            self._add_error(
+                key_path, say("mistakes.no-ip", value=text), say("mistakes.write-multicast", example=example)
+            )
             return
         if not group.is_multicast:
-            self._mistake(
+            self._add_error(
                 key_path,
                 say("mistakes.no-multicast", address=text),
                 say("mistakes.use-multicast"),
             )
         elif version is not None and group.version != version:
             problem = say("mistakes.other-version", address=text, version=group.version, others=version)
-            self._mistake(key_path, problem, say("mistakes.use-group", example=example))
+            self._add_error(key_path, problem, say("mistakes.use-group", example=example))
         elif group.version == 6 and (int(group) >> 112) & 0xF == 1:
-            self._mistake(key_path, say("mistakes.scope-one", address=text), say("mistakes.use-scope"))
+            self._add_error(key_path, say("mistakes.scope-one", address=text), say("mistakes.use-scope"))
 
     def _check_broadcast(self, path: Path, text: str, version: int | None) -> None:
         key_path = (*path, "broadcast")
         if version == 6:
-            self._mistake((*path, "addresses"), say("mistakes.no-broadcast-of-six"), say("mistakes.use-kind-multicast"))
+            self._add_error(
+                (*path, "addresses"), say("mistakes.no-broadcast-of-six"), say("mistakes.use-kind-multicast")
+            )
         try:
             address = ipaddress.IPv4Address(text)
         except ValueError:
-            self._mistake(key_path, say("mistakes.no-ipv4", value=text), say("mistakes.write-broadcast"))
+            self._add_error(key_path, say("mistakes.no-ipv4", value=text), say("mistakes.write-broadcast"))
             return
         if address.is_multicast or address.is_unspecified:
-            self._mistake(key_path, say("mistakes.no-broadcast", address=text), say("mistakes.write-broadcast"))
+            self._add_error(key_path, say("mistakes.no-broadcast", address=text), say("mistakes.write-broadcast"))
 
     def _read_serial_link(
         self, path: Path, link: dict[str, Any], raw: dict[str, Any], names: list[str]
@@ -414,18 +426,20 @@ class SettingsReader(ArbiterRules):
         devices = link["devices"]
         if devices is None:
             if "devices" not in raw:
-                self._mistake(key_path, say("mistakes.missing"), say("mistakes.write-devices"))
+                self._add_error(key_path, say("mistakes.missing"), say("mistakes.write-devices"))
             return None
         self._check_node_names(key_path, devices, names)
         if len(devices) != 2:
-            self._mistake(
+            self._add_error(
                 key_path,
                 say("mistakes.serial-of-two", count=len(devices)),
                 say("mistakes.name-two"),
             )
         for node, text in devices.items():
             if not text.startswith("/"):
-                self._mistake(key_path, say("mistakes.no-device", value=text, node=node), say("mistakes.write-device"))
+                self._add_error(
+                    key_path, say("mistakes.no-device", value=text, node=node), say("mistakes.write-device")
+                )
         if len(self.errors) > errors_before:
             return None
         return SerialLink(name=link["name"], baud=link["baud"], devices=dict(devices))
@@ -434,7 +448,7 @@ class SettingsReader(ArbiterRules):
         for node in by_node:
             if node not in names:
                 close_matches = difflib.get_close_matches(node, names, n=1, cutoff=0.6)
-                self._mistake(
+                self._add_error(
                     key_path,
                     say("mistakes.no-node", node=node),
                     say("mistakes.did-you-mean", name=close_matches[0])
@@ -450,7 +464,7 @@ class SettingsReader(ArbiterRules):
         devices: dict[tuple[str, str], str] = {}
         for link in links:
             if link.name in names:
-                self._mistake(
+                self._add_error(
                     ("links",), say("mistakes.link-name-twice", name=link.name), say("mistakes.own-link-name")
                 )
             names[link.name] = link.name
@@ -458,7 +472,7 @@ class SettingsReader(ArbiterRules):
                 target = link.group if isinstance(link, MulticastLink) else link.broadcast
                 key = (str(ipaddress.ip_address(target)), link.port)
                 if key in destinations:
-                    self._mistake(
+                    self._add_error(
                         ("links",),
                         say(
                             "mistakes.listen-twice",
@@ -475,7 +489,7 @@ class SettingsReader(ArbiterRules):
             else:
                 for node, device in link.devices.items():
                     if (node, device) in devices:
-                        self._mistake(
+                        self._add_error(
                             ("links",),
                             say(
                                 "mistakes.device-twice",
@@ -492,7 +506,7 @@ class SettingsReader(ArbiterRules):
         for node, address in link.addresses.items():
             endpoint = (node, str(ipaddress.ip_address(address)), link.port)
             if endpoint in sockets:
-                self._mistake(
+                self._add_error(
                     ("links",),
                     say(
                         "mistakes.socket-twice",
@@ -506,15 +520,15 @@ class SettingsReader(ArbiterRules):
                 )
             sockets[endpoint] = link.name
 
-    def _check_paths_between(self, names: list[str], links: list[Link], complete: bool) -> None:
+    def _check_paths_between(self, names: list[str], links: list[Link], all_links_valid: bool) -> None:
         """Check that every pair of nodes is connected. Any valid network link connects all nodes."""
-        if not complete or not links or any(not isinstance(link, SerialLink) for link in links):
+        if not all_links_valid or not links or any(not isinstance(link, SerialLink) for link in links):
             return
-        joined = {frozenset(link.devices) for link in links if isinstance(link, SerialLink)}
+        connected_pairs = {frozenset(link.devices) for link in links if isinstance(link, SerialLink)}
         for number, name in enumerate(names):
             for other in names[number + 1 :]:
-                if frozenset((name, other)) not in joined:
-                    self._mistake(
+                if frozenset((name, other)) not in connected_pairs:
+                    self._add_error(
                         ("links",),
                         say("mistakes.no-path-between", one=name, other=other),
                         say("mistakes.add-link-between"),
@@ -523,18 +537,18 @@ class SettingsReader(ArbiterRules):
     # -- nodes --
 
     def _read_nodes(self, rows: list[dict[str, Any]], links: list[Link]) -> list[ConfiguredNode]:
-        first = next((link for link in links if not isinstance(link, SerialLink)), None)
+        first_network_link = next((link for link in links if not isinstance(link, SerialLink)), None)
         nodes: list[ConfiguredNode] = []
-        owner: dict[int, str] = {}
+        names_by_id: dict[int, str] = {}
         for number, row in enumerate(rows):
             name, node_id = row["name"], row["id"]
             if not name:
                 continue
-            if node_id is None and ("nodes", number, "id") not in self.faulty:
-                node_id = _id_from_address(first.addresses.get(name)) if first else None
+            if node_id is None and ("nodes", number, "id") not in self.invalid_paths:
+                node_id = _id_from_address(first_network_link.addresses.get(name)) if first_network_link else None
                 if node_id is None:
                     if links or not self.errors:
-                        self._mistake(
+                        self._add_error(
                             ("nodes", number, "id"),
                             say("mistakes.no-id", node=name),
                             say("mistakes.write-id", most=NODE_ID_MAX),
@@ -542,24 +556,30 @@ class SettingsReader(ArbiterRules):
                     continue
             if node_id is None:
                 continue
-            if node_id in owner:
-                self._mistake(
+            if node_id in names_by_id:
+                self._add_error(
                     ("nodes", number, "id"),
-                    say("mistakes.id-twice", id=node_id, one=owner[node_id], other=name),
+                    say("mistakes.id-twice", id=node_id, one=names_by_id[node_id], other=name),
                     say("mistakes.own-id"),
                 )
-            owner.setdefault(node_id, name)
+            names_by_id.setdefault(node_id, name)
             nodes.append(ConfiguredNode(name=name, id=node_id, votes=row["votes"]))
         return nodes
 
-    def _mistake(self, path: Path, what: Said, remedy: Said) -> None:
-        self.faulty.add(path)
+    def _add_error(self, path: Path, problem: Said, remedy: Said) -> None:
+        self.invalid_paths.add(path)
         self.errors.append(
-            Mistake(source=self.source, line=line_of(path, self.lines), key=key_text(path), what=what, remedy=remedy)
+            Mistake(
+                source=self.source,
+                line=line_of(path, self.key_lines),
+                key=format_key_path(path),
+                what=problem,
+                remedy=remedy,
+            )
         )
 
 
-def _is_single(rows: Any) -> bool:
+def _has_one_row(rows: Any) -> bool:
     return isinstance(rows, list) and len(rows) == 1
 
 
@@ -576,7 +596,7 @@ _REMEDIES: Mapping[SettingType, Sentence] = {
     SettingType.PATH: say("mistakes.write-path"),
     SettingType.NUMBER: say("mistakes.write-number"),
     SettingType.SWITCH: say("mistakes.write-switch"),
-    SettingType.WORDS: say("mistakes.write-words"),
+    SettingType.TEXT_LIST: say("mistakes.write-words"),
     SettingType.BY_NODE: say("mistakes.write-by-node"),
     SettingType.BY_NAME: say("mistakes.write-by-name"),
     SettingType.REASONS: say("mistakes.write-reasons"),
@@ -584,8 +604,8 @@ _REMEDIES: Mapping[SettingType, Sentence] = {
 
 
 def _type_error(kind: SettingType, value: Any) -> Sentence | None:
-    fits, code = _check_type(kind, value)
-    return None if fits else say(code, value=f"{value!r}"[:60])
+    is_valid, code = _check_type(kind, value)
+    return None if is_valid else say(code, value=f"{value!r}"[:60])
 
 
 def _check_type(kind: SettingType, value: Any) -> tuple[bool, str]:
@@ -603,7 +623,7 @@ def _check_type(kind: SettingType, value: Any) -> tuple[bool, str]:
             return isinstance(value, int) and not isinstance(value, bool), "mistakes.no-number"
         case SettingType.SWITCH:
             return isinstance(value, bool), "mistakes.no-switch"
-        case SettingType.WORDS:
+        case SettingType.TEXT_LIST:
             return isinstance(value, list) and all(isinstance(item, str) for item in value), "mistakes.no-words"
         case SettingType.BY_NAME:
             return isinstance(value, dict), "mistakes.not-by-name"
@@ -612,8 +632,10 @@ def _check_type(kind: SettingType, value: Any) -> tuple[bool, str]:
                 isinstance(text, str) for text in value.values()
             ), "mistakes.not-by-node"
         case SettingType.REASONS:
-            fits = isinstance(value, dict) and all(isinstance(text, str) and text.strip() for text in value.values())
-            return fits, "mistakes.no-reasons"
+            is_valid = isinstance(value, dict) and all(
+                isinstance(text, str) and text.strip() for text in value.values()
+            )
+            return is_valid, "mistakes.no-reasons"
 
 
 def _id_from_address(address: str | None) -> int | None:

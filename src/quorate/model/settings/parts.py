@@ -95,8 +95,8 @@ class Quorum(msgspec.Struct, frozen=True, kw_only=True):
         if not self.auto_tie_breaker:
             return ()
         if self.auto_tie_breaker_node in ("lowest", "highest"):
-            ordered = sorted(nodes, key=lambda node: node.id, reverse=self.auto_tie_breaker_node == "highest")
-            return tuple(node.name for node in ordered)
+            sorted_nodes = sorted(nodes, key=lambda node: node.id, reverse=self.auto_tie_breaker_node == "highest")
+            return tuple(node.name for node in sorted_nodes)
         return tuple(self.auto_tie_breaker_node.split())
 
 
@@ -138,7 +138,7 @@ class AlertsTable(msgspec.Struct, frozen=True, kw_only=True):
         return f"{scheme}://{f'[{address}]' if ':' in address else address}:{port}"
 
 
-def alerts_table(table: Mapping[str, Any], add_error: AddError) -> AlertsTable:
+def read_alerts_table(table: Mapping[str, Any], add_error: AddError) -> AlertsTable:
     """Build [alerts] from the table's values, and report errors through `add_error`."""
     listen = None
     if table["answer_listen"]:
@@ -181,9 +181,9 @@ def alerts_table(table: Mapping[str, Any], add_error: AddError) -> AlertsTable:
     )
 
 
-PRIVILEGED_PORTS = 1024
+FIRST_UNPRIVILEGED_PORT = 1024
 NAMES_MAX = 16
-_NAME = lazy_pattern(r"[A-Za-z0-9](?:[A-Za-z0-9.-]{0,251}[A-Za-z0-9])?")
+_HOST_NAME = lazy_pattern(r"[A-Za-z0-9](?:[A-Za-z0-9.-]{0,251}[A-Za-z0-9])?")
 
 
 class ConsoleTable(msgspec.Struct, frozen=True, kw_only=True):
@@ -200,14 +200,14 @@ class ConsoleTable(msgspec.Struct, frozen=True, kw_only=True):
         return self.listen is not None or self.metrics is not None
 
     @property
-    def is_plain(self) -> bool:
+    def is_plain_http(self) -> bool:
         """Return whether the console uses plain HTTP. It does so on a loopback address, which only the local machine
         can reach.
         """
         return self.listen is None or (not self.certificate and ipaddress.ip_address(self.listen[0]).is_loopback)
 
 
-def console_table(table: Mapping[str, Any], add_error: AddError) -> ConsoleTable:
+def read_console_table(table: Mapping[str, Any], add_error: AddError) -> ConsoleTable:
     """Build [console] from the table's values, and report errors through `add_error`."""
     for name in ("certificate", "certificate_key"):
         if table[name] and not str(table[name]).startswith("/"):
@@ -244,8 +244,8 @@ def _console_address(table: Mapping[str, Any], name: str, add_error: AddError) -
     if endpoint is None:
         port = 7480 if name == "listen" else 9664
         add_error(("console", name), say("mistakes.no-socket", value=text), say("mistakes.write-socket", port=port))
-    elif endpoint[1] < PRIVILEGED_PORTS:
-        remedy = say("mistakes.other-console-port", least=PRIVILEGED_PORTS)
+    elif endpoint[1] < FIRST_UNPRIVILEGED_PORT:
+        remedy = say("mistakes.other-console-port", least=FIRST_UNPRIVILEGED_PORT)
         add_error(("console", name), say("mistakes.port-of-root", port=endpoint[1]), remedy)
         return None
     return endpoint
@@ -255,12 +255,12 @@ def _is_host(name: str) -> bool:
     try:
         ipaddress.ip_address(name)
     except ValueError:
-        return _NAME.fullmatch(name) is not None
+        return _HOST_NAME.fullmatch(name) is not None
     return True
 
 
 ETCD_PORT = 2379
-PATRONI = {"postgres": "/service/"}  # the user and key prefix that Patroni and its packages use
+PATRONI_ALLOW = {"postgres": "/service/"}  # the user and key prefix that Patroni and its packages use
 
 
 class StoreTable(msgspec.Struct, frozen=True, kw_only=True):
@@ -269,10 +269,10 @@ class StoreTable(msgspec.Struct, frozen=True, kw_only=True):
     nodes: tuple[str, ...] = ()  # two nodes, or none if there is no store
     listen: tuple[str, int] | None = None  # the address and port for etcd clients such as Patroni, or None
     # the key prefix of each local user
-    allow: Mapping[str, str] = msgspec.field(default_factory=lambda: dict(PATRONI))
+    allow: Mapping[str, str] = msgspec.field(default_factory=lambda: dict(PATRONI_ALLOW))
 
 
-def store_table(table: Mapping[str, Any], add_error: AddError) -> StoreTable:
+def read_store_table(table: Mapping[str, Any], add_error: AddError) -> StoreTable:
     """Build [store] from the table's values.
 
     An unknown node name is only a warning, not an error, because a node that was renamed must still start.
@@ -281,7 +281,7 @@ def store_table(table: Mapping[str, Any], add_error: AddError) -> StoreTable:
     if nodes and (len(nodes) != 2 or len({*nodes}) != 2):
         add_error(("store", "nodes"), say("store.two-nodes"), say("store.write-two-nodes"))
         return StoreTable()
-    allow = PATRONI if table["allow"] is None else dict(table["allow"])
+    allow = PATRONI_ALLOW if table["allow"] is None else dict(table["allow"])
     for user, prefix in allow.items():
         if (
             not isinstance(prefix, str)

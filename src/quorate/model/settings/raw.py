@@ -20,7 +20,7 @@ from quorate.model.words import SaidError, error_message
 
 from . import Link, Mistake, Settings, SettingsError
 from .agreed import Agreed
-from .options import SHARED
+from .options import SHARED_KEY_NAMES
 from .parser import SettingsReader
 
 Raw = dict[str, Any]
@@ -35,7 +35,7 @@ class ChangeError(SaidError):
 def to_raw(agreed: Agreed) -> Raw:
     """Return the settings as plain values, including defaults. The caller may modify the result."""
     return {
-        **{name: getattr(agreed, name) for name in SHARED},
+        **{name: getattr(agreed, name) for name in SHARED_KEY_NAMES},
         "quorum": msgspec.structs.asdict(agreed.quorum),
         "nodes": [msgspec.structs.asdict(node) for node in agreed.nodes],
         "links": [_raw_link(link) for link in agreed.links],
@@ -77,7 +77,7 @@ def validate_raw(agreed: Agreed, raw: Raw) -> Agreed:
             corosync_conf.format_conf(settings)
     except SettingsError as error:
         raise ChangeError(
-            say("changes.lines", sentences=tuple(_error_message(problem, raw) for problem in error.mistakes))
+            say("changes.lines", sentences=tuple(_error_message(problem, raw) for problem in error.problems))
         ) from None
     except ValueError as error:
         raise ChangeError(error_message(error)) from None

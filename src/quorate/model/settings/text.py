@@ -13,12 +13,12 @@ from typing import TYPE_CHECKING, Any
 
 import msgspec
 
-from quorate.model.files.toml import toml_text, values_of
+from quorate.model.files.toml import quote_toml_string, values_of
 from quorate.model.patterns import lazy_pattern
 
 from . import Settings, SettingsError
 from .agreed import Agreed
-from .options import OPTIONS, SHARED
+from .options import OPTIONS, SHARED_KEY_NAMES
 from .raw import Raw, to_raw
 
 if TYPE_CHECKING:
@@ -26,48 +26,50 @@ if TYPE_CHECKING:
 
 _HEADER = lazy_pattern(r"\s*\[(\[?)\s*([A-Za-z0-9_.-]+)\s*\]\]?\s*(?:#.*)?")
 _DEFAULTS = {(option.table, option.name): option.default for option in OPTIONS}
-_KEYS = {"nodes": "id", "links": "number", "arbiters": "name"}  # the key that identifies a row of each table
+_ROW_ID_KEYS = {"nodes": "id", "links": "number", "arbiters": "name"}  # the key that identifies a row of each table
 
 
 def update_text(text: str, agreed: Agreed) -> str:
     """Return the text of quorate.toml, updated to the agreed settings. Raises SettingsError if `text` is not a valid
     configuration.
     """
-    present = Settings.parse(text, "")
-    if Agreed.from_settings(present).is_equivalent(agreed) and present.node == _own_name(present, agreed):
+    current = Settings.parse(text, "")
+    if Agreed.from_settings(current).is_equivalent(agreed) and current.node == _own_name(current, agreed):
         return text
     for is_explicit in (False, True):
-        edited = _edit_in_place(text, present, agreed, is_explicit)
-        if _is_correct(edited, present, agreed):
-            return edited
-    return _regenerate(text, present, agreed)
+        edited_text = _edit_in_place(text, current, agreed, is_explicit)
+        if _is_correct(edited_text, current, agreed):
+            return edited_text
+    return _regenerate(text, current, agreed)
 
 
 def format_shared_part(agreed: Agreed) -> str:
     """Return the part of quorate.toml that is the same on all nodes."""
     raw = to_raw(agreed)
     blocks = [_Block("", False, "")]
-    _set_table(blocks, "", {name: raw[name] for name in SHARED})
+    _set_table(blocks, "", {name: raw[name] for name in SHARED_KEY_NAMES})
     _set_table(blocks, "quorum", raw["quorum"])
     is_explicit = any(link.number != index for index, link in enumerate(agreed.links))
-    rows = "".join(_format_row(name, row, is_explicit) for name in _KEYS for row in raw[name])
+    rows = "".join(_format_row(name, row, is_explicit) for name in _ROW_ID_KEYS for row in raw[name])
     tables = "".join(block.text for block in blocks) if len(blocks) > 1 else f"{blocks[0].text}\n"
     return f"{tables}{rows}".rstrip("\n") + "\n"
 
 
-def _own_name(present: Settings, agreed: Agreed) -> str:
+def _own_name(current: Settings, agreed: Agreed) -> str:
     """Return this node's name in the agreed settings, found by its id. A removed node keeps its name."""
-    return agreed.name_of(present.node_id) or present.node
+    return agreed.name_of(current.node_id) or current.node
 
 
-def _is_correct(text: str, present: Settings, agreed: Agreed) -> bool:
+def _is_correct(text: str, current: Settings, agreed: Agreed) -> bool:
     """Return whether `text` parses to the agreed settings plus the node-local ones of `current`."""
     try:
         parsed = Settings.parse(text, "")
     except SettingsError:
         return False
-    local = msgspec.structs.replace(agreed.apply_to(present), node=_own_name(present, agreed), watchdog=parsed.watchdog)
-    return parsed == local and Agreed.from_settings(parsed).watchdog_ms in (agreed.watchdog_ms, 0)
+    expected_settings = msgspec.structs.replace(
+        agreed.apply_to(current), node=_own_name(current, agreed), watchdog=parsed.watchdog
+    )
+    return parsed == expected_settings and Agreed.from_settings(parsed).watchdog_ms in (agreed.watchdog_ms, 0)
 
 
 class _Block(msgspec.Struct):
@@ -76,24 +78,24 @@ class _Block(msgspec.Struct):
     name: str  # "" for the top level
     is_row: bool  # the header has the form [[name]]
     text: str
-    place: int = 0  # the index among the rows of this table, from 0
+    row_index: int = msgspec.field(default=0, name="place")  # the index among the rows of this table, from 0
 
 
 def _split_blocks(text: str) -> list[_Block]:
     blocks = [_Block("", False, "")]
-    above: list[str] = []  # comments that may belong to the next header
+    pending_comments: list[str] = []  # comments that may belong to the next header
     for line in text.splitlines(keepends=True):
         header = _HEADER.fullmatch(line.rstrip("\r\n"))
         if header and not _is_subtable(header[2], blocks[-1]):
-            rows = sum(block.name == header[2] for block in blocks)
-            blocks.append(_Block(header[2], bool(header[1]), "".join([*above, line]), rows))
-            above = []
+            row_index = sum(block.name == header[2] for block in blocks)
+            blocks.append(_Block(header[2], bool(header[1]), "".join([*pending_comments, line]), row_index))
+            pending_comments = []
         elif line.lstrip().startswith("#"):
-            above.append(line)
+            pending_comments.append(line)
         else:
-            blocks[-1].text += "".join([*above, line])
-            above = []
-    blocks[-1].text += "".join(above)
+            blocks[-1].text += "".join([*pending_comments, line])
+            pending_comments = []
+    blocks[-1].text += "".join(pending_comments)
     return blocks
 
 
@@ -110,38 +112,38 @@ def _trailing_comments(text: str) -> str:
     last = max(
         (index for index, line in enumerate(lines) if line.strip() and not line.lstrip().startswith("#")), default=-1
     )
-    below = lines[last + 1 :]
-    first_empty = next((index for index, line in enumerate(below) if not line.strip()), len(below))
-    rest = below[first_empty + 1 :]
+    trailing_lines = lines[last + 1 :]
+    first_empty = next((index for index, line in enumerate(trailing_lines) if not line.strip()), len(trailing_lines))
+    rest = trailing_lines[first_empty + 1 :]
     return "".join(rest) if any(line.strip() for line in rest) else ""
 
 
-def _edit_in_place(text: str, present: Settings, agreed: Agreed, is_explicit: bool) -> str:
+def _edit_in_place(text: str, current: Settings, agreed: Agreed, is_explicit: bool) -> str:
     """Return the text with the agreed values filled in.
 
     If `is_explicit` is set, node ids and link numbers are written out even where the file leaves them implicit.
     """
-    new_raw, former = to_raw(agreed), to_raw(Agreed.from_settings(present))
+    new_raw, old_raw = to_raw(agreed), to_raw(Agreed.from_settings(current))
     blocks = _split_blocks(text)
     tables = {
-        "": {**{name: new_raw[name] for name in SHARED}, "node": _own_name(present, agreed)},
+        "": {**{name: new_raw[name] for name in SHARED_KEY_NAMES}, "node": _own_name(current, agreed)},
         "quorum": new_raw["quorum"],
-        "watchdog": {"timeout_ms": agreed.watchdog_ms} if agreed.watchdog_ms and present.watchdog.device else {},
+        "watchdog": {"timeout_ms": agreed.watchdog_ms} if agreed.watchdog_ms and current.watchdog.device else {},
     }
     for name, values in tables.items():
         _set_table(blocks, name, values)
     raw = values_of(text)
-    for name, key in _KEYS.items():
-        order = [row[key] for row in _rows_in_file_order(name, raw, former)]
+    for name, key in _ROW_ID_KEYS.items():
+        order = [row[key] for row in _rows_in_file_order(name, raw, old_raw)]
         _set_rows(blocks, name, order, {row[key]: row for row in new_raw[name]}, key, is_explicit)
     return "".join(block.text for block in blocks).rstrip("\n") + "\n"
 
 
-def _rows_in_file_order(name: str, raw: Raw, former: Raw) -> Sequence[Raw]:
+def _rows_in_file_order(name: str, raw: Raw, old_raw: Raw) -> Sequence[Raw]:
     """Return the rows of a table in file order. The parser sorts nodes, but keeps the order of links and arbiters."""
     if name != "nodes":
-        return list(former[name])
-    by_name = {row["name"]: row for row in former[name]}
+        return list(old_raw[name])
+    by_name = {row["name"]: row for row in old_raw[name]}
     return [by_name[row["name"]] for row in raw[name]]
 
 
@@ -151,7 +153,7 @@ def _set_table(blocks: list[_Block], name: str, values: Raw) -> None:
         non_default = {key: value for key, value in values.items() if value != _default(name, key, values)}
         if non_default:
             text = "".join(f"{key} = {_format_value(value)}\n" for key, value in non_default.items())
-            blocks.insert(1, _Block(name, False, f"{_gap(blocks[0].text)}[{name}]\n{text}\n"))
+            blocks.insert(1, _Block(name, False, f"{_separator(blocks[0].text)}[{name}]\n{text}\n"))
         return
     _set_values(block, lambda document: document if not name else document[name], name, values)
 
@@ -161,42 +163,47 @@ def _set_rows(
 ) -> None:
     """Change, remove and add the rows of a table. `order` has the keys of the existing rows, in file order."""
     for block in [candidate for candidate in blocks if candidate.name == name]:
-        row = rows.pop(order[block.place], None)
+        row = rows.pop(order[block.row_index], None)
         if row is None:
             block.text = _trailing_comments(block.text)
             continue
-        optional = () if is_explicit else ("id", "number")
-        _set_values(block, lambda document: document[name][0], name, row, optional)
+        optional_keys = () if is_explicit else ("id", "number")
+        _set_values(block, lambda document: document[name][0], name, row, optional_keys)
     last = max((index for index, block in enumerate(blocks) if block.name == name), default=len(blocks) - 1)
     for row in reversed(rows.values()):
-        blocks.insert(last + 1, _Block(name, True, _gap(blocks[last].text) + _format_row(name, row, is_explicit)))
+        blocks.insert(last + 1, _Block(name, True, _separator(blocks[last].text) + _format_row(name, row, is_explicit)))
 
 
-def _gap(text: str) -> str:
+def _separator(text: str) -> str:
     """Return the newlines needed to separate a new block from the text above it."""
     return "" if not text or text.endswith("\n\n") else "\n" if text.endswith("\n") else "\n\n"
 
 
 def _set_values(
-    block: _Block, pick: Callable[[TOMLDocument], Any], name: str, values: Raw, optional: Sequence[str] = ()
+    block: _Block,
+    select_table: Callable[[TOMLDocument], Any],
+    name: str,
+    values: Raw,
+    optional_keys: Sequence[str] = (),
 ) -> None:
-    """Set values in a block, touching only those that differ. Keys in `optional_keys` are not added if they are absent.
-    """
+    """Set values in a block, touching only those that differ. Keys in `optional_keys` are not added if they are absent."""
     import tomlkit
 
     document = tomlkit.parse(block.text)
-    table = pick(document)
+    table = select_table(document)
     is_changed = False
     for key, value in values.items():
         current = table.get(key)
-        plain = current.unwrap() if hasattr(current, "unwrap") else current
-        if plain == value or (plain is None and (key in optional or value == _default(name, key, values))):
+        current_value = current.unwrap() if hasattr(current, "unwrap") else current
+        if current_value == value or (
+            current_value is None and (key in optional_keys or value == _default(name, key, values))
+        ):
             continue
-        if isinstance(value, dict) and _as_texts(plain) == value:
+        if isinstance(value, dict) and _as_texts(current_value) == value:
             continue
         table[key] = tomlkit.value(_format_value(value))
         is_changed = True
-    for key in [existing for existing in table if name in _KEYS and existing not in values]:
+    for key in [existing for existing in table if name in _ROW_ID_KEYS and existing not in values]:
         del table[key]  # the key belongs to the row's previous kind
         is_changed = True
     if is_changed:
@@ -210,12 +217,12 @@ def _as_texts(options: Any) -> Any:  # noqa: ANN401 - whatever stood in the file
     if not isinstance(options, dict):
         return options
 
-    def text(value: Any) -> Any:  # noqa: ANN401
+    def to_text(value: Any) -> Any:  # noqa: ANN401
         if isinstance(value, bool):
             return str(value).lower()
         return " ".join(value) if isinstance(value, list) else str(value)
 
-    return {key: text(value) for key, value in options.items()}
+    return {key: to_text(value) for key, value in options.items()}
 
 
 def _default(table: str, key: str, values: Raw) -> Any:  # noqa: ANN401 - of any option
@@ -228,12 +235,14 @@ def _default(table: str, key: str, values: Raw) -> Any:  # noqa: ANN401 - of any
 
 def _format_row(name: str, row: Raw, is_explicit: bool) -> str:
     """Return the text of a new row as `quorate init` writes it. A node always gets its id."""
-    kept = {
+    written_values = {
         key: value
         for key, value in row.items()
         if key == "id" or (key == "number" and is_explicit) or (key != "number" and value != _default(name, key, row))
     }
-    return "".join([f"[[{name}]]\n", *(f"{key} = {_format_value(value)}\n" for key, value in kept.items()), "\n"])
+    return "".join(
+        [f"[[{name}]]\n", *(f"{key} = {_format_value(value)}\n" for key, value in written_values.items()), "\n"]
+    )
 
 
 def _format_value(value: Any) -> str:  # noqa: ANN401 - what TOML has
@@ -245,19 +254,19 @@ def _format_value(value: Any) -> str:  # noqa: ANN401 - what TOML has
         case dict():
             return "{ " + ", ".join(f"{_format_key(key)} = {_format_value(item)}" for key, item in value.items()) + " }"
         case _:
-            return toml_text(str(value))
+            return quote_toml_string(str(value))
 
 
 def _format_key(name: str) -> str:
-    return name if name.replace("-", "").replace("_", "").isalnum() and name.isascii() else toml_text(name)
+    return name if name.replace("-", "").replace("_", "").isalnum() and name.isascii() else quote_toml_string(name)
 
 
-def _regenerate(text: str, present: Settings, agreed: Agreed) -> str:
+def _regenerate(text: str, current: Settings, agreed: Agreed) -> str:
     """Return a newly generated file with the updated values, without the comments and layout of the old one."""
     import tomlkit
 
     raw, new_raw = values_of(text), to_raw(agreed)
-    raw |= {**new_raw, "node": _own_name(present, agreed)}
-    if agreed.watchdog_ms and present.watchdog.device:
+    raw |= {**new_raw, "node": _own_name(current, agreed)}
+    if agreed.watchdog_ms and current.watchdog.device:
         raw["watchdog"] = {**raw["watchdog"], "timeout_ms": agreed.watchdog_ms}
     return tomlkit.dumps({key: value for key, value in raw.items() if value != []})

@@ -21,12 +21,12 @@ from quorate.model.secrets import Secret
 from quorate.model.untrusted import decode_json
 
 USER: Final = "quorate-console"  # the console runs as this user, if it exists
-KEYS: Final = "quorate:console"
-TOKENS: Final = "quorate:tokens"
-CLOSED: Final = "quorate:closed"
-AUTHORITY: Final = "authority"  # the certificate authority's certificate and key, PEM
-SESSIONS: Final = "sessions"  # the key that signs sessions, hexadecimal
-BOOK, CERTIFICATE, AUTHORITY_FILE = "book", "tls.pem", "authority.pem"  # file names in RUN_DIR/console
+KEYS_RESOURCE: Final = "quorate:console"
+TOKENS_RESOURCE: Final = "quorate:tokens"
+REVOCATIONS_RESOURCE: Final = "quorate:closed"
+AUTHORITY_PARAMETER: Final = "authority"  # the certificate authority's certificate and key, PEM
+SESSION_KEY_PARAMETER: Final = "sessions"  # the key that signs sessions, hexadecimal
+REGISTRY_FILE, CERTIFICATE_FILE, AUTHORITY_FILE = "book", "tls.pem", "authority.pem"  # file names in RUN_DIR/console
 TOKEN_NAME: Final = lazy_pattern(r"[A-Za-z0-9][A-Za-z0-9_-]{0,62}")
 DAY: Final = 86_400
 DUTY: Final = "duty"  # the signing purpose for the links in alerts
@@ -43,15 +43,15 @@ class Token(msgspec.Struct, frozen=True, kw_only=True):
     scope: Scope
     sha256: str
     created_at: int
-    ends_at: int
+    expires_at: int = msgspec.field(name="ends_at")
 
-    def secret(self, version: int) -> Secret:
+    def to_secret(self, version: int) -> Secret:
         return Secret(
-            resource=TOKENS, parameter=self.name, value=msgspec.json.encode(self).decode(), changed_at=version
+            resource=TOKENS_RESOURCE, parameter=self.name, value=msgspec.json.encode(self).decode(), changed_at=version
         )
 
 
-class Closed(msgspec.Struct, frozen=True, kw_only=True):
+class SessionRevocation(msgspec.Struct, frozen=True, kw_only=True):
     """A revocation of all sessions of `user`.
 
     `at` increases with each revocation, and invalidates the sessions that started under another value. Sessions from
@@ -62,12 +62,14 @@ class Closed(msgspec.Struct, frozen=True, kw_only=True):
     user: str
     at: int
 
-    def secret(self, version: int) -> Secret:
+    def to_secret(self, version: int) -> Secret:
         """Return this record as a secret. It is named by a digest, because user names may contain characters that file
         names cannot.
         """
         name = hashlib.sha256(self.user.encode()).hexdigest()[:32]
-        return Secret(resource=CLOSED, parameter=name, value=msgspec.json.encode(self).decode(), changed_at=version)
+        return Secret(
+            resource=REVOCATIONS_RESOURCE, parameter=name, value=msgspec.json.encode(self).decode(), changed_at=version
+        )
 
 
 class Duty(msgspec.Struct, frozen=True, kw_only=True):
@@ -85,25 +87,33 @@ class Book(msgspec.Struct, frozen=True, kw_only=True):
     key: str = ""  # the session signing key
     url: str = ""  # the URL at which others reach this node's console; "" if they cannot
     tokens: tuple[Token, ...] = ()
-    closed: dict[str, int] = {}  # `SessionRevocation.at` for each user whose sessions were revoked.
+    revocations: dict[str, int] = msgspec.field(
+        default={}, name="closed"
+    )  # `SessionRevocation.at` for each user whose sessions were revoked.
 
 
 def tokens_of(secrets: Iterable[Secret]) -> tuple[Token, ...]:
-    tokens = (_decode_secret(secret, Token) for secret in secrets if secret.resource == TOKENS)
+    tokens = (_decode_secret(secret, Token) for secret in secrets if secret.resource == TOKENS_RESOURCE)
     return tuple(token for token in tokens if token is not None)
 
 
-def book_of(secrets: Iterable[Secret]) -> Book:
+def build_registry(secrets: Iterable[Secret]) -> Book:
     """Build the credential registry from these secrets. An entry from another release that cannot be decoded grants no
     access.
     """
     all_secrets = list(secrets)
-    closed = (_decode_secret(secret, Closed) for secret in all_secrets if secret.resource == CLOSED)
-    keys = (secret.value or "" for secret in all_secrets if (secret.resource, secret.parameter) == (KEYS, SESSIONS))
+    revocations = (
+        _decode_secret(secret, SessionRevocation) for secret in all_secrets if secret.resource == REVOCATIONS_RESOURCE
+    )
+    keys = (
+        secret.value or ""
+        for secret in all_secrets
+        if (secret.resource, secret.parameter) == (KEYS_RESOURCE, SESSION_KEY_PARAMETER)
+    )
     return Book(
         key=next(keys, ""),
         tokens=tokens_of(all_secrets),
-        closed={revocation.user: revocation.at for revocation in closed if revocation is not None},
+        revocations={revocation.user: revocation.at for revocation in revocations if revocation is not None},
     )
 
 

@@ -15,13 +15,13 @@ import msgspec
 from quorate.model.decoding import decoded
 from quorate.model.sentences import Sentence
 
-NAME = "drills"
+FILE_NAME = "drills"
 DRILLS_MAX = 200
 CHECKS_MAX = 500
 BYTES_MAX = 4 * 1024 * 1024
 
 
-class Lack(msgspec.Struct, frozen=True, kw_only=True):
+class ReadinessProblem(msgspec.Struct, frozen=True, kw_only=True):
     """A problem that would affect `services` on `node`."""
 
     node: str
@@ -36,13 +36,13 @@ class ServiceCheck(msgspec.Struct, frozen=True, kw_only=True):
     service: str
     at: int
     nodes: tuple[str, ...]
-    lacks: tuple[Lack, ...] = ()
+    problems: tuple[ReadinessProblem, ...] = msgspec.field(default=(), name="lacks")
 
 
 class DrillStep(msgspec.Struct, frozen=True, kw_only=True):
     """One move of a drill: the failover, or the return. Durations of -1 are unknown."""
 
-    what: Literal["take-over", "return"]
+    kind: Literal["take-over", "return"] = msgspec.field(name="what")
     origin: str
     target: str
     predicted_ms: int = -1  # the predicted outage
@@ -56,7 +56,7 @@ class Drill(msgspec.Struct, frozen=True, kw_only=True):
     id: str
     service: str
     at: int
-    by: str  # The user who ran it.
+    user: str = msgspec.field(name="by")  # The user who ran it.
     is_hard: bool  # the active node's power was cut
     version: str  # of the configuration: "admin_epoch.epoch.num_updates"
     steps: tuple[DrillStep, ...] = ()
@@ -77,10 +77,10 @@ class DrillRecord(msgspec.Struct, frozen=True, kw_only=True):
 
         They replace the check of the same service and the drill with the same id, regardless of timestamps.
         """
-        checked = {check.service for check in updates.checks}
+        updated_services = {check.service for check in updates.checks}
         checks = {
             check.service: check
-            for check in (*(check for check in self.checks if check.service not in checked), *updates.checks)
+            for check in (*(check for check in self.checks if check.service not in updated_services), *updates.checks)
         }
         drills = {drill.id: drill for drill in (*self.drills, *updates.drills)}
         return DrillRecord(
@@ -92,7 +92,7 @@ class DrillRecord(msgspec.Struct, frozen=True, kw_only=True):
 class KeepDrills(msgspec.Struct, frozen=True, kw_only=True, tag="keep-drills"):
     """A peer RPC request that makes each node merge `updates` into its file. The reply is True."""
 
-    news: DrillRecord
+    updates: DrillRecord = msgspec.field(name="news")
 
 
 _decoder = msgspec.json.Decoder(DrillRecord)
@@ -102,7 +102,7 @@ def _newest(entries: Iterable[ServiceCheck | Drill], limit: int) -> tuple[Servic
     return tuple(entries)[-limit:]
 
 
-def render(record: DrillRecord) -> bytes:
+def encode_record(record: DrillRecord) -> bytes:
     """Return the contents of the file. The oldest checks are dropped if it would be too large to read back."""
     while len(data := msgspec.json.format(msgspec.json.encode(record)) + b"\n") > BYTES_MAX and record.checks:
         record = msgspec.structs.replace(record, checks=record.checks[len(record.checks) // 10 + 1 :])

@@ -12,7 +12,7 @@ import msgspec
 
 from quorate.model.decoding import decoded
 
-NAME = "agent-times"
+FILE_NAME = "agent-times"
 ENTRIES_MAX = 20_000
 LONGEST_EXPIRY_S = 90 * 24 * 3600  # a longest run that is older than this is replaced by the next run
 
@@ -23,8 +23,8 @@ class ActionStats(msgspec.Struct, frozen=True, kw_only=True):
     runs: int = 0  # the number of successful runs
     longest_ms: int = 0  # the longest successful run
     at: int = 0  # when that run was, in wall-clock seconds
-    cut_off: int = 0  # the number of runs that timed out
-    cut_off_ms: int = 0  # the longest timeout that was exceeded
+    timeouts: int = msgspec.field(default=0, name="cut_off")  # the number of runs that timed out
+    longest_timeout_ms: int = msgspec.field(default=0, name="cut_off_ms")  # the longest timeout that was exceeded
 
 
 Durations = Mapping[str, ActionStats]
@@ -33,7 +33,7 @@ Durations = Mapping[str, ActionStats]
 _decoder = msgspec.json.Decoder(dict[str, ActionStats])
 
 
-def key(resource: str, operation: str, interval_ms: int = 0) -> str:
+def action_key(resource: str, operation: str, interval_ms: int = 0) -> str:
     """Return the key under which an action's durations are stored.
 
     All instances of a clone share one key. Monitors are distinguished by their interval, which stands in for their
@@ -42,10 +42,10 @@ def key(resource: str, operation: str, interval_ms: int = 0) -> str:
     return f"{resource.partition(':')[0]} {operation} {interval_ms}"
 
 
-def render(durations: Durations) -> bytes:
+def encode_durations(durations: Durations) -> bytes:
     """Return the contents of the file. If there are too many entries, the most recent are kept."""
-    kept = sorted(durations.items(), key=lambda item: item[1].at)[-ENTRIES_MAX:]
-    return msgspec.json.encode(dict(sorted(kept))) + b"\n"
+    recent_entries = sorted(durations.items(), key=lambda item: item[1].at)[-ENTRIES_MAX:]
+    return msgspec.json.encode(dict(sorted(recent_entries))) + b"\n"
 
 
 def parse(data: bytes) -> dict[str, ActionStats]:
@@ -56,27 +56,29 @@ def parse(data: bytes) -> dict[str, ActionStats]:
         return {}
 
 
-def with_run(before: ActionStats, ms: int, at: int) -> ActionStats:
-    if ms >= before.longest_ms or at - before.at > LONGEST_EXPIRY_S:
-        return msgspec.structs.replace(before, runs=before.runs + 1, longest_ms=ms, at=at)
-    return msgspec.structs.replace(before, runs=before.runs + 1)
+def with_run(stats: ActionStats, duration_ms: int, at: int) -> ActionStats:
+    if duration_ms >= stats.longest_ms or at - stats.at > LONGEST_EXPIRY_S:
+        return msgspec.structs.replace(stats, runs=stats.runs + 1, longest_ms=duration_ms, at=at)
+    return msgspec.structs.replace(stats, runs=stats.runs + 1)
 
 
-def with_timeout(before: ActionStats, timeout_ms: int) -> ActionStats:
-    return msgspec.structs.replace(before, cut_off=before.cut_off + 1, cut_off_ms=max(before.cut_off_ms, timeout_ms))
+def with_timeout(stats: ActionStats, timeout_ms: int) -> ActionStats:
+    return msgspec.structs.replace(
+        stats, timeouts=stats.timeouts + 1, longest_timeout_ms=max(stats.longest_timeout_ms, timeout_ms)
+    )
 
 
 def merge_durations(first: Durations, second: Durations) -> dict[str, ActionStats]:
     """Return the combined durations of two nodes."""
     combined = dict(first)
     for name, stats in second.items():
-        before = combined.get(name, ActionStats())
-        longest = max(before, stats, key=lambda candidate: candidate.longest_ms)
+        previous_stats = combined.get(name, ActionStats())
+        longest = max(previous_stats, stats, key=lambda candidate: candidate.longest_ms)
         combined[name] = ActionStats(
-            runs=before.runs + stats.runs,
+            runs=previous_stats.runs + stats.runs,
             longest_ms=longest.longest_ms,
             at=longest.at,
-            cut_off=before.cut_off + stats.cut_off,
-            cut_off_ms=max(before.cut_off_ms, stats.cut_off_ms),
+            timeouts=previous_stats.timeouts + stats.timeouts,
+            longest_timeout_ms=max(previous_stats.longest_timeout_ms, stats.longest_timeout_ms),
         )
     return combined

@@ -13,17 +13,17 @@ import msgspec
 
 from quorate.model.decoding import decoded
 
-NAME = "fencing-tried"
+FILE_NAME = "fencing-tried"
 NODES_MAX = 256
-MANUAL = "manual"  # the device name for a fencing that an operator confirmed
+MANUAL_DEVICE = "manual"  # the device name for a fencing that an operator confirmed
 # the device name for a self-fencing wait: the node is known to have stopped, but not to be off
-LAPSE = "(lapse)"
+SELF_FENCING_DEVICE = "(lapse)"
 
 
 class FencingAttempts(msgspec.Struct, frozen=True, kw_only=True):
     """The last successful and the last failed fencing of a node. Times are wall-clock seconds, and 0 means never."""
 
-    worked_at: int = 0
+    succeeded_at: int = msgspec.field(default=0, name="worked_at")
     device: str = ""  # the device of the last success
     took_s: int = 0  # the duration of the last success
     failed_at: int = 0
@@ -33,9 +33,9 @@ class FencingAttempts(msgspec.Struct, frozen=True, kw_only=True):
 _decoder = msgspec.json.Decoder(dict[str, FencingAttempts])
 
 
-def render(record: Mapping[str, FencingAttempts]) -> bytes:
+def encode_record(record: Mapping[str, FencingAttempts]) -> bytes:
     """Return the contents of the file. If there are too many nodes, those with the most recent attempts are kept."""
-    newest = sorted(record.items(), key=lambda item: max(item[1].worked_at, item[1].failed_at))[-NODES_MAX:]
+    newest = sorted(record.items(), key=lambda item: max(item[1].succeeded_at, item[1].failed_at))[-NODES_MAX:]
     return msgspec.json.format(msgspec.json.encode(dict(sorted(newest)))) + b"\n"
 
 
@@ -48,24 +48,24 @@ def parse(data: bytes) -> dict[str, FencingAttempts] | None:
 
 
 def merge_attempts(
-    record: Mapping[str, FencingAttempts], target: str, later: FencingAttempts
+    record: Mapping[str, FencingAttempts], target: str, attempts: FencingAttempts
 ) -> dict[str, FencingAttempts]:
     """Return the record with `attempts` merged in for `target`. The more recent success and the more recent failure
     win.
     """
-    before = record.get(target, FencingAttempts())
+    previous = record.get(target, FencingAttempts())
     last_success, last_failure = (
-        max(before, later, key=lambda t: t.worked_at),
-        max(before, later, key=lambda t: t.failed_at),
+        max(previous, attempts, key=lambda t: t.succeeded_at),
+        max(previous, attempts, key=lambda t: t.failed_at),
     )
-    joined = FencingAttempts(
-        worked_at=last_success.worked_at,
+    merged_attempts = FencingAttempts(
+        succeeded_at=last_success.succeeded_at,
         device=last_success.device,
         took_s=last_success.took_s,
         failed_at=last_failure.failed_at,
         reason=last_failure.reason,
     )
-    return {**record, target: joined}
+    return {**record, target: merged_attempts}
 
 
 def with_outcome(
@@ -75,8 +75,10 @@ def with_outcome(
 
     It always counts as the latest. If the clock was set back, older timestamps are moved to just before it.
     """
-    before, now = record.get(target, FencingAttempts()), max(outcome.worked_at, outcome.failed_at)
-    worked_at, failed_at = (at if at <= now else now - 1 for at in (before.worked_at, before.failed_at))
+    previous, now = record.get(target, FencingAttempts()), max(outcome.succeeded_at, outcome.failed_at)
+    succeeded_at, failed_at = (at if at <= now else now - 1 for at in (previous.succeeded_at, previous.failed_at))
     return merge_attempts(
-        {**record, target: msgspec.structs.replace(before, worked_at=worked_at, failed_at=failed_at)}, target, outcome
+        {**record, target: msgspec.structs.replace(previous, succeeded_at=succeeded_at, failed_at=failed_at)},
+        target,
+        outcome,
     )

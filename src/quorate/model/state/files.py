@@ -19,13 +19,13 @@ from quorate.model.entries import Position
 from quorate.model.patterns import lazy_pattern
 
 RECORD_BYTES_MAX = 256 * 1024 * 1024
-NOWHERE = Position(0, 0)
+NO_POSITION = Position(0, 0)
 _DIGEST_BYTES = 16
-_RECORD = struct.Struct(">IQQ")  # data length, lineage, index
+_RECORD_HEADER = struct.Struct(">IQQ")  # data length, lineage, index
 _HEADER = struct.Struct(">8sQQQ")  # magic, generation, position that the journal follows
 _MAGIC = b"quorate1"
 HEADER_BYTES = _HEADER.size + _DIGEST_BYTES
-_RECORD_BYTES = _RECORD.size + _DIGEST_BYTES
+_RECORD_HEADER_BYTES = _RECORD_HEADER.size + _DIGEST_BYTES
 GENERATION_NAME = lazy_pattern(r"cib-(\d+)\.xml")
 JOURNAL_NAME = lazy_pattern(r"journal-(\d+)")
 # A 64-bit number has at most 20 digits. Without that limit, `int` would raise on thousands of digits before the
@@ -129,7 +129,7 @@ def journal_header(generation: int, position: Position) -> bytes:
 
 
 def encode_record(generation: int, position: Position, data: bytes) -> bytes:
-    head = _RECORD.pack(len(data), position.lineage, position.index)
+    head = _RECORD_HEADER.pack(len(data), position.lineage, position.index)
     return head + _digest(generation, head, data) + data
 
 
@@ -137,23 +137,23 @@ def parse_journal(generation: int, data: bytes) -> JournalContents:
     size = len(data)
     if size < HEADER_BYTES or data[_HEADER.size : HEADER_BYTES] != _digest(generation, data[: _HEADER.size]):
         # The header is written with the file in one atomic rename, so a bad header means corruption.
-        return JournalContents(base=NOWHERE, records=(), valid_bytes=0, file_bytes=size, damaged=True)
+        return JournalContents(base=NO_POSITION, records=(), valid_bytes=0, file_bytes=size, damaged=True)
     _, _, lineage, index = _HEADER.unpack_from(data)
     records: list[tuple[Position, bytes]] = []
-    offset, damaged = HEADER_BYTES, False
+    offset, is_damaged = HEADER_BYTES, False
     while offset < size:
-        end = offset + _RECORD_BYTES
+        end = offset + _RECORD_HEADER_BYTES
         if end > size:
             break
-        head = data[offset : offset + _RECORD.size]
-        length, record_lineage, record_index = _RECORD.unpack(head)
+        head = data[offset : offset + _RECORD_HEADER.size]
+        length, record_lineage, record_index = _RECORD_HEADER.unpack(head)
         record = data[end : end + length]
-        if length > RECORD_BYTES_MAX or _digest(generation, head, record) != data[offset + _RECORD.size : end]:
+        if length > RECORD_BYTES_MAX or _digest(generation, head, record) != data[offset + _RECORD_HEADER.size : end]:
             # An interrupted write extends to the end of the file, where the file system may have left zeros.
-            damaged = end + length < size and any(data[offset:])
+            is_damaged = end + length < size and any(data[offset:])
             break
         records.append((Position(record_lineage, record_index), record))
         offset = end + length
     return JournalContents(
-        base=Position(lineage, index), records=tuple(records), valid_bytes=offset, file_bytes=size, damaged=damaged
+        base=Position(lineage, index), records=tuple(records), valid_bytes=offset, file_bytes=size, damaged=is_damaged
     )

@@ -33,26 +33,26 @@ LINEAGES_MAX = 64
 _COMMENT = lazy_pattern(rb"<!-- quorate-lineages((?: \d+:[0-9a-f]{16}:\d+)+) -->\s*")
 
 
-class Reach(msgspec.Struct, frozen=True, array_like=True):
+class LineageProgress(msgspec.Struct, frozen=True, array_like=True):
     """How far a configuration got in one lineage."""
 
     lineage: int
-    first: str  # a digest that identifies the first change of the lineage
+    first_change_digest: str = msgspec.field(name="first")  # a digest that identifies the first change of the lineage
     index: int  # the last index reached
 
 
-Reaches = tuple[Reach, ...]
+Lineages = tuple[LineageProgress, ...]
 
 
-def with_change(reaches: Reaches, position: Position, request: str) -> Reaches:
+def with_change(lineages: Lineages, position: Position, request: str) -> Lineages:
     """Return the lineages after the change with the ID `request`, which led to `position`."""
-    if reaches and reaches[-1].lineage == position.lineage:
-        return (*reaches[:-1], Reach(position.lineage, reaches[-1].first, position.index))
-    mark = hashlib.blake2b(request.encode(), digest_size=8).hexdigest()
-    return (*reaches, Reach(position.lineage, mark, position.index))[-LINEAGES_MAX:]
+    if lineages and lineages[-1].lineage == position.lineage:
+        return (*lineages[:-1], LineageProgress(position.lineage, lineages[-1].first_change_digest, position.index))
+    digest = hashlib.blake2b(request.encode(), digest_size=8).hexdigest()
+    return (*lineages, LineageProgress(position.lineage, digest, position.index))[-LINEAGES_MAX:]
 
 
-def includes(whole: Reaches, part: Reaches) -> bool | None:
+def includes(whole: Lineages, part: Lineages) -> bool | None:
     """Return whether `whole` contains all changes of `part`, or None if that is unknown."""
     if not whole or not part:
         return None
@@ -63,54 +63,61 @@ def includes(whole: Reaches, part: Reaches) -> bool | None:
     return None if len(whole) == LINEAGES_MAX and last.lineage < whole[0].lineage else False
 
 
-def common_ancestor(ours: Reaches, theirs: Reaches) -> Position | None:
+def common_ancestor(ours: Lineages, theirs: Lineages) -> Position | None:
     """Return the last position that both histories contain, or None."""
-    for reach in reversed(ours):
-        matching = _find_lineage(theirs, reach)
+    for progress in reversed(ours):
+        matching = _find_lineage(theirs, progress)
         if matching is not None:
-            return Position(reach.lineage, min(reach.index, matching.index))
+            return Position(progress.lineage, min(progress.index, matching.index))
     return None
 
 
-def changes_since(reaches: Reaches, base: Position) -> int:
+def changes_since(lineages: Lineages, base: Position) -> int:
     """Return the number of changes after `base`, which must be part of this history."""
     return sum(
-        reach.index - (base.index if reach.lineage == base.lineage else 0)
-        for reach in reaches
-        if reach.lineage >= base.lineage
+        progress.index - (base.index if progress.lineage == base.lineage else 0)
+        for progress in lineages
+        if progress.lineage >= base.lineage
     )
 
 
-def _find_lineage(reaches: Sequence[Reach], target: Reach) -> Reach | None:
-    return next((reach for reach in reaches if (reach.lineage, reach.first) == (target.lineage, target.first)), None)
+def _find_lineage(lineages: Sequence[LineageProgress], target: LineageProgress) -> LineageProgress | None:
+    return next(
+        (
+            progress
+            for progress in lineages
+            if (progress.lineage, progress.first_change_digest) == (target.lineage, target.first_change_digest)
+        ),
+        None,
+    )
 
 
-def format_reaches_comment(reaches: Reaches) -> bytes:
-    entries = "".join(f" {reach.lineage}:{reach.first}:{reach.index}" for reach in reaches)
-    return f"<!-- quorate-lineages{entries} -->".encode() if reaches else b""
+def format_lineages_comment(lineages: Lineages) -> bytes:
+    entries = "".join(f" {progress.lineage}:{progress.first_change_digest}:{progress.index}" for progress in lineages)
+    return f"<!-- quorate-lineages{entries} -->".encode() if lineages else b""
 
 
-def parse_reaches_comment(document: bytes) -> Reaches:
+def parse_lineages_comment(document: bytes) -> Lineages:
     """Return the lineages from the comment in a stored configuration, or () if an earlier release wrote it."""
     start = document.rfind(b"<!-- quorate-lineages")
     match = _COMMENT.fullmatch(document, start) if start >= 0 else None
     if match is None:
         return ()
     parts = (entry.split(":") for entry in match[1].decode().split())
-    return tuple(Reach(int(lineage), first, int(index)) for lineage, first, index in parts)
+    return tuple(LineageProgress(int(lineage), first, int(index)) for lineage, first, index in parts)
 
 
 DIRECTORY = "history"  # in the state directory
-FORKS = "forks"  # the directory next to the state's generation files
+FORKS_DIRECTORY = "forks"  # the directory next to the state's generation files
 FILE_NAME = lazy_pattern(r"changes-(\d{8})")
 FORK_NAME = lazy_pattern(r"(?:fork|odd)-[A-Za-z0-9._-]{1,100}")
 NOTE_SUFFIX = ".lost"
 # a transient node attribute: the names of the node's forks that nobody has reviewed
-LOST = "#configuration-lost"
+LOST_FORKS_ATTRIBUTE = "#configuration-lost"
 LOST_REPORTED_MAX = 5
 RECORD_BYTES_MAX = 256 * 1024 * 1024
-_MARK = b"\xffQH1"
-_HEAD = struct.Struct(">4sI8s")  # marker, payload length, payload digest
+_FRAME_MARKER = b"\xffQH1"
+_FRAME_HEADER = struct.Struct(">4sI8s")  # marker, payload length, payload digest
 
 
 class HistorySnapshot(msgspec.Struct, frozen=True, kw_only=True, tag="whole"):
@@ -119,7 +126,7 @@ class HistorySnapshot(msgspec.Struct, frozen=True, kw_only=True, tag="whole"):
     position: Position
     at: int  # wall seconds
     document: bytes
-    lineages: Reaches = ()
+    lineages: Lineages = ()
     # The `entries.Change` that led to it, without its XML. It is b"" if the configuration came from another node or was
     # found at start-up.
     change: bytes = b""
@@ -137,7 +144,7 @@ class HistoryStep(msgspec.Struct, frozen=True, kw_only=True, tag="step"):
 class Unreadable(msgspec.Struct, frozen=True):
     """A placeholder for a record that cannot be read. `reason` is worded as the end of a sentence."""
 
-    why: Sentence
+    reason: Sentence
 
 
 Record = Union[HistorySnapshot, HistoryStep]
@@ -146,44 +153,44 @@ _encoder = msgspec.msgpack.Encoder()
 _decoder: msgspec.msgpack.Decoder[Record] = msgspec.msgpack.Decoder(Record)
 
 
-def frame(record: Record) -> bytes:
+def encode_frame(record: Record) -> bytes:
     data = zlib.compress(_encoder.encode(record), 6)
-    return _HEAD.pack(_MARK, len(data), _digest(data)) + data
+    return _FRAME_HEADER.pack(_FRAME_MARKER, len(data), _digest(data)) + data
 
 
-def records(data: bytes) -> Iterator[Record | Unreadable]:
+def read_records(data: bytes) -> Iterator[Record | Unreadable]:
     """Yield the records of one file in order. An incomplete frame that a power failure left at the end is ignored."""
     return (record for record, _ in records_with_offsets(data))
 
 
 def records_with_offsets(data: bytes) -> Iterator[tuple[Record | Unreadable, int]]:
-    """Yield the records like `records`, each with the offset that follows it."""
+    """Yield the records like `read_records`, each with the offset that follows it."""
     offset = 0
     while 0 <= offset < len(data):
         payload = _payload(data, offset)
         if payload is None:
-            following = _next_frame(data, offset + 1)
-            if following >= 0 or offset == 0:
-                yield Unreadable(say("history.damaged")), following
-            offset = following
+            next_offset = _next_frame(data, offset + 1)
+            if next_offset >= 0 or offset == 0:
+                yield Unreadable(say("history.damaged")), next_offset
+            offset = next_offset
             continue
-        offset += _HEAD.size + len(payload)
+        offset += _FRAME_HEADER.size + len(payload)
         yield _decode_record(payload), offset
 
 
 def _payload(data: bytes, offset: int) -> bytes | None:
-    if len(data) - offset < _HEAD.size:
+    if len(data) - offset < _FRAME_HEADER.size:
         return None
-    mark, size, digest = _HEAD.unpack_from(data, offset)
-    payload = data[offset + _HEAD.size : offset + _HEAD.size + size]
-    return payload if mark == _MARK and len(payload) == size and _digest(payload) == digest else None
+    marker, size, digest = _FRAME_HEADER.unpack_from(data, offset)
+    payload = data[offset + _FRAME_HEADER.size : offset + _FRAME_HEADER.size + size]
+    return payload if marker == _FRAME_MARKER and len(payload) == size and _digest(payload) == digest else None
 
 
 def _next_frame(data: bytes, start: int) -> int:
     """Return the offset of the next intact frame, or -1 if there is none."""
-    offset = data.find(_MARK, start)
+    offset = data.find(_FRAME_MARKER, start)
     while offset >= 0 and _payload(data, offset) is None:
-        offset = data.find(_MARK, offset + 1)
+        offset = data.find(_FRAME_MARKER, offset + 1)
     return offset
 
 
@@ -207,14 +214,14 @@ class LossNote(msgspec.Struct, frozen=True, kw_only=True):
 
     at: int  # when the node's configuration was replaced, in wall-clock seconds
     base: Position | None = None  # the last position that both had
-    seen_by: str = ""  # the user who reviewed the fork
+    reviewed_by: str = msgspec.field(default="", name="seen_by")  # the user who reviewed the fork
 
 
 class TakeFork(msgspec.Struct, frozen=True, kw_only=True, tag="take-fork"):
     """A peer RPC request for the fork `name`, which `reviewer` is reviewing. The reply is `Fork` or None."""
 
     name: str
-    by: str
+    reviewer: str = msgspec.field(name="by")
 
 
 class Fork(msgspec.Struct, frozen=True, kw_only=True):

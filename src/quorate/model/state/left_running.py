@@ -10,7 +10,7 @@ from collections.abc import Iterable, Mapping, Sequence
 
 import msgspec
 
-from quorate.model.escaping import one_line
+from quorate.model.escaping import escape_one_line
 from quorate.model.sentences import Sentence, say
 from quorate.model.untrusted import decode_attribute
 
@@ -39,10 +39,10 @@ def select_messages(banners: Iterable[Sentence]) -> list[Sentence]:
 
 
 def _truncate(processes: Mapping[str, Sequence[str]]) -> dict[str, list[str]]:
-    bounded = {}
+    truncated = {}
     for resource in sorted(processes)[:RESOURCES_MAX]:
-        names = [one_line(name)[:_NAME_CHARACTERS_MAX] for name in processes[resource][:PROCESSES_MAX]]
-        bounded[one_line(resource)[:_RESOURCE_CHARACTERS_MAX]] = names + ["..."] * (
+        names = [escape_one_line(name)[:_NAME_CHARACTERS_MAX] for name in processes[resource][:PROCESSES_MAX]]
+        truncated[escape_one_line(resource)[:_RESOURCE_CHARACTERS_MAX]] = names + ["..."] * (
             len(processes[resource]) > PROCESSES_MAX
         )
-    return bounded
+    return truncated

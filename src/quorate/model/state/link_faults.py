@@ -29,15 +29,15 @@ class KnownLinkFault(msgspec.Struct, frozen=True, array_like=True, order=True):
     cause: str = ""  # with NOT_OPEN
 
 
-def fault_of(code: str, link: str, peer: str, fields: Mapping[str, str]) -> KnownLinkFault:
+def fault_from_diagnosis(code: str, link: str, peer: str, fields: Mapping[str, str]) -> KnownLinkFault:
     """Return the fault that a diagnosis of the engine describes. `code` is one of CODES."""
     return KnownLinkFault(code, link, peer, int(fields.get("limit", "0")), fields.get("cause", ""))
 
 
 def encode(faults: Iterable[KnownLinkFault]) -> str | None:
     """Return the value of the attribute, or None if there is no fault."""
-    ordered = sorted(faults)
-    return msgspec.json.encode(ordered).decode() if ordered else None
+    sorted_faults = sorted(faults)
+    return msgspec.json.encode(sorted_faults).decode() if sorted_faults else None
 
 
 def decode(value: str | None) -> tuple[KnownLinkFault, ...]:
@@ -63,10 +63,12 @@ def format_mtu_faults(faults: Mapping[str, Iterable[KnownLinkFault]], of_node: s
             elif fault.code == LARGE_LOST:
                 limits.setdefault(fault.link, {}).setdefault((fault.peer, node), 0)
     for link, paths in sorted(limits.items()):
-        if measured := {path: limit for path, limit in paths.items() if limit}:
-            yield say("manager.small-mtu", link=link, paths=_format_paths(measured), limit=min(measured.values()))
-        if unmeasured := [path for path, limit in paths.items() if not limit]:
-            yield say("manager.large-lost", link=link, paths=_format_paths(unmeasured))
+        if measured_paths := {path: limit for path, limit in paths.items() if limit}:
+            yield say(
+                "manager.small-mtu", link=link, paths=_format_paths(measured_paths), limit=min(measured_paths.values())
+            )
+        if unmeasured_paths := [path for path, limit in paths.items() if not limit]:
+            yield say("manager.large-lost", link=link, paths=_format_paths(unmeasured_paths))
 
 
 def format_faults(faults: Mapping[str, tuple[KnownLinkFault, ...]]) -> Iterator[Sentence]:

@@ -10,7 +10,7 @@ from quorate.model.sentences import Sentence, say
 OptionalPart = Literal["updates", "usage", "recording", "events", "alerts"]
 PARTS: tuple[OptionalPart, ...] = get_args(OptionalPart)
 ATTRIBUTE = "#disabled-parts"
-REPORT = "part-disabled"  # the code in the log; its fields are `part` and `error`
+LOG_CODE = "part-disabled"  # the code in the log; its fields are `part` and `error`
 ERROR_CHARACTERS_MAX = 200
 _EFFECTS: dict[OptionalPart, Sentence] = {
     "updates": say("manager.without-updates"),

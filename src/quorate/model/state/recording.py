@@ -24,12 +24,12 @@ FILE_NAME = lazy_pattern(r"(\d{8})\.rec")
 FORMAT = 2
 READABLE_FORMATS = (1, FORMAT)  # They differ only in how a checkpoint names classes and fields.
 FRAME_BYTES_MAX = 256 * 1024 * 1024  # after decompression
-_TITLE = b"quorate recording "
-_HEAD = struct.Struct(">II")  # payload length, payload checksum
-_LEVEL = 3
+_MAGIC = b"quorate recording "
+_FRAME_HEADER = struct.Struct(">II")  # payload length, payload checksum
+_COMPRESSION_LEVEL = 3
 
 
-class Opening(msgspec.Struct, frozen=True, kw_only=True):
+class RecordingHeader(msgspec.Struct, frozen=True, kw_only=True):
     """The first frame of a file."""
 
     release: str  # the quorate release
@@ -46,33 +46,33 @@ class RecordingError(SaidError):
 
 
 _encoder = msgspec.msgpack.Encoder()
-_decoder = msgspec.msgpack.Decoder(Opening)
+_decoder = msgspec.msgpack.Decoder(RecordingHeader)
 
 
-class Frames:
+class FrameEncoder:
     """Encodes the frames of one file, in the order in which they are written. Call `begin` first."""
 
     def __init__(self) -> None:
-        self._packer = zlib.compressobj(_LEVEL)
+        self._compressor = zlib.compressobj(_COMPRESSION_LEVEL)
 
-    def begin(self, opening: Opening) -> bytes:
-        return b"%s%d\n" % (_TITLE, FORMAT) + self.frame(_encoder.encode(opening))
+    def begin(self, header: RecordingHeader) -> bytes:
+        return b"%s%d\n" % (_MAGIC, FORMAT) + self.encode_frame(_encoder.encode(header))
 
-    def frame(self, data: bytes) -> bytes:
-        packed = self._packer.compress(data) + self._packer.flush(zlib.Z_SYNC_FLUSH)
-        return _HEAD.pack(len(packed), zlib.crc32(packed)) + packed
+    def encode_frame(self, data: bytes) -> bytes:
+        compressed_data = self._compressor.compress(data) + self._compressor.flush(zlib.Z_SYNC_FLUSH)
+        return _FRAME_HEADER.pack(len(compressed_data), zlib.crc32(compressed_data)) + compressed_data
 
 
-def decode_recording(data: bytes) -> tuple[Opening, Iterator[bytes]]:
+def decode_recording(data: bytes) -> tuple[RecordingHeader, Iterator[bytes]]:
     """Return the header of a file and an iterator over its other frames.
 
     Raises RecordingError. The iterator can raise it too, and the frames before that point are valid.
     """
     title, _, rest = data[:64].partition(b"\n")
-    if not title.startswith(_TITLE):
+    if not title.startswith(_MAGIC):
         raise RecordingError(say("recordings.no-recording"))
-    if title not in [b"%s%d" % (_TITLE, number) for number in READABLE_FORMATS]:
-        number = title.removeprefix(_TITLE).decode("ascii", "replace")
+    if title not in [b"%s%d" % (_MAGIC, number) for number in READABLE_FORMATS]:
+        number = title.removeprefix(_MAGIC).decode("ascii", "replace")
         raise RecordingError(say("recordings.other-format", number=number, known=FORMAT))
     frames = _frames(memoryview(data)[len(title) + 1 :])
     try:
@@ -84,21 +84,21 @@ def decode_recording(data: bytes) -> tuple[Opening, Iterator[bytes]]:
 
 
 def _frames(data: memoryview) -> Iterator[bytes]:
-    unpacker, offset = zlib.decompressobj(), 0
+    decompressor, offset = zlib.decompressobj(), 0
     while offset < len(data):
-        if offset + _HEAD.size > len(data):
+        if offset + _FRAME_HEADER.size > len(data):
             raise RecordingError(say("recordings.cut-off"))
-        length, checksum = _HEAD.unpack_from(data, offset)
-        packed = data[offset + _HEAD.size : offset + _HEAD.size + length]
-        if len(packed) < length:
+        length, checksum = _FRAME_HEADER.unpack_from(data, offset)
+        compressed_data = data[offset + _FRAME_HEADER.size : offset + _FRAME_HEADER.size + length]
+        if len(compressed_data) < length:
             raise RecordingError(say("recordings.cut-off"))
-        if zlib.crc32(packed) != checksum:
+        if zlib.crc32(compressed_data) != checksum:
             raise RecordingError(say("recordings.damaged"))
         try:
-            unpacked = unpacker.decompress(packed, FRAME_BYTES_MAX)
+            frame = decompressor.decompress(compressed_data, FRAME_BYTES_MAX)
         except zlib.error:
             raise RecordingError(say("recordings.damaged")) from None
-        if unpacker.unconsumed_tail:
+        if decompressor.unconsumed_tail:
             raise RecordingError(say("recordings.part-long", most=FRAME_BYTES_MAX))
-        yield unpacked
-        offset += _HEAD.size + length
+        yield frame
+        offset += _FRAME_HEADER.size + length

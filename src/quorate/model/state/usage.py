@@ -38,10 +38,12 @@ class NodeUsage(msgspec.Struct, frozen=True, kw_only=True):
 
 def format_usage(usage: NodeUsage) -> str:
     """Return the usage as the value of the attribute."""
-    largest = sorted(usage.services, key=lambda service: (-service.peak_mib, -service.cpu_percent, service.name))[
-        :SERVICES_MAX
-    ]
-    entries = (f"{service.name}={service.memory_mib}/{service.peak_mib}/{service.cpu_percent}" for service in largest)
+    largest_services = sorted(
+        usage.services, key=lambda service: (-service.peak_mib, -service.cpu_percent, service.name)
+    )[:SERVICES_MAX]
+    entries = (
+        f"{service.name}={service.memory_mib}/{service.peak_mib}/{service.cpu_percent}" for service in largest_services
+    )
     return " ".join((f"{usage.total_mib}/{usage.others_mib}/{usage.cpus}", *entries))
 
 

@@ -16,7 +16,7 @@ from quorate.model.sentences import Said, say
 from quorate.model.untrusted import decode_json
 
 from .entries import BYTES_MAX, KEYS_MAX, KeyValue
-from .requests import OWN
+from .requests import INTERNAL_PREFIX
 
 FORMAT = "quorate-store-1"
 FILE_BYTES_MAX = 16 * BYTES_MAX
@@ -30,7 +30,7 @@ class BackupError(ValueError):
         self.said = said
 
 
-class _File(msgspec.Struct, kw_only=True):
+class _BackupFile(msgspec.Struct, kw_only=True):
     format: str
     node: str = ""
     taken: str = ""  # The time of the backup.
@@ -46,7 +46,7 @@ def persistent_values(rows: Mapping[bytes, KeyValue]) -> dict[bytes, bytes]:
 
 def encode(values: Mapping[bytes, bytes], *, node: str, taken: str, revision: int) -> bytes:
     """Return the contents of a backup file with these values. `taken` is the time of the backup, for human readers."""
-    file = _File(format=FORMAT, node=node, taken=taken, revision=revision, values={}, binary={})
+    file = _BackupFile(format=FORMAT, node=node, taken=taken, revision=revision, values={}, binary={})
     for key, value in values.items():
         try:
             file.values[key.decode()] = value.decode()
@@ -58,7 +58,7 @@ def encode(values: Mapping[bytes, bytes], *, node: str, taken: str, revision: in
 def decode(data: bytes) -> dict[bytes, bytes]:
     """Return the values in a backup. Raises BackupError."""
     try:
-        file = decode_json(data, _File)
+        file = decode_json(data, _BackupFile)
         binary = {
             base64.b64decode(key, validate=True): base64.b64decode(value, validate=True)
             for key, value in file.binary.items()
@@ -68,8 +68,10 @@ def decode(data: bytes) -> dict[bytes, bytes]:
     if file.format != FORMAT:
         raise BackupError(say("store.no-backup", why=f'"format" is {file.format!r}, not {FORMAT!r}'))
     values = {key.encode(): value.encode() for key, value in file.values.items()} | binary
-    if reserved_key := min((key for key in values if key.startswith(OWN)), default=b""):
-        raise BackupError(say("store.own-keys", value=OWN.decode(), key=reserved_key.decode(errors="replace")))
+    if reserved_key := min((key for key in values if key.startswith(INTERNAL_PREFIX)), default=b""):
+        raise BackupError(
+            say("store.own-keys", value=INTERNAL_PREFIX.decode(), key=reserved_key.decode(errors="replace"))
+        )
     if len(values) > KEYS_MAX or sum(len(key) + len(value) for key, value in values.items()) > BYTES_MAX:
         raise BackupError(say("store.full"))
     return values

@@ -61,8 +61,8 @@ class Compare(msgspec.Struct, frozen=True, array_like=True):
     """
 
     key: bytes
-    what: Literal["value", "created", "changed"]
-    wanted: bytes | int
+    target: Literal["value", "created", "changed"] = msgspec.field(name="what")
+    expected: bytes | int = msgspec.field(name="wanted")
 
 
 class Put(msgspec.Struct, frozen=True, array_like=True, tag="put"):
@@ -97,12 +97,12 @@ def is_too_complex(transaction: Transaction) -> bool:
     return operations > OPERATIONS_MAX or bool(level)
 
 
-class Transacted(msgspec.Struct, frozen=True, array_like=True, tag="change"):
+class TransactionEntry(msgspec.Struct, frozen=True, array_like=True, tag="change"):
     """An entry that runs a transaction. `leases` are the leases that it uses. The other node learns of a lease only
     this way.
     """
 
-    do: Transaction
+    transaction: Transaction = msgspec.field(name="do")
     leases: tuple[Lease, ...] = ()
 
 
@@ -118,7 +118,7 @@ class LeasesEnded(msgspec.Struct, frozen=True, array_like=True, tag="ended"):
     boot: str = ""
 
 
-class Refill(msgspec.Struct, frozen=True, array_like=True, tag="refill"):
+class RestorePart(msgspec.Struct, frozen=True, array_like=True, tag="refill"):
     """An entry with one part of a backup that is being restored.
 
     With the last part, the values of all parts replace the keys without a lease, in a single revision.
@@ -126,11 +126,11 @@ class Refill(msgspec.Struct, frozen=True, array_like=True, tag="refill"):
 
     restore: int  # a random id; the parts of any other restore are dropped
     rows: tuple[tuple[bytes, bytes], ...]
-    place: int  # the index of the part, from 0; none may be missing
+    index: int = msgspec.field(name="place")  # the index of the part, from 0; none may be missing
     is_last: bool
 
 
-Entry = Union[Transacted, LeasesEnded, Refill]
+Entry = Union[TransactionEntry, LeasesEnded, RestorePart]
 
 _encoder = msgspec.msgpack.Encoder()
 _decoder: msgspec.msgpack.Decoder[Entry] = msgspec.msgpack.Decoder(Entry)
@@ -166,17 +166,19 @@ class Image(msgspec.Struct, frozen=True, kw_only=True):
     """A snapshot of the whole store, as one disk has it."""
 
     cluster: int = 0  # a random id that both disks share
-    crew: ReplicaSet = ReplicaSet()
+    replica_set: ReplicaSet = msgspec.field(default=ReplicaSet(), name="crew")
     count: int = 0  # the number of entries applied to `rows` and `leases`
     digest: int = 0  # covers all entries up to the end of `tail`
     revision: int = 1
     rows: dict[bytes, KeyValue] = {}
     leases: dict[int, Lease] = {}
     tail: tuple[bytes, ...] = ()  # the later entries, which may not be committed yet
-    accepted: int = 0  # the generation in which an operator last accepted a loss of data
+    loss_accepted_generation: int = msgspec.field(
+        default=0, name="accepted"
+    )  # the generation in which an operator last accepted a loss of data
     restore: int = 0  # the id of the restore in progress
     parts: int = 0  # how many of its parts have arrived
-    coming: dict[bytes, bytes] = {}  # the values in those parts
+    restored_values: dict[bytes, bytes] = msgspec.field(default={}, name="coming")  # the values in those parts
 
 
 class UnbrokenMark(msgspec.Struct, frozen=True, kw_only=True):
@@ -188,7 +190,7 @@ class UnbrokenMark(msgspec.Struct, frozen=True, kw_only=True):
 
     boot: str
     generation: int
-    met: str = ""  # the boot of the other node that this node last met
+    peer_boot: str = msgspec.field(default="", name="met")  # the boot of the other node that this node last met
     is_gone: bool = False  # that boot has since withdrawn, or is off
     is_off: bool = False  # that boot is known to be powered off or reset
 
@@ -203,7 +205,7 @@ class EntryRecord(msgspec.Struct, frozen=True, array_like=True, tag="entry"):
 class ReplicaSetRecord(msgspec.Struct, frozen=True, array_like=True, tag="crew"):
     """A journal record that sets the in-sync replica set from here on."""
 
-    crew: ReplicaSet
+    replica_set: ReplicaSet = msgspec.field(name="crew")
 
 
 Record = EntryRecord | ReplicaSetRecord
@@ -224,16 +226,16 @@ def decode_record(data: bytes) -> Record:
 
 def replay_journal(image: Image, records: Iterable[Record]) -> Image:
     """Return the snapshot with the journal's records appended. Raises ValueError if an entry is missing."""
-    tail, replica_set, digest = list(image.tail), image.crew, image.digest
+    tail, replica_set, digest = list(image.tail), image.replica_set, image.digest
     for record in records:
         if isinstance(record, ReplicaSetRecord):
-            replica_set = record.crew
+            replica_set = record.replica_set
             continue
         if record.number != image.count + len(tail) + 1:
             raise ValueError(f"entry {record.number} follows {image.count + len(tail)}")
         tail.append(record.entry)
         digest = extend_digest(digest, record.entry)
-    return msgspec.structs.replace(image, tail=tuple(tail), crew=replica_set, digest=digest)
+    return msgspec.structs.replace(image, tail=tuple(tail), replica_set=replica_set, digest=digest)
 
 
 def extend_digest(digest: int, entry: bytes) -> int:

@@ -30,14 +30,16 @@ class StoreHello(msgspec.Struct, frozen=True, kw_only=True, tag="hello"):
     boot: str
     disk: str
     cluster: int
-    crew: ReplicaSet
+    replica_set: ReplicaSet = msgspec.field(name="crew")
     length: int  # The number of entries in its log.
     digest: int
     is_unbroken: bool  # in this boot, the node has had the whole state and a replica set of both disks
-    held_for_off: str = ""  # a boot of the other node that this node considers to be powered off
-    is_aside: bool = False  # the node's files are unusable
+    presumed_off_boot: str = msgspec.field(
+        default="", name="held_for_off"
+    )  # a boot of the other node that this node considers to be powered off
+    is_withdrawn: bool = msgspec.field(default=False, name="is_aside")  # the node's files are unusable
     rules: int = 1  # the newest entry format that the node supports
-    fresh: int = 0  # a random number, used if a new store is created
+    new_store_id: int = msgspec.field(default=0, name="fresh")  # a random number, used if a new store is created
 
 
 class ImagePiece(msgspec.Struct, frozen=True, kw_only=True, tag="piece"):
@@ -48,18 +50,18 @@ class ImagePiece(msgspec.Struct, frozen=True, kw_only=True, tag="piece"):
     is_last: bool
 
 
-class Have(msgspec.Struct, frozen=True, kw_only=True, tag="have"):
+class JoinerReady(msgspec.Struct, frozen=True, kw_only=True, tag="have"):
     """The joiner reports that it has the whole state and this replica set on disk."""
 
     view: View
-    crew: ReplicaSet
+    replica_set: ReplicaSet = msgspec.field(name="crew")
 
 
-class Take(msgspec.Struct, frozen=True, kw_only=True, tag="take"):
+class AdoptReplicaSet(msgspec.Struct, frozen=True, kw_only=True, tag="take"):
     """The source reports that it has this replica set on disk. The joiner must adopt it too."""
 
     view: View
-    crew: ReplicaSet
+    replica_set: ReplicaSet = msgspec.field(name="crew")
 
 
 class Proposed(msgspec.Struct, frozen=True, kw_only=True, tag="entry"):
@@ -70,14 +72,14 @@ class Proposed(msgspec.Struct, frozen=True, kw_only=True, tag="entry"):
     entry: bytes
 
 
-class HaveUpTo(msgspec.Struct, frozen=True, kw_only=True, tag="up-to"):
+class EntriesAck(msgspec.Struct, frozen=True, kw_only=True, tag="up-to"):
     """The sender acknowledges that it has `length` entries on disk."""
 
     view: View
     length: int
 
 
-class Aside(msgspec.Struct, frozen=True, kw_only=True, tag="aside"):
+class Withdrawal(msgspec.Struct, frozen=True, kw_only=True, tag="aside"):
     """The sender withdraws and no longer counts as in sync. The other node may continue alone until the two meet again."""
 
     view: View
@@ -100,7 +102,9 @@ class ClaimReleased(msgspec.Struct, frozen=True, kw_only=True, tag="released"):
     node: str
 
 
-Message = Union[StoreHello, ImagePiece, Have, Take, Proposed, HaveUpTo, Aside, ReleaseClaim, ClaimReleased]
+Message = Union[
+    StoreHello, ImagePiece, JoinerReady, AdoptReplicaSet, Proposed, EntriesAck, Withdrawal, ReleaseClaim, ClaimReleased
+]
 
 _encoder = msgspec.msgpack.Encoder()
 _decoder: msgspec.msgpack.Decoder[Message] = msgspec.msgpack.Decoder(Message)

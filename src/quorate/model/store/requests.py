@@ -15,7 +15,7 @@ from quorate.model.decoding import decoded
 from quorate.model.sentences import Sentence, say
 from quorate.model.untrusted import decode_bounded
 
-from .entries import Delete, Event, KeyValue, Put, Refill, Transaction
+from .entries import Delete, Event, KeyValue, Put, RestorePart, Transaction
 from .won import DISABLED
 
 SOCKET_NAME = "store.sock"
@@ -23,15 +23,15 @@ SOCKET_NAME = "store.sock"
 ETCD_SOCKET_NAME = "store-etcd.sock"
 ETCD_VERSION = "3.4.0"  # the version that the gateway reports; from this one on, Patroni uses the prefix /v3
 ETCD_USER = "quorate-store"  # the gateway runs as this user, if it exists
-PUBLIC = b"/"  # the prefix of other programs' keys
-OWN = b"quorate/"  # the prefix of the store's own keys, which all have a lease
+PUBLIC_PREFIX = b"/"  # the prefix of other programs' keys
+INTERNAL_PREFIX = b"quorate/"  # the prefix of the store's own keys, which all have a lease
 FRAME_BYTES_MAX = 8 * 1024 * 1024  # a reply may contain the whole store
 
 
 class Do(msgspec.Struct, frozen=True, tag="do"):
     """A request to run a transaction."""
 
-    do: Transaction
+    transaction: Transaction = msgspec.field(name="do")
 
 
 class Read(msgspec.Struct, frozen=True, tag="read"):
@@ -44,6 +44,7 @@ class Read(msgspec.Struct, frozen=True, tag="read"):
 
 class Grant(msgspec.Struct, frozen=True, tag="grant"):
     """A request for a new lease."""
+
     ttl_ms: int
 
 
@@ -79,7 +80,7 @@ class Claims(msgspec.Struct, frozen=True, tag="claims"):
 class Restore(msgspec.Struct, frozen=True, tag="restore"):
     """A request with one part of a backup. The last part applies all of them atomically."""
 
-    part: Refill
+    part: RestorePart
 
 
 class AskState(msgspec.Struct, frozen=True, tag="look"):
@@ -95,7 +96,7 @@ class Accept(msgspec.Struct, frozen=True, tag="accept-loss"):
 class Watch(msgspec.Struct, frozen=True, tag="watch"):
     """A request to watch these keys from the revision `since`, or from now if it is 0.
 
-    The replies are `Watching`, any number of `Seen`, and finally `WatchEnded`, all with the same number.
+    The replies are `Watching`, any number of `WatchEvents`, and finally `WatchEnded`, all with the same number.
     """
 
     key: bytes
@@ -125,7 +126,7 @@ class TransactionDone(msgspec.Struct, frozen=True, kw_only=True, tag="done"):
     steps: tuple[Union[TransactionDone, int, None], ...] = ()
 
 
-class Found(msgspec.Struct, frozen=True, kw_only=True, tag="found"):
+class ReadResult(msgspec.Struct, frozen=True, kw_only=True, tag="found"):
     """The reply to `Read`."""
 
     revision: int
@@ -158,7 +159,7 @@ class Claimed(msgspec.Struct, frozen=True, tag="claimed"):
     is_mine: bool  # the requester has it; in a list, this boot of this node has it
 
 
-class Held(msgspec.Struct, frozen=True, tag="held"):
+class ClaimList(msgspec.Struct, frozen=True, tag="held"):
     """The reply to `Claims`."""
 
     claims: tuple[Claimed, ...]
@@ -168,7 +169,7 @@ class Unavailable(msgspec.Struct, frozen=True, tag="unavailable"):
     """The reply that a request cannot be served now. The store's process may fill in `about` and `waiting_for`."""
 
     code: str  # the reason: a code from the table `store` in `model.words`
-    may_count: bool = False  # the change may still take effect
+    may_take_effect: bool = msgspec.field(default=False, name="may_count")  # the change may still take effect
     about: str = ""  # the other node
     because: Sentence | None = None  # what the manager is waiting for
 
@@ -195,7 +196,7 @@ class Watching(msgspec.Struct, frozen=True, tag="watching"):
     """The reply that the watch has started."""
 
 
-class Seen(msgspec.Struct, frozen=True, tag="seen"):
+class WatchEvents(msgspec.Struct, frozen=True, tag="seen"):
     """Changes to watched keys."""
 
     events: tuple[Event, ...]
@@ -207,10 +208,10 @@ class WatchEnded(msgspec.Struct, frozen=True, tag="ended"):
     oldest: int  # the first revision from which a watch can start
 
 
-Reply = Union[TransactionDone, Found, Refused, Granted, Claimed, Held, Unavailable]
+Reply = Union[TransactionDone, ReadResult, Refused, Granted, Claimed, ClaimList, Unavailable]
 
 
-class StoreQuestion(msgspec.Struct, frozen=True, array_like=True):
+class NumberedRequest(msgspec.Struct, frozen=True, array_like=True):
     """A request, with the number that its reply will carry."""
 
     number: int
@@ -224,24 +225,24 @@ class Answered(msgspec.Struct, frozen=True, array_like=True):
     """
 
     number: int
-    answer: Union[Reply, StoreState, Watching, Seen, WatchEnded]
+    answer: Union[Reply, StoreState, Watching, WatchEvents, WatchEnded]
     cluster: int = 0
     generation: int = 0
     revision: int = 0
 
 
 _encoder = msgspec.msgpack.Encoder()
-_question_decoder = msgspec.msgpack.Decoder(StoreQuestion)
+_request_decoder = msgspec.msgpack.Decoder(NumberedRequest)
 _answer_decoder = msgspec.msgpack.Decoder(Answered)
 
 
-def encode(value: StoreQuestion | Answered) -> bytes:
+def encode(value: NumberedRequest | Answered) -> bytes:
     return _encoder.encode(value)
 
 
-def decode_question(data: bytes) -> StoreQuestion:
+def decode_request(data: bytes) -> NumberedRequest:
     """Decode a client's request. Raises msgspec.MsgspecError."""
-    return decode_bounded(_question_decoder, data)
+    return decode_bounded(_request_decoder, data)
 
 
 def decode_answer(data: bytes) -> Answered:
@@ -252,7 +253,7 @@ def decode_answer(data: bytes) -> Answered:
 # Access control: find the keys that a request touches, so that a program can be restricted to its own.
 
 
-def is_under(request: object, prefix: bytes) -> bool:
+def is_within_prefix(request: object, prefix: bytes) -> bool:
     """Return whether all keys of the request begin with `prefix`.
 
     Lease requests have no keys, so any client that knows a lease's number may renew or revoke it.
@@ -263,7 +264,7 @@ def is_under(request: object, prefix: bytes) -> bool:
 def _ranges(request: object) -> Iterator[tuple[bytes, bytes]]:
     match request:
         case Do():
-            yield from _ranges(request.do)
+            yield from _ranges(request.transaction)
         case Read() | Watch() | Delete():
             yield request.key, request.end
         case Put():
@@ -298,4 +299,4 @@ def unavailable_message(answer: Unavailable) -> Sentence:
     reason = say(f"store.{DISABLED if is_disabled(answer) else answer.code}", node=answer.about)
     if answer.because is not None and answer.code == "not-off":
         reason = say("store.not-off-because", node=answer.about, because=answer.because)
-    return say("store.may-count", why=reason) if answer.may_count else reason
+    return say("store.may-count", why=reason) if answer.may_take_effect else reason

@@ -14,9 +14,9 @@ import msgspec
 ATTRIBUTE = "#store"
 CAUSE_ATTRIBUTE = "#store-fault"  # the error that has disabled the store; it counts only while `why` is `DISABLED`
 DISABLED = "disabled"
-PART_MAX = 1000
+COUNT_MAX = 1000
 _NAME_CHARACTERS_MAX = 255
-LASTING = (  # reasons for being closed that persist until an operator acts
+PERSISTENT_REASONS = (  # reasons for being closed that persist until an operator acts
     "may-be-old",
     "missing-disk",
     "new-disk",
@@ -29,7 +29,7 @@ LASTING = (  # reasons for being closed that persist until an operator acts
 )
 
 
-class Won(msgspec.Struct, frozen=True):
+class WonKeysReport(msgspec.Struct, frozen=True):
     """The report of a node's store to the managers."""
 
     keys: int = 0  # the number of keys that programs have won
@@ -38,14 +38,16 @@ class Won(msgspec.Struct, frozen=True):
     other: str = ""  # the other node of the store
 
 
-def format_attribute(won: Won) -> str:
+def format_attribute(won: WonKeysReport) -> str:
     return f"{won.keys},{won.claims},{won.why},{won.other}"
 
 
-def parse_attribute(text: str | None) -> Won:
+def parse_attribute(text: str | None) -> WonKeysReport:
     """Parse the value of the attribute. Malformed text, such as a value set by hand, gives an empty report."""
     parts = (text or "").split(",", 3)
     if len(parts) != 4 or not all(part.isascii() and part.isdecimal() and len(part) < 6 for part in parts[:2]):
-        return Won()
-    keys, claims = (min(int(part), PART_MAX) for part in parts[:2])
-    return Won(keys, claims, parts[2] if parts[2] in LASTING else "", parts[3][:_NAME_CHARACTERS_MAX])
+        return WonKeysReport()
+    keys, claims = (min(int(part), COUNT_MAX) for part in parts[:2])
+    return WonKeysReport(
+        keys, claims, parts[2] if parts[2] in PERSISTENT_REASONS else "", parts[3][:_NAME_CHARACTERS_MAX]
+    )

@@ -22,12 +22,12 @@ from collections.abc import Mapping
 from functools import cache
 from typing import Any
 
-from quorate.model.escaping import one_line
+from quorate.model.escaping import escape_one_line
 from quorate.model.sentences import Said, Sentence
 
 LANGUAGES = ("english", "chinese")
-_BREAK = "\n"
-_PROBLEM, _REMEDY = "/problem", "/remedy"  # suffixes of a message code that select only that part
+_REMEDY_SEPARATOR = "\n"
+_PROBLEM_SUFFIX, _REMEDY_SUFFIX = "/problem", "/remedy"  # suffixes of a message code that select only that part
 
 
 def in_words(message: Said, language: str = LANGUAGES[0]) -> str:
@@ -39,22 +39,24 @@ def in_words(message: Said, language: str = LANGUAGES[0]) -> str:
 
 def problem_and_remedy(message: Said) -> tuple[Said, Said]:
     """Split a message into the problem and the remedy. The remedy is "" if the template has no line break."""
-    if isinstance(message, str) or _BREAK not in _whole_template(message.code, LANGUAGES[0]):
+    if isinstance(message, str) or _REMEDY_SEPARATOR not in _whole_template(message.code, LANGUAGES[0]):
         return message, ""
-    return Sentence(message.code + _PROBLEM, message.fields), Sentence(message.code + _REMEDY, message.fields)
+    return Sentence(message.code + _PROBLEM_SUFFIX, message.fields), Sentence(
+        message.code + _REMEDY_SUFFIX, message.fields
+    )
 
 
 def _template(code: str, language: str) -> str:
-    template = _whole_template(code.removesuffix(_PROBLEM).removesuffix(_REMEDY), language)
-    problem, _, remedy = template.partition(_BREAK)
-    if code.endswith(_PROBLEM):
+    template = _whole_template(code.removesuffix(_PROBLEM_SUFFIX).removesuffix(_REMEDY_SUFFIX), language)
+    problem, _, remedy = template.partition(_REMEDY_SEPARATOR)
+    if code.endswith(_PROBLEM_SUFFIX):
         return problem.rstrip(" .。")
-    return remedy if code.endswith(_REMEDY) else problem + remedy
+    return remedy if code.endswith(_REMEDY_SUFFIX) else problem + remedy
 
 
 def _whole_template(code: str, language: str) -> str:
-    part, _, name = code.partition(".")
-    return table(language, part)[name]
+    component, _, name = code.partition(".")
+    return table(language, component)[name]
 
 
 @cache
@@ -71,8 +73,8 @@ def can_localize(message: Said, language: str) -> bool:
     """
     if isinstance(message, str):
         return True
-    part, _, name = message.code.removesuffix(_PROBLEM).removesuffix(_REMEDY).partition(".")
-    template = table(language, part).get(name) if _has_table(language, part) else None
+    component, _, name = message.code.removesuffix(_PROBLEM_SUFFIX).removesuffix(_REMEDY_SUFFIX).partition(".")
+    template = table(language, component).get(name) if _has_table(language, component) else None
     if template is None or not fields_of(template) <= message.fields.keys():
         return False
     fields = (item for field in message.fields.values() for item in (field if isinstance(field, tuple) else (field,)))
@@ -118,9 +120,9 @@ class _Formatter(string.Formatter):
         if isinstance(value, Sentence):
             value = in_words(value, self._language)
         elif isinstance(value, tuple):
-            value = tuple(one_line(in_words(item, self._language)) for item in value)
+            value = tuple(escape_one_line(in_words(item, self._language)) for item in value)
         elif isinstance(value, str):
-            value = one_line(value)
+            value = escape_one_line(value)
         if (formatter := self._formats.get(format_spec)) is not None:
             return str(formatter(value))
         if "|" in format_spec:

@@ -9,28 +9,28 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from quorate.model.escaping import one_line
+from quorate.model.escaping import escape_one_line
 from quorate.model.sentences import Said
 from quorate.model.words import in_words
 from quorate.model.words.english.reports import SENTENCES
 
 
-def format_report(code: str, fields: Mapping[str, Said], *, whole: bool = True) -> str:
+def format_report(code: str, fields: Mapping[str, Said], *, with_unused_fields: bool = True) -> str:
     """Return the text of a report.
 
     An empty field counts as absent when a template is chosen, unless no template fits otherwise. If
     `with_unused_fields` is set, the fields that the template does not use are appended.
     """
     texts = {name: in_words(value) for name, value in fields.items()}
-    present = {name: value for name, value in texts.items() if value}
-    for available in (present, texts):
+    non_empty_texts = {name: value for name, value in texts.items() if value}
+    for candidate_fields in (non_empty_texts, texts):
         for template in SENTENCES.get(code, ()):
             try:
-                text = _one_line(template.format_map(available)).rstrip(" :;")
+                text = _one_line(template.format_map(candidate_fields)).rstrip(" :;")
             except (KeyError, IndexError, ValueError):
                 continue
-            rest = {name: value for name, value in present.items() if f"{{{name}}}" not in template}
-            return f"{text} ({_format_fields(rest)})" if rest and whole else text
+            unused_fields = {name: value for name, value in non_empty_texts.items() if f"{{{name}}}" not in template}
+            return f"{text} ({_format_fields(unused_fields)})" if unused_fields and with_unused_fields else text
     return _format_fields(texts) or code
 
 
@@ -40,4 +40,4 @@ def _format_fields(fields: Mapping[str, str]) -> str:
 
 def _one_line(value: str) -> str:
     """Join multi-line text, such as an agent's output, because a report is shown as one sentence."""
-    return one_line(" ".join(value.split()) if any(c in value for c in "\n\r\t") else value)
+    return escape_one_line(" ".join(value.split()) if any(c in value for c in "\n\r\t") else value)

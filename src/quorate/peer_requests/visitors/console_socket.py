@@ -30,12 +30,12 @@ from quorate.model.access.rules import Role
 from quorate.model.access.table import CONNECTIONS, CONSOLE_BACKEND
 from quorate.model.cib import Cib, CibError, acl, parse_fragment
 from quorate.model.messages import protocol, visits
-from quorate.model.messages.visits import Judged
+from quorate.model.messages.visits import AuthenticatedUser
 from quorate.model.reports import ExitCode
 from quorate.model.sentences import say
 from quorate.model.values import is_true
 from quorate.model.words import in_words
-from quorate.tools.masks import Masks
+from quorate.tools.masks import SecretMasker
 
 from .judge import Authenticator, Refused
 
@@ -46,7 +46,7 @@ from .judge import Authenticator, Refused
 
 
 _FOLLOW_UP_REQUESTS: Final = (protocol.Fate, protocol.WaitIdle)  # These only ask about requests that were already made.
-_ATTRIBUTES: Final = ("standby", "maintenance")
+_OPERATE_ATTRIBUTES: Final = ("standby", "maintenance")
 ANSWERS_BY_LINK: Final = ("now", "no")  # The answers that may be given through the signed link in an alert.
 OPERATE_XPATHS: Final = (
     "//nodes/node/instance_attributes/nvpair[@name='standby']",
@@ -60,7 +60,7 @@ OPERATE_XPATHS: Final = (
 _ACL_USER = "visitor"
 
 
-def _scope_violation(principal: Judged, node: str, request: protocol.Request) -> str:
+def _scope_violation(principal: AuthenticatedUser, node: str, request: protocol.Request) -> str:
     """Return why the user's scope does not permit a request, or "" if it does. `node` is the node that an alert link
     may answer for.
     """
@@ -72,21 +72,23 @@ def _scope_violation(principal: Judged, node: str, request: protocol.Request) ->
     if isinstance(request, _FOLLOW_UP_REQUESTS):
         return ""
     if principal.incident:
-        if isinstance(request, protocol.TakeoverAsked) and request.node == node and request.word in ANSWERS_BY_LINK:
+        if isinstance(request, protocol.TakeoverAsked) and request.node == node and request.decision in ANSWERS_BY_LINK:
             return ""
         return f"This link shows the incident {principal.incident} and nothing else"
     if isinstance(request, protocol.StatusQuery):
         return ""
-    if principal.scope == "read" or (principal.scope == "operate" and not _is_operating(request)):
+    if principal.scope == "read" or (principal.scope == "operate" and not _is_allowed_for_operate(request)):
         return f"This needs a wider scope, and yours is {principal.scope}"
     return ""
 
 
-def _is_operating(request: protocol.Request) -> bool:
+def _is_allowed_for_operate(request: protocol.Request) -> bool:
     """Return whether the scope `operate` may send this request. Patches are checked separately, against the CIB
     (`_check_operate_patch`).
     """
-    return not isinstance(request, protocol.AttributeSet) or (request.name in _ATTRIBUTES and not request.pattern)
+    return not isinstance(request, protocol.AttributeSet) or (
+        request.name in _OPERATE_ATTRIBUTES and not request.pattern
+    )
 
 
 def _check_operate_patch(document: bytes, patch: bytes, now: int) -> tuple[int, str]:
@@ -107,7 +109,7 @@ def _check_operate_patch(document: bytes, patch: bytes, now: int) -> tuple[int, 
         return ExitCode.SOFTWARE, "The scope operate cannot be checked with these options"
     request = protocol.CibChange(serial=0, request="", kind="patch", xml=patch)
     entry = entries.Change(request="", origin="", client="console", user=_ACL_USER, kind="patch", xml=patch, at=now)
-    refusal = changes.refusal(cib, request, _ACL_USER, (), now) or changes.settled(cib, entry)
+    refusal = changes.request_refusal(cib, request, _ACL_USER, (), now) or changes.prepare_for_log(cib, entry)
     if isinstance(refusal, changes.ChangeRefusal) and refusal.rc:
         return ExitCode.INSUFFICIENT_PRIV, "This changes more of the configuration than the scope operate permits"
     return 0, ""
@@ -130,8 +132,8 @@ def _install_operate_acls(cib: Cib) -> None:
     for pair in options.iter("nvpair"):
         if pair.get("name") == "enable-acl":
             pair.set("value", "true")
-    added = etree.SubElement(options, "cluster_property_set", id="visitor-options")
-    etree.SubElement(added, "nvpair", id="visitor-enable-acl", name="enable-acl", value="true")
+    acl_options = etree.SubElement(options, "cluster_property_set", id="visitor-options")
+    etree.SubElement(acl_options, "nvpair", id="visitor-enable-acl", name="enable-acl", value="true")
 
 
 CLIENT = "console"
@@ -141,10 +143,10 @@ CONNECTIONS_MAX = CONSOLE_BACKEND.limits[CONNECTIONS].others
 REQUESTS_MAX = 32  # Per user and request type.
 ALL_REQUESTS_MAX = 2_048  # Per connection.
 # The limit is for all requests in flight together. Small ones are always accepted.
-SMALL_BYTES, HELD_BYTES_MAX = 64 * 1024, 128 * 2**20
-LARGE_MAX = 8  # Replies with a CIB that the console has not read yet.
+SMALL_REQUEST_BYTES, IN_FLIGHT_BYTES_MAX = 64 * 1024, 128 * 2**20
+LARGE_REPLIES_MAX = 8  # Replies with a CIB that the console has not read yet.
 ANSWER_SECONDS = 330.0
-RC_BUSY, RC_SILENT, RC_INTERNAL, RC_NO_SUCH = 11, 102, 70, ExitCode.NOSUCH.value
+RC_BUSY, RC_DISCONNECTED, RC_INTERNAL, RC_NO_SUCH = 11, 102, 70, ExitCode.NOSUCH.value
 ENABLE_ACL_XPATH = "/cib/configuration/crm_config//nvpair[@id-ref or @name='enable-acl']"
 BUSY = say("entry.busy")
 
@@ -157,20 +159,20 @@ class ConsoleSocket:
 
     def __init__(self, authenticator: Authenticator, manager: Path, report_error: Callable[[str], None]) -> None:
         self._authenticator, self._manager, self._report_error = authenticator, manager, report_error
-        self._connections = 0
-        self._held_bytes = 0  # The total size of the requests in flight.
+        self._connection_count = 0
+        self._in_flight_bytes = 0  # The total size of the requests in flight.
         self._in_flight: Counter[tuple[str, type]] = Counter()
-        self._large_reply_slots = asyncio.Semaphore(LARGE_MAX)
+        self._large_reply_slots = asyncio.Semaphore(LARGE_REPLIES_MAX)
         self._masked_cache = (b"", b"")  # The last CIB, and the same with secrets masked.
 
-    async def connected(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def on_connection(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         tasks: set[asyncio.Task[None]] = set()
-        self._connections += 1
+        self._connection_count += 1
         try:
-            while self._connections <= CONNECTIONS_MAX:
+            while self._connection_count <= CONNECTIONS_MAX:
                 request, size = await self._read_request(reader)
                 if len(tasks) >= ALL_REQUESTS_MAX:
-                    self._held_bytes -= size
+                    self._in_flight_bytes -= size
                     await _send(writer, _reply(request, RC_BUSY, in_words(BUSY), {"code": "busy", "said": BUSY}))
                     continue
                 tasks.add(task := asyncio.create_task(self._serve(request, writer)))
@@ -178,7 +180,7 @@ class ConsoleSocket:
         except (OSError, asyncio.IncompleteReadError, msgspec.MsgspecError):
             pass  # The console has exited, or is of another release.
         finally:
-            self._connections -= 1
+            self._connection_count -= 1
             for task in tasks:
                 task.cancel()
             writer.close()
@@ -189,18 +191,18 @@ class ConsoleSocket:
         Raises OSError if the peer sends more than a genuine console would.
         """
         length = await frames.read_length(reader, REQUEST_BYTES_MAX)
-        if length > SMALL_BYTES and self._held_bytes + length > HELD_BYTES_MAX:
+        if length > SMALL_REQUEST_BYTES and self._in_flight_bytes + length > IN_FLIGHT_BYTES_MAX:
             raise OSError("too much request data in flight")
-        self._held_bytes += length
+        self._in_flight_bytes += length
         try:
             return visits.decode(await reader.readexactly(length)), length
         except BaseException:
-            self._held_bytes -= length
+            self._in_flight_bytes -= length
             raise
 
     def _on_request_done(self, tasks: set[asyncio.Task[None]], size: int, task: asyncio.Task[None]) -> None:
         tasks.discard(task)
-        self._held_bytes -= size
+        self._in_flight_bytes -= size
 
     async def _serve(self, request: visits.Request, writer: asyncio.StreamWriter) -> None:
         try:
@@ -209,11 +211,16 @@ class ConsoleSocket:
             await _send(writer, _reply(request, refusal.rc, str(refusal), {"code": refusal.code, "said": refusal.said}))
         except (OSError, TimeoutError, asyncio.IncompleteReadError) as error:
             reason = getattr(error, "strerror", None) or "no answer"
-            await _send(writer, _reply(request, RC_SILENT, f"The cluster does not run on this node ({reason})"))
+            await _send(writer, _reply(request, RC_DISCONNECTED, f"The cluster does not run on this node ({reason})"))
         except Exception as error:  # Nothing that the console sends may crash this process.
             self._report_error(f"a request of the console: {type(error).__name__}: {error}")
             await _send(
-                writer, _reply(request, RC_INTERNAL, "The peer RPC service of this node had an internal error. See the log for details.")
+                writer,
+                _reply(
+                    request,
+                    RC_INTERNAL,
+                    "The peer RPC service of this node had an internal error. See the log for details.",
+                ),
             )
         finally:
             # The manager's connection has ended, so the console must reconnect.
@@ -247,7 +254,7 @@ class ConsoleSocket:
                 self._authenticator.check_code(request.code)
                 await _send(writer, _reply(request))
             case visits.Enter():
-                await _send(writer, _reply(request, data=self._authenticator.enter(request.code)))
+                await _send(writer, _reply(request, data=self._authenticator.log_in(request.code)))
             case visits.OnDuty(incident=""):
                 await _send(writer, _reply(request, data=self._authenticator.verify_alert_link(request.link)))
             case visits.OnDuty():
@@ -258,14 +265,14 @@ class ConsoleSocket:
             case visits.Guest():
                 await _send(writer, _reply(request, data=self._authenticator.rate_limit_key(request)))
             case visits.Leave():
-                self._authenticator.leave(request.proof)
+                self._authenticator.log_out(request.proof)
                 await _send(writer, _reply(request))
             case _:
                 await self._serve_console_request(request, writer)
 
-    async def _identify(self, proof: str) -> Judged:
+    async def _identify(self, proof: str) -> AuthenticatedUser:
         principal = await self._authenticator.authenticate(proof)
-        if not principal.user or principal.user in acl.UNRESTRICTED:
+        if not principal.user or principal.user in acl.UNRESTRICTED_USERS:
             return principal
         return msgspec.structs.replace(principal, is_restricted=await self._may_have_acls())
 
@@ -294,21 +301,21 @@ class ConsoleSocket:
             await self._authorize_and_forward(principal, envelope, writer)
 
     async def _authorize_and_forward(
-        self, principal: Judged, envelope: visits.For, writer: asyncio.StreamWriter
+        self, principal: AuthenticatedUser, envelope: visits.For, writer: asyncio.StreamWriter
     ) -> None:
         request = envelope.request
-        if problem := _scope_violation(principal, self._authenticator.node_of(envelope.proof), request):
+        if problem := _scope_violation(principal, self._authenticator.answerable_node(envelope.proof), request):
             raise Refused("scope", problem)
         if isinstance(request, protocol.CibChange) and principal.scope != "configure":
             await self._require_operate_scope(request.xml or b"")
         if isinstance(request, protocol.TakeoverAsked):
             request = msgspec.structs.replace(
-                request, by=f"the link of {principal.incident}" if principal.incident else ""
+                request, decided_by=f"the link of {principal.incident}" if principal.incident else ""
             )
-        attributed = msgspec.structs.replace(
+        user_request = msgspec.structs.replace(
             request, user=principal.user or CONSOLE_USER, groups=principal.groups, client=CLIENT, serial=envelope.serial
         )
-        await self._forward(attributed, writer)
+        await self._forward(user_request, writer)
 
     async def _require_operate_scope(self, patch: bytes) -> None:
         """Check that a patch stays within the scope `operate`. Raises Refused."""
@@ -316,7 +323,7 @@ class ConsoleSocket:
             await self._ask_manager(protocol.CibQuery(serial=1, user=CONSOLE_USER, client=CLIENT))
         )
         if not isinstance(answer, protocol.Reply) or answer.rc or not isinstance(answer.data, bytes):
-            raise Refused("disconnect", "The manager did not return the configuration", RC_SILENT)
+            raise Refused("disconnect", "The manager did not return the configuration", RC_DISCONNECTED)
         rc, problem = await asyncio.to_thread(_check_operate_patch, answer.data, patch, clock.wall())
         if rc:
             raise Refused("scope", problem, rc)
@@ -337,7 +344,7 @@ class ConsoleSocket:
 
     async def _without_secrets(self, document: bytes) -> bytes:
         if self._masked_cache[0] != document:
-            self._masked_cache = (document, await asyncio.to_thread(Masks().xml, document))
+            self._masked_cache = (document, await asyncio.to_thread(SecretMasker().mask_xml, document))
         return self._masked_cache[1]
 
     async def _forward(self, request: protocol.Request, writer: asyncio.StreamWriter) -> None:

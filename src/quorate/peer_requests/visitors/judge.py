@@ -18,21 +18,21 @@ from typing import TypeVar
 import msgspec
 
 from quorate.host import clock
-from quorate.host.accounts import Gone, Silent, groups_of
+from quorate.host.accounts import DirectoryUnavailable, NoSuchUser, groups_of
 from quorate.host.alerts.alert_links import mark
-from quorate.host.listening import place_of
+from quorate.host.listening import read_socket_id
 from quorate.host.places import Places
 from quorate.host.web.access import token_hash
 from quorate.model import signed
 from quorate.model.decoding import decoded
 from quorate.model.ids import SECOND
-from quorate.model.messages.visits import SESSION, SESSION_SECONDS, TOKEN, Entered, Guest, Judged
+from quorate.model.messages.visits import SESSION, SESSION_SECONDS, TOKEN, AuthenticatedUser, Guest, NewSession
 from quorate.model.sentences import Said, say
-from quorate.model.state.console import BOOK, DUTY, Book, Duty, Scope
+from quorate.model.state.console import DUTY, REGISTRY_FILE, Book, Duty, Scope
 from quorate.model.words import in_words
 
 from . import sessions
-from .sessions import Codes, RevokedSessions, Session
+from .sessions import LoginCodes, RevokedSessions, Session
 
 # Account lookup: whether a user still exists on this node, and their groups. A user without an account has no
 # permissions, whatever token or session names them. A directory service that does not answer proves nothing, so a user
@@ -40,14 +40,14 @@ from .sessions import Codes, RevokedSessions, Session
 # was not found is looked up again on their next request, and nothing is revoked.
 
 
-FRESH_NS = 2 * SECOND  # The directory service is asked at most this often per user.
+LOOKUP_INTERVAL_NS = 2 * SECOND  # The directory service is asked at most this often per user.
 FALLBACK_NS = 3600 * SECOND  # How long cached groups are used while the directory service does not answer.
 DIRECTORY_SECONDS = 5.0
 CACHED_USER_SECONDS = 0.5  # The shorter timeout for a user who is in the cache.
 _CACHE_MAX = 1_000
 T = TypeVar("T")
 # Separate, so that a hung lookup blocks nothing else.
-_DIRECTORY = ThreadPoolExecutor(max_workers=4, thread_name_prefix="directory")
+_LOOKUP_POOL = ThreadPoolExecutor(max_workers=4, thread_name_prefix="directory")
 
 
 async def run_lookup(find: Callable[..., T], *args: object) -> T:
@@ -55,7 +55,7 @@ async def run_lookup(find: Callable[..., T], *args: object) -> T:
 
     However many callers wait for it, they do not block the other work of the peer RPC service.
     """
-    return await asyncio.get_running_loop().run_in_executor(_DIRECTORY, find, *args)
+    return await asyncio.get_running_loop().run_in_executor(_LOOKUP_POOL, find, *args)
 
 
 class _CacheEntry(msgspec.Struct):
@@ -72,29 +72,29 @@ class Accounts:
         self._lookups: dict[str, asyncio.Future[tuple[str, ...]]] = {}
 
     async def groups_of(self, user: str) -> tuple[str, ...]:
-        """Return the groups of a user. Raises Gone or Silent.
+        """Return the groups of a user. Raises NoSuchUser or DirectoryUnavailable.
 
         Root always exists. A numeric name is the uid of a user who had no name at login.
         """
         if user == "root" or user.isdecimal():
             return ()
         cached = self._cache.get(user)
-        if cached is not None and self._now() - cached.at < FRESH_NS:
+        if cached is not None and self._now() - cached.at < LOOKUP_INTERVAL_NS:
             return cached.groups
         lookup = self._lookups.get(user)
         if lookup is None:
-            lookup = self._lookups[user] = asyncio.get_running_loop().run_in_executor(_DIRECTORY, self._find, user)
+            lookup = self._lookups[user] = asyncio.get_running_loop().run_in_executor(_LOOKUP_POOL, self._find, user)
             lookup.add_done_callback(lambda future: self._on_lookup_done(user, future))
         try:
             return await asyncio.wait_for(
                 asyncio.shield(lookup), DIRECTORY_SECONDS if cached is None else CACHED_USER_SECONDS
             )
-        except Gone:
+        except NoSuchUser:
             raise
-        except (Silent, TimeoutError):
+        except (DirectoryUnavailable, TimeoutError):
             if cached is not None and self._now() - cached.at < FALLBACK_NS:
                 return cached.groups
-            raise Silent from None
+            raise DirectoryUnavailable from None
 
     def _on_lookup_done(self, user: str, future: asyncio.Future[tuple[str, ...]]) -> None:
         del self._lookups[user]
@@ -106,13 +106,13 @@ class Accounts:
             self._cache[user] = _CacheEntry(future.result(), self._now())
             while len(self._cache) > _CACHE_MAX:
                 del self._cache[next(iter(self._cache))]
-        elif isinstance(error, Gone):
+        elif isinstance(error, NoSuchUser):
             self._cache.pop(user, None)
 
 
 REVOKED_SESSIONS_FILE = "console-left"  # In the state directory.
 CODE_CHARACTERS_MAX = 64
-_BOOK = msgspec.json.Decoder(Book)
+_REGISTRY_DECODER = msgspec.json.Decoder(Book)
 RC_PERMISSION, RC_UNAVAILABLE = 4, 102
 
 
@@ -137,24 +137,24 @@ class Authenticator:
         is_plain: bool,
         now: Callable[[], int] = clock.wall,
         accounts: Accounts | None = None,
-        complain: Callable[[str], None] = lambda text: None,
+        report_error: Callable[[str], None] = lambda text: None,
     ) -> None:
         self._paths, self._is_plain, self.now = paths, is_plain, now
         self._accounts = accounts or Accounts()
-        self._codes = Codes()
-        self._revoked = RevokedSessions(now(), paths.state / REVOKED_SESSIONS_FILE, complain)
+        self._codes = LoginCodes()
+        self._revoked = RevokedSessions(now(), paths.state / REVOKED_SESSIONS_FILE, report_error)
         self._registry_version = (0, 0)
         self._registry = Book()
         self._key = ""
 
-    async def authenticate(self, proof: str) -> Judged:
+    async def authenticate(self, proof: str) -> AuthenticatedUser:
         """Identify a user from `proof`, which is a token or a session. Raises Refused."""
         if not self.registry().key:
             raise Refused("no-keys", say("entry.no-keys"), RC_UNAVAILABLE)
         kind, _, credential = proof.partition(" ")
         return await (self._authenticate_token(credential) if kind == TOKEN else self._authenticate_session(proof))
 
-    async def _authenticate_token(self, token_text: str) -> Judged:
+    async def _authenticate_token(self, token_text: str) -> AuthenticatedUser:
         digest = token_hash(token_text)
         token = next(
             (candidate for candidate in self.registry().tokens if secrets.compare_digest(candidate.sha256, digest)),
@@ -162,12 +162,12 @@ class Authenticator:
         )
         if token is None:
             raise Refused("unknown-token", "This token is not known here, or it was revoked.")
-        if token.ends_at <= self.now():
+        if token.expires_at <= self.now():
             raise Refused("old-token", f"The token {token.name} has expired. Create another one.")
         groups = await self._groups_of(token.user)
-        return Judged(user=token.user, groups=groups, scope=token.scope, client=f"token {token.name}")
+        return AuthenticatedUser(user=token.user, groups=groups, scope=token.scope, client=f"token {token.name}")
 
-    async def _authenticate_session(self, proof: str) -> Judged:
+    async def _authenticate_session(self, proof: str) -> AuthenticatedUser:
         session = self._session(proof)
         if session is None:
             raise Refused("not-signed-in", say("entry.no-session"))
@@ -175,9 +175,11 @@ class Authenticator:
             raise Refused("session-ended", say("entry.session-ended"))
         groups = await self._groups_of(session.user) if session.user else ()
         client = f"session {session.id}"
-        return Judged(user=session.user, groups=groups, scope=session.scope, incident=session.incident, client=client)
+        return AuthenticatedUser(
+            user=session.user, groups=groups, scope=session.scope, incident=session.incident, client=client
+        )
 
-    def node_of(self, proof: str) -> str:
+    def answerable_node(self, proof: str) -> str:
         """Return the node that a session from an alert link may answer for, or "" for any other credential."""
         session = self._session(proof)
         return session.node if session is not None and session.incident else ""
@@ -185,18 +187,18 @@ class Authenticator:
     async def _groups_of(self, user: str) -> tuple[str, ...]:
         try:
             return await self._accounts.groups_of(user)
-        except Gone:
+        except NoSuchUser:
             raise Refused("no-user", say("entry.no-user", user=user)) from None
-        except Silent:
+        except DirectoryUnavailable:
             raise Refused("no-groups", say("entry.no-groups", user=user), RC_UNAVAILABLE) from None
 
     def _session(self, proof: str) -> Session | None:
         socket_id = self._socket_id()
         kind, _, cookie = proof.partition(" ")
-        return None if socket_id is None or kind != SESSION else sessions.read(cookie, self.key, socket_id)
+        return None if socket_id is None or kind != SESSION else sessions.read_session(cookie, self.key, socket_id)
 
     def _is_valid(self, session: Session) -> bool:
-        closed_at = self.registry().closed.get(session.user, 0)
+        closed_at = self.registry().revocations.get(session.user, 0)
         is_current = closed_at < session.began_at if session.closed_at is None else closed_at == session.closed_at
         return is_current and self.now() < session.ends_at and session.id not in self._revoked
 
@@ -210,14 +212,16 @@ class Authenticator:
                 return f"session {session.id}"
         if request.code and self._codes.peek(request.code, self.now()) is not None:
             return f"link {token_hash(request.code)}"
-        is_marked = secrets.compare_digest(mark(request.link, key).encode(), request.mark.encode())
-        is_ours = bool(key and request.link) and (is_marked or signed.read(request.link, Duty, key, DUTY) is not None)
-        return f"link {token_hash(request.link)}" if is_ours else ""
+        has_valid_mark = secrets.compare_digest(mark(request.link, key).encode(), request.mark.encode())
+        is_authentic = bool(key and request.link) and (
+            has_valid_mark or signed.verify_and_decode(request.link, Duty, key, DUTY) is not None
+        )
+        return f"link {token_hash(request.link)}" if is_authentic else ""
 
-    def invite(self, user: str, scope: Scope, by: str) -> str:
+    def create_login_code(self, user: str, scope: Scope, requester: str) -> str:
         """Return the code of a new login link for `user`."""
         self.registry()
-        return self._codes.make(user, scope, self.now(), by)
+        return self._codes.create(user, scope, self.now(), requester)
 
     def check_code(self, code: str) -> None:
         """Check the code of a login link without consuming it. Raises Refused if it is not valid."""
@@ -225,19 +229,19 @@ class Authenticator:
         if len(code) > CODE_CHARACTERS_MAX or self._codes.peek(code, self.now()) is None:
             raise self._invalid_code_error(code)
 
-    def enter(self, code: str) -> Entered:
+    def log_in(self, code: str) -> NewSession:
         """Consume the code of a login link, and start a session. Raises Refused."""
         self.check_code(code)
-        invited = self._codes.consume(code, self.now())
-        assert invited is not None
+        invitation = self._codes.consume(code, self.now())
+        assert invitation is not None
         now = self.now()
         # For a user who logs in again in the second in which their sessions were closed.
-        began_at = max(now, self.registry().closed.get(invited.user, 0) + 1)
+        began_at = max(now, self.registry().revocations.get(invitation.user, 0) + 1)
         return self._start_session(
             Session(
                 id=secrets.token_hex(16),
-                user=invited.user,
-                scope=invited.scope,
+                user=invitation.user,
+                scope=invitation.scope,
                 began_at=began_at,
                 ends_at=now + SESSION_SECONDS,
             )
@@ -250,46 +254,48 @@ class Authenticator:
 
     def verify_alert_link(self, link: str) -> Duty:
         """Verify the signed link of an alert, and return what the alert was about. Raises Refused."""
-        duty = signed.read(link, Duty, self.registry().key, DUTY)
-        if duty is None:
+        alert_link = signed.verify_and_decode(link, Duty, self.registry().key, DUTY)
+        if alert_link is None:
             raise Refused("forged-link", say("entry.forged-link"))
-        if duty.until <= self.now():
+        if alert_link.until <= self.now():
             raise Refused("old-link", say("entry.old-link"))
-        return duty
+        return alert_link
 
-    def start_alert_session(self, link: str, incident: str) -> Entered:
+    def start_alert_session(self, link: str, incident: str) -> NewSession:
         """Start a session that may see only one incident, for the holder of an alert link. Raises Refused."""
-        duty = self.verify_alert_link(link)
+        alert_link = self.verify_alert_link(link)
         return self._start_session(
             Session(
                 id=secrets.token_hex(16),
                 user="",
                 scope="read",
                 began_at=self.now(),
-                ends_at=duty.until,
+                ends_at=alert_link.until,
                 incident=incident,
-                node=duty.node,
+                node=alert_link.node,
             )
         )
 
-    def leave(self, proof: str) -> None:
+    def log_out(self, proof: str) -> None:
         """Log out: revoke the session in `proof`."""
         session = self._session(proof)
         if session is not None and self._is_valid(session):
             self._revoked.add(session.id, session.ends_at, self.now())
 
-    def _start_session(self, session: Session) -> Entered:
+    def _start_session(self, session: Session) -> NewSession:
         socket_id = self._socket_id()
         if socket_id is None:
             raise Refused("no-socket", say("entry.no-socket"), RC_UNAVAILABLE)
-        session = msgspec.structs.replace(session, closed_at=self.registry().closed.get(session.user, 0))
-        return Entered(cookie=sessions.sign_session(session, self.key, socket_id), seconds=session.ends_at - self.now())
+        session = msgspec.structs.replace(session, closed_at=self.registry().revocations.get(session.user, 0))
+        return NewSession(
+            cookie=sessions.sign_session(session, self.key, socket_id), seconds=session.ends_at - self.now()
+        )
 
     def _socket_id(self) -> str | None:
         """Return the id of the listening socket that sessions are bound to, "" if they are not bound, or None if there
         is no socket now.
         """
-        return (place_of(self._paths.run) or None) if self._is_plain else ""
+        return (read_socket_id(self._paths.run) or None) if self._is_plain else ""
 
     @property
     def key(self) -> str:
@@ -302,16 +308,18 @@ class Authenticator:
         """Return the console's current registry of keys, tokens and revocations. If it cannot be read, an empty one
         admits nobody.
         """
-        path = self._paths.console / BOOK
+        path = self._paths.console / REGISTRY_FILE
         try:
             info = os.stat(path)
             if (version := (info.st_ino, info.st_mtime_ns)) != self._registry_version:
-                previous, self._registry = self._registry, decoded(_BOOK, Path(path).read_bytes())
+                previous_registry, self._registry = self._registry, decoded(_REGISTRY_DECODER, Path(path).read_bytes())
                 self._registry_version = version
-                for user in self._registry.closed.keys() - {
-                    user for user, at in previous.closed.items() if at == self._registry.closed.get(user)
+                for user in self._registry.revocations.keys() - {
+                    user
+                    for user, at in previous_registry.revocations.items()
+                    if at == self._registry.revocations.get(user)
                 }:
-                    self._codes.close(user)  # Invalidates the login links that were issued earlier.
+                    self._codes.revoke_for_user(user)  # Invalidates the login links that were issued earlier.
         except (OSError, msgspec.MsgspecError):
             self._registry, self._registry_version = Book(), (0, 0)
         return self._registry

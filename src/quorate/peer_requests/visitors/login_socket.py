@@ -18,16 +18,16 @@ from pathlib import Path
 import msgspec
 
 from quorate.base.frames import frame, read
-from quorate.host.listening import place_of
+from quorate.host.listening import read_socket_id
 from quorate.host.places import Places
 from quorate.host.sockets.admission import ConnectionQuota, is_root
-from quorate.host.sockets.credentials import GROUP, group_id, is_in_group, peer_of
-from quorate.host.web.names import address_of, names_of
+from quorate.host.sockets.credentials import CLIENT_GROUP, group_id, is_in_group, peer_of
+from quorate.host.web.names import console_names, console_url
 from quorate.model.access.rules import Role
 from quorate.model.access.table import CONNECTIONS, LOGIN
-from quorate.model.messages.visits import Open, Opened
+from quorate.model.messages.visits import LoginLink, Open
 from quorate.model.settings import Settings
-from quorate.model.state.console import AUTHORITY_FILE, CERTIFICATE
+from quorate.model.state.console import AUTHORITY_FILE, CERTIFICATE_FILE
 from quorate.model.untrusted import decode_json
 
 from .judge import Authenticator, run_lookup
@@ -44,14 +44,14 @@ class LoginSocket:
         self._authenticator, self._settings, self._paths = authenticator, settings, paths
         self._connections: ConnectionQuota[asyncio.StreamWriter] = ConnectionQuota(LOGIN.limits[CONNECTIONS])
 
-    async def connected(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def on_connection(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         connection = writer.get_extra_info("socket")
         _, uid, _ = peer_of(connection)
-        evicted = self._connections.add(writer, 0 if is_root(uid) else uid)
+        evicted_writer = self._connections.add(writer, 0 if is_root(uid) else uid)
         try:
-            if evicted is not writer:
-                if evicted is not None:
-                    evicted.transport.abort()
+            if evicted_writer is not writer:
+                if evicted_writer is not None:
+                    evicted_writer.transport.abort()
                 async with asyncio.timeout(REQUEST_SECONDS):
                     request = decode_json(await read(reader, REQUEST_BYTES_MAX), Open)
                 answer = msgspec.json.encode(await self._answer(request, connection))
@@ -64,28 +64,29 @@ class LoginSocket:
             with contextlib.suppress(OSError):
                 writer.close()
 
-    async def _answer(self, request: Open, connection: socket.socket) -> Opened:
+    async def _answer(self, request: Open, connection: socket.socket) -> LoginLink:
         _, uid, gid = peer_of(connection)
         is_trusted = is_root(uid)
-        is_member = not is_trusted and is_in_group(connection, gid, await run_lookup(group_id, GROUP))
+        is_member = not is_trusted and is_in_group(connection, gid, await run_lookup(group_id, CLIENT_GROUP))
         if not LOGIN.allows(Role.ROOT if is_trusted else Role.RESTRICTED if is_member else Role.OTHER, request):
-            return Opened(rc=RC_PERMISSION, problem=f"only root and members of {GROUP} may open the console")
-        caller = "root" if uid == 0 else await run_lookup(_name_of, uid)
+            return LoginLink(rc=RC_PERMISSION, problem=f"only root and members of {CLIENT_GROUP} may open the console")
+        caller = "root" if uid == 0 else await run_lookup(_user_name, uid)
         user = request.user or caller
         if not is_trusted and user != caller:
-            return Opened(
-                rc=RC_PERMISSION, problem=f"{caller} may open the console only for their own account; root may do so for any user"
+            return LoginLink(
+                rc=RC_PERMISSION,
+                problem=f"{caller} may open the console only for their own account; root may do so for any user",
             )
         if not self._authenticator.registry().key:
-            return Opened(
+            return LoginLink(
                 rc=RC_UNAVAILABLE, problem="the cluster has not given this console its keys yet; try again in a moment"
             )
         try:
             base, fingerprint, authority = self._url_and_fingerprints()
         except (OSError, ValueError) as error:
-            return Opened(rc=RC_UNAVAILABLE, problem=f"the console is not listening yet: {error}")
-        url = f"{base}/enter?code={self._authenticator.invite(user, request.scope, caller)}"
-        return Opened(url=url, user=user, fingerprint=fingerprint, authority=authority)
+            return LoginLink(rc=RC_UNAVAILABLE, problem=f"the console is not listening yet: {error}")
+        url = f"{base}/enter?code={self._authenticator.create_login_code(user, request.scope, caller)}"
+        return LoginLink(url=url, user=user, fingerprint=fingerprint, authority=authority)
 
     def _url_and_fingerprints(self) -> tuple[str, str, str]:
         """Return the console's base URL and the fingerprints of its certificate and of the authority.
@@ -94,24 +95,24 @@ class LoginSocket:
         """
         if self._settings.console.listen is None:
             raise ValueError("listen is not set under [console] in quorate.toml")
-        if not place_of(self._paths.run):
+        if not read_socket_id(self._paths.run):
             raise ValueError("it is being started; try again in a moment")
-        base = address_of(self._settings, names_of(self._settings)[0])
-        if self._settings.console.is_plain:
+        base = console_url(self._settings, console_names(self._settings)[0])
+        if self._settings.console.is_plain_http:
             return base, "", ""
         authority = self._paths.console / AUTHORITY_FILE
-        signed_by = fingerprint(authority.read_text()) if authority.exists() else ""
-        return base, fingerprint(Path(self._paths.console / CERTIFICATE).read_text()), signed_by
+        authority_fingerprint = fingerprint(authority.read_text()) if authority.exists() else ""
+        return base, fingerprint(Path(self._paths.console / CERTIFICATE_FILE).read_text()), authority_fingerprint
 
 
 def fingerprint(certificate: str) -> str:
     """Return the SHA-256 fingerprint of the first certificate in a PEM text, as browsers show it. Raises ValueError."""
-    begin, _, _ = certificate.partition(ssl.PEM_FOOTER)
-    data = ssl.PEM_cert_to_DER_cert(begin[begin.find(ssl.PEM_HEADER) :] + ssl.PEM_FOOTER)
+    first_certificate, _, _ = certificate.partition(ssl.PEM_FOOTER)
+    data = ssl.PEM_cert_to_DER_cert(first_certificate[first_certificate.find(ssl.PEM_HEADER) :] + ssl.PEM_FOOTER)
     return hashlib.sha256(data).digest().hex(":").upper()
 
 
-def _name_of(uid: int) -> str:
+def _user_name(uid: int) -> str:
     try:
         return pwd.getpwuid(uid).pw_name
     except KeyError:

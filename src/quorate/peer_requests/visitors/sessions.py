@@ -20,11 +20,11 @@ import msgspec
 from quorate.base import atomic_file
 from quorate.host.web.access import token_hash
 from quorate.model.messages.visits import CODE_SECONDS
-from quorate.model.signed import read as read_signed
 from quorate.model.signed import sign
+from quorate.model.signed import verify_and_decode as read_signed
 from quorate.model.state.console import Scope
 
-KEY = "console-key"  # In the state directory.
+KEY_FILE = "console-key"  # In the state directory.
 _KEY_CHARACTERS = 64
 
 
@@ -55,20 +55,20 @@ def sign_session(session: Session, key: str, socket_id: str) -> str:
     return sign(session, key, f"session {socket_id}")
 
 
-def read(text: str, key: str, socket_id: str) -> Session | None:
+def read_session(text: str, key: str, socket_id: str) -> Session | None:
     """Return the session in a signed text, or None if it was not signed with this key for this socket."""
     return read_signed(text, Session, key, f"session {socket_id}")
 
 
 def load_or_create_key(state: Path) -> str:
     """Return this node's session key, creating it if it is missing or incomplete. Raises OSError."""
-    path = state / KEY
+    path = state / KEY_FILE
     try:
-        existing = path.read_text("ascii", "replace").strip()
+        stored_key = path.read_text("ascii", "replace").strip()
     except FileNotFoundError:
-        existing = ""
-    if len(existing) == _KEY_CHARACTERS:
-        return existing
+        stored_key = ""
+    if len(stored_key) == _KEY_CHARACTERS:
+        return stored_key
     new_key = secrets.token_hex(_KEY_CHARACTERS // 2)
     atomic_file.write(path, f"{new_key}\n".encode(), 0o600)
     return new_key
@@ -78,7 +78,7 @@ def load_or_create_key(state: Path) -> str:
 # id and expiry time, in a file that is opened with root privileges.
 
 
-_PRUNE_SLACK = 1_000
+_PRUNE_SLACK_ENTRIES = 1_000
 
 
 class RevokedSessions:
@@ -107,14 +107,16 @@ class RevokedSessions:
         return session in self._expiry_by_id
 
     def add(self, session: str, ends_at: int, now: int) -> None:
-        if len(self._expiry_by_id) > 2 * self._count_after_pruning + _PRUNE_SLACK:
+        if len(self._expiry_by_id) > 2 * self._count_after_pruning + _PRUNE_SLACK_ENTRIES:
             self._expiry_by_id = {session_id: until for session_id, until in self._expiry_by_id.items() if until > now}
             self._count_after_pruning = len(self._expiry_by_id)
         self._expiry_by_id[session] = ends_at
         try:
             self._write({session: ends_at})
         except OSError as error:
-            self._report_error(f"sessions that were logged out of the console may become valid again after its next restart: {error.strerror}")
+            self._report_error(
+                f"sessions that were logged out of the console may become valid again after its next restart: {error.strerror}"
+            )
 
     def _read(self, now: int) -> None:
         lines = os.pread(self._fd, os.fstat(self._fd).st_size, 0).decode("ascii", "replace").splitlines()
@@ -143,31 +145,33 @@ class Invitation(msgspec.Struct, frozen=True, kw_only=True):
     user: str
     scope: Scope
     until: int
-    by: str
+    requester: str
 
 
-class Codes:
+class LoginCodes:
     """The codes of login links, stored by hash. Used codes are remembered until they expire, so that the error can say
     so.
     """
 
     def __init__(self) -> None:
-        self._open: dict[str, Invitation] = {}
+        self._unused: dict[str, Invitation] = {}
         self._used: dict[str, Invitation] = {}
 
-    def make(self, user: str, scope: Scope, now: int, by: str) -> str:
+    def create(self, user: str, scope: Scope, now: int, requester: str) -> str:
         """Create the code for a login link. If `requester` already has `CODES_MAX` codes, their oldest one becomes
         invalid.
         """
         self._drop_expired(now)
-        _make_room(self._open, by)
+        _evict_oldest(self._unused, requester)
         code = secrets.token_urlsafe(24)
-        self._open[token_hash(code)] = Invitation(user=user, scope=scope, until=now + CODE_SECONDS, by=by)
+        self._unused[token_hash(code)] = Invitation(
+            user=user, scope=scope, until=now + CODE_SECONDS, requester=requester
+        )
         return code
 
     def peek(self, code: str, now: int) -> Invitation | None:
         self._drop_expired(now)
-        return self._open.get(token_hash(code))
+        return self._unused.get(token_hash(code))
 
     def is_used(self, code: str) -> bool:
         return token_hash(code) in self._used
@@ -175,21 +179,21 @@ class Codes:
     def consume(self, code: str, now: int) -> Invitation | None:
         invitation = self.peek(code, now)
         if invitation is not None:
-            del self._open[token_hash(code)]
-            _make_room(self._used, invitation.by)
+            del self._unused[token_hash(code)]
+            _evict_oldest(self._used, invitation.requester)
             self._used[token_hash(code)] = invitation
         return invitation
 
-    def close(self, user: str) -> None:
+    def revoke_for_user(self, user: str) -> None:
         """Invalidate all unused codes for `user`."""
-        self._open = {digest: invitation for digest, invitation in self._open.items() if invitation.user != user}
+        self._unused = {digest: invitation for digest, invitation in self._unused.items() if invitation.user != user}
 
     def _drop_expired(self, now: int) -> None:
-        self._open = {digest: invitation for digest, invitation in self._open.items() if invitation.until > now}
+        self._unused = {digest: invitation for digest, invitation in self._unused.items() if invitation.until > now}
         self._used = {digest: invitation for digest, invitation in self._used.items() if invitation.until > now}
 
 
-def _make_room(codes: dict[str, Invitation], by: str) -> None:
-    digests = [digest for digest, invitation in codes.items() if invitation.by == by]
+def _evict_oldest(codes: dict[str, Invitation], requester: str) -> None:
+    digests = [digest for digest, invitation in codes.items() if invitation.requester == requester]
     for digest in digests[: len(digests) - CODES_MAX + 1]:
         del codes[digest]

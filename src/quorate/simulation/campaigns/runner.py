@@ -18,29 +18,31 @@ from typing import Any, Protocol, TypeVar
 
 import msgspec
 
-SHARE = 4  # How many seeds a process takes at once.
-Plant = Callable[[], list[Any]]
+SEEDS_PER_CHUNK = 4  # How many seeds a process takes at once.
+PatchFactory = Callable[[], list[Any]]
 
 
 class Bug(msgspec.Struct, frozen=True, kw_only=True):
     """A mutant: a bug that is patched in on purpose."""
 
-    text: str  # Its description.
-    plant: Plant  # Returns the patches.
+    description: str = msgspec.field(name="text")  # Its description.
+    make_patches: PatchFactory = msgspec.field(name="plant")  # Returns the patches.
     acts: tuple[str, ...] = ()  # The scenarios that expose it quickly.
     pieces: tuple[str, ...] = ()  # The optional parts that the simulated configuration needs to expose it.
 
 
-def register(bugs: dict[str, Bug], text: str, acts: str = "", pieces: str = "") -> Callable[[Plant], Plant]:
+def register(
+    bugs: dict[str, Bug], description: str, acts: str = "", pieces: str = ""
+) -> Callable[[PatchFactory], PatchFactory]:
     """Return a decorator that adds a mutant to `bugs` under the name of its function. `acts` and `pieces` are
     space-separated names.
     """
 
-    def add(plant: Plant) -> Plant:
-        bugs[plant.__name__.replace("_", "-")] = Bug(
-            text=text, plant=plant, acts=tuple(acts.split()), pieces=tuple(pieces.split())
+    def add(make_patches: PatchFactory) -> PatchFactory:
+        bugs[make_patches.__name__.replace("_", "-")] = Bug(
+            description=description, make_patches=make_patches, acts=tuple(acts.split()), pieces=tuple(pieces.split())
         )
-        return plant
+        return make_patches
 
     return add
 
@@ -61,21 +63,21 @@ class ScenarioOutcome(Outcome, Protocol):
     trace: tuple[str, ...]
 
 
-SomeOutcome = TypeVar("SomeOutcome", bound=Outcome)
+OutcomeT = TypeVar("SomeOutcome", bound=Outcome)
 
 
 @contextlib.contextmanager
-def planted(bug: Bug | None) -> Iterator[None]:
+def bug_applied(bug: Bug | None) -> Iterator[None]:
     """Apply the mutant's patches, if there is a mutant, while the block runs."""
     with contextlib.ExitStack() as patches:
-        for patch in bug.plant() if bug is not None else ():
+        for patch in bug.make_patches() if bug is not None else ():
             patches.enter_context(patch)
         yield
 
 
-def outcomes(
-    run: Callable[[int], SomeOutcome], seeds: Sequence[int], jobs: int, chunk_size: int = SHARE
-) -> Iterator[SomeOutcome]:
+def run_seeds(
+    run: Callable[[int], OutcomeT], seeds: Sequence[int], jobs: int, chunk_size: int = SEEDS_PER_CHUNK
+) -> Iterator[OutcomeT]:
     """Run the seeds in `jobs` processes, and yield their outcomes in order."""
     if jobs <= 1:
         yield from map(run, seeds)
@@ -84,14 +86,14 @@ def outcomes(
         yield from pool.imap(run, seeds, chunksize=chunk_size)
 
 
-def first_caught(
-    run_seed: Callable[..., SomeOutcome], bug: Bug, seeds: Sequence[int], jobs: int = 1
-) -> SomeOutcome | None:
+def find_first_failure(
+    run_seed: Callable[..., OutcomeT], bug: Bug, seeds: Sequence[int], jobs: int = 1
+) -> OutcomeT | None:
     """Return the outcome of the first seed that has a violation with the mutant and none without it.
 
     `run_seed` takes a seed, `kinds` and `bug`.
     """
-    for outcome in outcomes(functools.partial(run_seed, kinds=bug.acts, bug=bug), seeds, jobs):
+    for outcome in run_seeds(functools.partial(run_seed, kinds=bug.acts, bug=bug), seeds, jobs):
         if outcome.violation and not run_seed(outcome.seed, kinds=bug.acts).violation:
             return outcome
     return None
@@ -101,8 +103,8 @@ def run_campaign(
     options: argparse.Namespace,
     kinds: tuple[str, ...],
     bugs: Mapping[str, Bug],
-    run_seed: Callable[..., SomeOutcome],
-    print_outcomes: Callable[[Iterable[SomeOutcome], int, str], int],
+    run_seed: Callable[..., OutcomeT],
+    print_outcomes: Callable[[Iterable[OutcomeT], int, str], int],
 ) -> int:
     """Run the campaign that the options ask for, and return the exit code.
 
@@ -111,14 +113,14 @@ def run_campaign(
     """
     seeds = range(options.first, options.first + options.seeds)
     if options.mutants:
-        return run_mutants(bugs, seeds, lambda bug: first_caught(run_seed, bug, seeds, options.jobs))
+        return run_mutants(bugs, seeds, lambda bug: find_first_failure(run_seed, bug, seeds, options.jobs))
     bug = bugs.get(options.mutant)
     run = functools.partial(run_seed, kinds=kinds or (bug.acts if bug is not None else ()), bug=bug)
-    results = outcomes(run, seeds, options.jobs) if options.replay is None else [run(options.replay)]
+    results = run_seeds(run, seeds, options.jobs) if options.replay is None else [run(options.replay)]
     return print_outcomes(results, options.trace, replay_options(options))
 
 
-def digest_with(digest: int, seed: int, seed_digest: int) -> int:
+def combine_digest(digest: int, seed: int, seed_digest: int) -> int:
     """Return a campaign's digest with one more seed added. The order of the seeds does not matter."""
     return digest ^ ((seed_digest * 2_654_435_761 + seed) & 0xFFFFFFFF)
 
@@ -131,7 +133,7 @@ class Totals:
         self.virtual_s = 0.0
         self.acts: Counter[str] = Counter()
         self.violations: Counter[str] = Counter()
-        self.bad_seeds: list[int] = []
+        self.failed_seeds: list[int] = []
 
     def add(self, outcome: ScenarioOutcome) -> bool:
         """Count a seed. Return whether it has the first violation of its kind, which is the one that is printed with
@@ -140,27 +142,27 @@ class Totals:
         self.seeds += 1
         self.virtual_s += outcome.virtual_s
         self.acts.update(outcome.acts)
-        self.digest = digest_with(self.digest, outcome.seed, outcome.digest)
+        self.digest = combine_digest(self.digest, outcome.seed, outcome.digest)
         if not outcome.violation:
             return False
         code = outcome.violation.partition(":")[0]
         self.violations[code] += 1
-        self.bad_seeds.append(outcome.seed)
+        self.failed_seeds.append(outcome.seed)
         return self.violations[code] == 1
 
-    def headline(self) -> str:
-        return f"{self.seeds} seeds: {len(self.bad_seeds)} violations; {self.virtual_s / 3600:.1f} h of virtual time"
+    def format_headline(self) -> str:
+        return f"{self.seeds} seeds: {len(self.failed_seeds)} violations; {self.virtual_s / 3600:.1f} h of virtual time"
 
 
 def format_counts(counts: Counter[str]) -> str:
     return ", ".join(f"{name} {count}" for name, count in sorted(counts.items()))
 
 
-def print_violation(outcome: ScenarioOutcome, lines: int, options: str, about: str = "") -> None:
+def print_violation(outcome: ScenarioOutcome, lines: int, options: str, seed_details: str = "") -> None:
     """Print the last `lines` lines of the trace, the violation, and the command that replays it."""
     for line in outcome.trace[-lines:] if lines else ():
         print("   ", line)
-    print(f"seed {outcome.seed}{about}: VIOLATION {outcome.violation}")
+    print(f"seed {outcome.seed}{seed_details}: VIOLATION {outcome.violation}")
     print(f"replay: quorate simulate {options} --replay {outcome.seed}", flush=True)
 
 
@@ -186,12 +188,14 @@ def parse_options(
         "--trace", type=int, default=60, metavar="LINES", help="lines of trace for a violation (default 60)"
     )
     parser.add_argument("--jobs", type=int, default=os.cpu_count() or 1, help="processes (default: one for each core)")
-    parser.add_argument("--mutants", action="store_true", help="apply each known bug (mutant) in turn; every one must be caught")
+    parser.add_argument(
+        "--mutants", action="store_true", help="apply each known bug (mutant) in turn; every one must be caught"
+    )
     parser.add_argument("--mutant", default="", help="apply this bug (mutant): " + ", ".join(bugs))
     options = parser.parse_args(arguments)
     kinds = tuple(kind for kind in options.acts.split(",") if kind)
-    if unknown := [kind for kind in kinds if kind not in acts]:
-        parser.error(f"--acts {options.acts}: there is no {', '.join(unknown)}; choose from {', '.join(acts)}")
+    if unknown_kinds := [kind for kind in kinds if kind not in acts]:
+        parser.error(f"--acts {options.acts}: there is no {', '.join(unknown_kinds)}; choose from {', '.join(acts)}")
     if options.seeds < 1 and options.replay is None:
         parser.error(f"--seeds {options.seeds}: nothing would be run; give a number of at least 1")
     if options.mutant and options.mutant not in bugs:
@@ -199,20 +203,20 @@ def parse_options(
     return options, kinds
 
 
-def run_mutants(bugs: Mapping[str, Bug], seeds: Sequence[int], hunt: Callable[[Bug], Outcome | None]) -> int:
+def run_mutants(bugs: Mapping[str, Bug], seeds: Sequence[int], find_failure: Callable[[Bug], Outcome | None]) -> int:
     """Try each mutant in turn, and return exit code 1 if any escapes.
 
-    `hunt` returns the outcome of the first seed that exposes a mutant, or None.
+    `find_failure` returns the outcome of the first seed that exposes a mutant, or None.
     """
-    escaped = 0
+    escaped_count = 0
     for name, bug in bugs.items():
-        outcome = hunt(bug)
-        escaped += outcome is None
+        outcome = find_failure(bug)
+        escaped_count += outcome is None
         summary = (
             f"caught by seed {outcome.seed:4}: {outcome.violation[:100]}"
             if outcome
-            else f"ESCAPED {len(seeds)} seeds  ({bug.text})"
+            else f"ESCAPED {len(seeds)} seeds  ({bug.description})"
         )
         print(f"{name:28} {summary}", flush=True)
-    print(f"{len(bugs) - escaped} of {len(bugs)} mutants caught, each within {len(seeds)} seeds")
-    return 1 if escaped else 0
+    print(f"{len(bugs) - escaped_count} of {len(bugs)} mutants caught, each within {len(seeds)} seeds")
+    return 1 if escaped_count else 0

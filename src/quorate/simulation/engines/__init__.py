@@ -22,7 +22,9 @@ from quorate.simulation.world import World
 class Engine(Protocol):
     """The engines of all nodes of one cluster."""
 
-    def node(self, machine: SimulatedMachine, around: Surroundings, settings: ManagerConfiguration) -> SimulatedNode:
+    def node(
+        self, machine: SimulatedMachine, environment: Surroundings, settings: ManagerConfiguration
+    ) -> SimulatedNode:
         """Create a node with this engine, and attach it to the network."""
 
     def wires_changed(self) -> None:

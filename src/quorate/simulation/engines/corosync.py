@@ -28,7 +28,7 @@ from quorate.model.ids import MILLISECOND
 from quorate.simulation.network import Network
 from quorate.simulation.world import World
 
-_LATE_NS = 300 * MILLISECOND  # The longest delay of a late quorum callback.
+_LATE_QUORUM_NS = 300 * MILLISECOND  # The longest delay of a late quorum callback.
 _REFUSAL_CHANCE = 0.1
 _QUEUE_MAX = 50
 _TOKEN_LOSS_THRESHOLD = 0.1  # With this much loss on every link, the token is occasionally lost.
@@ -83,12 +83,12 @@ class _Daemon:
     def forget(self) -> None:
         self.ring: _RingLog | None = None
         self.position = 0  # The number of the ring's entries that this node has delivered.
-        self.known: tuple[int, ...] = ()
+        self.group_members: tuple[int, ...] = ()
         # The nodes that were in every ring with this one since the last synchronization.
-        self.together: tuple[int, ...] = ()
+        self.transitional_members: tuple[int, ...] = ()
         self.queue: deque[_Entry] = deque()
         self.client = 0  # The number of the open handle, or 0 for none.
-        self.client_is_in = False
+        self.has_client_joined = False
         self.has_seen_all = False
 
 
@@ -100,8 +100,8 @@ class SimulatedCorosync:
         self.network = network
         self.token_ns = token_ns
         self._two_node = two_node  # Like votequorum's option: one node is quorate once it has seen the other.
-        self._vetoes = False
-        self._vetoes_since = 0
+        self._is_vetoing = False
+        self._vetoing_since = 0
         self._random = world.stream("corosync")
         self._nodes: dict[int, Host] = {}
         self._daemons: dict[int, _Daemon] = {}
@@ -117,7 +117,7 @@ class SimulatedCorosync:
     def on_started(self, node: int) -> None:
         self._daemons[node].forget()
         self._departed = tuple(other for other in self._departed if other != node)
-        self._form((node,))
+        self._form_ring((node,))
 
     def on_exited(self, node: int, orderly: bool) -> None:
         self._daemons[node].forget()
@@ -138,19 +138,19 @@ class SimulatedCorosync:
 
     def join(self, node: int, client: int) -> None:
         daemon = self._daemons[node]
-        daemon.client, daemon.client_is_in = client, False
+        daemon.client, daemon.has_client_joined = client, False
         self._enqueue(daemon, _Entry("join", node))
 
     def leave(self, node: int) -> None:
         daemon = self._daemons[node]
-        daemon.client, daemon.client_is_in = 0, False
+        daemon.client, daemon.has_client_joined = 0, False
         daemon.queue = deque(entry for entry in daemon.queue if entry.kind not in ("join", "data"))
         self._enqueue(daemon, _Entry("leave", node))
 
     def multicast(self, node: int, data: bytes) -> bool:
         daemon = self._daemons[node]
-        busy = daemon.ring is None or not daemon.ring.is_synced or len(daemon.queue) >= _QUEUE_MAX
-        if busy or self._random.random() < _REFUSAL_CHANCE:
+        is_busy = daemon.ring is None or not daemon.ring.is_synced or len(daemon.queue) >= _QUEUE_MAX
+        if is_busy or self._random.random() < _REFUSAL_CHANCE:
             return False
         self._enqueue(daemon, _Entry("data", node, data))
         return True
@@ -163,7 +163,7 @@ class SimulatedCorosync:
         """Handle the token's arrival by appending a queued entry to the order. During synchronization, only data queued
         earlier may be sent.
         """
-        if not daemon.queue or daemon.ring is None or not self._runs(daemon.node):
+        if not daemon.queue or daemon.ring is None or not self._is_running(daemon.node):
             return
         if daemon.ring.is_synced or (daemon.queue[0].kind == "data" and self._random.random() < 0.5):
             self._append(daemon.ring, daemon.queue.popleft())
@@ -175,13 +175,13 @@ class SimulatedCorosync:
         upto = len(ring.entries)
         for member in ring.members:
             delay = self._random.randint(50_000, MILLISECOND)
-            self.world.after(delay, lambda d=self._daemons[member]: self._pump(d, ring, upto))  # type: ignore[misc]
+            self.world.after(delay, lambda d=self._daemons[member]: self._deliver_up_to(d, ring, upto))  # type: ignore[misc]
 
-    def _runs(self, node: int) -> bool:
+    def _is_running(self, node: int) -> bool:
         return self._nodes[node].corosync_runs
 
-    def _pump(self, daemon: _Daemon, ring: _RingLog, upto: int) -> None:
-        while daemon.ring is ring and daemon.position < min(upto, len(ring.entries)) and self._runs(daemon.node):
+    def _deliver_up_to(self, daemon: _Daemon, ring: _RingLog, upto: int) -> None:
+        while daemon.ring is ring and daemon.position < min(upto, len(ring.entries)) and self._is_running(daemon.node):
             entry = ring.entries[daemon.position]
             daemon.position += 1
             self._deliver(daemon, ring, entry)
@@ -190,41 +190,45 @@ class SimulatedCorosync:
         sender = entry.sender
         match entry.kind:
             case "data":
-                if sender in daemon.known:
+                if sender in daemon.group_members:
                     self._notify_client(daemon, interface.Received(node=sender, data=entry.data))
             case "join":
                 if sender == daemon.node:
-                    daemon.client_is_in = True
-                again = sender in daemon.known
-                daemon.known = tuple(sorted({*daemon.known, sender}))
-                left = (sender,) if again else ()
-                self._notify_client(daemon, interface.MembersChanged(members=daemon.known, left=left, joined=(sender,)))
+                    daemon.has_client_joined = True
+                is_rejoin = sender in daemon.group_members
+                daemon.group_members = tuple(sorted({*daemon.group_members, sender}))
+                left = (sender,) if is_rejoin else ()
+                self._notify_client(
+                    daemon, interface.MembersChanged(members=daemon.group_members, left=left, joined=(sender,))
+                )
                 if sender == daemon.node:
                     self._notify_client(daemon, interface.TotemChanged(ring=ring.id, nodes=ring.members))
             case "leave":
-                if sender in daemon.known:
-                    daemon.known = tuple(node for node in daemon.known if node != sender)
+                if sender in daemon.group_members:
+                    daemon.group_members = tuple(node for node in daemon.group_members if node != sender)
                     if sender != daemon.node:
-                        self._notify_client(daemon, interface.MembersChanged(members=daemon.known, left=(sender,)))
+                        self._notify_client(
+                            daemon, interface.MembersChanged(members=daemon.group_members, left=(sender,))
+                        )
             case _:
                 self._deliver_sync(daemon, ring, entry.joined)
 
     def _deliver_sync(self, daemon: _Daemon, ring: _RingLog, joined: tuple[int, ...]) -> None:
         """Deliver the group's membership changes step by step, and then the new ring."""
-        left = tuple(node for node in daemon.known if node not in daemon.together)
+        left = tuple(node for node in daemon.group_members if node not in daemon.transitional_members)
         if left:
-            daemon.known = tuple(node for node in daemon.known if node not in left)
-            self._notify_client(daemon, interface.MembersChanged(members=daemon.known, left=left))
-        new = [node for node in joined if node not in daemon.known]
-        self._random.shuffle(new)
-        for node in new:
-            daemon.known = tuple(sorted({*daemon.known, node}))
-            self._notify_client(daemon, interface.MembersChanged(members=daemon.known, joined=(node,)))
-        daemon.together = ring.members
+            daemon.group_members = tuple(node for node in daemon.group_members if node not in left)
+            self._notify_client(daemon, interface.MembersChanged(members=daemon.group_members, left=left))
+        new_members = [node for node in joined if node not in daemon.group_members]
+        self._random.shuffle(new_members)
+        for node in new_members:
+            daemon.group_members = tuple(sorted({*daemon.group_members, node}))
+            self._notify_client(daemon, interface.MembersChanged(members=daemon.group_members, joined=(node,)))
+        daemon.transitional_members = ring.members
         self._notify_client(daemon, interface.TotemChanged(ring=ring.id, nodes=ring.members))
 
     def _notify_client(self, daemon: _Daemon, event: interface.Event) -> None:
-        if daemon.client and daemon.client_is_in:
+        if daemon.client and daemon.has_client_joined:
             self._nodes[daemon.node].on_group_event(event, daemon.client)
 
     def _scan(self) -> None:
@@ -237,16 +241,19 @@ class SimulatedCorosync:
             ring = next(iter(rings.values()))
             if len(rings) == 1 and ring is not None and ring.members == component:
                 for node in component:
-                    self._pump(self._daemons[node], ring, len(ring.entries))  # Catch up after a short freeze.
+                    self._deliver_up_to(self._daemons[node], ring, len(ring.entries))  # Catch up after a short freeze.
                     self._send(self._daemons[node])
                 if self._loses_the_token() and len(component) > 1:
-                    self._form(component)
+                    self._form_ring(component)
                 continue
             since = self._pending_rings.get(component, self.world.now)
-            missing = {m for r in rings.values() if r is not None for m in r.members} - {*component, *self._departed}
-            delay = self.token_ns if missing else self.token_ns // 4
+            missing_nodes = {m for r in rings.values() if r is not None for m in r.members} - {
+                *component,
+                *self._departed,
+            }
+            delay = self.token_ns if missing_nodes else self.token_ns // 4
             if self.world.now - since >= delay:
-                self._form(component)
+                self._form_ring(component)
             else:
                 pending[component] = since
                 self._maybe_form_singletons(component)
@@ -264,12 +271,12 @@ class SimulatedCorosync:
                 continue
             if all(self._daemons[other].ring is not ring for other in ring.members if other != node):
                 if self._random.random() < 0.3:
-                    self._form((node,))
+                    self._form_ring((node,))
 
     def _components(self) -> list[tuple[int, ...]]:
         components: list[list[int]] = []
         for node in sorted(self._nodes):
-            if not self._runs(node) or self._daemons[node].ring is None:
+            if not self._is_running(node) or self._daemons[node].ring is None:
                 continue
             for component in components:
                 if all(self._are_connected(node, other) for other in component):
@@ -282,73 +289,75 @@ class SimulatedCorosync:
     def _are_connected(self, node: int, other: int) -> bool:
         return all(self.network.unreachable_since(*pair) is None for pair in ((node, other), (other, node)))
 
-    def _form(self, members: tuple[int, ...]) -> None:
+    def _form_ring(self, members: tuple[int, ...]) -> None:
         daemons = [self._daemons[node] for node in members]
         sequence = max(daemon.highest_sequence for daemon in daemons) + 4
         ring = _RingLog(interface.Ring(sequence, members[0]), members)
         self.world.note("corosync", f"RING {sequence}.{members[0]} {members}")
-        old: list[_RingLog] = []
+        old_rings: list[_RingLog] = []
         for daemon in daemons:
-            if daemon.ring is not None and daemon.ring not in old:
-                old.append(daemon.ring)
-        for old_ring in old:
-            self._close(old_ring, [daemon for daemon in daemons if daemon.ring is old_ring])
+            if daemon.ring is not None and daemon.ring not in old_rings:
+                old_rings.append(daemon.ring)
+        for old_ring in old_rings:
+            self._close_ring(old_ring, [daemon for daemon in daemons if daemon.ring is old_ring])
         for daemon in daemons:
             daemon.ring, daemon.position, daemon.highest_sequence = ring, 0, sequence
             if daemon.queue:
                 self.world.after(self._random.randint(50_000, MILLISECOND), lambda d=daemon: self._send(d))  # type: ignore[misc]
             self._send_quorum(daemon, ring)
-        self.world.after(self._random.randint(1, 30) * MILLISECOND, lambda: self._finish(ring))
+        self.world.after(self._random.randint(1, 30) * MILLISECOND, lambda: self._finish_sync(ring))
 
-    def _close(self, old_ring: _RingLog, together: list[_Daemon]) -> None:
+    def _close_ring(self, old_ring: _RingLog, daemons: list[_Daemon]) -> None:
         """Finish an old ring. The nodes that continue together deliver the same entries: at least all that any of them
         has.
         """
-        nodes = tuple(daemon.node for daemon in together)
-        held = max(daemon.position for daemon in together)
+        nodes = tuple(daemon.node for daemon in daemons)
+        highest_position = max(daemon.position for daemon in daemons)
         own_positions = [index + 1 for index, entry in enumerate(old_ring.entries) if entry.sender in nodes]
         delivers_own = self._random.random() < 0.5  # Behind a gap, a node may not deliver its own entries.
-        upto = max([held, *own_positions[-1:]]) if delivers_own else held
+        upto = max([highest_position, *own_positions[-1:]]) if delivers_own else highest_position
         upto = self._random.randint(upto, len(old_ring.entries)) if delivers_own else upto
-        for daemon in together:
-            self._pump(daemon, old_ring, upto)
-            daemon.together = tuple(node for node in nodes if node in (daemon.together or nodes))
+        for daemon in daemons:
+            self._deliver_up_to(daemon, old_ring, upto)
+            daemon.transitional_members = tuple(
+                node for node in nodes if node in (daemon.transitional_members or nodes)
+            )
 
-    def _finish(self, ring: _RingLog) -> None:
+    def _finish_sync(self, ring: _RingLog) -> None:
         """Complete the synchronization of Corosync's services, which has the same position in the order on all nodes."""
         daemons = [self._daemons[node] for node in ring.members]
         if any(daemon.ring is not ring for daemon in daemons):
             return  # The ring has changed again in the meantime.
-        if not all(self._runs(daemon.node) for daemon in daemons):
-            self.world.after(5 * MILLISECOND, lambda: self._finish(ring))
+        if not all(self._is_running(daemon.node) for daemon in daemons):
+            self.world.after(5 * MILLISECOND, lambda: self._finish_sync(ring))
             return
         ring.is_synced = True
-        joined = tuple(daemon.node for daemon in daemons if daemon.node in daemon.known)
+        joined = tuple(daemon.node for daemon in daemons if daemon.node in daemon.group_members)
         self._append(ring, _Entry("sync", joined=joined))
         for daemon in daemons:
             if daemon.queue:
                 self._send(daemon)
 
-    def veto(self, vetoes: bool) -> None:
+    def set_veto(self, is_vetoing: bool) -> None:
         """Make a quorum device withdraw or give its vote. The quorum of the existing rings is then evaluated again."""
-        if vetoes and not self._vetoes:
-            self._vetoes_since = self.world.now
-        self._vetoes = vetoes
+        if is_vetoing and not self._is_vetoing:
+            self._vetoing_since = self.world.now
+        self._is_vetoing = is_vetoing
         for daemon in self._daemons.values():
             if daemon.ring is not None:
                 self._send_quorum(daemon, daemon.ring)
 
     def has_vetoed_for(self, duration: int) -> bool:
-        return self._vetoes and self.world.now - self._vetoes_since >= duration
+        return self._is_vetoing and self.world.now - self._vetoing_since >= duration
 
     def _send_quorum(self, daemon: _Daemon, ring: _RingLog) -> None:
-        late = self._random.random() < 0.2
-        arrival = self.world.now + self._random.randint(0, _LATE_NS if late else 40 * MILLISECOND)
+        is_late = self._random.random() < 0.2
+        arrival = self.world.now + self._random.randint(0, _LATE_QUORUM_NS if is_late else 40 * MILLISECOND)
         # They share one connection, so an event never overtakes an earlier one.
         daemon.last_quorum_event_at = max(arrival, daemon.last_quorum_event_at + 1)
         daemon.has_seen_all |= len(ring.members) == len(self._nodes)
         quorate = 2 * len(ring.members) > len(self._nodes) or (self._two_node and daemon.has_seen_all)
-        event = interface.QuorumChanged(ring=ring.id, nodes=ring.members, quorate=quorate and not self._vetoes)
+        event = interface.QuorumChanged(ring=ring.id, nodes=ring.members, quorate=quorate and not self._is_vetoing)
         node = self._nodes[daemon.node]
         run = node.engine_run
 

@@ -29,8 +29,8 @@ from quorate.simulation.world import World
 from . import no_packets
 from .corosync import SimulatedCorosync
 
-_FIND_NS = 50 * MILLISECOND  # How often the engine tries to connect to Corosync.
-_TOUCH_NS = 500 * MILLISECOND  # How often the engine calls Corosync and waits for the answer.
+_CONNECT_RETRY_NS = 50 * MILLISECOND  # How often the engine tries to connect to Corosync.
+_CALL_INTERVAL_NS = 500 * MILLISECOND  # How often the engine calls Corosync and waits for the answer.
 _RESTART_NS = 300 * MILLISECOND
 
 
@@ -40,9 +40,11 @@ class CorosyncEngines(SimulatedCorosync):
     def __init__(self, world: World, network: Network, settings: ManagerConfiguration) -> None:
         super().__init__(world, network, (settings.file or settings).token_ms * MILLISECOND, settings.two_node)
 
-    def node(self, machine: SimulatedMachine, around: Surroundings, settings: ManagerConfiguration) -> SimulatedNode:
+    def node(
+        self, machine: SimulatedMachine, environment: Surroundings, settings: ManagerConfiguration
+    ) -> SimulatedNode:
         self.network.attach(machine.id, no_packets)
-        return CorosyncSimulatedNode(machine, around, settings, self)
+        return CorosyncSimulatedNode(machine, environment, settings, self)
 
     def wires_changed(self) -> None:
         """Do nothing, because the model polls the network itself."""
@@ -54,20 +56,20 @@ class CorosyncSimulatedNode(SimulatedNode):
     def __init__(
         self,
         machine: SimulatedMachine,
-        around: Surroundings,
+        environment: Surroundings,
         manager: ManagerConfiguration,
         corosync: SimulatedCorosync,
     ) -> None:
-        super().__init__(machine, around, manager)
+        super().__init__(machine, environment, manager)
         self.group: CorosyncGroup | None = None
         self.corosync_process = SimulatedProcess()
         self._corosync = corosync
         self._token_ms = corosync.token_ns // MILLISECOND
-        self._client = 0  # The number of the current CPG handle. Events for an older handle are dropped.
+        self._client_handle = 0  # The number of the current CPG handle. Events for an older handle are dropped.
         self._is_connected = False
         self._stopped_at = 0
-        self._join: group.Join | None = None
-        self._started_in = 0  # The last boot in which an engine has run.
+        self._join_request: group.Join | None = None
+        self._last_engine_boot = 0  # The last boot in which an engine has run.
         corosync.add(self)
 
     @property
@@ -76,10 +78,10 @@ class CorosyncSimulatedNode(SimulatedNode):
 
     @property
     def corosync_runs(self) -> bool:
-        return self.corosync_process.alive and self.corosync_process.stopped_until <= self.around.world.now
+        return self.corosync_process.alive and self.corosync_process.stopped_until <= self.environment.world.now
 
     @property
-    def takes_heartbeats(self) -> bool:
+    def accepts_heartbeats(self) -> bool:
         return self.corosync_process.alive
 
     @property
@@ -88,7 +90,7 @@ class CorosyncSimulatedNode(SimulatedNode):
 
     def on_group_event(self, event: interface.Event, client: int) -> None:
         def arrive() -> None:
-            if self._client == client:
+            if self._client_handle == client:
                 self._feed_engine(event)
                 self._feed_engine(interface.Drained())
 
@@ -101,7 +103,7 @@ class CorosyncSimulatedNode(SimulatedNode):
         super()._start_software()
         self._start_corosync(self.machine.boot)
 
-    def _engine_loses_power(self) -> None:
+    def _on_engine_power_lost(self) -> None:
         self.group = None
         self._is_connected = False
         self._corosync.on_exited(self.id, orderly=False)
@@ -110,57 +112,63 @@ class CorosyncSimulatedNode(SimulatedNode):
         """Kill Corosync with SIGKILL. The engine finds its handles dead, and the supervisor restarts Corosync."""
         if not self.corosync_process.alive:
             return
-        self._end(self.corosync_process)
+        self._terminate_process(self.corosync_process)
         self._corosync.on_exited(self.id, orderly=False)
-        self.around.refuse(self.name)
+        self.environment.refuse_heartbeats(self.name)
         run = self.engine_process.run
         self._run_in_process(
             self.engine_process, lambda: self._lose_corosync() if self.engine_process.run == run else None
         )
         boot = self.machine.boot
-        self.around.world.after(_RESTART_NS, lambda: self._start_corosync(boot))
+        self.environment.world.after(_RESTART_NS, lambda: self._start_corosync(boot))
 
     def stop_process(self, which: str, duration: int, is_killable: bool = True) -> None:
-        if self.engine_process.stopped_until <= self.around.world.now:
-            self._stopped_at = self.around.world.now
+        if self.engine_process.stopped_until <= self.environment.world.now:
+            self._stopped_at = self.environment.world.now
         super().stop_process(which, duration, is_killable)
         if which == "corosync" and self.corosync_process.alive:
-            touch = min(duration, self.around.between(0, _TOUCH_NS))
+            next_call_ns = min(duration, self.environment.between(0, _CALL_INTERVAL_NS))
             run = self.corosync_process.run
-            self.around.world.after(touch, lambda: self._wait_for_corosync(run))
+            self.environment.world.after(next_call_ns, lambda: self._wait_for_corosync(run))
 
     def _wait_for_corosync(self, run: int) -> None:
         """Block the engine in a call to Corosync for as long as Corosync is stopped."""
         corosync = self.corosync_process
         if corosync.run == run and not self.corosync_runs and self.engine_process.alive:
-            now = self.around.world.now
+            now = self.environment.world.now
             if corosync.stopped_until > now >= self.engine_process.stopped_until:
                 self._stopped_at = now
                 super().stop_process("engine", corosync.stopped_until - now)
 
     def _wake(self, process: SimulatedProcess, run: int) -> None:
-        if process is self.engine_process and process.run == run and process.stopped_until <= self.around.world.now:
-            slept = self.around.world.now - self._stopped_at if process.stopped_until else 0
-            if slept > self._token_ms * MILLISECOND // 2:
-                process.backlog.insert(0, lambda: self._feed_engine(interface.Paused(gap_ms=slept // MILLISECOND)))
+        if (
+            process is self.engine_process
+            and process.run == run
+            and process.stopped_until <= self.environment.world.now
+        ):
+            stalled_ns = self.environment.world.now - self._stopped_at if process.stopped_until else 0
+            if stalled_ns > self._token_ms * MILLISECOND // 2:
+                process.backlog.insert(0, lambda: self._feed_engine(interface.Paused(gap_ms=stalled_ns // MILLISECOND)))
         super()._wake(process, run)
 
-    def _end(self, process: SimulatedProcess) -> None:
+    def _terminate_process(self, process: SimulatedProcess) -> None:
         super()._end(process)
         if process is self.engine_process:
             self.group = None
             self._is_connected = False
-            self._client += 1
+            self._client_handle += 1
             if self.corosync_process.alive:
                 self._corosync.on_client_exited(self.id)
             if self.departed or self.gave_up:
                 run = self.corosync_process.run
-                self.around.world.after(self.around.between(20, 500) * MILLISECOND, lambda: self._leave_ring(run))
+                self.environment.world.after(
+                    self.environment.between(20, 500) * MILLISECOND, lambda: self._leave_ring(run)
+                )
 
     def _leave_ring(self, run: int) -> None:
         """Shut Corosync down cleanly, after its last client has exited."""
         if self.corosync_process.run == run:
-            self._end(self.corosync_process)
+            self._terminate_process(self.corosync_process)
             self._corosync.on_exited(self.id, orderly=True)
 
     def _start_corosync(self, boot: int) -> None:
@@ -179,8 +187,8 @@ class CorosyncSimulatedNode(SimulatedNode):
         self._incarnations += 1
         super()._start_engine()
         # After a restart, start above the previous run's numbers.
-        first_number = self.wall if self._started_in == self.machine.boot else 0
-        self._started_in = self.machine.boot
+        first_number = self.wall if self._last_engine_boot == self.machine.boot else 0
+        self._last_engine_boot = self.machine.boot
         self.group = CorosyncGroup(NodeId(self.id), self._token_ms, first_number)
         self._connect_to_corosync(self.engine_process.run)
 
@@ -193,28 +201,30 @@ class CorosyncSimulatedNode(SimulatedNode):
             self._corosync.on_client_attached(self.id)
             self._feed_engine(interface.CorosyncFound())
             return
-        self.around.world.after(_FIND_NS, lambda: self._run_in_process(process, lambda: self._connect_to_corosync(run)))
+        self.environment.world.after(
+            _CONNECT_RETRY_NS, lambda: self._run_in_process(process, lambda: self._connect_to_corosync(run))
+        )
 
     def _lose_corosync(self) -> None:
         if self._is_connected:
             self._is_connected = False
-            self._client += 1
-            self._feed_engine(interface.Lost(cause="Corosync is gone"))
+            self._client_handle += 1
+            self._feed_engine(interface.CorosyncLost(cause="Corosync is gone"))
             self._connect_to_corosync(self.engine_process.run)
 
-    def _to_engine(self, event: engine_ev.Event) -> None:
-        translated = _translate_event(event)
-        if translated is not None:
-            self._run_in_process(self.engine_process, lambda: self._feed_engine(translated))
+    def _send_to_engine(self, event: engine_ev.Event) -> None:
+        corosync_event = _translate_event(event)
+        if corosync_event is not None:
+            self._run_in_process(self.engine_process, lambda: self._feed_engine(corosync_event))
 
     def _feed_engine(self, event: interface.Event) -> None:
         events: deque[interface.Event] = deque([event])
         while events and self.group is not None:
-            for effect in self.group.handle(events.popleft(), self.around.world.now):
+            for effect in self.group.handle(events.popleft(), self.environment.world.now):
                 self._execute_engine_effect(effect, events)
 
     def _execute_engine_effect(self, effect: interface.Effect, events: deque[interface.Event]) -> None:
-        clock = self.around.world
+        world = self.environment.world
         process = self.engine_process
         match effect:
             case interface.Multicast(data=data):
@@ -222,37 +232,37 @@ class CorosyncSimulatedNode(SimulatedNode):
             case interface.ToManager(event=event):
                 decoded_event = group.decode_event(group.encode(event))
                 run = process.run
-                clock.after(50_000, lambda: self._deliver_to_manager(decoded_event) if process.run == run else None)
+                world.after(50_000, lambda: self._deliver_to_manager(decoded_event) if process.run == run else None)
             case interface.SetTimer(name=name, at=at):
                 process.timers[name] = at
                 run = process.run
-                clock.after(max(0, at - clock.now), lambda: self._on_engine_timer(name, at, run))
+                world.after(max(0, at - world.now), lambda: self._on_engine_timer(name, at, run))
             case interface.CancelTimer(name=name):
                 process.timers.pop(name, None)
             case interface.JoinGroup():
-                self._client += 1
-                self._corosync.join(self.id, self._client)
+                self._client_handle += 1
+                self._corosync.join(self.id, self._client_handle)
             case interface.LeaveGroup():
-                self._client += 1
+                self._client_handle += 1
                 if self.corosync_process.alive:
                     self._corosync.leave(self.id)
             case interface.EngineReport(code=code, fields=fields):
-                self.around.world.note(self.name, code + " " + " ".join(f"{key}={value}" for key, value in fields))
+                self.environment.world.note(self.name, code + " " + " ".join(f"{key}={value}" for key, value in fields))
 
     def _deliver_to_manager(self, event: group.EngineEvent) -> None:
         """Deliver an event to the manager. If the engine has lost its state, the manager rejoins, as its real socket
         does.
         """
         self.on_engine_event(event)
-        if isinstance(event, group.EngineGone) and self._join is not None:
-            self._to_engine(engine_ev.ManagerRequest(request=self._join))
+        if isinstance(event, group.EngineGone) and self._join_request is not None:
+            self._send_to_engine(engine_ev.ManagerRequest(request=self._join_request))
 
     def _execute_effect(self, effect: fx.Effect) -> None:
         if isinstance(effect, fx.ToEngine):
             if isinstance(effect.request, group.Join):
-                self._join = effect.request
+                self._join_request = effect.request
             elif isinstance(effect.request, group.Leave):
-                self._join = None
+                self._join_request = None
         super()._execute_effect(effect)
 
     def _multicast(self, data: bytes, events: deque[interface.Event]) -> None:

@@ -32,11 +32,11 @@ class ReducedBeatConfiguration(EngineConfiguration, frozen=True):
     """
 
     @property
-    def beat_ns(self) -> int:
-        return super().beat_ns if self.token_min_ms else self.token_ns // 4
+    def heartbeat_interval_ns(self) -> int:
+        return super().heartbeat_interval_ns if self.token_min_ms else self.token_ns // 4
 
     @property
-    def beat_fast_ns(self) -> int:
+    def fast_heartbeat_interval_ns(self) -> int:
         return self.token_ns // 10
 
 
@@ -69,7 +69,9 @@ class HeartbeatEngines:
         self._network = network
         self._sequence = 0
 
-    def node(self, machine: SimulatedMachine, around: Surroundings, settings: ManagerConfiguration) -> SimulatedNode:
+    def node(
+        self, machine: SimulatedMachine, environment: Surroundings, settings: ManagerConfiguration
+    ) -> SimulatedNode:
         assert settings.file is not None
         peers = tuple((NodeId(number), name) for name, number, _ in settings.nodes if name != machine.name)
         configuration = ReducedBeatConfiguration(
@@ -81,8 +83,8 @@ class HeartbeatEngines:
                 for i, link in enumerate(self._network.links)
             ),
         )
-        node = HeartbeatNode(machine, around, settings, self, configuration)
-        self._network.attach(machine.id, self._receiver(node))
+        node = HeartbeatNode(machine, environment, settings, self, configuration)
+        self._network.attach(machine.id, self._make_receiver(node))
         return node
 
     def wires_changed(self) -> None:
@@ -94,7 +96,7 @@ class HeartbeatEngines:
         for peer in effect.peers:
             self._network.send(effect.link, sender.machine.id, peer, datagram)
 
-    def _receiver(self, node: HeartbeatNode) -> Callable[[str, int, Datagram], None]:
+    def _make_receiver(self, node: HeartbeatNode) -> Callable[[str, int, Datagram], None]:
         windows: dict[tuple[int, str], tuple[int, ReplayWindow]] = {}
 
         def receive(link: str, source: int, datagram: Datagram) -> None:
@@ -129,12 +131,12 @@ class HeartbeatNode(SimulatedNode):
     def __init__(
         self,
         machine: SimulatedMachine,
-        around: Surroundings,
+        environment: Surroundings,
         manager: ManagerConfiguration,
         engines: HeartbeatEngines,
         engine: EngineConfiguration,
     ) -> None:
-        super().__init__(machine, around, manager)
+        super().__init__(machine, environment, manager)
         self._engines, self._engine_configuration = engines, engine
         self.engine: HeartbeatEngine | None = None
         self.engine_incarnation = 0
@@ -152,32 +154,32 @@ class HeartbeatNode(SimulatedNode):
         self.engine = HeartbeatEngine(msgspec.structs.replace(self._engine_configuration, agreed=agreed))
         self.engine_incarnation = self.machine.id << 64 | self.machine.boot << 32 | self._incarnations
         started = engine_ev.Started(incarnation=self.engine_incarnation, counter_floor=self.machine.disk.counter)
-        self._to_engine(started)
+        self._send_to_engine(started)
 
-    def _engine_loses_power(self) -> None:
+    def _on_engine_power_lost(self) -> None:
         self.engine, self._last_renewals = None, Renewals()
 
-    def _end(self, process: SimulatedProcess) -> None:
+    def _terminate_process(self, process: SimulatedProcess) -> None:
         super()._end(process)
         if process is self.engine_process:
             self.renewals()
             self.engine = None
 
-    def _to_engine(self, event: engine_ev.Event) -> None:
+    def _send_to_engine(self, event: engine_ev.Event) -> None:
         def run() -> None:
             if self.engine is not None:
-                self._engine_effects(self.engine.handle(event, self.now))
+                self._execute_engine_effects(self.engine.handle(event, self.now))
 
         self._run_in_process(self.engine_process, run)
 
     def receive(self, event: engine_ev.PacketReceived) -> None:
         """Accept an authenticated packet from the network."""
-        if self.engine_process.stopped_until > self.around.world.now and len(self.engine_process.backlog) > 2_000:
+        if self.engine_process.stopped_until > self.environment.world.now and len(self.engine_process.backlog) > 2_000:
             return  # The socket buffer is full.
-        self._to_engine(event)
+        self._send_to_engine(event)
 
-    def _engine_effects(self, effects: list[engine_fx.Effect]) -> None:
-        clock = self.around.world
+    def _execute_engine_effects(self, effects: list[engine_fx.Effect]) -> None:
+        world = self.environment.world
         process = self.engine_process
         for effect in effects:
             match effect:
@@ -186,7 +188,7 @@ class HeartbeatNode(SimulatedNode):
                 case engine_fx.SetTimer():
                     process.timers[effect.name] = effect.at
                     run = process.run
-                    clock.after(
+                    world.after(
                         max(0, effect.at - self.now),
                         lambda name=effect.name, at=effect.at, run=run: self._on_engine_timer(name, at, run),  # type: ignore[misc]
                     )
@@ -194,7 +196,7 @@ class HeartbeatNode(SimulatedNode):
                     process.timers.pop(effect.name, None)
                 case engine_fx.ToManager():
                     event, run = effect.event, self.manager_process.run
-                    clock.after(50_000, lambda event=event, run=run: self._deliver_to_manager(event, run))  # type: ignore[misc]
+                    world.after(50_000, lambda event=event, run=run: self._deliver_to_manager(event, run))  # type: ignore[misc]
                 case engine_fx.StoreCounter():
                     self.machine.disk.counter = max(self.machine.disk.counter, effect.value)
                 case engine_fx.EngineReport():
@@ -210,4 +212,4 @@ class HeartbeatNode(SimulatedNode):
             return
         self.on_engine_event(event)
         if isinstance(event, group.EngineGone):
-            self._to_engine(engine_ev.ManagerRequest(request=group.Join(incarnation=self._manager_incarnation)))
+            self._send_to_engine(engine_ev.ManagerRequest(request=group.Join(incarnation=self._manager_incarnation)))

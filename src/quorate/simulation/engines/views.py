@@ -26,11 +26,11 @@ from quorate.model.settings.agreed import Agreed
 from quorate.simulation.network import Network
 from quorate.simulation.world import World
 
-FLOW_NS = (50_000, 600_000)  # The latency from a node into the total order, and from there to each node.
-RETURN_NS = (60 * MILLISECOND, 400 * MILLISECOND)  # The time to agree on a view with an additional node.
+LATENCY_NS = (50_000, 600_000)  # The latency from a node into the total order, and from there to each node.
+VIEW_AGREEMENT_NS = (60 * MILLISECOND, 400 * MILLISECOND)  # The time to agree on a view with an additional node.
 # How often to retry a view that waits for a stalled member that has not timed out yet.
 STALLED_POLL_NS = 100 * MILLISECOND
-ROOM_BYTES = 4096  # The flow-control window on a slow link.
+WINDOW_BYTES = 4096  # The flow-control window on a slow link.
 
 
 class Host(Protocol):
@@ -48,7 +48,7 @@ class _Entry(msgspec.Struct, frozen=True):
 
     kind: str
     sender: int
-    run: int = 0
+    manager_run: int = 0
     token: int = 0  # The sender's id for a submitted message.
     payload: bytes = b""
 
@@ -69,7 +69,7 @@ class _EngineState:
         self.counter = 0  # The counter of the newest view that it has seen.
         self.down_since: int | None = 0  # Since when it has been stopped or stalled, or None while it runs.
         self.agreed: Agreed | None = None  # The agreed settings that it uses.
-        self.runs = False
+        self.is_running = False
         self.reset()
 
     def reset(self) -> None:
@@ -79,10 +79,10 @@ class _EngineState:
         self.minor = 0
         self.managers: dict[int, int] = {}  # Node -> manager run, as of this node's position in the order.
         self.queue: deque[_Entry] = deque()
-        self.manager = 0  # The run of the manager that wants to be a member, or 0 for none.
+        self.manager_run = 0  # The run of the manager that wants to be a member, or 0 for none.
         # The nodes whose heartbeats may renew this node's lease, as in `OrderedDelivery`. Never iterated.
         self.renewers: set[int] = set()
-        self.is_flowing = self.is_pumping = False
+        self.is_send_scheduled = self.is_delivery_scheduled = False
 
 
 class Views:
@@ -96,7 +96,7 @@ class Views:
         self.token_ns = token_ns
         self._rng: random.Random = world.stream("views")
         self._engines: dict[int, _EngineState] = {}
-        self._crowded_until = -1
+        self._congested_until = -1
 
     def add(self, host: Host) -> None:
         self._engines[host.id] = _EngineState(host)
@@ -106,15 +106,15 @@ class Views:
         engine = self._engines[node]
         engine.reset()
         engine.agreed = agreed
-        engine.runs, engine.down_since = True, None
-        self._update_views_after(self._between(RETURN_NS))
+        engine.is_running, engine.down_since = True, None
+        self._update_views_after(self._random_delay(VIEW_AGREEMENT_NS))
 
     def on_exited(self, node: int, *, is_clean: bool = False) -> None:
         engine = self._engines[node]
-        if engine.runs:
-            delay = self._between(RETURN_NS) if is_clean else self.token_ns
+        if engine.is_running:
+            delay = self._random_delay(VIEW_AGREEMENT_NS) if is_clean else self.token_ns
             ring = engine.ring
-            engine.runs, engine.down_since = False, self.world.now + delay - self.token_ns
+            engine.is_running, engine.down_since = False, self.world.now + delay - self.token_ns
             engine.reset()
             for other in ring.nodes if is_clean and ring is not None else ():
                 if other != node and self._can_hear(other, other) and not self._is_silent(node, other):
@@ -123,37 +123,39 @@ class Views:
 
     def on_stalled(self, node: int) -> None:
         engine = self._engines[node]
-        if engine.runs and engine.down_since is None:
+        if engine.is_running and engine.down_since is None:
             engine.down_since = self.world.now
             self._update_views_after(self.token_ns)
 
     def on_resumed(self, node: int) -> None:
         engine = self._engines[node]
-        if engine.runs:
+        if engine.is_running:
             engine.down_since = None
             self._resume()
-            self._update_views_after(self._between(RETURN_NS))
+            self._update_views_after(self._random_delay(VIEW_AGREEMENT_NS))
 
     def wires_changed(self) -> None:
         self._resume()
-        self._update_views_after(self._between(RETURN_NS))
+        self._update_views_after(self._random_delay(VIEW_AGREEMENT_NS))
         self._update_views_after(self.token_ns + MILLISECOND)
 
     def on_request(self, node: int, request: group.EngineRequest) -> None:
         engine = self._engines[node]
         match request:
             case group.Submit():
-                if engine.manager:
-                    self._queue(engine, _Entry("data", node, engine.manager, request.token, request.payload))
+                if engine.manager_run:
+                    self._enqueue(engine, _Entry("data", node, engine.manager_run, request.token, request.payload))
                 else:
                     engine.host.on_engine_event(group.SubmissionLost(token=request.token, cause="left"))
             case group.Join():
-                engine.manager = request.incarnation
+                engine.manager_run = request.incarnation
                 if any(other.agreed != engine.agreed for other in self._engines.values()):
-                    self._update_views_after(self._between(RETURN_NS))  # It can now receive newer settings.
-                self._queue(engine, _Entry("join", node, request.incarnation))
+                    self._update_views_after(
+                        self._random_delay(VIEW_AGREEMENT_NS)
+                    )  # It can now receive newer settings.
+                self._enqueue(engine, _Entry("join", node, request.incarnation))
             case group.Leave():
-                self.manager_gone(node)
+                self.on_manager_gone(node)
             case group.Reconfigure(agreed=agreed):
                 engine.agreed = agreed
                 self.network.set_known_peers(node, (member.id for member in agreed.nodes))
@@ -162,25 +164,25 @@ class Views:
             case group.StatusAsked():
                 pass
 
-    def manager_gone(self, node: int) -> None:
+    def on_manager_gone(self, node: int) -> None:
         engine = self._engines[node]
-        if engine.manager:
-            self._queue(engine, _Entry("leave", node, engine.manager))
-            engine.manager = 0
+        if engine.manager_run:
+            self._enqueue(engine, _Entry("leave", node, engine.manager_run))
+            engine.manager_run = 0
 
-    def crowd(self, node: int, duration: int) -> None:
+    def congest(self, node: int, duration: int) -> None:
         """Simulate a slow link: for `duration`, the engine accepts no more entries from its manager. Accepted entries
         are still delivered.
         """
         host = self._engines[node].host
-        self._crowded_until = max(self._crowded_until, self.world.now + duration)
+        self._congested_until = max(self._congested_until, self.world.now + duration)
         host.on_engine_event(group.FlowControl(room_bytes=0))
-        self.world.after(duration, lambda: host.on_engine_event(group.FlowControl(room_bytes=ROOM_BYTES)))
+        self.world.after(duration, lambda: host.on_engine_event(group.FlowControl(room_bytes=WINDOW_BYTES)))
 
     @property
-    def is_crowded(self) -> bool:
+    def is_congested(self) -> bool:
         """Whether any link is currently slow."""
-        return self.world.now <= self._crowded_until
+        return self.world.now <= self._congested_until
 
     def renewals(self, node: int, now: int) -> Renewals | None:
         """Return the lease renewals that heartbeats would give this node, or None while its engine is not running.
@@ -190,13 +192,15 @@ class Views:
         ring = engine.ring
         if ring is None or engine.down_since is not None:
             return None
-        is_member = engine.manager != 0 and engine.managers.get(node) == engine.manager
+        is_member = engine.manager_run != 0 and engine.managers.get(node) == engine.manager_run
         if is_member:
             engine.renewers = set(ring.nodes)
-        answering = (
+        candidate_peers = (
             peer for peer in ring.nodes if peer != node and peer in engine.renewers and self._engines[peer].ring is ring
         )
-        peers = tuple((peer, now) for peer in answering if self._can_hear(node, peer) and self._can_hear(peer, node))
+        peers = tuple(
+            (peer, now) for peer in candidate_peers if self._can_hear(node, peer) and self._can_hear(peer, node)
+        )
         return Renewals(
             view=ViewId(ring.id.counter, ring.id.coordinator, engine.minor),
             peers=peers,
@@ -210,33 +214,33 @@ class Views:
             engine.ring is not None and engine.position < len(engine.ring.entries)
         )
 
-    def _between(self, span: tuple[int, int]) -> int:
+    def _random_delay(self, span: tuple[int, int]) -> int:
         return self._rng.randint(*span)
 
-    def _queue(self, engine: _EngineState, entry: _Entry) -> None:
+    def _enqueue(self, engine: _EngineState, entry: _Entry) -> None:
         engine.queue.append(entry)
-        if not engine.is_flowing:
-            engine.is_flowing = True
-            self.world.after(self._between(FLOW_NS), lambda: self._flow(engine))
+        if not engine.is_send_scheduled:
+            engine.is_send_scheduled = True
+            self.world.after(self._random_delay(LATENCY_NS), lambda: self._send_queued(engine))
 
-    def _flow(self, engine: _EngineState) -> None:
+    def _send_queued(self, engine: _EngineState) -> None:
         """Append a node's queued entries to the order, if the coordinator can hear the node."""
-        engine.is_flowing = False
+        engine.is_send_scheduled = False
         ring = engine.ring
         if ring is None or not engine.queue or not self._can_hear(ring.id.coordinator, engine.host.id):
             return  # This is retried when something changes.
         ring.entries.extend(engine.queue)
         engine.queue.clear()
         for member in ring.nodes:
-            self._pump_later(self._engines[member])
+            self._schedule_delivery(self._engines[member])
 
-    def _pump_later(self, engine: _EngineState) -> None:
-        if not engine.is_pumping:
-            engine.is_pumping = True
-            self.world.after(self._between(FLOW_NS), lambda: self._pump(engine))
+    def _schedule_delivery(self, engine: _EngineState) -> None:
+        if not engine.is_delivery_scheduled:
+            engine.is_delivery_scheduled = True
+            self.world.after(self._random_delay(LATENCY_NS), lambda: self._deliver_pending(engine))
 
-    def _pump(self, engine: _EngineState) -> None:
-        engine.is_pumping = False
+    def _deliver_pending(self, engine: _EngineState) -> None:
+        engine.is_delivery_scheduled = False
         ring = engine.ring
         if ring is not None and self._can_hear(engine.host.id, ring.id.coordinator):
             self._deliver(engine, ring, len(ring.entries))
@@ -248,36 +252,36 @@ class Views:
             self._deliver_entry(engine, ring, entry)
 
     def _deliver_entry(self, engine: _EngineState, ring: _Ring, entry: _Entry) -> None:
-        me, managers = engine.host.id, engine.managers
+        own_id, managers = engine.host.id, engine.managers
         if entry.kind == "data":
-            if managers.get(entry.sender) == entry.run and managers.get(me) == engine.manager != 0:
-                token = entry.token if entry.sender == me else None
+            if managers.get(entry.sender) == entry.manager_run and managers.get(own_id) == engine.manager_run != 0:
+                token = entry.token if entry.sender == own_id else None
                 view = ViewId(ring.id.counter, ring.id.coordinator, engine.minor)
                 engine.host.on_engine_event(
                     group.Delivered(view=view, sender=NodeId(entry.sender), payload=entry.payload, token=token)
                 )
             return
-        before = dict(managers)
+        previous_managers = dict(managers)
         if entry.kind == "join":
-            managers[entry.sender] = entry.run
-        elif managers.get(entry.sender) == entry.run:
+            managers[entry.sender] = entry.manager_run
+        elif managers.get(entry.sender) == entry.manager_run:
             del managers[entry.sender]
         else:
             return
         engine.minor += 1
-        together = {node for node, run in managers.items() if before.get(node) == run}
-        self._deliver_view(engine, ring, together if me in together else set())
+        transitional = {node for node, run in managers.items() if previous_managers.get(node) == run}
+        self._deliver_view(engine, ring, transitional if own_id in transitional else set())
 
-    def _deliver_view(self, engine: _EngineState, ring: _Ring, together: set[int]) -> None:
-        me = engine.host.id
-        if not engine.manager or engine.managers.get(me) != engine.manager:
+    def _deliver_view(self, engine: _EngineState, ring: _Ring, transitional: set[int]) -> None:
+        own_id = engine.host.id
+        if not engine.manager_run or engine.managers.get(own_id) != engine.manager_run:
             return
         members = tuple(NodeId(node) for node in sorted(engine.managers))
         view = group.View(
             id=ViewId(ring.id.counter, ring.id.coordinator, engine.minor),
             nodes=tuple(NodeId(node) for node in ring.nodes),
             members=members,
-            transitional=tuple(node for node in members if node in together or node == me),
+            transitional=tuple(node for node in members if node in transitional or node == own_id),
         )
         engine.host.on_engine_event(group.ViewChanged(view=view))
 
@@ -293,11 +297,11 @@ class Views:
     def _resume(self) -> None:
         """Resume sending and delivery after links or engines have come back."""
         for engine in self._engines.values():
-            if engine.queue and not engine.is_flowing:
-                engine.is_flowing = True
-                self.world.after(self._between(FLOW_NS), lambda engine=engine: self._flow(engine))  # type: ignore[misc]
+            if engine.queue and not engine.is_send_scheduled:
+                engine.is_send_scheduled = True
+                self.world.after(self._random_delay(LATENCY_NS), lambda engine=engine: self._send_queued(engine))  # type: ignore[misc]
             if engine.ring is not None and engine.position < len(engine.ring.entries):
-                self._pump_later(engine)
+                self._schedule_delivery(engine)
 
     def _update_views_after(self, delay: int) -> None:
         self.world.after(delay, self._update_views)
@@ -316,13 +320,13 @@ class Views:
         """Form the views that the current links and engines allow, where they differ from the existing ones."""
         self._spread_settings()
         now = self.world.now
-        present = [
+        present_nodes = [
             node
             for node, engine in sorted(self._engines.items())
             if engine.down_since is None or now - engine.down_since < self.token_ns
         ]
         is_waiting = False
-        for nodes in self._groups(present):
+        for nodes in self._connected_groups(present_nodes):
             rings = {id(self._engines[node].ring) for node in nodes}
             ring = self._engines[nodes[0]].ring
             if len(rings) == 1 and ring is not None and ring.nodes == nodes:
@@ -332,45 +336,47 @@ class Views:
                     self._update_views_after(STALLED_POLL_NS)
                 is_waiting = True
                 continue
-            stayed = tuple(node for node in nodes if self._engines[node].ring is not None)
+            surviving_nodes = tuple(node for node in nodes if self._engines[node].ring is not None)
             if self._has_restarted(nodes) and self._rng.random() < 0.5:
-                for node in stayed:  # First drop the previous incarnations of the others.
+                for node in surviving_nodes:  # First drop the previous incarnations of the others.
                     for peer in nodes:
-                        if peer not in stayed:
+                        if peer not in surviving_nodes:
                             self._report_links_down(self._engines[node], peer, "the peer restarted")
-                self._form(stayed)
-                self._update_views_after(self._between(RETURN_NS))
+                self._form_view(surviving_nodes)
+                self._update_views_after(self._random_delay(VIEW_AGREEMENT_NS))
                 continue
-            self._form(nodes)
+            self._form_view(nodes)
 
     def _spread_settings(self) -> None:
         """Send newer settings to each node that can reach a node in another view that has them."""
         for engine in self._engines.values():
             for other in self._engines.values():
-                theirs, own = other.agreed, engine.agreed
+                peer_settings, own_settings = other.agreed, engine.agreed
                 if (
-                    theirs is None
-                    or (own is not None and own.epoch >= theirs.epoch)
+                    peer_settings is None
+                    or (own_settings is not None and own_settings.epoch >= peer_settings.epoch)
                     or engine.ring is other.ring is not None
                 ):
                     continue
                 if (
-                    engine.runs
-                    and engine.manager
+                    engine.is_running
+                    and engine.manager_run
                     and self._can_hear(engine.host.id, other.host.id)
                     and self._can_hear(other.host.id, engine.host.id)
                 ):
-                    engine.host.on_engine_event(group.SettingsHeard(agreed=theirs))
+                    engine.host.on_engine_event(group.NewerSettingsSeen(agreed=peer_settings))
 
     def _report_links_down(self, engine: _EngineState, peer: int, cause: str) -> None:
-        if engine.manager:
+        if engine.manager_run:
             for link in self.network.links:
                 engine.host.on_engine_event(group.LinkChanged(peer=NodeId(peer), link=link, up=False, cause=cause))
 
     def _has_restarted(self, nodes: tuple[int, ...]) -> bool:
         """Return whether one of the nodes has a new engine while its previous one is still in the others' view."""
-        known = {node for other in nodes if (ring := self._engines[other].ring) is not None for node in ring.nodes}
-        return any(self._engines[node].ring is None and node in known for node in nodes)
+        ring_members = {
+            node for other in nodes if (ring := self._engines[other].ring) is not None for node in ring.nodes
+        }
+        return any(self._engines[node].ring is None and node in ring_members for node in nodes)
 
     def _is_cut_off(self, node: int, nodes: tuple[int, ...]) -> bool:
         """Return whether a node has been cut off for less than the token timeout. No view can form with it, but it is
@@ -380,38 +386,40 @@ class Views:
             self.network.unreachable_since(node, other) is not None for other in nodes if other != node
         )
 
-    def _groups(self, present: list[int]) -> list[tuple[int, ...]]:
+    def _connected_groups(self, present_nodes: list[int]) -> list[tuple[int, ...]]:
         """Split the nodes into fully connected sets. Larger sets are preferred, then those that were together, then
         those with the lowest ids.
         """
-        parts = self._parts(present) if self.network.has_cuts() else None
-        if parts is not None:
-            return sorted(parts, key=lambda nodes: (-len(nodes), -self._most_of_one_ring(nodes), nodes))
+        partitions = self._clean_partitions(present_nodes) if self.network.has_cuts() else None
+        if partitions is not None:
+            return sorted(partitions, key=lambda nodes: (-len(nodes), -self._largest_ring_overlap(nodes), nodes))
         groups: list[tuple[int, ...]] = []
-        remaining = present
-        while remaining:
+        remaining_nodes = present_nodes
+        while remaining_nodes:
             if not self.network.has_cuts():
-                return [*groups, tuple(remaining)]
-            for size in range(len(remaining), 0, -1):
+                return [*groups, tuple(remaining_nodes)]
+            for size in range(len(remaining_nodes), 0, -1):
                 candidates = [
                     nodes
-                    for nodes in itertools.combinations(remaining, size)
+                    for nodes in itertools.combinations(remaining_nodes, size)
                     if not any(self._are_apart(a, b) for a, b in itertools.combinations(nodes, 2))
                 ]
                 if candidates:
-                    best = max(candidates, key=lambda nodes: (self._most_of_one_ring(nodes), [-node for node in nodes]))
+                    best = max(
+                        candidates, key=lambda nodes: (self._largest_ring_overlap(nodes), [-node for node in nodes])
+                    )
                     groups.append(best)
-                    remaining = [node for node in remaining if node not in best]
+                    remaining_nodes = [node for node in remaining_nodes if node not in best]
                     break
         return groups
 
-    def _parts(self, present: list[int]) -> list[tuple[int, ...]] | None:
+    def _clean_partitions(self, present_nodes: list[int]) -> list[tuple[int, ...]] | None:
         """Return the partitions of a clean split, in which no node reaches another partition, or None if the split is
         not that simple.
         """
         reachable = {
-            node: tuple(other for other in present if other == node or not self._are_apart(node, other))
-            for node in present
+            node: tuple(other for other in present_nodes if other == node or not self._are_apart(node, other))
+            for node in present_nodes
         }
         return (
             list(dict.fromkeys(reachable.values()))
@@ -419,52 +427,54 @@ class Views:
             else None
         )
 
-    def _most_of_one_ring(self, nodes: tuple[int, ...]) -> int:
+    def _largest_ring_overlap(self, nodes: tuple[int, ...]) -> int:
         """Return the largest number of these nodes that are in the same ring now."""
         rings = [id(ring) for node in nodes if (ring := self._engines[node].ring) is not None]
         return max((rings.count(ring) for ring in rings), default=0)
 
-    def _form(self, nodes: tuple[int, ...]) -> None:
+    def _form_view(self, nodes: tuple[int, ...]) -> None:
         """Form a new view. Nodes from the same old view first deliver the same entries of it, and undelivered entries
         are sent again.
         """
-        seats = [self._engines[node] for node in nodes]
-        together: dict[int, set[int]] = {}
-        for engine in seats:
+        engines = [self._engines[node] for node in nodes]
+        nodes_by_old_ring: dict[int, set[int]] = {}
+        for engine in engines:
             if engine.ring is not None:
-                together.setdefault(id(engine.ring), set()).add(engine.host.id)
-        for engine in seats:
+                nodes_by_old_ring.setdefault(id(engine.ring), set()).add(engine.host.id)
+        for engine in engines:
             if engine.ring is not None:
-                self._deliver(engine, engine.ring, self._agreed_end(engine.ring, together[id(engine.ring)]))
-        if not all(engine.runs for engine in seats):  # A delivered message has made an engine exit.
-            self._update_views_after(self._between(RETURN_NS))
+                self._deliver(engine, engine.ring, self._agreed_end(engine.ring, nodes_by_old_ring[id(engine.ring)]))
+        if not all(engine.is_running for engine in engines):  # A delivered message has made an engine exit.
+            self._update_views_after(self._random_delay(VIEW_AGREEMENT_NS))
             return
         managers: dict[int, int] = {}
-        for engine in seats:
-            ring, me = engine.ring, engine.host.id
+        for engine in engines:
+            ring, own_id = engine.ring, engine.host.id
             if ring is not None:
-                undelivered = [entry for entry in ring.entries[engine.position :] if entry.sender == me]
+                undelivered = [entry for entry in ring.entries[engine.position :] if entry.sender == own_id]
                 engine.queue.extendleft(reversed(undelivered))
-            if engine.managers.get(me):
-                managers[me] = engine.managers[me]
-        previous = {engine.host.id: (id(engine.ring), engine.managers) for engine in seats}
-        counter = max(engine.counter for engine in seats) + 1
-        new = _Ring(id=ViewId(counter, min(nodes)), nodes=nodes)
-        for engine in seats:
-            engine.renewers &= together.get(id(engine.ring), set())
-            engine.counter, engine.ring, engine.position, engine.minor = counter, new, 0, 0
+            if engine.managers.get(own_id):
+                managers[own_id] = engine.managers[own_id]
+        previous = {engine.host.id: (id(engine.ring), engine.managers) for engine in engines}
+        counter = max(engine.counter for engine in engines) + 1
+        new_ring = _Ring(id=ViewId(counter, min(nodes)), nodes=nodes)
+        for engine in engines:
+            engine.renewers &= nodes_by_old_ring.get(id(engine.ring), set())
+            engine.counter, engine.ring, engine.position, engine.minor = counter, new_ring, 0, 0
             engine.managers = dict(managers)
-        for engine in seats:
-            me = engine.host.id
-            came_from, known = previous[me]
+        for engine in engines:
+            own_id = engine.host.id
+            old_ring_id, old_managers = previous[own_id]
             transitional = {
-                node for node, run in managers.items() if previous[node][0] == came_from and known.get(node) == run
+                node
+                for node, run in managers.items()
+                if previous[node][0] == old_ring_id and old_managers.get(node) == run
             }
-            self._deliver_view(engine, new, transitional)
+            self._deliver_view(engine, new_ring, transitional)
         self._resume()
 
-    def _agreed_end(self, ring: _Ring, together: set[int]) -> int:
+    def _agreed_end(self, ring: _Ring, continuing_nodes: set[int]) -> int:
         """Return the position up to which the nodes that continue together know the order of the old view."""
-        if ring.id.coordinator in together:
+        if ring.id.coordinator in continuing_nodes:
             return len(ring.entries)
-        return max(self._engines[node].position for node in together)
+        return max(self._engines[node].position for node in continuing_nodes)

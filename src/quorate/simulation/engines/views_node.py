@@ -29,18 +29,20 @@ class ViewsEngines(Views):
     def __init__(self, world: World, network: Network, settings: ManagerConfiguration) -> None:
         super().__init__(world, network, settings.token_ms * MILLISECOND)
 
-    def node(self, machine: SimulatedMachine, around: Surroundings, settings: ManagerConfiguration) -> SimulatedNode:
+    def node(
+        self, machine: SimulatedMachine, environment: Surroundings, settings: ManagerConfiguration
+    ) -> SimulatedNode:
         self.network.attach(machine.id, no_packets)
-        return ViewsNode(machine, around, settings, self)
+        return ViewsNode(machine, environment, settings, self)
 
 
 class ViewsNode(SimulatedNode):
     """A node that notifies the model when its engine starts, stalls and exits. It also takes two shortcuts for speed."""
 
     def __init__(
-        self, machine: SimulatedMachine, around: Surroundings, manager: ManagerConfiguration, views: Views
+        self, machine: SimulatedMachine, environment: Surroundings, manager: ManagerConfiguration, views: Views
     ) -> None:
-        super().__init__(machine, around, manager)
+        super().__init__(machine, environment, manager)
         self._views = views
         self._last_renewals = Renewals()
         views.add(self)
@@ -55,7 +57,7 @@ class ViewsNode(SimulatedNode):
             )
         return self._last_renewals
 
-    def _engine_loses_power(self) -> None:
+    def _on_engine_power_lost(self) -> None:
         self._last_renewals = Renewals()
         self._views.on_exited(self.id)
 
@@ -65,31 +67,37 @@ class ViewsNode(SimulatedNode):
             self._views.on_stalled(self.id)
 
     def _wake(self, process: SimulatedProcess, run: int) -> None:
-        if process is self.engine_process and process.run == run and process.stopped_until <= self.around.world.now:
+        if (
+            process is self.engine_process
+            and process.run == run
+            and process.stopped_until <= self.environment.world.now
+        ):
             self._views.on_resumed(self.id)
         super()._wake(process, run)
 
-    def _end(self, process: SimulatedProcess) -> None:
+    def _terminate_process(self, process: SimulatedProcess) -> None:
         super()._end(process)
         if process is self.engine_process:
             self._views.on_exited(self.id)
 
     def _start_engine(self) -> None:
         super()._start_engine()
-        agreed, file = self.machine.disk.settings, self.manager_configuration
-        if file.file is not None:
+        agreed, configuration = self.machine.disk.settings, self.manager_configuration
+        if configuration.file is not None:
             node_ids = (
-                [node.id for node in agreed.nodes] if agreed is not None else [number for _, number, _ in file.nodes]
+                [node.id for node in agreed.nodes]
+                if agreed is not None
+                else [number for _, number, _ in configuration.nodes]
             )
-            self.around.network.set_known_peers(self.id, node_ids, self.runs_engine)
+            self.environment.network.set_known_peers(self.id, node_ids, self.runs_engine)
         self._views.on_started(self.id, agreed)
 
-    def _to_engine(self, event: engine_ev.Event) -> None:
+    def _send_to_engine(self, event: engine_ev.Event) -> None:
         match event:
             case engine_ev.ManagerRequest(request=request):
                 self._run_in_process(self.engine_process, lambda: self._views.on_request(self.id, request))
             case engine_ev.ManagerGone():
-                self._run_in_process(self.engine_process, lambda: self._views.manager_gone(self.id))
+                self._run_in_process(self.engine_process, lambda: self._views.on_manager_gone(self.id))
             case engine_ev.ManagerBack() if self.manager is not None:
                 join = group.Join(incarnation=self._manager_incarnation)
                 self._run_in_process(self.engine_process, lambda: self._views.on_request(self.id, join))
@@ -102,9 +110,9 @@ class ViewsNode(SimulatedNode):
         """Execute the manager's effects. Requests reach the engine without the delay of a socket."""
         for effect in effects:
             if isinstance(effect, fx.ToEngine):
-                self._to_engine(engine_ev.ManagerRequest(request=effect.request))
+                self._send_to_engine(engine_ev.ManagerRequest(request=effect.request))
             else:
-                self.around.observe(self.name, effect)
+                self.environment.observe(self.name, effect)
                 self._execute_effect(effect)
             if not self.manager_process.alive:
                 return

@@ -25,15 +25,15 @@ class Fault(msgspec.Struct, frozen=True, kw_only=True):
     def inject(self, cluster: SimulatedCluster) -> None:
         """Start the fault now."""
         self.begin(cluster)
-        self._excuse(cluster)
+        self._allow_fencing(cluster)
         if self.ns is not None:
             cluster.world.after(self.ns, lambda: self.repair(cluster))
 
     def repair(self, cluster: SimulatedCluster) -> None:
         self.end(cluster)
-        self._excuse(cluster)
+        self._allow_fencing(cluster)
 
-    def _excuse(self, cluster: SimulatedCluster) -> None:
+    def _allow_fencing(self, cluster: SimulatedCluster) -> None:
         if nodes := self.fenceable_nodes(cluster):
             cluster.excuse(*nodes)
 
@@ -59,7 +59,7 @@ class Fault(msgspec.Struct, frozen=True, kw_only=True):
         """
         raise NotImplementedError
 
-    def text(self) -> str:
+    def format_trace_line(self) -> str:
         """Return the fault's line in the trace."""
         raise NotImplementedError
 
@@ -74,7 +74,7 @@ class NodeFault(Fault, frozen=True, kw_only=True):
 
     @classmethod
     def draw(cls, cluster: SimulatedCluster, rng: random.Random) -> Self | None:
-        node = running_node(cluster, rng)
+        node = random_running_node(cluster, rng)
         return None if node is None else cls(node=node).with_random_fields(rng)
 
     def with_random_fields(self, rng: random.Random) -> Self:
@@ -85,7 +85,7 @@ class NodeFault(Fault, frozen=True, kw_only=True):
         return msgspec.structs.replace(self, ns=ns)
 
 
-def running_node(cluster: SimulatedCluster, rng: random.Random) -> str | None:
+def random_running_node(cluster: SimulatedCluster, rng: random.Random) -> str | None:
     """Return a random node that has power, or None."""
     names = [name for name, node in sorted(cluster.nodes.items()) if node.machine.is_on]
     return rng.choice(names) if names else None

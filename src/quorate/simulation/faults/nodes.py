@@ -29,17 +29,17 @@ class PowerCut(NodeFault, frozen=True, kw_only=True):
     is_cord_out: bool = False
 
     def begin(self, cluster: SimulatedCluster) -> None:
-        cluster.all_nodes[self.node].unplugged |= self.is_cord_out
+        cluster.all_nodes[self.node].is_unplugged |= self.is_cord_out
         cluster.all_nodes[self.node].power_off()
 
     def end(self, cluster: SimulatedCluster) -> None:
-        cluster.all_nodes[self.node].unplugged &= not self.is_cord_out
+        cluster.all_nodes[self.node].is_unplugged &= not self.is_cord_out
         cluster.all_nodes[self.node].boot()
 
     def with_random_fields(self, rng: random.Random) -> Self:
         return self.with_duration(rng.randint(1, 40) * SECOND)
 
-    def text(self) -> str:
+    def format_trace_line(self) -> str:
         return f"{self.node} loses power for {self.seconds} s"
 
 
@@ -57,7 +57,7 @@ class Blackout(Fault, frozen=True, kw_only=True):
     def draw(cls, cluster: SimulatedCluster, rng: random.Random) -> Self:
         return cls(off_ns=tuple(rng.randint(1, 15_000) * MILLISECOND for _ in cluster.nodes))
 
-    def text(self) -> str:
+    def format_trace_line(self) -> str:
         return "all machines lose power"
 
 
@@ -73,7 +73,7 @@ class DiskFull(NodeFault, frozen=True, kw_only=True):
     def with_random_fields(self, rng: random.Random) -> Self:
         return self.with_duration(rng.randint(2, 20) * SECOND)
 
-    def text(self) -> str:
+    def format_trace_line(self) -> str:
         return f"the disk of {self.node} is full for {self.seconds} s"
 
 
@@ -98,7 +98,7 @@ class SlowDisk(Fault, frozen=True, kw_only=True):
     def draw(cls, cluster: SimulatedCluster, rng: random.Random) -> Self:
         return cls(nodes=tuple(cluster.nodes), ns=rng.randint(5, 30) * SECOND)
 
-    def text(self) -> str:
+    def format_trace_line(self) -> str:
         return f"all disks are slow for {self.seconds} s"
 
 
@@ -121,9 +121,9 @@ class Pause(NodeFault, frozen=True, kw_only=True):
             lambda observer: observer.on_paused(self.node, with_watchdog=self.with_watchdog, with_clock=self.with_clock)
         )
 
-    def text(self) -> str:
-        also = ", with its watchdog" * self.with_watchdog + " and its clock" * self.with_clock
-        return f"{self.node} is paused for {(self.ns or 0) / SECOND:.1f} s{also}"
+    def format_trace_line(self) -> str:
+        suffix = ", with its watchdog" * self.with_watchdog + " and its clock" * self.with_clock
+        return f"{self.node} is paused for {(self.ns or 0) / SECOND:.1f} s{suffix}"
 
 
 class WatchdogMissing(NodeFault, frozen=True, kw_only=True):
@@ -160,7 +160,7 @@ class KillManager(NodeFault, frozen=True, kw_only=True):
     def begin(self, cluster: SimulatedCluster) -> None:
         cluster.nodes[self.node].kill_manager()
 
-    def text(self) -> str:
+    def format_trace_line(self) -> str:
         return f"kill -9 of the manager on {self.node}"
 
 
@@ -170,7 +170,7 @@ class KillEngine(NodeFault, frozen=True, kw_only=True):
     def begin(self, cluster: SimulatedCluster) -> None:
         cluster.nodes[self.node].kill_engine()
 
-    def text(self) -> str:
+    def format_trace_line(self) -> str:
         return f"kill -9 of the engine on {self.node}"
 
 
@@ -198,7 +198,7 @@ class StopProcess(NodeFault, frozen=True, kw_only=True):
             self, which=which, ns=rng.choice((300, 900, 1500, 3000, 5000, 12_000, 25_000)) * MILLISECOND
         )
 
-    def text(self) -> str:
+    def format_trace_line(self) -> str:
         return f"{self.which} of {self.node} stands still for {(self.ns or 0) / SECOND:.1f} s"
 
 
@@ -209,16 +209,16 @@ class AgentTrouble(Fault, frozen=True, kw_only=True):
     hang: float
 
     def begin(self, cluster: SimulatedCluster) -> None:
-        cluster.agent_faults.fail, cluster.agent_faults.slow = self.fail, self.hang
+        cluster.agent_faults.fail_probability, cluster.agent_faults.hang_probability = self.fail, self.hang
 
     def end(self, cluster: SimulatedCluster) -> None:
-        cluster.agent_faults.fail = cluster.agent_faults.slow = 0.0
+        cluster.agent_faults.fail_probability = cluster.agent_faults.hang_probability = 0.0
 
     @classmethod
     def draw(cls, cluster: SimulatedCluster, rng: random.Random) -> Self:
         return cls(fail=rng.choice((0.05, 0.3)), hang=rng.choice((0.0, 0.1, 0.3)), ns=rng.randint(5, 30) * SECOND)
 
-    def text(self) -> str:
+    def format_trace_line(self) -> str:
         return f"agents fail {self.fail:.0%} and hang {self.hang:.0%} of the time for {self.seconds} s"
 
 
@@ -244,7 +244,7 @@ class ActionsFail(NodeFault, frozen=True, kw_only=True):
     hangs: bool = False
 
     def _affected_actions(self, cluster: SimulatedCluster) -> set[tuple[str, str, str]]:
-        return cluster.agents.hanging if self.hangs else cluster.agents.failing
+        return cluster.agents.hanging_actions if self.hangs else cluster.agents.failing_actions
 
     def begin(self, cluster: SimulatedCluster) -> None:
         self._affected_actions(cluster).update((self.node, self.resource, operation) for operation in self.operations)
@@ -265,14 +265,14 @@ class ServiceDies(NodeFault, frozen=True, kw_only=True):
 
     @classmethod
     def draw(cls, cluster: SimulatedCluster, rng: random.Random) -> Self | None:
-        running = [
+        candidates = [
             cls(node=name, resource=resource)
             for name, node in cluster.all_nodes.items()
             for resource in sorted(node.machine.services)
         ]
-        return rng.choice(running) if running else None
+        return rng.choice(candidates) if candidates else None
 
-    def text(self) -> str:
+    def format_trace_line(self) -> str:
         return f"{self.resource} dies on {self.node}"
 
 
@@ -291,7 +291,7 @@ class KillCorosync(NodeFault, frozen=True, kw_only=True):
     def fenceable_nodes(self, cluster: SimulatedCluster) -> Collection[str]:
         return cluster.all_nodes  # The ring forms twice, so other nodes may briefly be separated too.
 
-    def text(self) -> str:
+    def format_trace_line(self) -> str:
         return f"kill -9 of Corosync on {self.node}"
 
 
@@ -313,7 +313,7 @@ class KillEveryCorosync(Fault, frozen=True, kw_only=True):
         }
         return cls(after_ns=after_ns) if after_ns else None
 
-    def text(self) -> str:
+    def format_trace_line(self) -> str:
         return "kill -9 of Corosync on all nodes"
 
 
@@ -325,7 +325,7 @@ class StopCorosync(StopProcess, frozen=True, kw_only=True):
     def with_random_fields(self, rng: random.Random) -> Self:
         return self.with_duration(rng.choice((300, 900, 1500, 3000, 5000, 12_000)) * MILLISECOND)
 
-    def text(self) -> str:
+    def format_trace_line(self) -> str:
         return f"Corosync of {self.node} stands still for {(self.ns or 0) / SECOND:.1f} s"
 
 
@@ -334,15 +334,15 @@ class Veto(Fault, frozen=True, kw_only=True):
 
     def begin(self, cluster: SimulatedCluster) -> None:
         assert isinstance(cluster.engine, SimulatedCorosync)
-        cluster.engine.veto(True)
+        cluster.engine.set_veto(True)
 
     def end(self, cluster: SimulatedCluster) -> None:
         assert isinstance(cluster.engine, SimulatedCorosync)
-        cluster.engine.veto(False)
+        cluster.engine.set_veto(False)
 
     @classmethod
     def draw(cls, cluster: SimulatedCluster, rng: random.Random) -> Self:
         return cls(ns=rng.randint(1, 20) * SECOND)
 
-    def text(self) -> str:
+    def format_trace_line(self) -> str:
         return f"votequorum says no for {self.seconds} s"

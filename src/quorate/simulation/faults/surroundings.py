@@ -25,12 +25,14 @@ class Partition(Fault, frozen=True, kw_only=True):
     sides: tuple[tuple[str, ...], ...]
 
     @classmethod
-    def around(cls, cluster: SimulatedCluster, side: Collection[str], ns: int | None = None) -> Self:
+    def isolating(cls, cluster: SimulatedCluster, isolated_nodes: Collection[str], ns: int | None = None) -> Self:
         """Return the partition between some nodes and all others."""
-        return cls(sides=(tuple(side), tuple(name for name in cluster.nodes if name not in side)), ns=ns)
+        return cls(
+            sides=(tuple(isolated_nodes), tuple(name for name in cluster.nodes if name not in isolated_nodes)), ns=ns
+        )
 
     @classmethod
-    def of_all(cls, cluster: SimulatedCluster, ns: int | None = None) -> Self:
+    def isolating_all(cls, cluster: SimulatedCluster, ns: int | None = None) -> Self:
         """Return the partition in which every node is isolated."""
         return cls(sides=tuple((name,) for name in cluster.nodes), ns=ns)
 
@@ -46,10 +48,10 @@ class Partition(Fault, frozen=True, kw_only=True):
     def draw(cls, cluster: SimulatedCluster, rng: random.Random) -> Self:
         names = sorted(cluster.nodes)
         rng.shuffle(names)
-        cut = rng.randint(1, max(1, len(names) - 1))
-        return cls(sides=(tuple(names[:cut]), tuple(names[cut:])), ns=rng.randint(1, 40) * SECOND)
+        split_index = rng.randint(1, max(1, len(names) - 1))
+        return cls(sides=(tuple(names[:split_index]), tuple(names[split_index:])), ns=rng.randint(1, 40) * SECOND)
 
-    def text(self) -> str:
+    def format_trace_line(self) -> str:
         return f"{' | '.join(' '.join(side) for side in self.sides)} for {self.seconds} s"
 
 
@@ -61,20 +63,20 @@ class OneWayCut(Fault, frozen=True, kw_only=True):
     ways: tuple[tuple[str, str], ...]
     links: tuple[str, ...] | None = None
 
-    def _wires(self, cluster: SimulatedCluster) -> list[tuple[int, int, str]]:
+    def _paths(self, cluster: SimulatedCluster) -> list[tuple[int, int, str]]:
         links = cluster.network.links if self.links is None else self.links
         return [
             (cluster.nodes[source].id, cluster.nodes[target].id, link) for source, target in self.ways for link in links
         ]
 
     def begin(self, cluster: SimulatedCluster) -> None:
-        for wire in self._wires(cluster):
-            cluster.network.cut(*wire)
+        for path in self._paths(cluster):
+            cluster.network.cut(*path)
         cluster.wires_changed()
 
     def end(self, cluster: SimulatedCluster) -> None:
-        for wire in self._wires(cluster):
-            cluster.network.restore(*wire)
+        for path in self._paths(cluster):
+            cluster.network.restore(*path)
         cluster.wires_changed()
 
     @classmethod
@@ -82,7 +84,7 @@ class OneWayCut(Fault, frozen=True, kw_only=True):
         source, target = rng.sample(sorted(cluster.nodes), 2)
         return cls(ways=((source, target),), ns=rng.randint(1, 30) * SECOND)
 
-    def text(self) -> str:
+    def format_trace_line(self) -> str:
         return (
             ", ".join(f"nothing from {source} reaches {target}" for source, target in self.ways)
             + f" for {self.seconds} s"
@@ -93,20 +95,20 @@ class CutLink(OneWayCut, frozen=True, kw_only=True):
     """Links are cut between all nodes. No node may be fenced while another link works."""
 
     @classmethod
-    def of(cls, cluster: SimulatedCluster, links: Collection[str], ns: int | None = None) -> Self:
+    def between_all_nodes(cls, cluster: SimulatedCluster, links: Collection[str], ns: int | None = None) -> Self:
         return cls(ways=tuple(itertools.permutations(cluster.nodes, 2)), links=tuple(links), ns=ns)
 
     def fenceable_nodes(self, cluster: SimulatedCluster) -> Collection[str]:
         is_partitioned = any(
-            cluster.network.unreachable_since(source, target) is not None for source, target, _ in self._wires(cluster)
+            cluster.network.unreachable_since(source, target) is not None for source, target, _ in self._paths(cluster)
         )
         return cluster.all_nodes if is_partitioned else ()
 
     @classmethod
     def draw(cls, cluster: SimulatedCluster, rng: random.Random) -> Self:
-        return cls.of(cluster, (rng.choice(cluster.network.links),), rng.randint(1, 30) * SECOND)
+        return cls.between_all_nodes(cluster, (rng.choice(cluster.network.links),), rng.randint(1, 30) * SECOND)
 
-    def text(self) -> str:
+    def format_trace_line(self) -> str:
         return f"link {' '.join(self.links or ())} is cut for {self.seconds} s"
 
 
@@ -134,7 +136,7 @@ class BadWire(Fault, frozen=True, kw_only=True):
         }
         return cls(chances=chances, ns=rng.randint(5, 40) * SECOND)
 
-    def text(self) -> str:
+    def format_trace_line(self) -> str:
         return f"{' '.join(self.chances)} lose and reorder for {self.seconds} s"
 
 
@@ -143,7 +145,7 @@ class SlowLine(NodeFault, frozen=True, kw_only=True):
 
     def begin(self, cluster: SimulatedCluster) -> None:
         assert self.ns is not None
-        cluster.views.crowd(cluster.nodes[self.node].id, self.ns)
+        cluster.views.congest(cluster.nodes[self.node].id, self.ns)
 
     def fenceable_nodes(self, cluster: SimulatedCluster) -> Collection[str]:
         return ()
@@ -154,7 +156,7 @@ class RemoteCut(NodeFault, frozen=True, kw_only=True):
 
     def begin(self, cluster: SimulatedCluster) -> None:
         cluster.remotes[self.node].is_plugged = False
-        cluster.calls.on_unreachable(cluster.remotes[self.node])
+        cluster.remote_calls.on_unreachable(cluster.remotes[self.node])
 
     def end(self, cluster: SimulatedCluster) -> None:
         cluster.remotes[self.node].is_plugged = True
@@ -167,10 +169,10 @@ class DeviceTrouble(Fault, frozen=True, kw_only=True):
     hang: float = 0.0
 
     def begin(self, cluster: SimulatedCluster) -> None:
-        cluster.power_switch.fail, cluster.power_switch.hang = self.fail, self.hang
+        cluster.fence_device.fail_probability, cluster.fence_device.hang_probability = self.fail, self.hang
 
     def end(self, cluster: SimulatedCluster) -> None:
-        cluster.power_switch.fail = cluster.power_switch.hang = 0.0
+        cluster.fence_device.fail_probability = cluster.fence_device.hang_probability = 0.0
 
     def fenceable_nodes(self, cluster: SimulatedCluster) -> Collection[str]:
         return ()
@@ -179,7 +181,7 @@ class DeviceTrouble(Fault, frozen=True, kw_only=True):
     def draw(cls, cluster: SimulatedCluster, rng: random.Random) -> Self:
         return cls(fail=rng.choice((0.3, 1.0)), hang=rng.choice((0.0, 0.3)), ns=rng.randint(5, 40) * SECOND)
 
-    def text(self) -> str:
+    def format_trace_line(self) -> str:
         return f"the fence device fails {self.fail:.0%} of the time for {self.seconds} s"
 
 
@@ -189,10 +191,10 @@ class DeviceLies(Fault, frozen=True, kw_only=True):
     """
 
     def begin(self, cluster: SimulatedCluster) -> None:
-        cluster.power_switch.lie = 0.5
+        cluster.fence_device.lie_probability = 0.5
 
     def end(self, cluster: SimulatedCluster) -> None:
-        cluster.power_switch.lie = 0.0
+        cluster.fence_device.lie_probability = 0.0
 
     def fenceable_nodes(self, cluster: SimulatedCluster) -> Collection[str]:
         return ()
@@ -201,7 +203,7 @@ class DeviceLies(Fault, frozen=True, kw_only=True):
     def draw(cls, cluster: SimulatedCluster, rng: random.Random) -> Self:
         return cls(ns=rng.randint(5, 20) * SECOND)
 
-    def text(self) -> str:
+    def format_trace_line(self) -> str:
         return f"the fence device lies for {self.seconds} s"
 
 
@@ -226,7 +228,7 @@ class ArbiterDown(Fault, frozen=True, kw_only=True):
         arbiter = random_arbiter(cluster, rng)
         return None if arbiter is None else cls(arbiter=arbiter, ns=rng.randint(1, 60) * SECOND)
 
-    def text(self) -> str:
+    def format_trace_line(self) -> str:
         return f"{self.arbiter} is down for {self.seconds} s"
 
 
@@ -243,7 +245,7 @@ class ArbiterRestart(Fault, frozen=True, kw_only=True):
         arbiter = random_arbiter(cluster, rng)
         return None if arbiter is None else cls(arbiter=arbiter)
 
-    def text(self) -> str:
+    def format_trace_line(self) -> str:
         return f"{self.arbiter} is restarted"
 
 
@@ -267,7 +269,7 @@ class ArbiterSlow(Fault, frozen=True, kw_only=True):
             arbiter=arbiter, slow_ms=rng.choice((300, 1_500, 1_990, 2_500, 7_000)), ns=rng.randint(3, 40) * SECOND
         )
 
-    def text(self) -> str:
+    def format_trace_line(self) -> str:
         return f"{self.arbiter} takes {self.slow_ms} ms for {self.seconds} s"
 
 
@@ -278,10 +280,10 @@ class ArbiterCut(Fault, frozen=True, kw_only=True):
     node: str
 
     def begin(self, cluster: SimulatedCluster) -> None:
-        cluster.arbiters.models[self.arbiter].cut.add(self.node)
+        cluster.arbiters.models[self.arbiter].cut_off_nodes.add(self.node)
 
     def end(self, cluster: SimulatedCluster) -> None:
-        cluster.arbiters.models[self.arbiter].cut.discard(self.node)
+        cluster.arbiters.models[self.arbiter].cut_off_nodes.discard(self.node)
 
     @classmethod
     def draw(cls, cluster: SimulatedCluster, rng: random.Random) -> Self | None:
@@ -289,7 +291,7 @@ class ArbiterCut(Fault, frozen=True, kw_only=True):
             return None
         return cls(arbiter=arbiter, node=rng.choice(sorted(cluster.nodes)), ns=rng.randint(3, 40) * SECOND)
 
-    def text(self) -> str:
+    def format_trace_line(self) -> str:
         return f"{self.node} does not reach {self.arbiter} for {self.seconds} s"
 
 
@@ -298,22 +300,22 @@ class ArbiterLies(Fault, frozen=True, kw_only=True):
 
     arbiter: str
     node: str
-    says: Verdict
+    verdict: Verdict = msgspec.field(name="says")
 
     def begin(self, cluster: SimulatedCluster) -> None:
-        cluster.arbiters.models[self.arbiter].says[self.node] = self.says
+        cluster.arbiters.models[self.arbiter].verdicts[self.node] = self.verdict
 
     def end(self, cluster: SimulatedCluster) -> None:
-        cluster.arbiters.models[self.arbiter].says.pop(self.node, None)
+        cluster.arbiters.models[self.arbiter].verdicts.pop(self.node, None)
 
     @classmethod
     def draw(cls, cluster: SimulatedCluster, rng: random.Random) -> Self | None:
-        vetoing = [name for name, model in cluster.arbiters.models.items() if model.arbiter.nature is Nature.VETO]
-        if not vetoing:
+        vetoing_names = [name for name, model in cluster.arbiters.models.items() if model.arbiter.nature is Nature.VETO]
+        if not vetoing_names:
             return None
-        arbiter, node = rng.choice(vetoing), rng.choice(sorted(cluster.nodes))
-        says = rng.choice((Verdict.OBJECTS, Verdict.OBJECTS, Verdict.SILENT))
-        return cls(arbiter=arbiter, node=node, says=says, ns=rng.randint(3, 40) * SECOND)
+        arbiter, node = rng.choice(vetoing_names), rng.choice(sorted(cluster.nodes))
+        verdict = rng.choice((Verdict.OBJECTS, Verdict.OBJECTS, Verdict.SILENT))
+        return cls(arbiter=arbiter, node=node, verdict=verdict, ns=rng.randint(3, 40) * SECOND)
 
-    def text(self) -> str:
-        return f"{self.arbiter} says {self.says.value} to {self.node} for {self.seconds} s"
+    def format_trace_line(self) -> str:
+        return f"{self.arbiter} says {self.verdict.value} to {self.node} for {self.seconds} s"

@@ -21,7 +21,7 @@ class Campaign(enum.Flag):
     DAILY = enum.auto()  # quorate simulate --daily, whose clusters have neither Corosync nor an arbiter.
 
 
-class Needs(enum.Enum):
+class Requirement(enum.Enum):
     """What a cluster must have for a fault to be possible."""
 
     NOTHING = enum.auto()
@@ -31,9 +31,10 @@ class Needs(enum.Enum):
 
 class FaultRow(msgspec.Struct, frozen=True):
     """One row of the table `FAULTS`."""
+
     fault: type[Fault]
     drawn_by: Campaign
-    needs: Needs = Needs.NOTHING
+    needs: Requirement = Requirement.NOTHING
 
 
 # The order matters: changing it changes the faults that every seed draws.
@@ -61,13 +62,13 @@ FAULTS: dict[str, FaultRow] = {
     "service-dies": FaultRow(nodes.ServiceDies, Campaign.RANDOM),
     "device-trouble": FaultRow(surroundings.DeviceTrouble, Campaign.RANDOM),
     "device-lies": FaultRow(surroundings.DeviceLies, Campaign.RANDOM),
-    "kill-corosync": FaultRow(nodes.KillCorosync, Campaign.RANDOM, Needs.COROSYNC),
-    "kill-every-corosync": FaultRow(nodes.KillEveryCorosync, Campaign.RANDOM, Needs.COROSYNC),
-    "stop-corosync": FaultRow(nodes.StopCorosync, Campaign.RANDOM, Needs.COROSYNC),
-    "veto": FaultRow(nodes.Veto, Campaign.RANDOM, Needs.COROSYNC),
-    "arbiter-down": FaultRow(surroundings.ArbiterDown, Campaign.RANDOM, Needs.ARBITER),
-    "arbiter-restart": FaultRow(surroundings.ArbiterRestart, Campaign.RANDOM, Needs.ARBITER),
-    "arbiter-slow": FaultRow(surroundings.ArbiterSlow, Campaign.RANDOM, Needs.ARBITER),
-    "arbiter-cut": FaultRow(surroundings.ArbiterCut, Campaign.RANDOM, Needs.ARBITER),
-    "arbiter-lies": FaultRow(surroundings.ArbiterLies, Campaign.RANDOM, Needs.ARBITER),
+    "kill-corosync": FaultRow(nodes.KillCorosync, Campaign.RANDOM, Requirement.COROSYNC),
+    "kill-every-corosync": FaultRow(nodes.KillEveryCorosync, Campaign.RANDOM, Requirement.COROSYNC),
+    "stop-corosync": FaultRow(nodes.StopCorosync, Campaign.RANDOM, Requirement.COROSYNC),
+    "veto": FaultRow(nodes.Veto, Campaign.RANDOM, Requirement.COROSYNC),
+    "arbiter-down": FaultRow(surroundings.ArbiterDown, Campaign.RANDOM, Requirement.ARBITER),
+    "arbiter-restart": FaultRow(surroundings.ArbiterRestart, Campaign.RANDOM, Requirement.ARBITER),
+    "arbiter-slow": FaultRow(surroundings.ArbiterSlow, Campaign.RANDOM, Requirement.ARBITER),
+    "arbiter-cut": FaultRow(surroundings.ArbiterCut, Campaign.RANDOM, Requirement.ARBITER),
+    "arbiter-lies": FaultRow(surroundings.ArbiterLies, Campaign.RANDOM, Requirement.ARBITER),
 }

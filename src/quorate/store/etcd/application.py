@@ -22,11 +22,11 @@ from quorate.model.access.rules import Role
 from quorate.model.access.table import GATEWAY
 from quorate.model.ids import SECOND
 from quorate.model.store import requests
-from quorate.model.store.requests import PUBLIC, is_under
+from quorate.model.store.requests import PUBLIC_PREFIX, is_within_prefix
 
 from . import messages as etcd
 from .link import StoreLink
-from .messages import FAILED_PRECONDITION, INVALID, EtcdError, permission_error, refusal_of, unimplemented_error
+from .messages import FAILED_PRECONDITION, INVALID, EtcdError, error_for_refusal, permission_error, unimplemented_error
 
 # Identify the user of a request, and the keys that this user may access. There are no passwords: on loopback, the
 # kernel knows which user owns the other end of a connection.
@@ -38,7 +38,7 @@ NAME_CACHE_NS = 60 * SECOND  # how long a user name is cached; a directory servi
 Endpoint = tuple[str, int]
 
 
-class Users:
+class UserAuthorizer:
     """Identifies the user of a connection, and checks which keys that user may access.
 
     `allow` maps each user to the permitted key prefix.
@@ -46,11 +46,11 @@ class Users:
     """
 
     def __init__(self, allow: Mapping[str, str], on_denied: Callable[[str], None]) -> None:
-        self._allow = {ROOT: PUBLIC, **{user: prefix.encode() for user, prefix in allow.items()}}
+        self._prefixes = {ROOT: PUBLIC_PREFIX, **{user: prefix.encode() for user, prefix in allow.items()}}
         self._on_denied = on_denied
         self._names: dict[int, tuple[str, int]] = {}  # uid -> (user name, time of the lookup)
         self._uids = {ROOT: 0}
-        self._refused: set[str] = set()
+        self._denied_users: set[str] = set()
 
     async def identify(self, client: Endpoint, server: Endpoint) -> str:
         """Return the name of the user at the other end of a connection. Raises EtcdError."""
@@ -64,15 +64,17 @@ class Users:
 
     def check(self, user: str, request: object) -> None:
         """Check that a user may make a request. Raises EtcdError if it touches keys outside the user's prefix."""
-        prefix = self._allow.get(user)
-        if prefix is None or not is_under(request, prefix):
+        prefix = self._prefixes.get(user)
+        if prefix is None or not is_within_prefix(request, prefix):
             raise self._denial(user)
 
     def check_path(self, user: str, path: str) -> None:
         """Check a request against the authorization table. Raises EtcdError."""
         if path not in GATEWAY.requests:
             raise unimplemented_error("no-such-call", path=path[:60])
-        if not GATEWAY.allows(Role.ROOT if user == ROOT else Role.ALLOWED if user in self._allow else Role.OTHER, path):
+        if not GATEWAY.allows(
+            Role.ROOT if user == ROOT else Role.ALLOWED if user in self._prefixes else Role.OTHER, path
+        ):
             raise self._denial(user)
 
     def uid_of(self, user: str) -> int | None:
@@ -82,19 +84,19 @@ class Users:
         return self._uids.get(user)
 
     def _denial(self, user: str) -> EtcdError:
-        if user not in self._refused:
-            self._refused.add(user)
+        if user not in self._denied_users:
+            self._denied_users.add(user)
             self._on_denied(user)
         return permission_error("not-allowed", user=user)
 
     async def _user_name(self, uid: int) -> str:
-        name, since = self._names.get(uid, ("", 0))
-        if not name or clock.now() - since > NAME_CACHE_NS:
+        name, cached_at = self._names.get(uid, ("", 0))
+        if not name or clock.now() - cached_at > NAME_CACHE_NS:
             try:
                 name = await asyncio.to_thread(accounts.name_of, uid)
-            except accounts.Gone:
+            except accounts.NoSuchUser:
                 name = f"#{uid}"
-            except accounts.Silent:
+            except accounts.DirectoryUnavailable:
                 name = name or f"#{uid}"
             self._names[uid] = name, clock.now()
             self._uids[name] = uid
@@ -107,7 +109,7 @@ LARGE_BODY_BYTES = (
 )  # Larger requests are decoded one per iteration of the event loop, so that small ones run in between.
 UNREAD_SECONDS = 30.0  # how long a client may leave the events of its watch unread
 # A read that the store refuses only while it is closed, when it refuses everything.
-_PROBE = requests.Read(requests.PUBLIC, is_fresh=False)
+_PROBE = requests.Read(requests.PUBLIC_PREFIX, is_fresh=False)
 _JSON = (b"content-type", b"application/json")
 
 Scope = MutableMapping[str, Any]
@@ -127,11 +129,11 @@ class Application:
     `lease_link` carries lease grants and renewals, which on `link` would queue behind all transactions and events.
     """
 
-    def __init__(self, node: str, address: str, link: StoreLink, lease_link: StoreLink, users: Users) -> None:
+    def __init__(self, node: str, address: str, link: StoreLink, lease_link: StoreLink, users: UserAuthorizer) -> None:
         self._lease_link = lease_link
-        self._large_request_turn = asyncio.Lock()
+        self._large_request_lock = asyncio.Lock()
         self._node, self._address, self._link, self._users = node, address, link, users
-        self._member = int.from_bytes(hashlib.blake2b(node.encode(), digest_size=8).digest()) >> 1 or 1
+        self._member_id = int.from_bytes(hashlib.blake2b(node.encode(), digest_size=8).digest()) >> 1 or 1
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         try:
@@ -155,50 +157,52 @@ class Application:
             raise unimplemented_error("no-such-call", path=f"{scope['method']} {path[:60]}")
         self._users.check_path(user, path)
         if len(body) > LARGE_BODY_BYTES:
-            async with self._large_request_turn:
+            async with self._large_request_lock:
                 await asyncio.sleep(0)
         if path == "/version":
-            await self._ask(_PROBE, requests.Found)
+            await self._request(_PROBE, requests.ReadResult)
             await _send_json(send, 200, {"etcdserver": requests.ETCD_VERSION, "etcdcluster": requests.ETCD_VERSION})
         elif path == "/v3/watch":
-            await self._watch(user, etcd.watch_request(etcd.parse(body)), receive, send)
+            await self._watch(user, etcd.watch_request(etcd.parse_request(body)), receive, send)
         else:
-            answer = await self._handle_call(user, path, etcd.parse(body))
+            answer = await self._handle_call(user, path, etcd.parse_request(body))
             await _send_json(send, 200, {"result": answer} if path == "/v3/lease/keepalive" else answer)
 
     async def _handle_call(self, user: str, path: str, fields: etcd.Message) -> etcd.Message:
         match path:
             case "/v3/kv/range":
-                return etcd.range_response(*await self._ask(etcd.range_request(fields), requests.Found, user))
+                return etcd.range_response(*await self._request(etcd.range_request(fields), requests.ReadResult, user))
             case "/v3/kv/put":
-                return etcd.put_response(*await self._ask(etcd.put_request(fields), requests.TransactionDone, user))
+                return etcd.put_response(*await self._request(etcd.put_request(fields), requests.TransactionDone, user))
             case "/v3/kv/deleterange":
                 return etcd.delete_response(
-                    *await self._ask(etcd.delete_request(fields), requests.TransactionDone, user)
+                    *await self._request(etcd.delete_request(fields), requests.TransactionDone, user)
                 )
             case "/v3/kv/txn":
                 return etcd.transaction_response(
-                    *await self._ask(etcd.transaction_request(fields), requests.TransactionDone, user)
+                    *await self._request(etcd.transaction_request(fields), requests.TransactionDone, user)
                 )
             case "/v3/lease/grant":
-                return etcd.lease_response(*await self._ask(etcd.grant_request(fields), requests.Granted, user))
+                return etcd.lease_response(*await self._request(etcd.grant_request(fields), requests.Granted, user))
             case "/v3/lease/keepalive":
                 return etcd.lease_response(
-                    *await self._ask(requests.Renew(etcd.lease_of(fields)), requests.Granted, user)
+                    *await self._request(requests.Renew(etcd.parse_lease_id(fields)), requests.Granted, user)
                 )
             case "/v3/lease/revoke":
                 return etcd.put_response(
-                    *await self._ask(requests.Revoke(etcd.lease_of(fields)), requests.TransactionDone, user)
+                    *await self._request(requests.Revoke(etcd.parse_lease_id(fields)), requests.TransactionDone, user)
                 )
             case "/v3/cluster/member/list":
-                head, _ = await self._ask(_PROBE, requests.Found)
+                head, _ = await self._request(_PROBE, requests.ReadResult)
                 return etcd.members_response(head, self._node, self._address)
             case "/v3/auth/authenticate":
-                await self._ask(_PROBE, requests.Found)
+                await self._request(_PROBE, requests.ReadResult)
                 raise EtcdError(412, FAILED_PRECONDITION, "etcdserver: authentication is not enabled")
         raise unimplemented_error("no-such-call", path=path[:60])
 
-    async def _ask(self, request: requests.Request, reply_type: type[T], user: str = "") -> tuple[etcd.Head, T]:
+    async def _request(
+        self, request: requests.Request, reply_type: type[T], user: str = ""
+    ) -> tuple[etcd.ResponseHeader, T]:
         """Send a request to the store, and return the header and the reply. Raises EtcdError.
 
         With a `user`, the keys are checked first. Without one, the request is the gateway's own probe of the store.
@@ -206,20 +210,20 @@ class Application:
         if user:
             self._users.check(user, request)
         link = self._lease_link if isinstance(request, requests.Grant | requests.Renew) else self._link
-        envelope = await link.ask(request, self._users.uid_of(user))
+        envelope = await link.send_request(request, self._users.uid_of(user))
         answer = envelope.answer
         if isinstance(answer, requests.Unavailable | requests.Refused):
-            raise refusal_of(answer)
+            raise error_for_refusal(answer)
         assert isinstance(answer, reply_type)
-        return self._head(envelope), answer
+        return self._response_header(envelope), answer
 
-    def _head(self, envelope: requests.Answered) -> etcd.Head:
+    def _response_header(self, envelope: requests.Answered) -> etcd.ResponseHeader:
         answer, revision = envelope.answer, envelope.revision
-        if isinstance(answer, requests.TransactionDone | requests.Found):
+        if isinstance(answer, requests.TransactionDone | requests.ReadResult):
             revision = answer.revision
-        elif isinstance(answer, requests.Seen):
+        elif isinstance(answer, requests.WatchEvents):
             revision = answer.events[-1].revision
-        return etcd.Head(envelope.cluster, self._member, revision, envelope.generation)
+        return etcd.ResponseHeader(envelope.cluster, self._member_id, revision, envelope.generation)
 
     async def _watch(self, user: str, request: requests.Watch, receive: Receive, send: Send) -> None:
         """Serve a watch until the client disconnects or events may have been missed."""
@@ -245,20 +249,23 @@ class Application:
             async for envelope in envelopes:
                 answer = envelope.answer
                 if isinstance(answer, requests.Unavailable | requests.Refused):
-                    raise refusal_of(answer)
+                    raise error_for_refusal(answer)
                 if not has_begun:
                     has_begun = True
                     await send({"type": "http.response.start", "status": 200, "headers": [_JSON]})
-                line = msgspec.json.encode({"result": etcd.watch_response(self._head(envelope), answer)}) + b"\n"
-                await _send_in_time(send, line, is_last=False)
+                line = (
+                    msgspec.json.encode({"result": etcd.watch_response(self._response_header(envelope), answer)})
+                    + b"\n"
+                )
+                await _send_with_timeout(send, line, is_last=False)
                 if isinstance(answer, requests.WatchEnded):
                     break
         if not has_begun:
-            raise refusal_of(requests.Unavailable("not-now"))
-        await _send_in_time(send, b"", is_last=True)
+            raise error_for_refusal(requests.Unavailable("not-now"))
+        await _send_with_timeout(send, b"", is_last=True)
 
 
-async def _send_in_time(send: Send, data: bytes, *, is_last: bool) -> None:
+async def _send_with_timeout(send: Send, data: bytes, *, is_last: bool) -> None:
     async with asyncio.timeout(UNREAD_SECONDS):
         await send({"type": "http.response.body", "body": data, "more_body": not is_last})
 

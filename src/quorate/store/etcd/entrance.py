@@ -30,15 +30,17 @@ def find_uids(names: Iterable[str]) -> set[int]:
     return uids
 
 
-class UserEntrance(LimitedListener):
+class PerUserListener(LimitedListener):
     """A listening socket that applies the gateway's per-user limits, even to connections that have sent nothing yet."""
 
     # never reached: the per-user limits apply first
     connections_max = each_max = 2 * (_LIMIT.root + _LIMIT.others)
 
-    def __init__(self, listening: socket.socket, allowed: Collection[int]) -> None:
-        super().__init__(listening.family, listening.type, listening.proto, listening.detach())
-        self._known = {0, *allowed}
+    def __init__(self, listening_socket: socket.socket, allowed_uids: Collection[int]) -> None:
+        super().__init__(
+            listening_socket.family, listening_socket.type, listening_socket.proto, listening_socket.detach()
+        )
+        self._allowed_uids = {0, *allowed_uids}
         self._quota: ConnectionQuota[socket.socket] = ConnectionQuota(_LIMIT)
 
     def accept(self) -> tuple[socket.socket, Any]:
@@ -49,7 +51,7 @@ class UserEntrance(LimitedListener):
             uid = None
         self._quota.remove_closed(lambda other: other.fileno() < 0)
         if (
-            evicted := self._quota.add(connection, uid if uid is not None and uid in self._known else _OTHER_UID)
+            evicted := self._quota.add(connection, uid if uid is not None and uid in self._allowed_uids else _OTHER_UID)
         ) is not None:
             with contextlib.suppress(OSError):  # the server reads EOF and closes the connection
                 evicted.shutdown(socket.SHUT_RDWR)

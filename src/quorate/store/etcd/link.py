@@ -21,7 +21,7 @@ from quorate.base import frames
 from quorate.model.sentences import say
 from quorate.model.store import requests
 
-from .messages import unavailable
+from .messages import unavailable_error
 
 RECONNECT_SECONDS = 0.2
 CONNECT_SECONDS = 2.0  # how long to wait for a store that is being replaced
@@ -29,10 +29,10 @@ ANSWER_SECONDS = 8.0  # the store replies within 3 s, and is killed if it hangs 
 UNREAD_BYTES_MAX = 32 * 1024 * 1024  # for all watches together
 _FRAME_BYTES = 64  # the overhead that is counted for each queued frame
 
-Question = requests.Request | requests.Watch | requests.Unwatch
+AnyRequest = requests.Request | requests.Watch | requests.Unwatch
 
 
-class _Broken(Exception):
+class _ConnectionClosed(Exception):
     """The connection closed before the reply arrived."""
 
 
@@ -65,7 +65,7 @@ class StoreLink:
         self._path = path
         self._writer: asyncio.StreamWriter | None = None
         self._connected = asyncio.Event()
-        self._number = 0
+        self._last_request_number = 0
         self._pending: dict[int, asyncio.Future[requests.Answered]] = {}
         self._watches: dict[int, _Backlog] = {}
 
@@ -86,9 +86,9 @@ class StoreLink:
     def _dispatch(self, frame: bytes) -> bool:
         """Pass a reply to the request or the watch that waits for it. Return whether it was for a watch."""
         envelope = requests.decode_answer(frame)
-        if (pending := self._pending.pop(envelope.number, None)) is not None:
-            if not pending.done():
-                pending.set_result(envelope)
+        if (future := self._pending.pop(envelope.number, None)) is not None:
+            if not future.done():
+                future.set_result(envelope)
         elif (watch := self._watches.get(envelope.number)) is not None:
             watch.put(frame)
             while sum(backlog.size for backlog in self._watches.values()) > UNREAD_BYTES_MAX:
@@ -96,11 +96,13 @@ class StoreLink:
             return True
         return False
 
-    def _cancel_slowest(self, latest: requests.Answered) -> None:
+    def _cancel_slowest(self, latest_reply: requests.Answered) -> None:
         number, watch = max(self._watches.items(), key=lambda item: item[1].size)
         watch.clear()
         watch.put(
-            requests.encode(msgspec.structs.replace(latest, number=number, answer=requests.WatchEnded(latest.revision)))
+            requests.encode(
+                msgspec.structs.replace(latest_reply, number=number, answer=requests.WatchEnded(latest_reply.revision))
+            )
         )
         self._end_watch(number)
 
@@ -112,21 +114,21 @@ class StoreLink:
         pending, self._pending = self._pending, {}
         for future in pending.values():
             if not future.done():
-                future.set_exception(_Broken())
+                future.set_exception(_ConnectionClosed())
         for watch in self._watches.values():
             watch.put(None)
         self._watches.clear()
 
-    async def ask(self, request: requests.Request, uid: int | None = None) -> requests.Answered:
+    async def send_request(self, request: requests.Request, uid: int | None = None) -> requests.Answered:
         """Send a request on behalf of the user `uid`, and return the reply. Raises Refusal if the store does not reply."""
         may_repeat = isinstance(request, requests.Read | requests.Grant | requests.Renew)
         for _ in range(2 if may_repeat else 1):
             try:
                 return await self._await_reply(await self._send(request, uid))
-            except (_Broken, TimeoutError):
+            except (_ConnectionClosed, TimeoutError):
                 continue
         reason = say("store.not-now")
-        raise unavailable(reason if may_repeat else say("store.may-count", why=reason))
+        raise unavailable_error(reason if may_repeat else say("store.may-count", why=reason))
 
     async def _await_reply(self, number: int) -> requests.Answered:
         answer: asyncio.Future[requests.Answered] = asyncio.get_running_loop().create_future()
@@ -158,7 +160,7 @@ class StoreLink:
             watch.put(None)
             self._write(requests.Unwatch(number))
 
-    async def _send(self, request: Question, uid: int | None) -> int:
+    async def _send(self, request: AnyRequest, uid: int | None) -> int:
         """Wait for the connection, send a request, and return its number. Raises Refusal.
 
         Another task reads the replies, so the reply cannot arrive before the caller waits for it.
@@ -167,11 +169,13 @@ class StoreLink:
             async with asyncio.timeout(CONNECT_SECONDS):
                 await self._connected.wait()
         except TimeoutError:
-            raise unavailable(say("store.not-now")) from None
+            raise unavailable_error(say("store.not-now")) from None
         return self._write(request, uid)
 
-    def _write(self, request: Question, uid: int | None = None) -> int:
-        self._number += 1
+    def _write(self, request: AnyRequest, uid: int | None = None) -> int:
+        self._last_request_number += 1
         if self._writer is not None:
-            self._writer.write(frames.frame(requests.encode(requests.StoreQuestion(self._number, request, uid))))
-        return self._number
+            self._writer.write(
+                frames.frame(requests.encode(requests.NumberedRequest(self._last_request_number, request, uid)))
+            )
+        return self._last_request_number

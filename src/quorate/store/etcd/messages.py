@@ -29,7 +29,7 @@ from quorate.model.words import in_words
 
 INVALID, PERMISSION_DENIED, EXHAUSTED, FAILED_PRECONDITION, UNIMPLEMENTED, UNAVAILABLE = 3, 7, 8, 9, 12, 14
 
-_REFUSED = {  # the store's refusal code -> (HTTP status, gRPC code, etcd's message)
+_ERRORS_BY_REFUSAL = {  # the store's refusal code -> (HTTP status, gRPC code, etcd's message)
     "no-lease": (404, 5, "etcdserver: requested lease not found"),
     "too-large": (413, INVALID, "etcdserver: request is too large"),
     "too-complex": (400, INVALID, "etcdserver: too many operations in txn request"),
@@ -47,7 +47,7 @@ class EtcdError(Exception):
         return {"error": self.text, "message": self.text, "code": self.code}
 
 
-def invalid(text: str) -> EtcdError:
+def invalid_argument_error(text: str) -> EtcdError:
     return EtcdError(400, INVALID, text)
 
 
@@ -60,15 +60,15 @@ def permission_error(code: str, **fields: Field) -> EtcdError:
     return EtcdError(403, PERMISSION_DENIED, in_words(say(f"store.{code}", **fields)))
 
 
-def unavailable(reason: Said) -> EtcdError:
+def unavailable_error(reason: Said) -> EtcdError:
     return EtcdError(503, UNAVAILABLE, in_words(reason))
 
 
-def refusal_of(answer: requests.Unavailable | requests.Refused) -> EtcdError:
+def error_for_refusal(answer: requests.Unavailable | requests.Refused) -> EtcdError:
     """Translate a refusal by the store into an etcd error."""
     if isinstance(answer, requests.Unavailable):
-        return unavailable(unavailable_message(answer))
-    status, code, text = _REFUSED.get(answer.code, (429, EXHAUSTED, ""))
+        return unavailable_error(unavailable_message(answer))
+    status, code, text = _ERRORS_BY_REFUSAL.get(answer.code, (429, EXHAUSTED, ""))
     return EtcdError(status, code, text or in_words(say(f"store.{answer.code}", node=answer.about)))
 
 
@@ -76,12 +76,16 @@ TTL_MIN, TTL_MAX = 2, 9_000_000_000  # seconds, as in etcd
 STEPS_MAX = 128
 _INT64_LIMIT = 2**63
 # etcd's compare target -> (the store's attribute, the JSON field with the operand)
-_COMPARED = {"VALUE": ("value", "value"), "CREATE": ("created", "create_revision"), "MOD": ("changed", "mod_revision")}
+_COMPARE_TARGETS = {
+    "VALUE": ("value", "value"),
+    "CREATE": ("created", "create_revision"),
+    "MOD": ("changed", "mod_revision"),
+}
 
 Message = Mapping[str, Any]
 
 
-class Head(msgspec.Struct, frozen=True):
+class ResponseHeader(msgspec.Struct, frozen=True):
     """The header of every response.
 
     `term` grows with the generation of the store. Patroni considers a server stale if its term decreases.
@@ -102,127 +106,133 @@ class Head(msgspec.Struct, frozen=True):
         return {name: str(value) for name, value in fields.items() if value}
 
 
-def parse(body: bytes) -> Message:
+def parse_request(body: bytes) -> Message:
     """Decode the JSON of a request. Raises EtcdError."""
     try:
         document = decode_json(body or b"{}")
     except msgspec.DecodeError as error:
-        raise invalid(f"this is not JSON: {error}") from None
-    return _message(document, "the request")
+        raise invalid_argument_error(f"this is not JSON: {error}") from None
+    return _require_object(document, "the request")
 
 
 def range_request(fields: Message) -> requests.Read:
     _check_fields(fields, "key", "range_end", "serializable")
-    is_fresh = not _boolean(fields, "serializable")
-    return requests.Read(_key(fields), _bytes(fields, "range_end"), is_fresh)
+    is_fresh = not _boolean_field(fields, "serializable")
+    return requests.Read(_key_field(fields), _bytes_field(fields, "range_end"), is_fresh)
 
 
 def put_request(fields: Message) -> requests.Do:
-    return requests.Do(Transaction(then=(_put(fields),)))
+    return requests.Do(Transaction(then=(_parse_put(fields),)))
 
 
 def delete_request(fields: Message) -> requests.Do:
-    return requests.Do(Transaction(then=(_delete(fields),)))
+    return requests.Do(Transaction(then=(_parse_delete(fields),)))
 
 
 def transaction_request(fields: Message) -> requests.Do:
-    return requests.Do(_transaction(fields, is_nested=False))
+    return requests.Do(_parse_transaction(fields, is_nested=False))
 
 
 def grant_request(fields: Message) -> requests.Grant:
     _check_fields(fields, "TTL")  # an id that the client chooses could belong to another client
-    seconds = _number(fields, "TTL")
+    seconds = _number_field(fields, "TTL")
     if seconds > TTL_MAX:
         raise EtcdError(400, 11, "etcdserver: too large lease TTL")
     return requests.Grant(1000 * max(TTL_MIN, seconds))
 
 
-def lease_of(fields: Message) -> int:
+def parse_lease_id(fields: Message) -> int:
     _check_fields(fields, "ID")
-    return _number(fields, "ID")
+    return _number_field(fields, "ID")
 
 
 def watch_request(fields: Message) -> requests.Watch:
     _check_fields(fields, "create_request")
-    create = _message(fields.get("create_request"), "create_request")
+    create = _require_object(fields.get("create_request"), "create_request")
     _check_fields(create, "key", "range_end", "start_revision")
-    return requests.Watch(_key(create), _bytes(create, "range_end"), _number(create, "start_revision"))
+    return requests.Watch(
+        _key_field(create), _bytes_field(create, "range_end"), _number_field(create, "start_revision")
+    )
 
 
-def _transaction(fields: Message, *, is_nested: bool) -> Transaction:
+def _parse_transaction(fields: Message, *, is_nested: bool) -> Transaction:
     _check_fields(fields, "compare", "success", "failure")
-    compare = tuple(_compare(_message(item, "compare")) for item in _list(fields, "compare"))
-    then, otherwise = (_steps(_list(fields, name), is_nested=is_nested) for name in ("success", "failure"))
+    compare = tuple(_parse_compare(_require_object(item, "compare")) for item in _list_field(fields, "compare"))
+    then, otherwise = (_parse_steps(_list_field(fields, name), is_nested=is_nested) for name in ("success", "failure"))
     return Transaction(compare, then, otherwise)
 
 
-def _compare(fields: Message) -> Compare:
+def _parse_compare(fields: Message) -> Compare:
     target = fields.get("target", "VERSION")
-    if not isinstance(target, str) or target not in _COMPARED or fields.get("result", "EQUAL") != "EQUAL":
+    if not isinstance(target, str) or target not in _COMPARE_TARGETS or fields.get("result", "EQUAL") != "EQUAL":
         raise unimplemented_error("no-such-compare")
-    attribute, name = _COMPARED[target]
+    attribute, name = _COMPARE_TARGETS[target]
     _check_fields(fields, "target", "result", "key", name)
-    return Compare(_key(fields), attribute, _bytes(fields, name) if attribute == "value" else _number(fields, name))  # type: ignore[arg-type]
+    return Compare(
+        _key_field(fields),
+        attribute,
+        _bytes_field(fields, name) if attribute == "value" else _number_field(fields, name),
+    )  # type: ignore[arg-type]
 
 
-def _steps(operations: Sequence[Any], *, is_nested: bool) -> tuple[Step, ...]:
+def _parse_steps(operations: Sequence[Any], *, is_nested: bool) -> tuple[Step, ...]:
     if len(operations) > STEPS_MAX:
-        raise invalid("etcdserver: too many operations in txn request")
+        raise invalid_argument_error("etcdserver: too many operations in txn request")
     steps: list[Step] = []
     for operation in operations:
-        match _message(operation, "an operation"):
+        match _require_object(operation, "an operation"):
             case {"request_put": fields, **others} if not others:
-                steps.append(_put(_message(fields, "request_put")))
+                steps.append(_parse_put(_require_object(fields, "request_put")))
             case {"request_delete_range": fields, **others} if not others:
-                steps.append(_delete(_message(fields, "request_delete_range")))
+                steps.append(_parse_delete(_require_object(fields, "request_delete_range")))
             case {"request_txn": fields, **others} if not others and not is_nested:
-                steps.append(_transaction(_message(fields, "request_txn"), is_nested=True))
+                steps.append(_parse_transaction(_require_object(fields, "request_txn"), is_nested=True))
             case _:
                 raise unimplemented_error("no-such-step")
     keys = [step.key for step in steps if isinstance(step, Put)]
     if len({*keys}) < len(keys):
-        raise invalid("etcdserver: duplicate key given in txn request")
+        raise invalid_argument_error("etcdserver: duplicate key given in txn request")
     return tuple(steps)
 
 
-def _put(fields: Message) -> Put:
+def _parse_put(fields: Message) -> Put:
     _check_fields(fields, "key", "value", "lease")
-    return Put(_key(fields), _bytes(fields, "value"), _number(fields, "lease"))
+    return Put(_key_field(fields), _bytes_field(fields, "value"), _number_field(fields, "lease"))
 
 
-def _delete(fields: Message) -> Delete:
+def _parse_delete(fields: Message) -> Delete:
     _check_fields(fields, "key", "range_end")
-    return Delete(_key(fields), _bytes(fields, "range_end"))
+    return Delete(_key_field(fields), _bytes_field(fields, "range_end"))
 
 
-def _check_fields(fields: Message, *known: str) -> None:
+def _check_fields(fields: Message, *known_fields: str) -> None:
     """Refuse all fields except `known_fields`, unless they have their zero value. Raises EtcdError."""
     for name, value in fields.items():
-        if name not in known and value not in (None, False, 0, "", "0", [], {}):
+        if name not in known_fields and value not in (None, False, 0, "", "0", [], {}):
             raise unimplemented_error("no-such-field", field=name[:60])
 
 
-def _message(value: object, name: str) -> Message:
+def _require_object(value: object, name: str) -> Message:
     if not isinstance(value, dict):
-        raise invalid(f"{name} is not a JSON object")
+        raise invalid_argument_error(f"{name} is not a JSON object")
     return value
 
 
-def _list(fields: Message, name: str) -> Sequence[Any]:
+def _list_field(fields: Message, name: str) -> Sequence[Any]:
     value = fields.get(name) or []
     if not isinstance(value, list):
-        raise invalid(f"{name} is not a list")
+        raise invalid_argument_error(f"{name} is not a list")
     return value
 
 
-def _boolean(fields: Message, name: str) -> bool:
+def _boolean_field(fields: Message, name: str) -> bool:
     value = fields.get(name) or False
     if not isinstance(value, bool):
-        raise invalid(f"{name} is not true or false")
+        raise invalid_argument_error(f"{name} is not true or false")
     return value
 
 
-def _number(fields: Message, name: str) -> int:
+def _number_field(fields: Message, name: str) -> int:
     """Return a 64-bit number field, which may be written as a number or as a string."""
     value = fields.get(name) or 0
     try:
@@ -232,66 +242,66 @@ def _number(fields: Message, name: str) -> int:
     except ValueError:
         number = -1
     if not 0 <= number < _INT64_LIMIT:
-        raise invalid(f"{name} is not a whole number")
+        raise invalid_argument_error(f"{name} is not a whole number")
     return number
 
 
-def _bytes(fields: Message, name: str) -> bytes:
+def _bytes_field(fields: Message, name: str) -> bytes:
     try:
         return base64.b64decode(fields.get(name) or "", validate=True)
     except (TypeError, ValueError, binascii.Error):
-        raise invalid(f"illegal base64 data in {name}") from None
+        raise invalid_argument_error(f"illegal base64 data in {name}") from None
 
 
-def _key(fields: Message) -> bytes:
-    if not (key := _bytes(fields, "key")):
-        raise invalid("etcdserver: key is not provided")
+def _key_field(fields: Message) -> bytes:
+    if not (key := _bytes_field(fields, "key")):
+        raise invalid_argument_error("etcdserver: key is not provided")
     return key
 
 
-def range_response(head: Head, answer: requests.Found) -> Message:
-    rows = [_row(key, row) for key, row in answer.rows]
-    return {"header": head.to_json(), **({"kvs": rows, "count": str(len(rows))} if rows else {})}
+def range_response(header: ResponseHeader, answer: requests.ReadResult) -> Message:
+    rows = [_row_json(key, row) for key, row in answer.rows]
+    return {"header": header.to_json(), **({"kvs": rows, "count": str(len(rows))} if rows else {})}
 
 
-def put_response(head: Head, _answer: requests.TransactionDone) -> Message:
+def put_response(header: ResponseHeader, _answer: requests.TransactionDone) -> Message:
     """Build the response to a put or to the revocation of a lease. It has only a header."""
-    return {"header": head.to_json()}
+    return {"header": header.to_json()}
 
 
-def delete_response(head: Head, answer: requests.TransactionDone) -> Message:
-    return {"header": head.to_json(), **_count(answer.steps[0])}
+def delete_response(header: ResponseHeader, answer: requests.TransactionDone) -> Message:
+    return {"header": header.to_json(), **_deleted_count_json(answer.steps[0])}
 
 
-def transaction_response(head: Head, answer: requests.TransactionDone) -> Message:
-    return _outcome(head.to_json(), answer)
+def transaction_response(header: ResponseHeader, answer: requests.TransactionDone) -> Message:
+    return _transaction_json(header.to_json(), answer)
 
 
-def lease_response(head: Head, answer: requests.Granted) -> Message:
+def lease_response(header: ResponseHeader, answer: requests.Granted) -> Message:
     """Build the response to the grant or renewal of a lease. Without `TTL`, the lease does not exist."""
-    seconds = {"TTL": str(answer.ttl_ms // 1000)} if answer.ttl_ms > 0 else {}
-    return {"header": head.to_json(), "ID": str(answer.lease), **seconds}
+    ttl_field = {"TTL": str(answer.ttl_ms // 1000)} if answer.ttl_ms > 0 else {}
+    return {"header": header.to_json(), "ID": str(answer.lease), **ttl_field}
 
 
-def members_response(head: Head, name: str, address: str) -> Message:
+def members_response(header: ResponseHeader, name: str, address: str) -> Message:
     """Build the member list. It has only this node, because a lease must not move to another node's store."""
-    member = {"ID": str(head.member), "name": name, "peerURLs": [address], "clientURLs": [address]}
-    return {"header": head.to_json(), "members": [member]}
+    member = {"ID": str(header.member), "name": name, "peerURLs": [address], "clientURLs": [address]}
+    return {"header": header.to_json(), "members": [member]}
 
 
-def watch_response(head: Head, answer: object) -> Message:
+def watch_response(header: ResponseHeader, answer: object) -> Message:
     """Build the next message of a watch."""
     match answer:
-        case requests.Seen():
-            return {"header": head.to_json(), "events": _encode_events(answer.events)}
+        case requests.WatchEvents():
+            return {"header": header.to_json(), "events": _encode_events(answer.events)}
         case requests.WatchEnded():
-            return {"header": head.to_json(), "canceled": True, "compact_revision": str(answer.oldest)}
+            return {"header": header.to_json(), "canceled": True, "compact_revision": str(answer.oldest)}
         case _:
-            return {"header": head.to_json(), "created": True}
+            return {"header": header.to_json(), "created": True}
 
 
-def _outcome(header: Message, answer: requests.TransactionDone) -> Message:
-    responses = [_step(step, answer.revision) for step in answer.steps]
+def _transaction_json(header: Message, answer: requests.TransactionDone) -> Message:
+    responses = [_step_json(step, answer.revision) for step in answer.steps]
     return {
         "header": header,
         **({"succeeded": True} if answer.succeeded else {}),
@@ -299,21 +309,21 @@ def _outcome(header: Message, answer: requests.TransactionDone) -> Message:
     }
 
 
-def _step(step: requests.TransactionDone | int | None, revision: int) -> Message:
+def _step_json(step: requests.TransactionDone | int | None, revision: int) -> Message:
     match step:
         case None:
             return {"response_put": {"header": {"revision": str(revision)}}}
         case int():
-            return {"response_delete_range": {"header": {"revision": str(revision)}, **_count(step)}}
+            return {"response_delete_range": {"header": {"revision": str(revision)}, **_deleted_count_json(step)}}
         case _:
-            return {"response_txn": _outcome({}, step)}
+            return {"response_txn": _transaction_json({}, step)}
 
 
-def _count(step: requests.TransactionDone | int | None) -> Message:
+def _deleted_count_json(step: requests.TransactionDone | int | None) -> Message:
     return {"deleted": str(step)} if step else {}
 
 
-def _row(key: bytes, row: KeyValue) -> Message:
+def _row_json(key: bytes, row: KeyValue) -> Message:
     numbers = {"create_revision": row.created, "mod_revision": row.changed, "version": row.version}
     value = {"value": _base64(row.value)} if row.value else {}
     lease = {"lease": str(row.lease)} if row.lease else {}
@@ -323,13 +333,13 @@ def _row(key: bytes, row: KeyValue) -> Message:
 @functools.lru_cache(maxsize=4)
 def _encode_events(events: tuple[Event, ...]) -> msgspec.Raw:
     """Encode events as JSON. Watches of the same keys get the same events in succession, and share the cached result."""
-    return msgspec.Raw(msgspec.json.encode([_event(event) for event in events]))
+    return msgspec.Raw(msgspec.json.encode([_event_json(event) for event in events]))
 
 
-def _event(event: Event) -> Message:
+def _event_json(event: Event) -> Message:
     if event.row is None:
         return {"type": "DELETE", "kv": {"key": _base64(event.key), "mod_revision": str(event.revision)}}
-    return {"kv": _row(event.key, event.row)}
+    return {"kv": _row_json(event.key, event.row)}
 
 
 def _base64(data: bytes) -> str:

@@ -21,8 +21,8 @@ from quorate.model.sentences import say
 from quorate.model.settings import Settings
 from quorate.model.store.requests import ETCD_SOCKET_NAME, ETCD_USER
 
-from .application import Application, Users
-from .entrance import UserEntrance, find_uids
+from .application import Application, UserAuthorizer
+from .entrance import PerUserListener, find_uids
 from .link import StoreLink
 
 EXIT_CONFIGURATION = 78
@@ -35,17 +35,17 @@ def format_url(endpoint: tuple[str, int]) -> str:
 
 
 async def serve(
-    settings: Settings, paths: places.Places, log: Log, logs: LogForOthers, listening: socket.socket | None
+    settings: Settings, paths: places.Places, log: Log, logs: LogForOthers, listening_socket: socket.socket | None
 ) -> None:
     """Serve until the process receives SIGTERM or SIGINT."""
     assert settings.store.listen is not None
     address = format_url(settings.store.listen)
-    users = Users(
+    users = UserAuthorizer(
         settings.store.allow, lambda user: log.write("warning", "store", {"what": say("store.refused-user", user=user)})
     )
     link, lease_link = StoreLink(paths.run / ETCD_SOCKET_NAME), StoreLink(paths.run / ETCD_SOCKET_NAME)
     server = make_server(Application(settings.node, address, link, lease_link, users))
-    allowed = find_uids(settings.store.allow)
+    allowed_uids = find_uids(settings.store.allow)
     unprivileged.drop_privileges(ETCD_USER)
     unprivileged.confine("etcd", [Need("run", str(paths.run)), Need("read", "/etc/passwd")], log)
     stop_requested = asyncio.Event()
@@ -55,8 +55,8 @@ async def serve(
         loop.add_signal_handler(signal_number, stop_requested.set)
     link_tasks = {asyncio.create_task(link.run()), asyncio.create_task(lease_link.run())}
     server_task = None
-    if listening is not None:  # otherwise the supervisor restarts this process when the port is free
-        server_task = asyncio.create_task(server.serve([UserEntrance(listening, allowed)]))
+    if listening_socket is not None:  # otherwise the supervisor restarts this process when the port is free
+        server_task = asyncio.create_task(server.serve([PerUserListener(listening_socket, allowed_uids)]))
         log.write(
             "notice", "started", {"process": f"The store's interface for Patroni at {address}", "version": __version__}
         )

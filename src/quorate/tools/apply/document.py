@@ -16,7 +16,7 @@ from typing import Any
 import msgspec
 
 from quorate.model.files.problems import Path
-from quorate.model.files.toml import NotToml, TooDeep, values_of
+from quorate.model.files.toml import TomlSyntaxError, TomlTooDeepError, values_of
 from quorate.model.sentences import Said, say
 from quorate.model.settings import OPTIONS, TABLES, Mistake, Settings, SettingsError, decode_file
 from quorate.model.settings.parser import SettingsReader
@@ -25,12 +25,12 @@ from quorate.model.settings.raw import Raw
 from ..shell.language.parse import keyword_of
 
 RESOURCES = "resources"
-_LISTS = ("started", "stopped", "absent")
-_KEYS = ("crm", *_LISTS, "prune")
-_YAML = re.compile(r"---\s*$|[\w-]+:(\s|$)")
+_LIST_KEYS = ("started", "stopped", "absent")
+_RESOURCE_KEYS = ("crm", *_LIST_KEYS, "prune")
+_YAML_START = re.compile(r"---\s*$|[\w-]+:(\s|$)")
 
 
-class Resources(msgspec.Struct, frozen=True, kw_only=True):
+class ResourcesTable(msgspec.Struct, frozen=True, kw_only=True):
     """The table `[resources]` of a document."""
 
     crm: str = ""  # the configuration, in the crm shell's language
@@ -49,12 +49,12 @@ class Document(msgspec.Struct, frozen=True, kw_only=True):
     # None if the document has no nodes. Their `node` is always the first node, whichever machine this is.
     settings: Settings | None = None
     values: Raw = {}  # the keys of the settings as they were written
-    resources: Resources = Resources()
+    resources: ResourcesTable = ResourcesTable()
 
 
-def read(data: bytes, source: str) -> Document:
+def parse_document(data: bytes, source: str) -> Document:
     """Parse a document. Raises SettingsError with all errors."""
-    return _DocumentReader(decode_file(data, source), source).document()
+    return _DocumentReader(decode_file(data, source), source).read_document()
 
 
 class _DocumentReader(SettingsReader):
@@ -62,28 +62,30 @@ class _DocumentReader(SettingsReader):
         super().__init__(text, source)
         self._values: Raw = {}
 
-    def document(self) -> Document:
+    def read_document(self) -> Document:
         values = self._parse()
         if not values:
-            raise self._unusable("it is empty", "`quorate apply --export` prints the document of a running cluster")
-        resources = self._resources(self._subtable(values, RESOURCES))
+            raise self._document_error(
+                "it is empty", "`quorate apply --export` prints the document of a running cluster"
+            )
+        resources = self._read_resources_table(self._subtable(values, RESOURCES))
         values.pop(RESOURCES, None)
         if "node" in values:
             del values["node"]
-            self._mistake(("node",), "the document is the same for all nodes", "remove this line")
+            self._add_error(("node",), "the document is the same for all nodes", "remove this line")
         self._values = values
-        self._unknown_keys(values)
+        self._check_unknown_keys(values)
         if self.errors:  # a key that is missing only because of a misspelling is not a separate error
             raise SettingsError(sorted(self.errors, key=lambda error: error.line))
         if set(values) <= {"cluster"}:
             cluster = values.get("cluster", "")
             if not isinstance(cluster, str):
-                self._mistake(("cluster",), say("mistakes.no-text", value=repr(cluster)), say("mistakes.write-text"))
+                self._add_error(("cluster",), say("mistakes.no-text", value=repr(cluster)), say("mistakes.write-text"))
                 raise SettingsError(self.errors)
             return Document(source=self.source, cluster=cluster, resources=resources)
         if "nodes" not in values:
             key = next(key for key in values if key != "cluster")
-            self._mistake(
+            self._add_error(
                 (key,),
                 "a document has all settings or none",
                 "add [[nodes]] and the rest, as `quorate settings` prints them",
@@ -93,7 +95,7 @@ class _DocumentReader(SettingsReader):
             settings = self.settings(Settings)
         except SettingsError as error:  # the user did not write `node`, so errors about it are dropped
             raise SettingsError(
-                [problem for problem in error.mistakes if problem.key != "node"] or error.mistakes
+                [problem for problem in error.problems if problem.key != "node"] or error.problems
             ) from None
         return Document(
             source=self.source, cluster=settings.cluster, settings=settings, values=values, resources=resources
@@ -102,69 +104,73 @@ class _DocumentReader(SettingsReader):
     def _load(self) -> Raw:
         """Return the values for the reader of quorate.toml, as if this were the file of the first node."""
         rows = self._values["nodes"]
-        first = rows[0] if isinstance(rows, list) and rows and isinstance(rows[0], dict) else {}
-        return {**self._values, "node": first.get("name")}
+        first_node = rows[0] if isinstance(rows, list) and rows and isinstance(rows[0], dict) else {}
+        return {**self._values, "node": first_node.get("name")}
 
-    def _unknown_keys(self, raw: Raw) -> None:
-        known = [*(option.name for option in OPTIONS if not option.table), *TABLES]
-        misplaced = [key for key in raw if key in _KEYS]
-        for key in misplaced:
-            self._mistake((key,), say("mistakes.unknown-key"), say("mistakes.of-table", table=RESOURCES))
-        self._check_keys_in((), {key: None for key in raw if key not in misplaced}, [*known, RESOURCES])
-        super()._unknown_keys({key: value for key, value in raw.items() if key in known})
+    def _check_unknown_keys(self, raw: Raw) -> None:
+        known_keys = [*(option.name for option in OPTIONS if not option.table), *TABLES]
+        misplaced_keys = [key for key in raw if key in _RESOURCE_KEYS]
+        for key in misplaced_keys:
+            self._add_error((key,), say("mistakes.unknown-key"), say("mistakes.of-table", table=RESOURCES))
+        self._check_keys_in((), {key: None for key in raw if key not in misplaced_keys}, [*known_keys, RESOURCES])
+        super()._check_unknown_keys({key: value for key, value in raw.items() if key in known_keys})
 
     def _parse(self) -> Raw:
-        first = next(
+        first_line = next(
             (line.strip() for line in self.text.splitlines() if line.strip() and not line.lstrip().startswith("#")), ""
         )
         try:
-            return self._json() if first.startswith("{") else values_of(self.text, self.source)
-        except (RecursionError, TooDeep):
-            raise self._unusable(say("mistakes.too-deep"), say("mistakes.name-file")) from None
-        except NotToml as error:
-            if first and keyword_of(first.split()[0]) is not None and first.split()[1:2] != ["="]:
-                raise self._unusable(
+            return self._parse_json() if first_line.startswith("{") else values_of(self.text, self.source)
+        except (RecursionError, TomlTooDeepError):
+            raise self._document_error(say("mistakes.too-deep"), say("mistakes.name-file")) from None
+        except TomlSyntaxError as error:
+            if first_line and keyword_of(first_line.split()[0]) is not None and first_line.split()[1:2] != ["="]:
+                raise self._document_error(
                     "it has only crm text", "put it below [resources], between crm = ''' and '''"
                 ) from None
-            if first.startswith("<") or _YAML.match(first) or os.path.splitext(self.source)[1] in (".yml", ".yaml"):
-                other = "XML" if first.startswith("<") else "YAML"
-                raise self._unusable(
-                    f"it looks like {other}", "write TOML or JSON; `quorate apply --export` prints an example"
+            if (
+                first_line.startswith("<")
+                or _YAML_START.match(first_line)
+                or os.path.splitext(self.source)[1] in (".yml", ".yaml")
+            ):
+                format_name = "XML" if first_line.startswith("<") else "YAML"
+                raise self._document_error(
+                    f"it looks like {format_name}", "write TOML or JSON; `quorate apply --export` prints an example"
                 ) from None
-            raise SettingsError([error.mistake]) from None
+            raise SettingsError([error.problem]) from None
 
-    def _json(self) -> Raw:
+    def _parse_json(self) -> Raw:
         try:
-            values: Raw = json.loads(self.text, object_pairs_hook=self._object)
+            values: Raw = json.loads(self.text, object_pairs_hook=self._build_json_object)
             json.dumps(values, ensure_ascii=False).encode()  # reject unpaired surrogates
         except json.JSONDecodeError as error:
-            raise self._unusable(
+            raise self._document_error(
                 f"it is not valid JSON ({error.msg})", say("mistakes.correct-line"), error.lineno
             ) from None
         except (ValueError, RecursionError) as error:
-            raise self._unusable(f"it is not valid JSON ({error})", say("mistakes.correct-text")) from None
+            raise self._document_error(f"it is not valid JSON ({error})", say("mistakes.correct-text")) from None
         return values
 
-    def _object(self, pairs: list[tuple[str, Any]]) -> Raw:
+    def _build_json_object(self, pairs: list[tuple[str, Any]]) -> Raw:
         """Build a JSON object by TOML's rules: refuse duplicate keys, and drop null values."""
         values: Raw = {}
         for key, value in pairs:
             if key in values:
-                raise self._unusable(f"the key {key} appears twice in one object", "remove one")
+                raise self._document_error(f"the key {key} appears twice in one object", "remove one")
             values[key] = value
         return {key: value for key, value in values.items() if value is not None}
 
-    def _unusable(self, problem: Said, remedy: Said, line: int = 0) -> SettingsError:
+    def _document_error(self, problem: Said, remedy: Said, line: int = 0) -> SettingsError:
         return SettingsError([Mistake(source=self.source, line=line, key="", what=problem, remedy=remedy)])
 
-    def _resources(self, table: Raw) -> Resources:
-        self._check_keys_in((RESOURCES,), table, _KEYS)
+    def _read_resources_table(self, table: Raw) -> ResourcesTable:
+        self._check_keys_in((RESOURCES,), table, _RESOURCE_KEYS)
         if errors := list(_resource_errors(table)):
             for error in errors:
-                self._mistake(*error)
-            return Resources()
+                self._add_error(*error)
+            return ResourcesTable()
         crm = table.get("crm", "")
-        return Resources(
+        return ResourcesTable(
             crm=crm,
             started=tuple(table.get("started", ())),
             stopped=tuple(table.get("stopped", ())),
@@ -175,12 +181,12 @@ class _DocumentReader(SettingsReader):
 
     def _lines_above(self, crm: str) -> int | None:
         """Return the number of lines before the crm text, or None if that text does not appear verbatim in the file."""
-        key = self.lines.get((RESOURCES, "crm"))
-        if key is None or not crm:
+        key_line = self.key_lines.get((RESOURCES, "crm"))
+        if key_line is None or not crm:
             return None
-        rest = "\n".join(self.text.splitlines()[key - 1 :])
+        rest = "\n".join(self.text.splitlines()[key_line - 1 :])
         offset = rest.find(crm)
-        return None if offset < 0 else key - 1 + rest.count("\n", 0, offset)
+        return None if offset < 0 else key_line - 1 + rest.count("\n", 0, offset)
 
 
 def _resource_errors(table: Raw) -> Iterator[tuple[Path, Said, Said]]:
@@ -195,12 +201,12 @@ def _resource_errors(table: Raw) -> Iterator[tuple[Path, Said, Said]]:
             "without the key crm, it would remove everything",
             "add crm with everything that should stay",
         )
-    seen: dict[str, str] = {}
-    for key in _LISTS:
+    list_by_name: dict[str, str] = {}
+    for key in _LIST_KEYS:
         names = table.get(key, [])
         if not isinstance(names, list) or not all(isinstance(name, str) for name in names):
             yield (RESOURCES, key), "it is not a list of names", f'write it like {key} = ["web"]'
             continue
         for name in names:
-            if seen.setdefault(name, key) != key:
-                yield (RESOURCES, key), f"{name} is also in {seen[name]}", "remove it from one of them"
+            if list_by_name.setdefault(name, key) != key:
+                yield (RESOURCES, key), f"{name} is also in {list_by_name[name]}", "remove it from one of them"

@@ -12,17 +12,17 @@ from collections.abc import Iterator
 from lxml import etree
 
 from quorate.model.cib import Cib
-from quorate.model.cib.remotes import names_in
+from quorate.model.cib.remotes import remote_and_guest_names
 from quorate.model.node_names import canonical_name
 from quorate.model.secrets import MARK
 from quorate.model.values import boolean, is_true
 
 from ..shell.language.kinds import (
     CONSTRAINT_TAGS,
-    CONTAINERS,
+    CONTAINER_TAGS,
     RESOURCE_TAGS,
+    ConfigObject,
     Element,
-    Object,
     assign_ids,
     members,
     objects,
@@ -31,18 +31,18 @@ from ..shell.language.kinds import (
 from ..shell.language.lexer import LanguageError
 from ..shell.levels.configure_load import LoadedLine, stage_lines
 from ..shell.session import Session
-from ..shell.structure import detach, did_you_mean, find
-from .document import Resources
+from ..shell.structure import detach, did_you_mean, find_object
+from .document import ResourcesTable
 
-NODE_SWITCHES = ("standby", "maintenance")
-RESOURCE_SWITCHES = ("target-role", "maintenance", "is-managed")
-CLUSTER_SWITCHES = ("maintenance-mode", "stop-all-resources")
+NODE_STATE_ATTRIBUTES = ("standby", "maintenance")
+RESOURCE_STATE_ATTRIBUTES = ("target-role", "maintenance", "is-managed")
+CLUSTER_STATE_OPTIONS = ("maintenance-mode", "stop-all-resources")
 # the id prefix of constraints from `crm resource move` and `ban`, and from drills (failover tests)
 _CLI_PREFIX = "cli-"
 META, PARAMETERS = "meta_attributes", "instance_attributes"
 
 
-def is_move(item: Object) -> bool:
+def is_move(item: ConfigObject) -> bool:
     """Return whether an object is a constraint that a move or ban command has created."""
     return item.element.tag in CONSTRAINT_TAGS and item.id.startswith(_CLI_PREFIX)
 
@@ -60,43 +60,45 @@ def transient_pairs(cib: Cib, node: str, name: str) -> list[Element]:
 
 def _add_pair(used_ids: set[str], element: Element, tag: str, name: str, value: str) -> None:
     """Add an nvpair to the first set without a rule. New ids are added to `used_ids`, the ids of the configuration."""
-    plain = (
+    sets_without_rule = (
         attribute_set
         for attribute_set in element.iterchildren(tag)
         if attribute_set.get("id-ref") is None and attribute_set.find("rule") is None
     )
-    holder = next(plain, None)
-    if holder is None:
-        holder = etree.Element(tag)
-        element.insert(0, holder)
-    etree.SubElement(holder, "nvpair", name=name, value=value)
+    target_set = next(sets_without_rule, None)
+    if target_set is None:
+        target_set = etree.Element(tag)
+        element.insert(0, target_set)
+    etree.SubElement(target_set, "nvpair", name=name, value=value)
     assign_ids(element, used_ids)
 
 
-def carry_over(used_ids: set[str], old: Element, new: Element) -> None:
+def copy_operator_state(used_ids: set[str], old: Element, new: Element) -> None:
     """Copy operator state that the new definition of a resource does not name from its old definition.
 
     This includes state that it inherited from a group or clone that it has left.
     """
-    holders = {container.get("id") for container in new.iterancestors(*CONTAINERS)}
-    left = [container for container in old.iterancestors(*CONTAINERS) if container.get("id") not in holders]
-    kept = [(META, pair) for name in RESOURCE_SWITCHES for pair in _pairs(old, META, name)]
-    kept += [
-        (META, pair)
-        for container in left
-        for name in RESOURCE_SWITCHES
-        for pair in _pairs(container, META, name)
-        if _is_on(pair)
+    container_ids = {container.get("id") for container in new.iterancestors(*CONTAINER_TAGS)}
+    former_containers = [
+        container for container in old.iterancestors(*CONTAINER_TAGS) if container.get("id") not in container_ids
     ]
-    kept += [
+    pairs_to_copy = [(META, pair) for name in RESOURCE_STATE_ATTRIBUTES for pair in _pairs(old, META, name)]
+    pairs_to_copy += [
+        (META, pair)
+        for container in former_containers
+        for name in RESOURCE_STATE_ATTRIBUTES
+        for pair in _pairs(container, META, name)
+        if _is_active(pair)
+    ]
+    pairs_to_copy += [
         (PARAMETERS, pair)
         for pair in old.iterfind(f"{PARAMETERS}/nvpair")
         if (pair.get("value") or "").startswith(MARK)
     ]
-    for tag, pair in kept:
-        holder, name = pair.getparent(), pair.get("name") or ""
+    for tag, pair in pairs_to_copy:
+        parent_set, name = pair.getparent(), pair.get("name") or ""
         has_rule = (
-            holder is not None and holder.find("rule") is not None
+            parent_set is not None and parent_set.find("rule") is not None
         )  # no command writes a rule, so the pair is part of the definition
         if not has_rule and not _pairs(new, tag, name):
             _add_pair(used_ids, new, tag, name, pair.get("value") or "")
@@ -104,31 +106,33 @@ def carry_over(used_ids: set[str], old: Element, new: Element) -> None:
 
 def without_operator_state(cib: Cib) -> Cib:
     """Return a copy of the CIB without operator state."""
-    bare = cib.copy()
-    for item in list(objects(bare.configuration)):
-        for element in [item.element] if is_move(item) else list(_switches(item)):
-            holder = element.getparent()
-            assert holder is not None
-            holder.remove(element)
-            if not len(holder) and holder.getparent() is item.element:
-                item.element.remove(holder)
-    bare.touch()
-    return bare
+    stripped_cib = cib.copy()
+    for item in list(objects(stripped_cib.configuration)):
+        for element in [item.element] if is_move(item) else list(_operator_state_pairs(item)):
+            parent = element.getparent()
+            assert parent is not None
+            parent.remove(element)
+            if not len(parent) and parent.getparent() is item.element:
+                item.element.remove(parent)
+    stripped_cib.invalidate_caches()
+    return stripped_cib
 
 
-def in_force(cib: Cib) -> list[str]:
+def describe_active_state(cib: Cib) -> list[str]:
     """Return a short description of each piece of operator state that is active."""
     descriptions = []
     for item in objects(cib.configuration):
         if is_move(item):
             descriptions.append(f"{item.keyword} {item.id}")
-        for pair in filter(_is_on, _switches(item)):
+        for pair in filter(_is_active, _operator_state_pairs(item)):
             descriptions.append(
                 f"{'the cluster' if item.keyword == 'property' else item.id}: {pair.get('name')}={pair.get('value')}"
             )
     for node in (state.get("uname") or "" for state in cib.status.iterchildren("node_state")):
-        switches = (pair for name in NODE_SWITCHES for pair in transient_pairs(cib, node, name) if _is_on(pair))
-        descriptions += [f"{node}: {pair.get('name')}={pair.get('value')} until it reboots" for pair in switches]
+        active_pairs = (
+            pair for name in NODE_STATE_ATTRIBUTES for pair in transient_pairs(cib, node, name) if _is_active(pair)
+        )
+        descriptions += [f"{node}: {pair.get('name')}={pair.get('value')} until it reboots" for pair in active_pairs]
     return descriptions
 
 
@@ -140,27 +144,26 @@ def after_maintenance(cib: Cib) -> Element | None:
     pairs = [
         pair
         for pair in root.iter("nvpair")
-        if pair.get("name") in ("maintenance", "maintenance-mode", "is-managed") and _is_on(pair)
+        if pair.get("name") in ("maintenance", "maintenance-mode", "is-managed") and _is_active(pair)
     ]
     for pair in pairs:
         pair.set("value", "true" if pair.get("name") == "is-managed" else "false")
     return root if pairs else None
 
 
-def _switches(item: Object) -> Iterator[Element]:
+def _operator_state_pairs(item: ConfigObject) -> Iterator[Element]:
     """Yield the nvpairs of an object that hold operator state."""
     element = item.element
     if item.keyword == "node":
-        yield from (pair for name in NODE_SWITCHES for pair in _pairs(element, PARAMETERS, name))
+        yield from (pair for name in NODE_STATE_ATTRIBUTES for pair in _pairs(element, PARAMETERS, name))
     elif element.tag in RESOURCE_TAGS:
-        yield from (pair for name in RESOURCE_SWITCHES for pair in _pairs(element, META, name))
+        yield from (pair for name in RESOURCE_STATE_ATTRIBUTES for pair in _pairs(element, META, name))
     elif item.keyword == "property":
-        yield from (pair for pair in element.iterchildren("nvpair") if pair.get("name") in CLUSTER_SWITCHES)
+        yield from (pair for pair in element.iterchildren("nvpair") if pair.get("name") in CLUSTER_STATE_OPTIONS)
 
 
-def _is_on(pair: Element) -> bool:
-    """Return whether an nvpair of operator state differs from normal operation, such as standby=on or is-managed=false.
-    """
+def _is_active(pair: Element) -> bool:
+    """Return whether an nvpair of operator state differs from normal operation, such as standby=on or is-managed=false."""
     value = pair.get("value") or ""
     if pair.get("name") == "target-role":
         return value.lower() in ("stopped", "unpromoted", "slave")
@@ -171,67 +174,70 @@ def _is_on(pair: Element) -> bool:
 # maintenance.
 
 
-def put_node(session: Session, line: LoadedLine, element: Element) -> list[tuple[str, str]]:
+def stage_node_line(session: Session, line: LoadedLine, element: Element) -> list[tuple[str, str]]:
     """Stage a `node` line, whose parsed form is `element`.
 
     Return the transient attributes that must be cleared, as (node, attribute). standby=off already holds if standby was
     never set, and `true` means the same as `on`. Raises LanguageError.
     """
     staged = session.staged
-    known = staged.node_names()
-    name = canonical_name(element.get("uname") or "", known)
-    if name not in known and element.get("type") != "remote":
-        remedy = did_you_mean(name, known) or f"; the nodes are {', '.join(known)}"
+    node_names = staged.node_names()
+    name = canonical_name(element.get("uname") or "", node_names)
+    if name not in node_names and element.get("type") != "remote":
+        remedy = did_you_mean(name, node_names) or f"; the nodes are {', '.join(node_names)}"
         raise LanguageError(f"line {line.number}: there is no node {name}{remedy}")
-    before = {
-        switch: [pair.get("value") for pair in _permanent_pairs(staged.cib, name, switch)] for switch in NODE_SWITCHES
+    previous_values = {
+        switch: [pair.get("value") for pair in _permanent_pairs(staged.cib, name, switch)]
+        for switch in NODE_STATE_ATTRIBUTES
     }
-    was_there = _node(staged.cib, name) is not None
+    node_existed = _find_node(staged.cib, name) is not None
     stage_lines(session, [line], whole=False)
-    node = _node(staged.cib, name)
+    node = _find_node(staged.cib, name)
     assert node is not None
-    if not was_there and name in names_in(staged.configuration):
+    if not node_existed and name in remote_and_guest_names(staged.configuration):
         node.set("type", "remote")
-    cleared = []
-    for attribute, former in before.items():
+    attributes_to_clear = []
+    for attribute, old_values in previous_values.items():
         for text in (pair.get("value") or "" for pair in _pairs(element, PARAMETERS, attribute)[-1:]):
             if (is_on := boolean(text)) is None:
                 raise LanguageError(
                     f"line {line.number}: {attribute}={text} is neither on nor off",
                     remedy=f"write {attribute}=on or off",
                 )
-            _reconcile_pairs(_pairs(node, PARAMETERS, attribute), former, text)
+            _reconcile_pairs(_pairs(node, PARAMETERS, attribute), old_values, text)
             if not is_on and any(is_true(pair.get("value")) for pair in transient_pairs(staged.cib, name, attribute)):
-                cleared.append((name, attribute))
-    if not was_there and node.find(".//nvpair") is None:
+                attributes_to_clear.append((name, attribute))
+    if not node_existed and node.find(".//nvpair") is None:
         detach(node)
-    staged.cib.touch()
-    return cleared
+    staged.cib.invalidate_caches()
+    return attributes_to_clear
 
 
-def _reconcile_pairs(pairs: list[Element], former: list[str | None], text: str) -> None:
+def _reconcile_pairs(pairs: list[Element], old_values: list[str | None], text: str) -> None:
     """Set all nvpairs of one attribute to `text`, or restore their `old_values` if those mean the same."""
-    is_unchanged = all(is_true(value) == is_true(text) for value in former) if former else not is_true(text)
+    is_unchanged = all(is_true(value) == is_true(text) for value in old_values) if old_values else not is_true(text)
     for index, pair in enumerate(pairs):
-        if is_unchanged and len(pairs) > len(former) and index == 0:  # the line has added this pair to the first set
+        if (
+            is_unchanged and len(pairs) > len(old_values) and index == 0
+        ):  # the line has added this pair to the first set
             detach(pair)
         else:
-            pair.set("value", (former[index - len(pairs)] or "") if is_unchanged else text)
+            pair.set("value", (old_values[index - len(pairs)] or "") if is_unchanged else text)
 
 
-def _node(cib: Cib, name: str) -> Element | None:
+def _find_node(cib: Cib, name: str) -> Element | None:
     return next((node for node in cib.configuration.iterfind("nodes/node") if node.get("uname") == name), None)
 
 
 def _permanent_pairs(cib: Cib, node: str, name: str) -> list[Element]:
-    element = _node(cib, node)
+    element = _find_node(cib, node)
     return [] if element is None else _pairs(element, PARAMETERS, name)
 
 
 # The lists `started` and `stopped` of a document set target roles. A role is changed only where it differs.
 
 
-def set_roles(configuration: Element, resources: Resources) -> None:
+def set_roles(configuration: Element, resources: ResourcesTable) -> None:
     """Set the target roles as `crm resource stop` and `start` do: a role applies to everything inside the resource.
     Raises LanguageError.
     """
@@ -239,31 +245,34 @@ def set_roles(configuration: Element, resources: Resources) -> None:
         *(("stopped", resource_id) for resource_id in resources.stopped),
         *(("started", resource_id) for resource_id in resources.started),
     ):
-        resource = find(configuration, name)
+        resource = find_object(configuration, name)
         if resource is None or resource.element.tag not in RESOURCE_TAGS:
-            known = [item.id for item in objects(configuration) if item.element.tag in RESOURCE_TAGS]
-            remedy = did_you_mean(name, known) or "; define it, or remove it from the list"
+            resource_ids = [item.id for item in objects(configuration) if item.element.tag in RESOURCE_TAGS]
+            remedy = did_you_mean(name, resource_ids) or "; define it, or remove it from the list"
             raise LanguageError(f"resources.{key}: there is no resource {name}{remedy}")
         if key == "stopped":
-            _stop(configuration, resource.element)
-        elif holder := next(
+            _set_stopped(configuration, resource.element)
+        elif stopped_container := next(
             (
                 container.get("id")
-                for container in resource.element.iterancestors(*CONTAINERS)
+                for container in resource.element.iterancestors(*CONTAINER_TAGS)
                 if _stopped_pairs(container)
             ),
             None,
         ):
-            raise LanguageError(f"resources.started: {name} is in {holder}, which is stopped", remedy=f"start {holder}")
+            raise LanguageError(
+                f"resources.started: {name} is in {stopped_container}, which is stopped",
+                remedy=f"start {stopped_container}",
+            )
         else:
-            _start(configuration, resource.element, set(resources.stopped))
+            _set_started(configuration, resource.element, set(resources.stopped))
 
 
 def _stopped_pairs(element: Element, tag: str = META) -> list[Element]:
     return [pair for pair in _pairs(element, tag, "target-role") if (pair.get("value") or "").lower() == "stopped"]
 
 
-def _stop(configuration: Element, element: Element) -> None:
+def _set_stopped(configuration: Element, element: Element) -> None:
     for resource in element.iter(*RESOURCE_TAGS):
         for pair in _pairs(resource, META, "target-role"):
             if pair not in _stopped_pairs(resource):
@@ -276,7 +285,7 @@ def _is_stopped(element: Element) -> bool:
     return bool(_stopped_pairs(element)) or (bool(members(element)) and all(map(_is_stopped, members(element))))
 
 
-def _start(configuration: Element, element: Element, excluded: set[str]) -> None:
+def _set_started(configuration: Element, element: Element, excluded: set[str]) -> None:
     for resource in element.iter(*RESOURCE_TAGS):
         for pair in _stopped_pairs(resource) if resource.get("id") not in excluded else ():
             pair.set("value", "Started")

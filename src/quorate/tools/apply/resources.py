@@ -25,25 +25,34 @@ from ..failure import CommandFailed, Exit
 from ..history import restore
 from ..invocation import Invocation
 from ..shell.configuration import StagedCib
-from ..shell.language.kinds import CONTAINERS, REFERENCES, RESOURCE_TAGS, Element, Object, members, objects, taken_ids
+from ..shell.language.kinds import (
+    CONTAINER_TAGS,
+    REFERENCE_TAGS,
+    RESOURCE_TAGS,
+    ConfigObject,
+    Element,
+    members,
+    objects,
+    taken_ids,
+)
 from ..shell.language.lexer import LanguageError
 from ..shell.language.others import PROPERTY_SET
 from ..shell.language.parse import parse
 from ..shell.language.resources import MEMBER
 from ..shell.levels.configure_load import LoadedLine, defined_objects, ordered_lines, stage_lines
 from ..shell.session import Session
-from ..shell.structure import delete, detach, find, section
+from ..shell.structure import delete, detach, ensure_section, find_object
 from . import operator_state
-from .document import Document, Resources
-from .operator_state import put_node, set_roles
+from .document import Document, ResourcesTable
+from .operator_state import set_roles, stage_node_line
 
 WRITTEN_BY_CLUSTER = ("dc-version", "cluster-name", "cluster-infrastructure", "have-watchdog", "last-lrm-refresh")
 # Properties that a new cluster starts with. Any other value was set by the operator.
 INITIAL_PROPERTIES = ((OPTION, REFUSED), (FAILOVER_TIME, AUTO))
-_OPTIONS = ("property", "rsc_defaults", "op_defaults")
+_OPTION_KEYWORDS = ("property", "rsc_defaults", "op_defaults")
 _PARENT_KEYWORDS = ("group", "clone", "ms", "promotable", "bundle")
 _ACL_SUBJECTS = ("user", "acl_target", "acl_group")
-_LINE = re.compile(r"line (\d+): (.*)", re.DOTALL)
+_LINE_PREFIX = re.compile(r"line (\d+): (.*)", re.DOTALL)
 
 
 class ResourceChange(msgspec.Struct, frozen=True, kw_only=True):
@@ -51,21 +60,21 @@ class ResourceChange(msgspec.Struct, frozen=True, kw_only=True):
 
     result: Cib  # The CIB after the change.
     patch: bytes = b""  # Empty if the configuration does not change.
-    lines: tuple[str, ...] = ()  # The diff to show to the user.
-    cleared: tuple[tuple[str, str], ...] = ()  # The transient attributes to delete, as (node, attribute).
+    diff_lines: tuple[str, ...] = ()  # The diff to show to the user.
+    cleared_attributes: tuple[tuple[str, str], ...] = ()  # The transient attributes to delete, as (node, attribute).
     warnings: tuple[str, ...] = ()
 
 
 class _ApplySession(Session):
     """A crm shell session on an in-memory CIB that collects its notes instead of printing them."""
 
-    def __init__(self, call: Invocation, present: Cib) -> None:
+    def __init__(self, call: Invocation, current_cib: Cib) -> None:
         super().__init__(call)
-        self._present = present
+        self._current_cib = current_cib
         self.notes: list[str] = []
 
     def cib(self) -> Cib:
-        return self._present
+        return self._current_cib
 
     def note(self, text: str) -> None:
         self.notes.append(text)
@@ -75,43 +84,47 @@ class _ApplySession(Session):
 
 
 def plan_change(
-    call: Invocation, document: Document, present: Cib, nodes: Mapping[str, int], *, force: bool
+    call: Invocation, document: Document, current_cib: Cib, nodes: Mapping[str, int], *, force: bool
 ) -> ResourceChange:
     """Compute the change to the CIB that a document asks for.
 
     `nodes` maps the name of each node that the cluster will have to its id. Some of them may not be in the
     configuration yet. Raises CommandFailed.
     """
-    session = _ApplySession(call, present)
+    session = _ApplySession(call, current_cib)
     staged = session.staged
     new_nodes = _add_nodes(staged, nodes)
     try:
-        cleared = _stage(session, document.resources)
+        cleared_attributes = _stage_table(session, document.resources)
     except LanguageError as error:
         raise CommandFailed(Exit.CONFIG, _format_with_location(document, str(error))) from None
-    named = [node for node in new_nodes if len(node)]
-    is_changed = _serialize_without_unnamed_nodes(staged.cib, new_nodes, named) != etree.tostring(present.configuration)
+    configured_nodes = [node for node in new_nodes if len(node)]
+    is_changed = _serialize_without_unnamed_nodes(staged.cib, new_nodes, configured_nodes) != etree.tostring(
+        current_cib.configuration
+    )
     warnings = _verify(session, document, force) if is_changed else []
     for node in new_nodes:
-        if node not in named:
+        if node not in configured_nodes:
             detach(node)
-    staged.cib.touch()
-    prepared = (
-        restore.stage_change(present, staged.cib, int(call.now()), f"correct {document.source}") if is_changed else None
+    staged.cib.invalidate_caches()
+    staged_change = (
+        restore.stage_change(current_cib, staged.cib, int(call.now()), f"correct {document.source}")
+        if is_changed
+        else None
     )
-    result = present.copy() if prepared is None else prepared.result
-    lines = [] if prepared is None else prepared.lines
-    for uname, name in cleared:
+    result = current_cib.copy() if staged_change is None else staged_change.result
+    lines = [] if staged_change is None else staged_change.diff_lines
+    for uname, name in cleared_attributes:
         for pair in operator_state.transient_pairs(result, uname, name):
             lines += [f"- node {uname}: {name}={pair.get('value')} until it reboots"]
             detach(pair)
-    result.touch()
+    result.invalidate_caches()
     warnings += _check_running_removals(staged, int(call.now()), force)
     return ResourceChange(
         result=result,
-        patch=b"" if prepared is None else prepared.patch,
-        lines=tuple(lines),
-        cleared=cleared,
+        patch=b"" if staged_change is None else staged_change.patch,
+        diff_lines=tuple(lines),
+        cleared_attributes=cleared_attributes,
         warnings=tuple(warnings),
     )
 
@@ -121,24 +134,24 @@ def _add_nodes(staged: StagedCib, nodes: Mapping[str, int]) -> list[Element]:
 
     Normally a new node gets its element only when it joins.
     """
-    known, nodes_section = staged.node_names(), section(staged.configuration, "nodes")
-    added = [
+    known_names, nodes_section = staged.node_names(), ensure_section(staged.configuration, "nodes")
+    new_elements = [
         etree.SubElement(nodes_section, "node", id=str(id), uname=name)
         for name, id in nodes.items()
-        if name not in known
+        if name not in known_names
     ]
-    staged.cib.touch()
-    return added
+    staged.cib.invalidate_caches()
+    return new_elements
 
 
-def _serialize_without_unnamed_nodes(cib: Cib, new_nodes: list[Element], named: list[Element]) -> bytes:
+def _serialize_without_unnamed_nodes(cib: Cib, new_nodes: list[Element], configured_nodes: list[Element]) -> bytes:
     """Serialize the configuration, leaving out the new nodes that no crm line configures (those not in
     `configured_nodes`).
     """
-    unnamed = {node.get("uname") for node in new_nodes if node not in named}
-    configuration = cib.copy().configuration if unnamed else cib.configuration
+    unconfigured_names = {node.get("uname") for node in new_nodes if node not in configured_nodes}
+    configuration = cib.copy().configuration if unconfigured_names else cib.configuration
     for node in configuration.findall("nodes/node"):
-        if node.get("uname") in unnamed:
+        if node.get("uname") in unconfigured_names:
             detach(node)
     return etree.tostring(configuration)
 
@@ -148,107 +161,115 @@ def _format_with_location(document: Document, text: str, line: int | None = None
 
     `text` may begin with "line N: ", counted within the crm text. That number overrides `line`.
     """
-    if match := _LINE.fullmatch(text):
+    if match := _LINE_PREFIX.fullmatch(text):
         line, text = int(match[1]), match[2]
-    above = document.resources.lines_above
+    lines_above = document.resources.lines_above
     if line is None:
         return f"{document.source}: {text}"
-    if above is None:
+    if lines_above is None:
         return f"{document.source}: resources.crm, line {line}: {text}"
-    text = re.sub(r"(?<=is defined in line )\d+", lambda other: str(int(other[0]) + above), text)
-    return f"{document.source}, line {line + above}: {text}"
+    text = re.sub(r"(?<=is defined in line )\d+", lambda other: str(int(other[0]) + lines_above), text)
+    return f"{document.source}, line {line + lines_above}: {text}"
 
 
-def _stage(session: _ApplySession, desired: Resources) -> tuple[tuple[str, str], ...]:
+def _stage_table(session: _ApplySession, table: ResourcesTable) -> tuple[tuple[str, str], ...]:
     """Apply the `[resources]` table to the session's staged CIB.
 
     Return the transient attributes to delete, as (node, attribute). Raises LanguageError.
     """
     staged = session.staged
     lines = [
-        msgspec.structs.replace(line, comments=()) for line in ordered_lines(session, desired.crm)
+        msgspec.structs.replace(line, comments=()) for line in ordered_lines(session, table.crm)
     ]  # comments belong to the document and are not stored in the CIB
-    named = defined_objects(lines) | {
+    defined = defined_objects(lines) | {
         (element.tag, element.get("id") or "") for line in lines for element in _xml_members(staged, line)
     }
-    if conflict := next((name for _, name in sorted(named) if name in desired.absent), None):
+    if conflict := next((name for _, name in sorted(defined) if name in table.absent), None):
         raise LanguageError(f"{conflict} is defined, and is also in absent", remedy="remove it from one of them")
-    with staged.step():
-        _remove_objects(staged, desired, named)
-        _release_members(staged, lines, {name for _, name in named})
+    with staged.transaction():
+        _remove_objects(staged, table, defined)
+        _release_members(staged, lines, {name for _, name in defined})
         stage_lines(session, [line for line in lines if line.keyword != "node"], whole=False)
-        cleared = tuple(
+        cleared_attributes = tuple(
             attribute
             for line in lines
             if line.keyword == "node"
-            for attribute in put_node(session, line, _parse_line(staged, line))
+            for attribute in stage_node_line(session, line, _parse_line(staged, line))
         )
-        if desired.prune:
+        if table.prune:
             _prune_options(staged, lines)
-    before = {(item.keyword, item.id): item.element for item in objects(staged.original.configuration)}
-    known = [
-        (before[item.keyword, item.id], item.element) for item in staged.objects() if (item.keyword, item.id) in before
+    original_elements = {(item.keyword, item.id): item.element for item in objects(staged.original.configuration)}
+    element_pairs = [
+        (original_elements[item.keyword, item.id], item.element)
+        for item in staged.objects()
+        if (item.keyword, item.id) in original_elements
     ]
     used_ids = taken_ids(staged.configuration)
-    for old, new in known:
+    for old, new in element_pairs:
         if new.tag in RESOURCE_TAGS:
-            operator_state.carry_over(used_ids, old, new)
-    set_roles(staged.configuration, desired)
-    _restore_unchanged(staged.cib, known)
-    return cleared
+            operator_state.copy_operator_state(used_ids, old, new)
+    set_roles(staged.configuration, table)
+    _restore_unchanged(staged.cib, element_pairs)
+    return cleared_attributes
 
 
 def _parse_line(staged: StagedCib, line: LoadedLine) -> Element:
     try:
-        return parse(line.words, staged.context())
+        return parse(line.tokens, staged.parse_context())
     except LanguageError as error:
         raise LanguageError(f"line {line.number}: {error}") from None
 
 
 def _xml_members(staged: StagedCib, line: LoadedLine) -> list[Element]:
     """Return the resources nested in an `xml` line. A group written as XML also defines its members."""
-    return list(_parse_line(staged, line).iterdescendants(*RESOURCE_TAGS)) if line.words[0] == "xml" else []
+    return list(_parse_line(staged, line).iterdescendants(*RESOURCE_TAGS)) if line.tokens[0] == "xml" else []
 
 
-def _remove_objects(staged: StagedCib, desired: Resources, named: set[tuple[str, str]]) -> None:
+def _remove_objects(staged: StagedCib, table: ResourcesTable, defined: set[tuple[str, str]]) -> None:
     """Delete the objects that `absent` and `prune` select.
 
     The members of a group or clone are deleted with it, unless the document defines them.
     """
-    existing = [item for item in objects(staged.configuration) if item.keyword != "node"]
+    existing_objects = [item for item in objects(staged.configuration) if item.keyword != "node"]
     if node := next(
-        (name for name in staged.node_names() if name in desired.absent and all(item.id != name for item in existing)),
+        (
+            name
+            for name in staged.node_names()
+            if name in table.absent and all(item.id != name for item in existing_objects)
+        ),
         None,
     ):
         raise LanguageError(f"resources.absent: {node} is a node", remedy="leave it out of [[nodes]] to remove it")
-    obsolete = [item for item in existing if (item.keyword, item.id) not in named and _should_remove(item, desired)]
-    for item in obsolete:
+    obsolete_objects = [
+        item for item in existing_objects if (item.keyword, item.id) not in defined and _should_remove(item, table)
+    ]
+    for item in obsolete_objects:
         if item.keyword in _ACL_SUBJECTS:  # delete by element, because a resource may have the same name
             detach(item.element)
-    delete(staged.configuration, [item.id for item in obsolete if item.keyword not in _ACL_SUBJECTS])
-    staged.cib.touch()
+    delete(staged.configuration, [item.id for item in obsolete_objects if item.keyword not in _ACL_SUBJECTS])
+    staged.cib.invalidate_caches()
 
 
-def _should_remove(item: Object, desired: Resources) -> bool:
+def _should_remove(item: ConfigObject, table: ResourcesTable) -> bool:
     """Return whether the document removes an object. Properties and defaults are pruned separately, one nvpair at a
     time.
     """
-    if item.id in desired.absent or any(
-        parent.get("id") in desired.absent for parent in item.element.iterancestors(*CONTAINERS)
+    if item.id in table.absent or any(
+        parent.get("id") in table.absent for parent in item.element.iterancestors(*CONTAINER_TAGS)
     ):
         return True
-    return desired.prune and item.keyword not in _OPTIONS and not operator_state.is_move(item)
+    return table.prune and item.keyword not in _OPTION_KEYWORDS and not operator_state.is_move(item)
 
 
-def _release_members(staged: StagedCib, lines: list[LoadedLine], named: set[str]) -> None:
+def _release_members(staged: StagedCib, lines: list[LoadedLine], defined_ids: set[str]) -> None:
     """Take members out of their previous groups and clones.
 
     This lets a member move from one group of the document to another, regardless of the order of their lines.
     """
     for line in (candidate for candidate in lines if candidate.keyword in _PARENT_KEYWORDS):
         for inner in _xml_members(staged, line):
-            if (former := staged.cib.find_configured(inner.get("id") or "")) is not None:
-                detach(former)
+            if (old_member := staged.cib.find_configured(inner.get("id") or "")) is not None:
+                detach(old_member)
         element = _parse_line(staged, line)
         for reference in element.iterchildren(MEMBER):
             member = staged.cib.find_configured(reference.get("id") or "")
@@ -256,11 +277,11 @@ def _release_members(staged: StagedCib, lines: list[LoadedLine], named: set[str]
             if (
                 member is not None
                 and parent is not None
-                and parent.tag in CONTAINERS
-                and parent.get("id") in named - {element.get("id")}
+                and parent.tag in CONTAINER_TAGS
+                and parent.get("id") in defined_ids - {element.get("id")}
             ):
-                section(staged.configuration, "resources").append(detach(member))
-    staged.cib.touch()
+                ensure_section(staged.configuration, "resources").append(detach(member))
+    staged.cib.invalidate_caches()
 
 
 def _prune_options(staged: StagedCib, lines: list[LoadedLine]) -> None:
@@ -268,18 +289,24 @@ def _prune_options(staged: StagedCib, lines: list[LoadedLine]) -> None:
 
     Other property sets are left alone, because agents keep their own data in them.
     """
-    named: dict[str, set[str | None]] = {PROPERTY_SET: set()}
-    for line in (candidate for candidate in lines if candidate.keyword in _OPTIONS):
+    names_by_set: dict[str, set[str | None]] = {PROPERTY_SET: set()}
+    for line in (candidate for candidate in lines if candidate.keyword in _OPTION_KEYWORDS):
         ((_, name),) = defined_objects([line])
-        named.setdefault(name, set()).update(pair.get("name") for pair in _parse_line(staged, line).iter("nvpair"))
+        names_by_set.setdefault(name, set()).update(
+            pair.get("name") for pair in _parse_line(staged, line).iter("nvpair")
+        )
     for item in list(objects(staged.configuration)):
-        if item.keyword not in _OPTIONS or (item.keyword == "property" and item.id not in named):
+        if item.keyword not in _OPTION_KEYWORDS or (item.keyword == "property" and item.id not in names_by_set):
             continue
-        kept = {*named.get(item.id, ()), *operator_state.CLUSTER_SWITCHES, *operator_state.RESOURCE_SWITCHES}
+        kept_names = {
+            *names_by_set.get(item.id, ()),
+            *operator_state.CLUSTER_STATE_OPTIONS,
+            *operator_state.RESOURCE_STATE_ATTRIBUTES,
+        }
         for pair in item.element.findall("nvpair"):
-            if pair.get("name") not in kept and not is_set_by_cluster(pair):
+            if pair.get("name") not in kept_names and not is_set_by_cluster(pair):
                 detach(pair)
-        if item.id not in named and item.element.find("nvpair") is None:
+        if item.id not in names_by_set and item.element.find("nvpair") is None:
             detach(item.element)
 
 
@@ -294,11 +321,11 @@ def is_set_by_cluster(pair: Element) -> bool:
 # matter.
 
 
-_UNORDERED = ("nvpair", "op")
-_SETS = ("meta_attributes", "instance_attributes", "utilization", "operations")
+_UNORDERED_TAGS = ("nvpair", "op")
+_SET_TAGS = ("meta_attributes", "instance_attributes", "utilization", "operations")
 
 # The canonical form of an element: its tag, its sorted attributes and its children.
-Meaning = tuple[str, tuple[tuple[str, str], ...], tuple["Meaning", ...]]
+CanonicalForm = tuple[str, tuple[tuple[str, str], ...], tuple["Meaning", ...]]
 
 
 def _restore_unchanged(cib: Cib, objects: Iterable[tuple[Element, Element]]) -> None:
@@ -307,13 +334,13 @@ def _restore_unchanged(cib: Cib, objects: Iterable[tuple[Element, Element]]) -> 
 
     `objects` holds pairs of the original element and its counterpart in `cib`.
     """
-    cib.touch()
+    cib.invalidate_caches()
     used_ids = set(cib.ids())
-    referenced = {element.get("id-ref") or "" for element in cib.configuration.iterfind(".//*[@id-ref]")}
+    referenced_ids = {element.get("id-ref") or "" for element in cib.configuration.iterfind(".//*[@id-ref]")}
     for old, new in objects:
-        if _is_equivalent(old, new, referenced) and used_ids.isdisjoint(_own_ids(old) - _own_ids(new)):
+        if _is_equivalent(old, new, referenced_ids) and used_ids.isdisjoint(_own_ids(old) - _own_ids(new)):
             _restore_element(old, new)
-    cib.touch()
+    cib.invalidate_caches()
 
 
 def _is_equivalent(old: Element, new: Element, referenced: Container[str]) -> bool:
@@ -341,28 +368,28 @@ def _own_ids(element: Element) -> set[str]:
     }
 
 
-def _canonical_form(element: Element, referenced: Container[str]) -> Meaning:
-    keeps_id = element.tag in REFERENCES or element.get("id", "") in referenced
+def _canonical_form(element: Element, referenced: Container[str]) -> CanonicalForm:
+    keeps_id = element.tag in REFERENCE_TAGS or element.get("id", "") in referenced
     attributes = tuple(
         sorted((str(name), str(value)) for name, value in element.attrib.items() if name != "id" or keeps_id)
     )
-    children: list[Meaning] = []
+    children: list[CanonicalForm] = []
     for child in element.iterchildren(etree.Element):
         form = (
             ("member", (("id", child.get("id", "")),), ())
             if child.tag in RESOURCE_TAGS
             else _canonical_form(child, referenced)
         )
-        if form[0] not in _SETS or form[1] or form[2]:
+        if form[0] not in _SET_TAGS or form[1] or form[2]:
             children.append(form)
     children.sort(key=_sort_key)
     return str(element.tag), attributes, tuple(children)
 
 
-def _sort_key(child: Meaning) -> tuple[str, str, str]:
+def _sort_key(child: CanonicalForm) -> tuple[str, str, str]:
     """Return the sort key of a child. Two nvpairs with the same name keep their order, because the first one wins."""
     tag, attributes, _ = child
-    values = dict(attributes) if tag in _UNORDERED else {}
+    values = dict(attributes) if tag in _UNORDERED_TAGS else {}
     return tag, values.get("name", ""), f"{values.get('interval')} {values.get('role')}"
 
 
@@ -374,8 +401,8 @@ def _verify(session: _ApplySession, document: Document, force: bool) -> list[str
     errors: list[str] = []
     warnings = [_format_with_location(document, note) for note in session.notes]
     for finding in staged.new_findings():
-        line = staged.origins.get(finding.about)
-        is_wrong = finding.error or (finding.is_misspelt and _is_new(staged, finding.about, finding.text))
+        line = staged.source_lines.get(finding.source_id)
+        is_wrong = finding.is_error or (finding.is_misspelt and _is_new(staged, finding.source_id, finding.text))
         (errors if is_wrong and not force else warnings).append(_format_with_location(document, finding.text, line))
     if errors:
         raise CommandFailed(Exit.CONFIG, "\n".join(errors))
@@ -387,7 +414,7 @@ def _is_new(staged: StagedCib, name: str, text: str) -> bool:
 
     A name that was accepted earlier must not block every later change to the same object.
     """
-    original = find(staged.original.configuration, name)
+    original = find_object(staged.original.configuration, name)
     return original is None or not any(f"'{pair.get('name')}'" in text for pair in original.element.iter("nvpair"))
 
 
@@ -396,13 +423,15 @@ def _check_running_removals(staged: StagedCib, now: int, force: bool) -> Iterato
 
     A resource without a definition is stopped in arbitrary order, and in maintenance mode it is not stopped at all.
     """
-    removed = staged.removed_resources()
-    ws = unpack(staged.original.copy().root, now) if removed else None
-    running = [name for name in removed if ws is not None and resources.running_nodes(ws, name)]
-    if running and not force:
+    removed_ids = staged.removed_resources()
+    working_set = unpack(staged.original.copy().root, now) if removed_ids else None
+    running_ids = [
+        name for name in removed_ids if working_set is not None and resources.running_nodes(working_set, name)
+    ]
+    if running_ids and not force:
         raise CommandFailed(
             Exit.UNSAFE,
-            f"it would remove {', '.join(running)} while running; stop that first: crm resource stop {' '.join(running)}",
+            f"it would remove {', '.join(running_ids)} while running; stop that first: crm resource stop {' '.join(running_ids)}",
         )
-    if running:
-        yield f"removed while running: {', '.join(running)}"
+    if running_ids:
+        yield f"removed while running: {', '.join(running_ids)}"

@@ -26,52 +26,54 @@ from quorate.model.messages import enrolment
 from quorate.model.secrets import MASKED
 from quorate.model.settings import Settings, decode_file
 from quorate.model.settings.agreed import Agreed
-from quorate.model.settings.options import SHARED
+from quorate.model.settings.options import SHARED_KEY_NAMES
 from quorate.model.settings.raw import Raw
 from quorate.model.words import in_words
 
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
-from ..masks import Masks
+from ..masks import SecretMasker
 from ..node_files import is_local, is_running, read_settings, write_atomically
 from ..setup.check import examine_link
 from . import resources
 from .document import Document
 
 
-def next_settings(present: Agreed, desired: Settings, online_nodes: Collection[str]) -> Agreed | None:
+def next_settings(current: Agreed, desired: Settings, online_nodes: Collection[str]) -> Agreed | None:
     """Return the settings to propose to the cluster, or None if it already has them.
 
     Raises CommandFailed if the settings differ in a way that a document cannot change.
     """
-    agreed = msgspec.structs.replace(Agreed.from_settings(desired), epoch=present.epoch, identity=present.identity)
-    agreed = _reveal_urls(agreed, present)
+    agreed = msgspec.structs.replace(Agreed.from_settings(desired), epoch=current.epoch, identity=current.identity)
+    agreed = _reveal_urls(agreed, current)
     if not desired.watchdog.device:  # each machine may configure its own device
-        agreed = msgspec.structs.replace(agreed, watchdog_ms=present.watchdog_ms)
-    if sorted(agreed.links, key=lambda link: link.number) == sorted(present.links, key=lambda link: link.number):
-        agreed = msgspec.structs.replace(agreed, links=present.links)
-    if agreed.is_equivalent(present):
+        agreed = msgspec.structs.replace(agreed, watchdog_ms=current.watchdog_ms)
+    if sorted(agreed.links, key=lambda link: link.number) == sorted(current.links, key=lambda link: link.number):
+        agreed = msgspec.structs.replace(agreed, links=current.links)
+    if agreed.is_equivalent(current):
         return None
-    if problems := list(_unsupported_changes(present, agreed)):
+    if problems := list(_unsupported_changes(current, agreed)):
         raise CommandFailed(Exit.CONFIG, "\n".join(problems))
-    if running := [name for name in online_nodes if name not in agreed.names]:
-        remedy = f"add it there, or stop it first so that it can be removed: quorate stop --node {running[0]}"
-        raise CommandFailed(Exit.UNSAFE, f"{running[0]} is running but is not in the document; {remedy}")
+    if omitted_running_nodes := [name for name in online_nodes if name not in agreed.names]:
+        remedy = (
+            f"add it there, or stop it first so that it can be removed: quorate stop --node {omitted_running_nodes[0]}"
+        )
+        raise CommandFailed(Exit.UNSAFE, f"{omitted_running_nodes[0]} is running but is not in the document; {remedy}")
     return agreed
 
 
-def _reveal_urls(desired: Agreed, present: Agreed) -> Agreed:
+def _reveal_urls(desired: Agreed, current: Agreed) -> Agreed:
     """Restore the secrets in arbiter URLs that `--export` masked, using the current settings.
 
     Raises CommandFailed if no secret is known for a masked URL.
     """
-    stored = {arbiter.name: arbiter.options for arbiter in present.arbiters}
+    stored_options = {arbiter.name: arbiter.options for arbiter in current.arbiters}
     arbiters = []
     for arbiter in desired.arbiters:
         options = dict(arbiter.options)
         for name, value in arbiter.options.items():
             if has_masked_url(value):
-                options[name] = stored.get(arbiter.name, {}).get(name, "")
+                options[name] = stored_options.get(arbiter.name, {}).get(name, "")
                 if mask_urls(options[name]) != value:
                     problem = f"{name} of the arbiter {arbiter.name} has {MASKED} in place of a secret that is not known for this URL"
                     raise CommandFailed(Exit.CONFIG, f"{problem}; give the whole URL")
@@ -79,37 +81,37 @@ def _reveal_urls(desired: Agreed, present: Agreed) -> Agreed:
     return msgspec.structs.replace(desired, arbiters=tuple(arbiters))
 
 
-def _watchdog_objections(present_ms: int, desired_ms: int) -> Iterator[str]:
+def _watchdog_objections(current_ms: int, desired_ms: int) -> Iterator[str]:
     """Yield an objection if the document's watchdog timeout differs from the cluster's.
 
     A document cannot change it: the device is a per-machine setting, and all nodes must have one at the same time.
     """
-    if desired_ms != present_ms:
-        now = f"{present_ms} ms" if present_ms else "none"
-        yield f"the document has a watchdog of {desired_ms} ms, and the cluster {now}; edit quorate.toml on all nodes, and restart them"
+    if desired_ms != current_ms:
+        current_text = f"{current_ms} ms" if current_ms else "none"
+        yield f"the document has a watchdog of {desired_ms} ms, and the cluster {current_text}; edit quorate.toml on all nodes, and restart them"
 
 
-def _unsupported_changes(present: Agreed, agreed: Agreed) -> Iterator[str]:
+def _unsupported_changes(current: Agreed, agreed: Agreed) -> Iterator[str]:
     """Yield an error message for each difference that a document is not allowed to apply."""
-    ids = {node.name: node.id for node in present.nodes}
+    ids = {node.name: node.id for node in current.nodes}
     for node in agreed.nodes:
-        former = present.name_of(node.id)
+        old_name = current.name_of(node.id)
         if ids.get(node.name, node.id) != node.id:
             yield f"node {node.name} has the id {ids[node.name]} in the cluster; write id = {ids[node.name]} for it in the document"
-        elif former not in (None, node.name) and former not in agreed.names:
+        elif old_name not in (None, node.name) and old_name not in agreed.names:
             yield (
-                f"node {node.name} has the id of {former}; give a new node a new id, or rename it first: "
-                f"quorate node rename {former} {node.name}"
+                f"node {node.name} has the id of {old_name}; give a new node a new id, or rename it first: "
+                f"quorate node rename {old_name} {node.name}"
             )
-    numbers = {link.name: link.number for link in present.links}
+    numbers = {link.name: link.number for link in current.links}
     for link in agreed.links:
         if numbers.get(link.name, link.number) != link.number:
             number = numbers[link.name]
             yield f"link {link.name} has the number {number} in the cluster; write number = {number} for it in the document"
-    if agreed.engine != present.engine:
+    if agreed.engine != current.engine:
         engine = agreed.engine
-        yield f'the cluster has the engine {present.engine}; write engine = "{present.engine}", or first `quorate engine {engine}`'
-    yield from _watchdog_objections(present.watchdog_ms, agreed.watchdog_ms)
+        yield f'the cluster has the engine {current.engine}; write engine = "{current.engine}", or first `quorate engine {engine}`'
+    yield from _watchdog_objections(current.watchdog_ms, agreed.watchdog_ms)
 
 
 # `quorate apply --local` writes this machine's quorate.toml from a document. A machine on which quorate has never run
@@ -117,7 +119,7 @@ def _unsupported_changes(present: Agreed, agreed: Agreed) -> Iterator[str]:
 # cluster writes the rest. Per-machine keys that the document does not set stay as they are.
 
 
-_CLUSTER_WIDE_KEYS = (*SHARED, "quorum", "nodes", "links", "arbiters")
+_CLUSTER_WIDE_KEYS = (*SHARED_KEY_NAMES, "quorum", "nodes", "links", "arbiters")
 
 
 class NodeSetup(msgspec.Struct, frozen=True, kw_only=True):
@@ -148,34 +150,36 @@ def plan_file(call: Invocation, document: Document, node: str | None, *, force: 
             Exit.CONFIG, f"{document.source} has no settings for this machine; add cluster, [[nodes]] and [[links]]"
         )
     path = config_path(None)
-    present = read_settings(path) if os.path.lexists(path) else None
-    old = "" if present is None else decode_file(path.read_bytes(), str(path))
-    if present is not None and present.cluster != document.cluster:
-        problem = f"{document.source} is for the cluster {document.cluster}, and {path} for {present.cluster}"
+    current_settings = read_settings(path) if os.path.lexists(path) else None
+    old_text = "" if current_settings is None else decode_file(path.read_bytes(), str(path))
+    if current_settings is not None and current_settings.cluster != document.cluster:
+        problem = f"{document.source} is for the cluster {document.cluster}, and {path} for {current_settings.cluster}"
         raise CommandFailed(
             Exit.CONFIG, f"{problem}; correct the name, or take this machine out first: quorate leave --forget"
         )
-    if present is not None and _has_run(present):
-        text, warnings = _member_file_text(document, present, old, node), []
+    if current_settings is not None and _has_run(current_settings):
+        text, warnings = _member_file_text(document, current_settings, old_text, node), []
     else:
         text = _with_values(
-            old, {"node": _this_node(document.settings, node, present), **document.values}, replaced=_CLUSTER_WIDE_KEYS
+            old_text,
+            {"node": _this_node(document.settings, node, current_settings), **document.values},
+            replaced=_CLUSTER_WIDE_KEYS,
         )
         warnings = list(_check_machine(call, document, Settings.parse(text, str(path)), force))
-    if has_masked_url(text) and not has_masked_url(old):
+    if has_masked_url(text) and not has_masked_url(old_text):
         raise CommandFailed(
             Exit.CONFIG, f"a URL in {document.source} has {MASKED} in place of a secret; give the whole URL"
         )
     settings = Settings.parse(text, str(path))
     if (
-        present is not None
-        and _has_run(present)
-        and (settings.state_dir, settings.key_file) != (present.state_dir, present.key_file)
+        current_settings is not None
+        and _has_run(current_settings)
+        and (settings.state_dir, settings.key_file) != (current_settings.state_dir, current_settings.key_file)
     ):
         raise CommandFailed(
             Exit.CONFIG, f"state_dir or key_file is not as in {path}; stop the node, move the files, and edit it there"
         )
-    is_same = present is not None and values_of(old) == values_of(text)
+    is_same = current_settings is not None and values_of(old_text) == values_of(text)
     machine = NodeSetup(
         node=settings.node,
         nodes=tuple(member.name for member in document.settings.nodes),
@@ -183,11 +187,11 @@ def plan_file(call: Invocation, document: Document, node: str | None, *, force: 
         key_file=settings.key_file,
         has_key=os.path.lexists(settings.key_file),
         has_joined=_has_joined(settings),
-        is_running=is_running(present or settings),
+        is_running=is_running(current_settings or settings),
     )
     if machine.is_running:
         warnings.append(f"{settings.node} reads the new values at its next start")
-    lines = () if is_same else _format_diff(old, text)
+    lines = () if is_same else _format_diff(old_text, text)
     return FilePlan(machine=machine, text=text, lines=lines, warnings=tuple(warnings) if lines else ())
 
 
@@ -203,11 +207,11 @@ def write_file(plan: FilePlan) -> None:
         raise CommandFailed(Exit.CANTCREAT, f"{path} cannot be written ({error.strerror}); run as root") from None
 
 
-def unapplied_key_warnings(document: Document, present: Settings) -> Iterator[str]:
+def unapplied_key_warnings(document: Document, current_settings: Settings) -> Iterator[str]:
     """Yield a warning if this machine's per-machine keys differ from the document."""
-    path = Path(present.source)
-    old = decode_file(path.read_bytes(), str(path))
-    before, after = values_of(old), values_of(_with_values(old, _per_machine_values(document)))
+    path = Path(current_settings.source)
+    old_text = decode_file(path.read_bytes(), str(path))
+    before, after = values_of(old_text), values_of(_with_values(old_text, _per_machine_values(document)))
     if keys := [key for key in after if before.get(key) != after[key]]:
         yield f"{path} differs in {', '.join(keys)}, which are per-machine keys; run `quorate apply --local FILE` on each node"
 
@@ -216,15 +220,17 @@ def _per_machine_values(document: Document) -> Raw:
     return {key: value for key, value in document.values.items() if key not in _CLUSTER_WIDE_KEYS}
 
 
-def _member_file_text(document: Document, present: Settings, old: str, node: str | None) -> str:
+def _member_file_text(document: Document, current_settings: Settings, old_text: str, node: str | None) -> str:
     """Return the new quorate.toml of an existing cluster node: `old_text` with the document's per-machine keys set."""
     assert document.settings is not None
-    if node not in (None, present.node):
-        raise CommandFailed(Exit.CONFIG, f"this machine is the node {present.node}, not {node}; correct the name")
-    current, desired = Agreed.from_settings(present), Agreed.from_settings(document.settings)
+    if node not in (None, current_settings.node):
+        raise CommandFailed(
+            Exit.CONFIG, f"this machine is the node {current_settings.node}, not {node}; correct the name"
+        )
+    current, desired = Agreed.from_settings(current_settings), Agreed.from_settings(document.settings)
     if desired.watchdog_ms and (problem := next(_watchdog_objections(current.watchdog_ms, desired.watchdog_ms), None)):
         raise CommandFailed(Exit.CONFIG, problem)
-    return _with_values(old, _per_machine_values(document))
+    return _with_values(old_text, _per_machine_values(document))
 
 
 def _has_joined(settings: Settings) -> bool:
@@ -243,20 +249,20 @@ def _exists(path: Path) -> bool:
         raise CommandFailed(Exit.INSUFFICIENT_PRIV, f"{path} cannot be read ({error.strerror}); run as root") from None
 
 
-def _this_node(desired: Settings, requested: str | None, present: Settings | None) -> str:
+def _this_node(desired: Settings, requested_name: str | None, current_settings: Settings | None) -> str:
     """Return the node name of this machine.
 
     Try, in this order: the requested name, the name in the existing file, the host name, and the machine's addresses.
     """
     names = [node.name for node in desired.nodes]
-    if requested is not None and requested not in names:
+    if requested_name is not None and requested_name not in names:
         raise CommandFailed(
-            Exit.CONFIG, f"there is no node {requested} in {desired.source}; the nodes are {', '.join(names)}"
+            Exit.CONFIG, f"there is no node {requested_name} in {desired.source}; the nodes are {', '.join(names)}"
         )
-    candidates = (requested, present.node if present is not None else None, os.uname().nodename)
+    candidates = (requested_name, current_settings.node if current_settings is not None else None, os.uname().nodename)
     if name := next((candidate for candidate in candidates if candidate in names), None):
         return name
-    if len(local_nodes := enrolment.nodes_here(desired, tuple(names), is_local)) == 1:
+    if len(local_nodes := enrolment.local_nodes(desired, tuple(names), is_local)) == 1:
         return local_nodes[0]
     problem = f"this machine's name, {os.uname().nodename}, is not one of the nodes {', '.join(names)}"
     raise CommandFailed(Exit.CONFIG, f"{problem}; name its node with --node")
@@ -304,7 +310,7 @@ def _with_values(text: str, values: Raw, replaced: tuple[str, ...] = ()) -> str:
 
 
 def _format_diff(old: str, new: str) -> tuple[str, ...]:
-    before, after = (Masks().text(text).splitlines() for text in (old, new))
+    before, after = (SecretMasker().mask_text(text).splitlines() for text in (old, new))
     lines = [
         f"{line[0]} {line[1:]}".rstrip()
         for line in list(difflib.unified_diff(before, after, lineterm="", n=1))[2:]

@@ -15,7 +15,7 @@ import pwd
 from typing import Protocol
 
 from quorate.model.cib import Cib
-from quorate.model.files import is_name
+from quorate.model.files import is_plain_file_name
 from quorate.model.messages import protocol
 
 from ..client import run_dir
@@ -95,7 +95,7 @@ def _shadow_dirs(call: Invocation) -> tuple[str, ...]:
     """
     configured_dir = call.environ.get("CIB_shadow_dir")
     if configured_dir:
-        return (call.path(configured_dir),)
+        return (call.resolve_path(configured_dir),)
     try:
         account = pwd.getpwuid(os.geteuid())
         name, home = account.pw_name, account.pw_dir
@@ -113,7 +113,7 @@ def shadow_path(call: Invocation, name: str) -> str:
     directory.
     """
     file = f"shadow.{name}"
-    if not name or name.startswith(".") or not is_name(file):
+    if not name or name.startswith(".") or not is_plain_file_name(file):
         raise CommandFailed(Exit.USAGE, f"{name!r} cannot be the name of a shadow configuration")
     candidates = [os.path.join(directory, file) for directory in _shadow_dirs(call)]
     return next((path for path in candidates if os.path.exists(path)), candidates[0])
@@ -162,7 +162,7 @@ def open_backend(call: Invocation) -> Backend:
         if shadow:
             return OfflineBackend(call, shadow_path(call, shadow), groups, shadow=shadow)
         name = call.environ["CIB_file"]
-        return OfflineBackend(call, name if name == STDIN else call.path(name), groups)
+        return OfflineBackend(call, name if name == STDIN else call.resolve_path(name), groups)
     from .live import LiveBackend
 
     user = _acting_user(call)

@@ -8,10 +8,10 @@ from typing import Any
 from quorate.model.cib import Cib, CibError, parse_fragment, paths, query
 from quorate.model.messages import protocol
 
-from ..client import ANSWER_SECONDS, Connection, Wire
+from ..client import ANSWER_SECONDS, Connection, ManagerTransport
 from ..failure import CommandFailed, Exit
 
-_REQUESTS: dict[str, type[Any]] = {
+_REQUEST_TYPES: dict[str, type[Any]] = {
     "fence": protocol.FenceAsked,
     "confirm": protocol.FenceConfirmed,
     "fence-devices": protocol.FenceDevices,
@@ -38,7 +38,7 @@ class LiveBackend:
         client: str,
         user: str = "",
         groups: tuple[str, ...] = (),
-        wire: Wire | None = None,
+        wire: ManagerTransport | None = None,
         argv: Sequence[str] = (),
     ) -> None:
         """Connect to the manager whose socket is in `directory`, unless `wire` already provides a connection.
@@ -46,7 +46,7 @@ class LiveBackend:
         `groups` are the groups of `user`. `argv` holds the arguments after the command name; they are recorded in the
         configuration history.
         """
-        self._connection: Wire = wire or Connection(directory, client=client, user=user)
+        self._connection: ManagerTransport = wire or Connection(directory, client=client, user=user)
         self._groups = groups
         self._command_line = (client, argv)
 
@@ -116,10 +116,10 @@ class LiveBackend:
         if xpath is not None and not paths.is_quick(xpath):
             from .searching import resolve_to_ids
 
-            resolved = resolve_to_ids(self.cib(), kind, xpath, xml)
-            if resolved is None:
+            operation = resolve_to_ids(self.cib(), kind, xpath, xml)
+            if operation is None:
                 return
-            kind, xpath, xml = resolved
+            kind, xpath, xml = operation
         request = self._connection.new_key()
         _check_reply(
             self._connection.change(
@@ -187,7 +187,7 @@ class LiveBackend:
         return reply.values
 
     def request(self, kind: str, *, timeout: float = ANSWER_SECONDS, **fields: object) -> protocol.Reply:
-        request_type = _REQUESTS[kind]
+        request_type = _REQUEST_TYPES[kind]
         if "request" in request_type.__struct_fields__:
             key = self._connection.new_key()
             message = request_type(request=key, **(self._common_fields() | fields))

@@ -84,10 +84,10 @@ class OfflineBackend:
         document = self._document()
         if self._acl_user is None:
             return document
-        visible = readable_copy(document, self._acl_user, self._groups, int(self._call.wall()))
-        if visible is None:
+        readable_cib = readable_copy(document, self._acl_user, self._groups, int(self._call.wall_clock()))
+        if readable_cib is None:
             raise CommandFailed(Exit.INSUFFICIENT_PRIV, errno_text(Exit.INSUFFICIENT_PRIV))
-        return visible
+        return readable_cib
 
     def _decompress(self, data: bytes) -> bytes:
         try:
@@ -109,7 +109,7 @@ class OfflineBackend:
             root = etree.fromstring(data, parser) if data.strip() and b"<!DOCTYPE" not in data else None
             if root is None or root.tag != "cib" or root.find("configuration") is None:
                 raise CommandFailed(Exit.CONFIG, f"{self.path}: {error}") from None
-            self._call.error(f"warning: {self.path}: {error}; showing what can be read")
+            self._call.print_error(f"warning: {self.path}: {error}; showing what can be read")
             self._parse_error = str(error)
             return Cib.parse(etree.tostring(root))
 
@@ -151,7 +151,7 @@ class OfflineBackend:
                 Exit.CONFIG,
                 f"{self.path} is compressed, and is read-only; unpack it to change it: bunzip2 -k {self.path}",
             )
-        timestamp = time.strftime("%a %b %e %H:%M:%S %Y", time.localtime(self._call.wall()))
+        timestamp = time.strftime("%a %b %e %H:%M:%S %Y", time.localtime(self._call.wall_clock()))
         outcome = apply(
             cib,
             Operation(
@@ -165,7 +165,7 @@ class OfflineBackend:
                 client=self._call.name,
                 user=self._acl_user,
                 groups=self._groups,
-                at=int(self._call.wall()),
+                at=int(self._call.wall_clock()),
                 writer=self._acl_user or self._call.user or self._call.environ.get("USER") or "root",
                 origin=self.local_node(),
             ),

@@ -58,8 +58,8 @@ def resolve_to_ids(cib: Cib, kind: str, search: str, xml: bytes | None) -> tuple
         raise CommandFailed(error.report.exit_code, str(error)) from None
     targets = paths.affected_matches(kind, matches)
     if targets:
-        path = paths.path_to(targets, search)
-        return (kind, path, xml) if path is not None else ("patch", None, paths.deletions(targets, search))
+        path = paths.single_match_path(targets, search)
+        return (kind, path, xml) if path is not None else ("patch", None, paths.deletion_patch(targets, search))
     if kind.startswith("delete"):
         return None
     raise CommandFailed(Exit.NOSUCH, f"No such device or address: nothing matches {search}")

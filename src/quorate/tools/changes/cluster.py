@@ -30,9 +30,9 @@ from .fitness import environment_of
 
 PEER_TIMEOUT_SECONDS = 30.0  # includes the time that the nodes need to test new arbiters
 CHANGE_TIMEOUT_SECONDS = 120.0
-RETURN_SECONDS = 15.0  # how long to wait for a manager or a peer RPC service to come back
+RESTART_WAIT_SECONDS = 15.0  # how long to wait for a manager or a peer RPC service to come back
 _POLL_SECONDS = 0.2
-_RETURNING = ("joining", "graced")
+_REJOINING_STATES = ("joining", "graced")
 _TRANSIENT_REASONS = (peer_requests.NOT_UP.code, peer_requests.WENT_AWAY.code)
 _TRANSIENT_CODES = (
     Exit.DISCONNECT,
@@ -50,7 +50,7 @@ class FitnessReports(msgspec.Struct, frozen=True, kw_only=True):
     end_ms: float  # Wall-clock time at which the query finished.
 
 
-class ChangedCluster:
+class SettingsClient:
     """A client for the cluster whose settings are being changed.
 
     Every method raises CommandFailed. The constructor also raises SettingsError.
@@ -79,7 +79,7 @@ class ChangedCluster:
 
     @property
     def online_nodes(self) -> tuple[str, ...]:
-        return tuple(node.node for node in self.reply.nodes if node.is_here)
+        return tuple(node.node for node in self.reply.nodes if node.is_member)
 
     def status(self) -> protocol.StatusReply:
         with self._connection() as connection:
@@ -126,14 +126,15 @@ class ChangedCluster:
     def stop(self, name: str) -> None:
         """Move all resources off another node, shut it down, and return when it has left the cluster."""
         with self._connection() as connection:
-            key = request_id()
-            request = protocol.Shutdown(serial=connection.next_serial(), request=key, node=name)
-            reply = connection.change(request, key, timeout=LEAVE_TIMEOUT_S)
+            request_key = request_id()
+            request = protocol.Shutdown(serial=connection.next_serial(), request=request_key, node=name)
+            reply = connection.change(request, request_key, timeout=LEAVE_TIMEOUT_S)
         if reply.rc:
             raise CommandFailed(reply.rc, reply.message)
         if wait_for_nodes_to_leave((name,), lambda: [node.name for node in self.status().nodes if node.in_view]):
             raise CommandFailed(
-                Exit.TIMEOUT, f"{name} has not left within {LEAVE_TIMEOUT_S:g} s; `crm_mon -1` shows what it is waiting for"
+                Exit.TIMEOUT,
+                f"{name} has not left within {LEAVE_TIMEOUT_S:g} s; `crm_mon -1` shows what it is waiting for",
             )
 
     def await_managers(self) -> None:
@@ -141,9 +142,9 @@ class ChangedCluster:
 
         The manager of a busy node may be absent for a moment, and the settings cannot be changed until it is back.
         """
-        deadline = time.clock_gettime(time.CLOCK_BOOTTIME) + RETURN_SECONDS
+        deadline = time.clock_gettime(time.CLOCK_BOOTTIME) + RESTART_WAIT_SECONDS
         while (
-            any(node.presence in _RETURNING for node in self.status().nodes)
+            any(node.presence in _REJOINING_STATES for node in self.status().nodes)
             and time.clock_gettime(time.CLOCK_BOOTTIME) < deadline
         ):
             time.sleep(_POLL_SECONDS)
@@ -155,15 +156,15 @@ def ask_all(environ: Mapping[str, str], request: Fit | Follow, nodes: tuple[str,
     The peer RPC services restart after each change of the settings, so the request is retried for a while if one is
     briefly unavailable.
     """
-    deadline = time.clock_gettime(time.CLOCK_BOOTTIME) + RETURN_SECONDS
+    deadline = time.clock_gettime(time.CLOCK_BOOTTIME) + RESTART_WAIT_SECONDS
     while True:
-        is_late = time.clock_gettime(time.CLOCK_BOOTTIME) > deadline
+        is_past_deadline = time.clock_gettime(time.CLOCK_BOOTTIME) > deadline
         try:
-            outcome = ask_peers(environ, request, nodes, seconds=PEER_TIMEOUT_SECONDS)
-            if is_late or not any(answer.reason in _TRANSIENT_REASONS for answer in outcome.answers.values()):
+            outcome = ask_peers(environ, request, nodes, timeout_seconds=PEER_TIMEOUT_SECONDS)
+            if is_past_deadline or not any(answer.reason in _TRANSIENT_REASONS for answer in outcome.answers.values()):
                 return outcome
         except CommandFailed as failure:
-            if is_late or failure.code not in _TRANSIENT_CODES:
+            if is_past_deadline or failure.code not in _TRANSIENT_CODES:
                 raise
         time.sleep(_POLL_SECONDS)
 
@@ -174,14 +175,14 @@ def ask_all(environ: Mapping[str, str], request: Fit | Follow, nodes: tuple[str,
 Row = Mapping[str, object]
 
 
-def known_settings(config: str | None) -> tuple[Agreed, protocol.StatusReply | None]:
+def load_settings_and_status(config: str | None) -> tuple[Agreed, protocol.StatusReply | None]:
     """Return the agreed settings and the cluster status.
 
     If they are unavailable, print a notice and return the settings in this node's file, with None as the status. Raises
     SettingsError, CommandFailed.
     """
     try:
-        cluster = ChangedCluster(config)
+        cluster = SettingsClient(config)
         return cluster.agreed, cluster.status()
     except CommandFailed as failure:
         if failure.code not in (Exit.DISCONNECT, Exit.TEMPFAIL):

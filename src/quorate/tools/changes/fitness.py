@@ -40,44 +40,44 @@ def check_fitness(config: Path, agreed: Agreed) -> Fitness:
     """Check the proposed settings `agreed` on the node whose quorate.toml is `config`, and return the report."""
     start_time = time.time()
     objections: list[str] = []
-    arbiters: dict[str, str] = {}
-    keys: tuple[str, ...] = ()
-    file = None
+    arbiter_problems: dict[str, str] = {}
+    fingerprints: tuple[str, ...] = ()
+    file_settings = None
     try:
-        present = read_settings(config)
+        current = read_settings(config)
     except SettingsError as error:
-        objections.append(f"its configuration cannot be used: {error.mistakes[0]}")
+        objections.append(f"its configuration cannot be used: {error.problems[0]}")
     else:
-        file = Agreed.from_settings(present)
-        objections += _link_problems(present, agreed)
-        objections += _engine_problems(present, agreed)
-        arbiters = _arbiter_problems(config, present, agreed)
-        keys = _key_fingerprints(present, agreed.engine, objections)
+        file_settings = Agreed.from_settings(current)
+        objections += _link_problems(current, agreed)
+        objections += _engine_problems(current, agreed)
+        arbiter_problems = _arbiter_problems(config, current, agreed)
+        fingerprints = _key_fingerprints(current, agreed.engine, objections)
     now = time.time()
     return Fitness(
         objections=tuple(objections),
-        warnings=tuple(f"arbiter {name}: {problem}" for name, problem in arbiters.items()),
-        arbiters=arbiters,
-        keys=keys,
-        file=file,
+        warnings=tuple(f"arbiter {name}: {problem}" for name, problem in arbiter_problems.items()),
+        arbiters=arbiter_problems,
+        keys=fingerprints,
+        file=file_settings,
         wall_ms=int(now * 1000),
         took_ms=max(0, int((now - start_time) * 1000)),
     )
 
 
-def _link_problems(present: Settings, agreed: Agreed) -> Iterator[str]:
+def _link_problems(current: Settings, agreed: Agreed) -> Iterator[str]:
     """Yield the problems with this node's endpoint of each link that is new or has moved."""
-    name = agreed.name_of(present.node_id)
+    name = agreed.name_of(current.node_id)
     if name is None:
         return
-    proposed = msgspec.structs.replace(agreed.apply_to(present), node=name)
-    known = {_endpoint(link, present.node) for link in present.my_links}
-    is_own = functools.partial(is_held_by_node, present)
-    for link in proposed.my_links:
-        if _endpoint(link, name) not in known:
+    proposed_settings = msgspec.structs.replace(agreed.apply_to(current), node=name)
+    current_endpoints = {_endpoint(link, current.node) for link in current.my_links}
+    is_own_port = functools.partial(is_held_by_node, current)
+    for link in proposed_settings.my_links:
+        if _endpoint(link, name) not in current_endpoints:
             yield from (
                 f"link {link.name}: {in_words(problem.full_message)}"
-                for problem in examine_link(proposed, link, is_own)
+                for problem in examine_link(proposed_settings, link, is_own_port)
             )
 
 
@@ -87,53 +87,55 @@ def _endpoint(link: Link, node: str) -> tuple[object, ...]:
     return (link.addresses[node], link.port, link.group if isinstance(link, MulticastLink) else "")
 
 
-def _engine_problems(present: Settings, agreed: Agreed) -> Iterator[str]:
+def _engine_problems(current: Settings, agreed: Agreed) -> Iterator[str]:
     """Yield the reasons why a different membership engine could not start here. It would take over the links' ports
     from the current one.
     """
-    if agreed.engine == present.engine:
+    if agreed.engine == current.engine:
         return
     if agreed.engine == "heartbeat":
-        if locations.is_corosync_running() and not _is_corosync_supervised(present):
+        if locations.is_corosync_running() and not _is_corosync_supervised(current):
             yield "its Corosync is not run by quorate (perhaps by systemd) and would keep the ports; stop all nodes to change the engine"
         return
     if locations.is_corosync_running():
         yield "Corosync is already running here for another cluster; stop it first (systemctl disable --now corosync)"
-    proposed = agreed.apply_to(present)
-    faults = [problem for problem in corosync.examine(proposed) if problem.fatal]
-    if faults:
-        first = in_words(say("flaws.at", place=faults[0].place, problem=unpack_remedy(faults[0].said)[0]))
-        more = f" (and {len(faults) - 1} more)" if faults[1:] else ""
-        yield f"{first}{more}; `quorate engine corosync --files` writes Corosync's file and key for all nodes"
+    proposed = agreed.apply_to(current)
+    fatal_problems = [problem for problem in corosync.examine(proposed) if problem.fatal]
+    if fatal_problems:
+        first_problem = in_words(
+            say("flaws.at", place=fatal_problems[0].place, problem=unpack_remedy(fatal_problems[0].said)[0])
+        )
+        more_text = f" (and {len(fatal_problems) - 1} more)" if fatal_problems[1:] else ""
+        yield f"{first_problem}{more_text}; `quorate engine corosync --files` writes Corosync's file and key for all nodes"
 
 
-def _is_corosync_supervised(present: Settings) -> bool:
+def _is_corosync_supervised(current: Settings) -> bool:
     """Return whether Corosync runs as a child of this node's supervisor."""
     try:
-        supervisor = Path(present.run_dir, "supervisor.lock").read_text(errors="replace").strip()
+        supervisor = Path(current.run_dir, "supervisor.lock").read_text(errors="replace").strip()
         children = Path(f"/proc/{supervisor}/task/{supervisor}/children").read_text(errors="replace").split()
         return any(Path(f"/proc/{child}/comm").read_text(errors="replace").strip() == "corosync" for child in children)
     except OSError:
         return False
 
 
-def _arbiter_problems(config: Path, present: Settings, agreed: Agreed) -> dict[str, str]:
+def _arbiter_problems(config: Path, current: Settings, agreed: Agreed) -> dict[str, str]:
     """Test the new or changed arbiters (quorum tie-breakers) as this node would use them, and return the problems by
     arbiter name.
 
     The proposed settings are written to a temporary file, because `faulty_arbiters` needs one.
     """
-    changed = [arbiter for arbiter in agreed.arbiters if arbiter not in present.arbiters]
-    if not changed:
+    changed_arbiters = [arbiter for arbiter in agreed.arbiters if arbiter not in current.arbiters]
+    if not changed_arbiters:
         return {}
     with tempfile.NamedTemporaryFile("w", suffix=".toml", encoding="utf-8") as file:
         file.write(update_text(decode_file(config.read_bytes(), str(config)), agreed))
         file.flush()
-        proposed = msgspec.structs.replace(present, arbiters=tuple(changed), source=file.name)
+        proposed = msgspec.structs.replace(current, arbiters=tuple(changed_arbiters), source=file.name)
         return {name: in_words(problem) for name, problem in faulty_arbiters(proposed).items()}
 
 
-def _key_fingerprints(present: Settings, engine: str, objections: list[str]) -> tuple[str, ...]:
+def _key_fingerprints(current: Settings, engine: str, objections: list[str]) -> tuple[str, ...]:
     """Return the key fingerprints of the embedded engine, or of Corosync if the cluster is switching to it.
 
     The key of a running Corosync need not be compared: with a different key it would not receive anything from its
@@ -142,11 +144,11 @@ def _key_fingerprints(present: Settings, engine: str, objections: list[str]) -> 
     if engine == "corosync":
         return (
             ()
-            if present.engine == engine or objections
-            else load_transfer_key(msgspec.structs.replace(present, engine=engine)).marks
+            if current.engine == engine or objections
+            else load_transfer_key(msgspec.structs.replace(current, engine=engine)).fingerprints
         )
     try:
-        return tuple(authkey.fingerprint(key) for key in read_keys(Path(present.key_file)))
+        return tuple(authkey.fingerprint(key) for key in read_keys(Path(current.key_file)))
     except authkey.AuthKeyError as error:
         objections.append(str(error))
         return ()
@@ -171,19 +173,19 @@ def is_held_by_node(settings: Settings, address: str, port: int) -> bool:
     Also return True if the port is no longer held, which means that the old link has just been closed. Return False if
     the holder cannot be determined.
     """
-    inodes = _inodes(address, port)
-    if not inodes:
+    port_inodes = _udp_socket_inodes(address, port)
+    if not port_inodes:
         return True
     supervisor = _supervisor_pid(settings)
     for pid in _all_pids():
-        if inodes & _socket_inodes(pid) and (
+        if port_inodes & _socket_inodes(pid) and (
             (settings.engine == "corosync" and _process_name(pid) == "corosync") or supervisor in _ancestors(pid)
         ):
             return True
     return False
 
 
-def _inodes(address: str, port: int) -> set[str]:
+def _udp_socket_inodes(address: str, port: int) -> set[str]:
     """Return the inodes of the UDP sockets bound to this port, on this address or a wildcard. An IPv6 wildcard may also
     cover IPv4.
     """

@@ -9,7 +9,7 @@ from quorate.model.settings import changes as change
 from quorate.model.settings.raw import ChangeError
 
 from ..failure import CommandFailed
-from .cluster import ChangedCluster
+from .cluster import SettingsClient
 from .proposal import check_removable
 
 
@@ -19,7 +19,7 @@ def remove_leaving_node(config: Path, name: str, force: bool = False) -> str:
     Return the error message, or "" on success.
     """
     try:
-        cluster = ChangedCluster(str(config))
+        cluster = SettingsClient(str(config))
         agreed = change.remove_node(cluster.agreed, name)
         if name in cluster.online_nodes:
             check_removable(cluster, name)

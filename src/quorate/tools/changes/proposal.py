@@ -27,7 +27,7 @@ from quorate.tools.clock_skew import CLOCK_SKEW_MS_MAX, CLOCK_SKEW_WARNING_MS, f
 
 from ..failure import CommandFailed, Exit
 from ..staging import config_option
-from .cluster import ChangedCluster, FitnessReports
+from .cluster import FitnessReports, SettingsClient
 
 _P = ParamSpec("_P")
 
@@ -40,7 +40,7 @@ class ChangeOptions(msgspec.Struct, frozen=True, kw_only=True):
     force: bool = False
 
 
-def change_command(command: Callable[Concatenate[ChangedCluster, ChangeOptions, _P], int]) -> Callable[..., int]:
+def change_command(command: Callable[Concatenate[SettingsClient, ChangeOptions, _P], int]) -> Callable[..., int]:
     """Decorate a command that changes settings: add the common options, connect to the cluster, and map errors to exit
     codes.
     """
@@ -57,7 +57,7 @@ def change_command(command: Callable[Concatenate[ChangedCluster, ChangeOptions, 
     def run(*arguments: Any, yes: bool, dry_run: bool, force: bool, config: str | None, **kwargs: Any) -> int:  # noqa: ANN401
         return run_reporting_errors(
             lambda: command(
-                ChangedCluster(config), ChangeOptions(yes=yes, dry_run=dry_run, force=force), *arguments, **kwargs
+                SettingsClient(config), ChangeOptions(yes=yes, dry_run=dry_run, force=force), *arguments, **kwargs
             )
         )
 
@@ -71,7 +71,7 @@ def run_reporting_errors(work: Callable[[], int]) -> int:
     try:
         return work()
     except SettingsError as error:
-        reasons, code = [str(problem) for problem in error.mistakes], int(Exit.CONFIG)
+        reasons, code = [str(problem) for problem in error.problems], int(Exit.CONFIG)
     except ChangeError as error:
         reasons, code = str(error).splitlines(), int(Exit.USAGE)
     except AuthKeyError as error:
@@ -87,17 +87,19 @@ def ask_confirmation(options: ChangeOptions, question: str) -> bool:
     if options.yes:
         return True
     if not sys.stdin.isatty():
-        raise CommandFailed(Exit.USAGE, "there is no terminal to ask for confirmation, so nothing was changed; use --yes")
+        raise CommandFailed(
+            Exit.USAGE, "there is no terminal to ask for confirmation, so nothing was changed; use --yes"
+        )
     return click.confirm(question)
 
 
 def propose(
-    cluster: ChangedCluster,
+    cluster: SettingsClient,
     options: ChangeOptions,
     agreed: Agreed,
     *,
     warnings: Iterable[str] = (),
-    before: Callable[[], None] | None = None,
+    before_change: Callable[[], None] | None = None,
     ignore_files: bool = False,
 ) -> bool:
     """Check and show the settings `agreed`, ask for confirmation, and apply them to the cluster.
@@ -108,128 +110,133 @@ def propose(
     `before_change` is called after the confirmation and before the change.
     `ignore_files` allows quorate.toml files that were edited by hand, for a change that adopts such an edit.
     """
-    present = cluster.agreed
-    if agreed.is_equivalent(present):
+    current = cluster.agreed
+    if agreed.is_equivalent(current):
         click.echo("Nothing to change: the cluster has these settings.")
         return False
-    check_warnings = examine(cluster, agreed, force=options.force, ignore_files=ignore_files)
-    for line in describe_change(present, agreed):
+    check_warnings = check_proposal(cluster, agreed, force=options.force, ignore_files=ignore_files)
+    for line in describe_change(current, agreed):
         click.echo(in_words(line))
     for warning in (*warnings, *check_warnings):
         click.echo(f"warning: {warning}", err=True)
     if options.dry_run or not ask_confirmation(options, "Change the cluster?"):
         return False
-    if before is not None:
-        before()
+    if before_change is not None:
+        before_change()
     nodes = cluster.change(agreed, options.force).nodes
-    click.echo(f"Active on {' and '.join(node.node for node in nodes if node.is_here)}.")
+    click.echo(f"Active on {' and '.join(node.node for node in nodes if node.is_member)}.")
     return True
 
 
-def examine(cluster: ChangedCluster, agreed: Agreed, *, force: bool, ignore_files: bool = False) -> list[str]:
+def check_proposal(cluster: SettingsClient, agreed: Agreed, *, force: bool, ignore_files: bool = False) -> list[str]:
     """Have all online nodes check the proposed settings, and return the warnings. Raises CommandFailed with the
     objections.
     """
-    present = cluster.agreed
-    if agreed.engine != present.engine and (
-        offline := [name for name in present.names if name not in cluster.online_nodes]
+    current = cluster.agreed
+    if agreed.engine != current.engine and (
+        offline_nodes := [name for name in current.names if name not in cluster.online_nodes]
     ):
         raise CommandFailed(
             Exit.UNSAFE,
-            f"{' '.join(offline)} is offline and would start with {present.engine}, on which no other node would hear it; start it first",
+            f"{' '.join(offline_nodes)} is offline and would start with {current.engine}, on which no other node would hear it; start it first",
         )
-    _check_quorum(present, agreed, cluster.online_nodes, force)
-    answers = cluster.query_fitness(agreed)
-    objections = list(_objections(answers, None if ignore_files else present, agreed.engine))
-    objections += () if force else _unusable_arbiters(answers, agreed)
+    _check_quorum(current, agreed, cluster.online_nodes, force)
+    reports = cluster.query_fitness(agreed)
+    objections = list(_objections(reports, None if ignore_files else current, agreed.engine))
+    objections += () if force else _unusable_arbiters(reports, agreed)
     if objections:
         raise CommandFailed(Exit.CONFIG, "\n".join([*objections, "nothing was changed"]))
-    return [*_new_advice(cluster.settings, present, agreed), *_warnings(answers)]
+    return [*_new_advice(cluster.settings, current, agreed), *_warnings(reports)]
 
 
-def check_removable(cluster: ChangedCluster, name: str) -> None:
+def check_removable(cluster: SettingsClient, name: str) -> None:
     """Check that the cluster keeps quorum without the node `name`.
 
     A running node is stopped before it is removed, and only a partition with quorum can remove it. Raises CommandFailed
     if the other nodes would have no quorum.
     """
-    lost = no_quorum_reason(cluster.agreed, [node for node in cluster.online_nodes if node != name])
-    if lost:
-        offline = " and ".join(node for node in cluster.agreed.names if node not in cluster.online_nodes)
-        problem = f"without {name}, {in_words(lost)}: everything would stop, and {name} could not be removed"
-        raise CommandFailed(Exit.QUORUM, f"{problem}; nothing was done; first start {offline}")
+    quorum_problem = no_quorum_reason(cluster.agreed, [node for node in cluster.online_nodes if node != name])
+    if quorum_problem:
+        offline_names = " and ".join(node for node in cluster.agreed.names if node not in cluster.online_nodes)
+        problem = f"without {name}, {in_words(quorum_problem)}: everything would stop, and {name} could not be removed"
+        raise CommandFailed(Exit.QUORUM, f"{problem}; nothing was done; first start {offline_names}")
 
 
-def _check_quorum(present: Agreed, agreed: Agreed, online_nodes: Sequence[str], force: bool) -> None:
+def _check_quorum(current: Agreed, agreed: Agreed, online_nodes: Sequence[str], force: bool) -> None:
     """Refuse a change that would lose quorum, unless `force` is set. New nodes are ignored, because they have no vote
     until they join.
     """
-    known = {node.id for node in present.nodes}
-    without_new_nodes = msgspec.structs.replace(agreed, nodes=tuple(node for node in agreed.nodes if node.id in known))
-    staying = {agreed.name_of(node.id) for node in present.nodes if node.name in online_nodes} - {None}
-    lost = no_quorum_reason(without_new_nodes, {name for name in staying if name})
-    if lost and not force and not no_quorum_reason(present, online_nodes):
+    current_ids = {node.id for node in current.nodes}
+    without_new_nodes = msgspec.structs.replace(
+        agreed, nodes=tuple(node for node in agreed.nodes if node.id in current_ids)
+    )
+    remaining_online = {agreed.name_of(node.id) for node in current.nodes if node.name in online_nodes} - {None}
+    quorum_problem = no_quorum_reason(without_new_nodes, {name for name in remaining_online if name})
+    if quorum_problem and not force and not no_quorum_reason(current, online_nodes):
         raise CommandFailed(
-            Exit.QUORUM, f"{in_words(lost)}, so everything would stop; start the offline nodes, or use --force"
+            Exit.QUORUM,
+            f"{in_words(quorum_problem)}, so everything would stop; start the offline nodes, or use --force",
         )
 
 
-def _objections(answers: FitnessReports, present: Agreed | None, engine: str) -> Iterator[str]:
+def _objections(reports: FitnessReports, expected_file: Agreed | None, engine: str) -> Iterator[str]:
     """Yield the objections to a change that follow from the nodes' reports.
 
     `expected_file` is what each node's quorate.toml should contain, or None to accept any content.
     """
-    yield from (f"{name}: {problem}" for name, problem in answers.problems.items())
-    for name, report in answers.by_node.items():
+    yield from (f"{name}: {problem}" for name, problem in reports.problems.items())
+    for name, report in reports.by_node.items():
         yield from (f"{name}: {objection}" for objection in report.objections)
-        if (skew_ms := _clock_skew_ms(report, answers)) > CLOCK_SKEW_MS_MAX:
+        if (skew_ms := _clock_skew_ms(report, reports)) > CLOCK_SKEW_MS_MAX:
             yield _format_clock_skew(name, skew_ms)
-        edited = (
-            () if present is None or report.file is None or report.is_behind else differences(present.bare, report.file)
+        file_differences = (
+            ()
+            if expected_file is None or report.file is None or report.is_behind
+            else differences(expected_file.without_bookkeeping, report.file)
         )
-        if edited:
-            edits = "; ".join(map(in_words, edited))
+        if file_differences:
+            edits = "; ".join(map(in_words, file_differences))
             yield (
                 f"{name}: its quorate.toml was edited by hand ({edits}); "
                 f"first `quorate settings adopt {name}` or `quorate settings discard`"
             )
-    yield from _key_mismatches({name: report.keys for name, report in answers.by_node.items()}, engine)
+    yield from _key_mismatches({name: report.keys for name, report in reports.by_node.items()}, engine)
 
 
-def _new_advice(local: Settings, present: Agreed, agreed: Agreed) -> Iterator[str]:
+def _new_advice(local: Settings, current: Agreed, agreed: Agreed) -> Iterator[str]:
     """Yield the advice against settings that are valid but unwise, if it did not already apply before the change."""
-    known = {advice.code for advice in present.apply_to(local).advice()}
-    yield from (in_words(advice.what) for advice in agreed.apply_to(local).advice() if advice.code not in known)
+    current_codes = {advice.code for advice in current.apply_to(local).advice()}
+    yield from (in_words(advice.what) for advice in agreed.apply_to(local).advice() if advice.code not in current_codes)
 
 
-def _unusable_arbiters(answers: FitnessReports, agreed: Agreed) -> Iterator[str]:
+def _unusable_arbiters(reports: FitnessReports, agreed: Agreed) -> Iterator[str]:
     """Yield an objection for each voting arbiter (quorum tie-breaker) that a node cannot use."""
     for arbiter in (candidate for candidate in agreed.arbiters if candidate.weight):
         problems = {
             name: report.arbiters[arbiter.name]
-            for name, report in answers.by_node.items()
+            for name, report in reports.by_node.items()
             if report.arbiters.get(arbiter.name)
         }
-        if problems and len(problems) == len(answers.by_node):
+        if problems and len(problems) == len(reports.by_node):
             yield f"arbiter {arbiter.name} cannot be used by any node: {next(iter(problems.values()))}"
         else:
             for name, problem in problems.items():
                 yield f"arbiter {arbiter.name} cannot be used by {name}, which could not rely on its vote: {problem}"
 
 
-def _warnings(answers: FitnessReports) -> Iterator[str]:
-    for name, report in answers.by_node.items():
+def _warnings(reports: FitnessReports) -> Iterator[str]:
+    for name, report in reports.by_node.items():
         yield from (f"{name}: {warning}" for warning in report.warnings)
-        if (skew_ms := _clock_skew_ms(report, answers)) > CLOCK_SKEW_WARNING_MS:
+        if (skew_ms := _clock_skew_ms(report, reports)) > CLOCK_SKEW_WARNING_MS:
             yield _format_clock_skew(name, skew_ms)
 
 
-def _clock_skew_ms(report: Fitness, answers: FitnessReports) -> float:
+def _clock_skew_ms(report: Fitness, reports: FitnessReports) -> float:
     """Return a lower bound on the difference between a node's clock and ours.
 
     The node read its clock at an unknown moment between our request and its reply.
     """
-    return max(report.wall_ms - answers.end_ms, answers.start_ms + report.took_ms - report.wall_ms, 0)
+    return max(report.wall_ms - reports.end_ms, reports.start_ms + report.took_ms - report.wall_ms, 0)
 
 
 def _format_clock_skew(name: str, skew_ms: float) -> str:
@@ -238,9 +245,9 @@ def _format_clock_skew(name: str, skew_ms: float) -> str:
 
 def _key_mismatches(keys: Mapping[str, Sequence[str]], engine: str) -> Iterator[str]:
     """Yield an objection for each node that shares no key with the first node. Every pair of nodes needs a common key."""
-    known = {name: set(fingerprints) for name, fingerprints in keys.items() if fingerprints}
-    first = next(iter(known), "")
-    for name, fingerprints in known.items():
-        if not fingerprints & known[first]:
-            reload = "" if engine == "corosync" else " and run `quorate key reload`"
-            yield f"{name}: its key differs from that of {first}; copy the key file there{reload}"
+    fingerprints_by_node = {name: set(fingerprints) for name, fingerprints in keys.items() if fingerprints}
+    first_node = next(iter(fingerprints_by_node), "")
+    for name, fingerprints in fingerprints_by_node.items():
+        if not fingerprints & fingerprints_by_node[first_node]:
+            reload_hint = "" if engine == "corosync" else " and run `quorate key reload`"
+            yield f"{name}: its key differs from that of {first_node}; copy the key file there{reload_hint}"

@@ -58,7 +58,9 @@ class AgentResult(msgspec.Struct, frozen=True, kw_only=True):
     timed_out: bool = False
 
 
-def call_for(ws: WorkingSet, rsc: Resource, action: str, overrides: Mapping[str, str], node: str) -> AgentCall:
+def build_agent_call(
+    working_set: WorkingSet, rsc: Resource, action: str, overrides: Mapping[str, str], node: str
+) -> AgentCall:
     """Build the agent call for a resource, using the first instance of a clone. A group or bundle causes
     CommandFailed(3).
     """
@@ -67,7 +69,7 @@ def call_for(ws: WorkingSet, rsc: Resource, action: str, overrides: Mapping[str,
     if rsc.kind is not ResourceVariant.PRIMITIVE:
         kind = rsc.kind.name.lower()
         raise CommandFailed(Exit.UNIMPLEMENT_FEATURE, f"Sorry, the {action} option doesn't support {kind} resources")
-    values = dict(parameters(ws, rsc, ws.node_by_name.get(node)))
+    values = dict(parameters(working_set, rsc, working_set.node_by_name.get(node)))
     values.update(overrides)
     return AgentCall(
         action=action,
@@ -79,7 +81,7 @@ def call_for(ws: WorkingSet, rsc: Resource, action: str, overrides: Mapping[str,
     )
 
 
-def run(call: AgentCall, environ: Mapping[str, str], *, timeout_s: float, level: str = "") -> AgentResult:
+def run_agent(call: AgentCall, environ: Mapping[str, str], *, timeout_s: float, level: str = "") -> AgentResult:
     """Run the agent and return its result.
 
     Fail with CommandFailed(64) if there is no such agent, and with (4) if root would run validation with an agent that

@@ -21,8 +21,8 @@ from quorate.model.agents.programs import (
     OCF_ROOT,
     AgentDirectories,
     NoSuchAgent,
-    is_name,
-    program,
+    find_program,
+    is_valid_name,
     search_path,
 )
 
@@ -48,9 +48,9 @@ def agent_directories(environ: Mapping[str, str]) -> AgentDirectories:
     fence agents come before the system's.
     """
     root = ocf_root(environ)
-    shipped = (_shipped_directory("resource"),) if root == OCF_ROOT else ()
+    shipped_dirs = (_shipped_directory("resource"),) if root == OCF_ROOT else ()
     return AgentDirectories(
-        ocf=(f"{root}/resource.d", *shipped),
+        ocf=(f"{root}/resource.d", *shipped_dirs),
         fence=(_shipped_directory("fence"), *FENCE_DIRECTORIES),
         lsb=INIT_DIRECTORY,
     )
@@ -60,21 +60,23 @@ def ocf_root(environ: Mapping[str, str]) -> str:
     return environ.get("OCF_ROOT") or OCF_ROOT
 
 
-def _shipped_directory(part: str) -> str:
+def _shipped_directory(agent_kind: str) -> str:
     """Return the directory of the agents that quorate ships: in the installed data or else in the source checkout, as
     in the executor.
     """
-    subdirectory = {"resource": "ocf/resource.d", "fence": "fence"}[part]
-    installed = [
+    subdirectory = {"resource": "ocf/resource.d", "fence": "fence"}[agent_kind]
+    installed_dirs = [
         directory for prefix in prefixes() if (directory := prefix / "share" / "quorate" / subdirectory).is_dir()
     ]
-    return str(installed[0] if installed else Path(_build.installed_directory()).parents[1] / "agents" / part)
+    return str(
+        installed_dirs[0] if installed_dirs else Path(_build.installed_directory()).parents[1] / "agents" / agent_kind
+    )
 
 
 def path_of(environ: Mapping[str, str], standard: str, provider: str | None, kind: str) -> str | None:
     """Return the path of an agent's executable, or None if there is none, as for a systemd unit."""
     try:
-        return program(agent_directories(environ), standard, provider, kind, _is_program)
+        return find_program(agent_directories(environ), standard, provider, kind, _is_program)
     except NoSuchAgent:
         return None
 
@@ -84,8 +86,8 @@ def providers(environ: Mapping[str, str], agent: str | None = None) -> list[str]
     names = {
         name
         for base in agent_directories(environ).ocf
-        for name in _listing(base)
-        if is_name("ocf", name) and os.path.isdir(f"{base}/{name}")
+        for name in _list_directory(base)
+        if is_valid_name("ocf", name) and os.path.isdir(f"{base}/{name}")
     }
     return sorted(name for name in names if agent is None or path_of(environ, "ocf", name, agent) is not None)
 
@@ -103,13 +105,13 @@ def agents(environ: Mapping[str, str], standard: str, provider: str | None = Non
     names = {
         name
         for directory in directories
-        for name in _listing(directory)
-        if is_name(standard, name) and _is_program(f"{directory}/{name}")
+        for name in _list_directory(directory)
+        if is_valid_name(standard, name) and _is_program(f"{directory}/{name}")
     }
     return sorted(name for name in names if not name.startswith("fence_legacy"))
 
 
-def _listing(directory: str) -> list[str]:
+def _list_directory(directory: str) -> list[str]:
     try:
         return os.listdir(directory)
     except OSError:
@@ -127,10 +129,10 @@ def _systemd_units() -> list[str]:
     units = {
         name
         for directory in programs.UNIT_DIRECTORIES
-        for name in _listing(directory)
+        for name in _list_directory(directory)
         if name.endswith(programs.LISTED_UNITS)
     }
-    return sorted(name.removesuffix(programs.SERVICE) for name in units)
+    return sorted(name.removesuffix(programs.SERVICE_SUFFIX) for name in units)
 
 
 def _is_unit(kind: str) -> bool:
@@ -153,17 +155,17 @@ def metadata(environ: Mapping[str, str], agent: str) -> str:
         provider = next(iter(providers(environ, kind)), "")
     path = path_of(environ, standard, provider or None, kind)
     if path is not None and standard == "ocf":
-        return _run([path, "meta-data"], environ, b"")
+        return _query_metadata([path, "meta-data"], environ, b"")
     if path is not None and standard == "stonith":
-        return _run([path], environ, b"action=metadata\n")
+        return _query_metadata([path], environ, b"action=metadata\n")
     if path is not None:
         return _lsb_metadata(path, kind)
-    if standard in ("systemd", "service") and is_name(standard, kind) and _is_unit(kind):
+    if standard in ("systemd", "service") and is_valid_name(standard, kind) and _is_unit(kind):
         return _plain_metadata(kind, f"systemd unit file for {kind}", "systemd")
     raise CommandFailed(Exit.NOSUCH, f"Metadata query for {agent} failed: No such device or address")
 
 
-def _run(argv: list[str], environ: Mapping[str, str], stdin: bytes) -> str:
+def _query_metadata(argv: list[str], environ: Mapping[str, str], stdin: bytes) -> str:
     agent_environ = {
         "PATH": os.environ.get("PATH", "/usr/sbin:/usr/bin:/sbin:/bin"),
         "LC_ALL": "C",
@@ -191,16 +193,16 @@ def _run(argv: list[str], environ: Mapping[str, str], stdin: bytes) -> str:
 
 def _lsb_metadata(path: str, name: str) -> str:
     fields: dict[str, str] = {}
-    last = ""
+    last_field = ""
     with open(path, encoding="utf-8", errors="replace") as file:
         for line in file:
             if line.startswith("### END INIT INFO"):
                 break
             if line.startswith("# ") and ":" in line and not line.startswith("#  "):
-                last, _, value = line[2:].partition(":")
-                fields[last.strip()] = value.strip()
-            elif line.startswith(("#  ", "#\t")) and last:
-                fields[last.strip()] = f"{fields[last.strip()]} {line[1:].strip()}".strip()
+                last_field, _, value = line[2:].partition(":")
+                fields[last_field.strip()] = value.strip()
+            elif line.startswith(("#  ", "#\t")) and last_field:
+                fields[last_field.strip()] = f"{fields[last_field.strip()]} {line[1:].strip()}".strip()
     text = fields.get("Description") or fields.get("Short-Description") or name
     return _plain_metadata(name, text, "lsb", fields.get("Short-Description"))
 

@@ -16,7 +16,7 @@ import msgspec
 from lxml import etree
 
 from quorate.model.cib import parse_fragment
-from quorate.model.escaping import one_line
+from quorate.model.escaping import escape_one_line
 from quorate.model.posix import PatternError, compile_pattern
 
 from ..backends import Backend
@@ -48,8 +48,9 @@ class Selection(msgspec.Struct, frozen=True, kw_only=True):
         return self.name is None or name == self.name
 
 
-class FoundAttribute(msgspec.Struct, frozen=True, kw_only=True):
+class MatchedAttribute(msgspec.Struct, frozen=True, kw_only=True):
     """An attribute that matches a `Selection`."""
+
     name: str
     value: str
     id: str | None = None
@@ -64,17 +65,17 @@ def promotion_score_name(resource: str) -> str:
     return f"master-{resource}"
 
 
-def find(backend: Backend, selection: Selection) -> list[FoundAttribute]:
+def find(backend: Backend, selection: Selection) -> list[MatchedAttribute]:
     """Return all matching attributes in document order. An unknown node causes CommandFailed(105)."""
     if selection.section == "status" and backend.live and not selection.utilization:
         return _find_transient(backend, selection)
     return list(_matching_pairs(backend, selection))
 
 
-def _find_transient(backend: Backend, selection: Selection) -> list[FoundAttribute]:
+def _find_transient(backend: Backend, selection: Selection) -> list[MatchedAttribute]:
     if selection.name is not None and selection.pair_id is None and selection.set_id is None:
         values = backend.attributes(selection.name, node=selection.node)
-        return [FoundAttribute(name=v.name, value=v.value, host=v.node) for v in values]
+        return [MatchedAttribute(name=v.name, value=v.value, host=v.node) for v in values]
     return list(_matching_pairs(backend, selection))
 
 
@@ -120,7 +121,7 @@ def _require_name(selection: Selection) -> None:
         raise CommandFailed(Exit.USAGE, "Give the attribute's name with --name")
 
 
-def delete(backend: Backend, selection: Selection) -> list[FoundAttribute]:
+def delete(backend: Backend, selection: Selection) -> list[MatchedAttribute]:
     """Delete the selected attributes and return them. The list is empty for transient attributes of a live cluster.
 
     Several matches without a pattern cause CommandFailed(109).
@@ -144,29 +145,29 @@ def delete(backend: Backend, selection: Selection) -> list[FoundAttribute]:
     return matches
 
 
-def _remove(backend: Backend, section: str, attribute: FoundAttribute) -> None:
+def _remove(backend: Backend, section: str, attribute: MatchedAttribute) -> None:
     pair = etree.Element("nvpair", id=attribute.id or "")
     backend.change(
         "delete", section="status" if section in ("status", "tickets") else section, xml=etree.tostring(pair)
     )
 
 
-class SeveralMatch(CommandFailed):
+class AmbiguousAttributeError(CommandFailed):
     """The error for a name that matches more than one attribute. Its output lists the candidates."""
 
-    def __init__(self, matches: list[FoundAttribute]) -> None:
+    def __init__(self, matches: list[MatchedAttribute]) -> None:
         lines = [f"Multiple attributes match name={matches[0].name}"]
         lines += [f"  Value: {m.value} \t(id={m.id})" for m in matches]
         super().__init__(
             Exit.MULTIPLE,
             "Please choose from one of the matches below and supply the 'id' with --attr-id",
-            output="\n".join(map(one_line, lines)) + "\n",
+            output="\n".join(map(escape_one_line, lines)) + "\n",
         )
 
 
-def _single_match(matches: list[FoundAttribute]) -> FoundAttribute | None:
+def _single_match(matches: list[MatchedAttribute]) -> MatchedAttribute | None:
     if len(matches) > 1:
-        raise SeveralMatch(matches)
+        raise AmbiguousAttributeError(matches)
     return matches[0] if matches else None
 
 
@@ -198,7 +199,7 @@ def _attribute_sets(backend: Backend, selection: Selection) -> Iterator[etree._E
                 yield from transient.iterchildren(set_tag)
 
 
-def _matching_pairs(backend: Backend, selection: Selection) -> Iterator[FoundAttribute]:
+def _matching_pairs(backend: Backend, selection: Selection) -> Iterator[MatchedAttribute]:
     for attribute_set in _attribute_sets(backend, selection):
         if selection.set_id is not None and attribute_set.get("id") != selection.set_id:
             continue
@@ -207,13 +208,13 @@ def _matching_pairs(backend: Backend, selection: Selection) -> Iterator[FoundAtt
             if selection.pair_id is not None and pair.get("id") != selection.pair_id:
                 continue
             if selection.pair_id is not None and selection.name is None or selection.matches(name):
-                yield FoundAttribute(
+                yield MatchedAttribute(
                     name=name, value=pair.get("value", ""), id=pair.get("id"), set_id=attribute_set.get("id")
                 )
 
 
 def _update_document(
-    backend: Backend, selection: Selection, existing: FoundAttribute | None, value: str
+    backend: Backend, selection: Selection, existing: MatchedAttribute | None, value: str
 ) -> etree._Element:
     """Return the XML fragment that sets the value when it is merged into its section."""
     section = selection.section
@@ -231,7 +232,7 @@ def _update_document(
         if section == "nodes":
             root = etree.Element("nodes")
             parent = etree.SubElement(root, "node", id=node.id)
-            if not node.configured:  # a remote node gets its <node> entry with its first attribute
+            if not node.is_configured:  # a remote node gets its <node> entry with its first attribute
                 parent.set("type", "remote")
                 parent.set("uname", node.name)
         else:

@@ -13,7 +13,7 @@ from ..backends import Backend
 from ..backends.searching import run_with_timeout
 from ..failure import CommandFailed, Exit, errno_text
 
-DANGEROUS = ("erase", "upgrade")
+DANGEROUS_OPERATIONS = ("erase", "upgrade")
 
 
 def read(backend: Backend, *, section: str | None = None, xpath: str | None = None, no_children: bool = False) -> str:
@@ -36,7 +36,7 @@ def paths(backend: Backend, xpath: str) -> list[str]:
     return matches
 
 
-UNSAFE = (
+UNSAFE_MESSAGE = (
     "The supplied command is considered dangerous.  To prevent accidental destruction of the cluster, "
     "the --force flag is required in order to proceed."
 )
@@ -55,8 +55,8 @@ def change(
     """Execute one CIB operation. An operation that could destroy the configuration requires `forced` (exit code 107
     otherwise).
     """
-    if kind in DANGEROUS and not forced:
-        raise CommandFailed(Exit.UNSAFE, UNSAFE)
+    if kind in DANGEROUS_OPERATIONS and not forced:
+        raise CommandFailed(Exit.UNSAFE, UNSAFE_MESSAGE)
     backend.change(kind, section=section, xpath=xpath, xml=xml, allow_create=allow_create, forced=forced)
 
 

@@ -48,15 +48,15 @@ class ColocationLink(msgspec.Struct, frozen=True, kw_only=True):
     node_attribute: str | None = None
 
 
-class Tree(msgspec.Struct, kw_only=True):
+class ConstraintTree(msgspec.Struct, kw_only=True):
     """The constraints that affect a resource, including those of the resources colocated with it."""
 
     resource: str
-    places: list[NodePreference] = msgspec.field(default_factory=list)  # Its location constraints.
+    locations: list[NodePreference] = msgspec.field(default_factory=list)  # Its location constraints.
     # The resources that are colocated with this one.
-    dependents: list[tuple[ColocationLink, Tree]] = msgspec.field(default_factory=list)
+    dependents: list[tuple[ColocationLink, ConstraintTree]] = msgspec.field(default_factory=list)
     # The resources that this one is colocated with.
-    primaries: list[tuple[ColocationLink, Tree]] = msgspec.field(default_factory=list)
+    primaries: list[tuple[ColocationLink, ConstraintTree]] = msgspec.field(default_factory=list)
     # The resource already appears on the path from the root, so it is not expanded again.
     is_loop: bool = False
 
@@ -65,32 +65,37 @@ def outermost(rsc: Resource) -> Resource:
     return rsc.top_with_bundle
 
 
-def tree(ws: WorkingSet, rsc: Resource, *, recursive: bool) -> Tree:
-    links = list(all_links(ws))
-    root = Tree(resource=rsc.id, places=node_preferences(ws, rsc.id))
-    root.dependents = _follow(ws, links, rsc.id, True, recursive, {rsc.id})
-    root.primaries = _follow(ws, links, rsc.id, False, recursive, {rsc.id})
+def constraint_tree(ws: WorkingSet, rsc: Resource, *, recursive: bool) -> ConstraintTree:
+    links = list(all_colocations(ws))
+    root = ConstraintTree(resource=rsc.id, locations=node_preferences(ws, rsc.id))
+    root.dependents = _colocation_branches(ws, links, rsc.id, True, recursive, {rsc.id})
+    root.primaries = _colocation_branches(ws, links, rsc.id, False, recursive, {rsc.id})
     return root
 
 
-def _follow(
-    ws: WorkingSet, links: list[ColocationLink], name: str, dependents: bool, recursive: bool, seen: set[str]
-) -> list[tuple[ColocationLink, Tree]]:
+def _colocation_branches(
+    ws: WorkingSet,
+    links: list[ColocationLink],
+    name: str,
+    follows_dependents: bool,
+    recursive: bool,
+    path_ids: set[str],
+) -> list[tuple[ColocationLink, ConstraintTree]]:
     branches = []
     for link in links:
-        source, target = (link.primary, link.dependent) if dependents else (link.dependent, link.primary)
+        source, target = (link.primary, link.dependent) if follows_dependents else (link.dependent, link.primary)
         if source != name or target == name:
             continue
-        if target in seen:
-            branches.append((link, Tree(resource=target, is_loop=True)))
+        if target in path_ids:
+            branches.append((link, ConstraintTree(resource=target, is_loop=True)))
             continue
-        subtree = Tree(resource=target, places=node_preferences(ws, target))
+        subtree = ConstraintTree(resource=target, locations=node_preferences(ws, target))
         if recursive:
-            further = _follow(ws, links, target, dependents, True, seen | {target})
-            if dependents:
-                subtree.dependents = further
+            sub_branches = _colocation_branches(ws, links, target, follows_dependents, True, path_ids | {target})
+            if follows_dependents:
+                subtree.dependents = sub_branches
             else:
-                subtree.primaries = further
+                subtree.primaries = sub_branches
         branches.append((link, subtree))
     return branches
 
@@ -107,7 +112,7 @@ def node_preferences(ws: WorkingSet, name: str) -> list[NodePreference]:
     return preferences
 
 
-def all_links(ws: WorkingSet) -> Iterator[ColocationLink]:
+def all_colocations(ws: WorkingSet) -> Iterator[ColocationLink]:
     """Yield all colocations in configuration order. In a resource set, each member is colocated with the previous one."""
     for constraint in ws.cib.iterfind("configuration/constraints/rsc_colocation"):
         id, score = constraint.get("id", ""), format_score(parse_score(constraint.get("score"), 1_000_000) or 0)
@@ -119,44 +124,46 @@ def all_links(ws: WorkingSet) -> Iterator[ColocationLink]:
                         dependent=dependent,
                         primary=primary,
                         score=score,
-                        dependent_role=_role(constraint.get("rsc-role")),
-                        primary_role=_role(constraint.get("with-rsc-role")),
+                        dependent_role=_normalize_role(constraint.get("rsc-role")),
+                        primary_role=_normalize_role(constraint.get("with-rsc-role")),
                         node_attribute=constraint.get("node-attribute"),
                     )
             continue
         sets = constraint.findall("resource_set")
-        for group in sets:
-            yield from _set_links(ws, id, score, group)
+        for resource_set in sets:
+            yield from _colocations_within_set(ws, id, score, resource_set)
         for left, right in zip(sets, sets[1:], strict=False):
-            for dependent in _members(ws, left):
-                for primary in _members(ws, right):
+            for dependent in _set_members(ws, left):
+                for primary in _set_members(ws, right):
                     yield ColocationLink(
                         id=id,
                         dependent=dependent,
                         primary=primary,
                         score=score,
-                        dependent_role=_role(left.get("role")),
-                        primary_role=_role(right.get("role")),
+                        dependent_role=_normalize_role(left.get("role")),
+                        primary_role=_normalize_role(right.get("role")),
                     )
 
 
-def _set_links(ws: WorkingSet, id: str, score: str, group: etree._Element) -> Iterator[ColocationLink]:
-    if not is_true(group.get("sequential"), True):
+def _colocations_within_set(
+    ws: WorkingSet, id: str, score: str, resource_set: etree._Element
+) -> Iterator[ColocationLink]:
+    if not is_true(resource_set.get("sequential"), True):
         return
-    members = _members(ws, group)
+    members = _set_members(ws, resource_set)
     for earlier, later in zip(members, members[1:], strict=False):
         yield ColocationLink(
             id=id,
             dependent=later,
             primary=earlier,
-            score=group.get("score") or score,
-            dependent_role=_role(group.get("role")),
-            primary_role=_role(group.get("role")),
+            score=resource_set.get("score") or score,
+            dependent_role=_normalize_role(resource_set.get("role")),
+            primary_role=_normalize_role(resource_set.get("role")),
         )
 
 
-def _members(ws: WorkingSet, group: etree._Element) -> list[str]:
-    return [name for ref in group.iterfind("resource_ref") for name in _expand_name(ws, ref.get("id", ""))]
+def _set_members(ws: WorkingSet, resource_set: etree._Element) -> list[str]:
+    return [name for ref in resource_set.iterfind("resource_ref") for name in _expand_name(ws, ref.get("id", ""))]
 
 
 def _expand_name(ws: WorkingSet, name: str) -> list[str]:
@@ -164,7 +171,7 @@ def _expand_name(ws: WorkingSet, name: str) -> list[str]:
     return ws.tags.get(name) or ws.templates.get(name) or [name]
 
 
-def _role(text: str | None) -> str | None:
+def _normalize_role(text: str | None) -> str | None:
     if text is None:
         return None
     role = {"master": "Promoted", "slave": "Unpromoted"}.get(text.lower(), text.capitalize())
@@ -238,15 +245,15 @@ def move(
         else:
             promoted = False  # as in Pacemaker, ignore the option if the resource is not promotable
     name = display_id(rsc)
-    current = _active_nodes(rsc, promoted or rsc.promotable)
-    if len(current) > 1 and rsc.kind is not ResourceVariant.CLONE:
+    active_nodes = _active_nodes(rsc, promoted or rsc.promotable)
+    if len(active_nodes) > 1 and rsc.kind is not ResourceVariant.CLONE:
         raise CommandFailed(
             Exit.MULTIPLE,
-            f"{name} is active on {len(current)} nodes, so it cannot be moved to one: ban it from the others",
+            f"{name} is active on {len(active_nodes)} nodes, so it cannot be moved to one: ban it from the others",
         )
-    if len(current) == 1 and current[0] == node and not force:
+    if len(active_nodes) == 1 and active_nodes[0] == node and not force:
         raise CommandFailed(Exit.EXISTS, f"{name} is already active on {node}: Requested item already exists")
-    _delete_conflicting(backend, name, prefer=True, banned=(node,), ws=ws)
+    _delete_conflicting(backend, name, prefer=True, banned_nodes=(node,), ws=ws)
     location = _new_location(f"cli-prefer-{name}", name, promoted)
     if until is None:
         location.set("node", node)
@@ -256,8 +263,8 @@ def move(
         _add_node_expression(rule, f"cli-prefer-expr-{name}", node)
         _add_end_date(rule, f"cli-prefer-lifetime-end-{name}", until)
     backend.change("modify", section="constraints", xml=_serialize_in_section(location), allow_create=True)
-    if force and len(current) == 1 and current[0] != node:
-        return ban(backend, ws, rsc, current[0], promoted=promoted, until=until)
+    if force and len(active_nodes) == 1 and active_nodes[0] != node:
+        return ban(backend, ws, rsc, active_nodes[0], promoted=promoted, until=until)
     return None
 
 
@@ -266,17 +273,17 @@ def move_away(
 ) -> Ban:
     """Ban a resource from the node on which it runs. Fail with CommandFailed(64) unless there is exactly one such node."""
     name = display_id(rsc)
-    current = _active_nodes(rsc, promoted)
-    if len(current) != 1 and rsc.kind is ResourceVariant.CLONE and rsc.promotable and not promoted:
-        current = _active_nodes(rsc, True)
-    if len(current) != 1:
+    active_nodes = _active_nodes(rsc, promoted)
+    if len(active_nodes) != 1 and rsc.kind is ResourceVariant.CLONE and rsc.promotable and not promoted:
+        active_nodes = _active_nodes(rsc, True)
+    if len(active_nodes) != 1:
         raise CommandFailed(
             Exit.USAGE,
-            f"Resource '{name}' not moved: active in {len(current)} locations"
+            f"Resource '{name}' not moved: active in {len(active_nodes)} locations"
             f"{' (promoted in ' + str(len(_active_nodes(rsc, True))) + ')' if rsc.promotable else ''}.\n"
             f"To prevent '{name}' from running on a specific location, specify a node.",
         )
-    return ban(backend, ws, rsc, current[0], promoted=promoted, until=until)
+    return ban(backend, ws, rsc, active_nodes[0], promoted=promoted, until=until)
 
 
 def ban(
@@ -325,13 +332,13 @@ def clear(
 
 
 def _delete_conflicting(
-    backend: Backend, resource: str, *, prefer: bool, banned: tuple[str, ...], ws: WorkingSet
+    backend: Backend, resource: str, *, prefer: bool, banned_nodes: tuple[str, ...], ws: WorkingSet
 ) -> None:
     """Delete the constraints that conflict with a new preference: the old preference, and any ban of the target node."""
-    present = {str(e.get("id")) for e in _constraints(backend).iterfind("rsc_location")}
-    conflicting_ids = [f"cli-prefer-{resource}"] * prefer + [f"cli-ban-{resource}-on-{node}" for node in banned]
+    existing_ids = {str(e.get("id")) for e in _constraints(backend).iterfind("rsc_location")}
+    conflicting_ids = [f"cli-prefer-{resource}"] * prefer + [f"cli-ban-{resource}-on-{node}" for node in banned_nodes]
     for id in conflicting_ids:
-        if id in present:
+        if id in existing_ids:
             backend.change("delete", section="constraints", xml=etree.tostring(etree.Element("rsc_location", id=id)))
 
 
@@ -349,12 +356,12 @@ def _refers_to_node(location: etree._Element, node: str) -> bool:
 
 def _has_expired(location: etree._Element, now: int) -> bool:
     """Return whether a constraint's rules have end dates, all of which have passed."""
-    ends = [
+    end_dates = [
         date.get("end")
         for date in location.iterfind("rule/date_expression")
         if date.get("operation") in ("lt", "in_range")
     ]
-    return bool(ends) and all(end is not None and _is_past(end, now) for end in ends)
+    return bool(end_dates) and all(end is not None and _is_past(end, now) for end in end_dates)
 
 
 def _is_past(end: str, now: int) -> bool:

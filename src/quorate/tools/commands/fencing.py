@@ -15,7 +15,7 @@ import msgspec
 from quorate.model.agents import fence_input
 from quorate.model.cib import Cib
 from quorate.model.cib.nvpairs import ordered_sets
-from quorate.model.fencing.devices import for_agent
+from quorate.model.fencing.devices import parameters_for_agent
 from quorate.model.messages import protocol
 from quorate.model.store import won
 from quorate.tools.monitor.formatting import newest_first
@@ -25,7 +25,7 @@ from ..failure import CommandFailed, Exit, NotFound
 from . import agents
 
 AGENT_SECONDS = 20.0
-SECRET = "lrm://"  # the placeholder for a value that is stored outside the CIB
+SECRET_PLACEHOLDER = "lrm://"  # the placeholder for a value that is stored outside the CIB
 MARGIN_SECONDS = 10.0  # added to the client's timeout, so that the manager's expires first
 
 
@@ -134,7 +134,7 @@ def run_agent(agent: str, action: str, parameters: Mapping[str, str], seconds: f
     try:
         process = subprocess.run(
             [path],
-            input=fence_input({**for_agent(parameters), "action": action}).decode(),
+            input=fence_input({**parameters_for_agent(parameters), "action": action}).decode(),
             capture_output=True,
             text=True,
             errors="replace",
@@ -166,13 +166,13 @@ def device_configuration(cib: Cib, device: str) -> tuple[str, dict[str, str]] | 
     return (primitive.get("type") or source.get("type") or "", parameters)
 
 
-def query(backend: Backend, device: str, seconds: float = AGENT_SECONDS) -> FenceAgentResult | None:
+def monitor_device(backend: Backend, device: str, seconds: float = AGENT_SECONDS) -> FenceAgentResult | None:
     """Run a device's monitor action on this machine. Return None if its parameters are not available here, for example
     secrets.
     """
     require_device(backend, device)
     configuration = device_configuration(backend.cib(), device)
-    if configuration is None or any(value.startswith(SECRET) for value in configuration[1].values()):
+    if configuration is None or any(value.startswith(SECRET_PLACEHOLDER) for value in configuration[1].values()):
         return None
     agent, parameters = configuration
     action = parameters.get("pcmk_monitor_action") or "monitor"

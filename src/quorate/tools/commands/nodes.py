@@ -23,7 +23,7 @@ class NodeEntry(msgspec.Struct, frozen=True, kw_only=True):
     id: str
     name: str
     kind: str = "cluster"  # "cluster", "remote" or "guest"
-    configured: bool = True  # It has an element in the nodes section of the CIB.
+    is_configured: bool = True  # It has an element in the nodes section of the CIB.
 
 
 class MemberEntry(msgspec.Struct, frozen=True, kw_only=True):
@@ -49,7 +49,7 @@ def list_nodes(backend: Backend, *, remote: bool = True) -> list[NodeEntry]:
         for name, kind in remote_names(backend, bundles=False).items():
             existing = by_name.get(name)
             by_name[name] = NodeEntry(
-                id=existing.id if existing else name, name=name, kind=kind, configured=existing is not None
+                id=existing.id if existing else name, name=name, kind=kind, is_configured=existing is not None
             )
     return list(by_name.values())
 
@@ -74,16 +74,16 @@ def remote_names(backend: Backend, *, bundles: bool = True) -> dict[str, str]:
 def require_node(backend: Backend, name: str | None) -> NodeEntry:
     """Return the node called `name`, or the local node for None. Raises CommandFailed(105) if the node is unknown."""
     node_name = name or backend.local_node()
-    configured = list_nodes(backend, remote=False)
-    for entry in configured:
+    configured_nodes = list_nodes(backend, remote=False)
+    for entry in configured_nodes:
         if entry.name == node_name:
             return entry
-    caseless_matches = [entry for entry in configured if entry.name.lower() == node_name.lower()]
+    caseless_matches = [entry for entry in configured_nodes if entry.name.lower() == node_name.lower()]
     if len(caseless_matches) == 1:
         return caseless_matches[0]
     kind = remote_names(backend).get(node_name)
     if kind is not None:
-        return NodeEntry(id=node_name, name=node_name, kind=kind, configured=False)
+        return NodeEntry(id=node_name, name=node_name, kind=kind, is_configured=False)
     raise NoSuchNode(node_name)
 
 
@@ -116,7 +116,11 @@ def remove(backend: Backend, name: str, *, forced: bool = False) -> None:
 
 
 def confirm_standby(
-    backend: Backend, names: Sequence[str], now: int, warn: Callable[[str], None], ask: Callable[[str], bool] | None
+    backend: Backend,
+    names: Sequence[str],
+    now: int,
+    warn: Callable[[str], None],
+    ask_confirmation: Callable[[str], bool] | None,
 ) -> bool:
     """Return whether to go on with putting the nodes `names` into standby.
 
@@ -128,11 +132,11 @@ def confirm_standby(
     # imported late: a shell that only changes an option does not need it
     from quorate.core.doctor import services_lost_by_standby
 
-    lost = services_lost_by_standby(backend.cib(), names, now)
-    if not lost:
+    lost_services = services_lost_by_standby(backend.cib(), names, now)
+    if not lost_services:
         return True
-    consequence = f"with {' and '.join(names)} in standby no node can run {', '.join(lost)}"
-    if ask is not None:
-        return ask(f"{consequence}; go on")
+    consequence = f"with {' and '.join(names)} in standby no node can run {', '.join(lost_services)}"
+    if ask_confirmation is not None:
+        return ask_confirmation(f"{consequence}; go on")
     warn(f"warning: {consequence}")
     return True

@@ -19,13 +19,13 @@ from quorate.core.scheduler.facts.activity import format_release_advice, holding
 from quorate.core.scheduler.working_set.parts import primitives_below
 from quorate.model.cib import parse_fragment
 from quorate.model.cib.nvpairs import pairs_in
-from quorate.model.escaping import one_line
+from quorate.model.escaping import escape_one_line
 
 from ..backends import Backend
 from ..failure import CommandFailed, Exit
 from .resources import INSTANCE, META, RESOURCE_TAGS, element_of, find
 
-CLONES = ("clone", "master")
+CLONE_TAGS = ("clone", "master")
 # The meta attributes for which `require_effective` checks every member.
 CHECKED_META_ATTRIBUTES = ("target-role", "is-managed", "maintenance")
 
@@ -38,11 +38,11 @@ class ParameterChange(msgspec.Struct, frozen=True, kw_only=True):
     set_id: str | None  # The id of the set, if the pair is new or the caller named a set.
     name: str
     value: str | None
-    former: str | None = None  # The previous value.
+    old_value: str | None = None  # The previous value.
     note: str = ""  # For the user: which other values exist, or why a different resource was changed.
     tag: str = ""  # The XML tag of the owner.
     kind: str = INSTANCE  # The XML tag of the attribute set that holds the value.
-    holder: str = ""  # The id of that attribute set.
+    containing_set_id: str = ""  # The id of that attribute set.
 
 
 def set_parameter(
@@ -107,7 +107,7 @@ def delete_parameter(
                 set_id=set_id,
                 name=name,
                 value=None,
-                former=pair.get("value"),
+                old_value=pair.get("value"),
                 note=note,
             )
             for pair in pairs
@@ -124,9 +124,9 @@ def set_meta_temporarily(backend: Backend, resource: str, name: str, value: str)
     """
     targets = _targets(element_of(backend, resource), name, META, "update")
     updates = [_build_update(target, name, value, META, None, None, note) for target, note in targets]
-    if updates[-1][1].former == value:
+    if updates[-1][1].old_value == value:
         return []
-    needed_updates = [(update, change) for update, change in updates if change.former != value]
+    needed_updates = [(update, change) for update, change in updates if change.old_value != value]
     for update, _ in needed_updates:
         backend.change("modify", section="resources", xml=etree.tostring(update))
     return [change for _, change in needed_updates]
@@ -135,10 +135,12 @@ def set_meta_temporarily(backend: Backend, resource: str, name: str, value: str)
 def revert_changes(backend: Backend, changes: list[ParameterChange], kind: str) -> None:
     """Restore the values that `changes` replaced, and delete the attributes that they added."""
     for change in changes:
-        if change.former is None:
+        if change.old_value is None:
             delete_parameter(backend, change.owner, change.name, kind=kind, pair_id=change.id, force=True)
         else:
-            set_parameter(backend, change.owner, change.name, change.former, kind=kind, pair_id=change.id, force=True)
+            set_parameter(
+                backend, change.owner, change.name, change.old_value, kind=kind, pair_id=change.id, force=True
+            )
 
 
 def require_effective(ws: WorkingSet, resource: str, name: str, value: str) -> None:
@@ -146,18 +148,18 @@ def require_effective(ws: WorkingSet, resource: str, name: str, value: str) -> N
     rsc = find(ws, resource)
     if name not in CHECKED_META_ATTRIBUTES or rsc is None:  # a template runs nowhere
         return
-    others = sorted(
+    overriding_ids = sorted(
         {
             primitive.id.partition(":")[0]
             for primitive in primitives_below(rsc)
             if primitive.meta.get(name, "").lower() != value.lower()
         }
     )
-    if others:
+    if overriding_ids:
         raise CommandFailed(
             Exit.ERROR,
-            f"{name}={value} is set, but {', '.join(others)} still uses another value: one in a set with a rule or with a higher "
-            f"score. `crm configure show {others[0]}` shows it",
+            f"{name}={value} is set, but {', '.join(overriding_ids)} still uses another value: one in a set with a rule or with a higher "
+            f"score. `crm configure show {overriding_ids[0]}` shows it",
         )
 
 
@@ -168,7 +170,7 @@ def format_no_effect_reason(ws: WorkingSet, resource: str, role: str) -> str:
     Return "" if it does take effect.
     """
     rsc = find(ws, resource)
-    unmanaged = (
+    unmanaged_primitives = (
         [
             primitive
             for primitive in primitives_below(rsc)
@@ -177,14 +179,15 @@ def format_no_effect_reason(ws: WorkingSet, resource: str, role: str) -> str:
         if rsc
         else []
     )
-    names = ", ".join(sorted({primitive.id for primitive in unmanaged}))
+    names = ", ".join(sorted({primitive.id for primitive in unmanaged_primitives}))
     if not names:
         return ""
     if holder := next(
-        (node for primitive in unmanaged if primitive.blocked and (node := holding_node(ws, primitive))), None
+        (node for primitive in unmanaged_primitives if primitive.blocked and (node := holding_node(ws, primitive))),
+        None,
     ):
         return f"nothing changes for {names}: {format_release_advice(holder)}"
-    if any(primitive.blocked for primitive in unmanaged):
+    if any(primitive.blocked for primitive in unmanaged_primitives):
         return f"nothing changes for {names}: blocked by a failure until `crm resource cleanup {resource}`"
     return f"nothing changes for {names} before it is managed again (maintenance, is-managed)"
 
@@ -198,17 +201,17 @@ def _targets(element: etree._Element, name: str, kind: str, verb: str) -> list[t
         return [(element, "")]
     note = ""
     parent = element.getparent()
-    if parent is not None and parent.tag in CLONES and not _has_own_meta(element, name):
+    if parent is not None and parent.tag in CLONE_TAGS and not _has_own_meta(element, name):
         note = f"Performing {verb} of '{name}' on '{parent.get('id')}', the parent of '{element.get('id')}'"
         element = parent
-    inner = [member for member in _descendants(element) if _has_own_meta(member, name)]
-    child = element.find("primitive") if element.tag in CLONES else None
-    if child is not None and verb == "update" and inner:  # only the child's value has an effect
+    overriding_members = [member for member in _descendants(element) if _has_own_meta(member, name)]
+    child = element.find("primitive") if element.tag in CLONE_TAGS else None
+    if child is not None and verb == "update" and overriding_members:  # only the child's value has an effect
         message = (
             f"A value for '{name}' already exists in child '{child.get('id')}', performing update on that instead of"
         )
         return [(child, f"{message} '{element.get('id')}'")]
-    return [*((member, "") for member in inner), (element, note)]
+    return [*((member, "") for member in overriding_members), (element, note)]
 
 
 def _with_duplicates_note(
@@ -220,7 +223,7 @@ def _with_duplicates_note(
     """
     element, note = targets[0]
     clone = next(
-        (candidate for candidate in (element, *element.iterancestors(*CLONES)) if candidate.tag in CLONES), None
+        (candidate for candidate in (element, *element.iterancestors(*CLONE_TAGS)) if candidate.tag in CLONE_TAGS), None
     )
     if kind != META or only_this_resource or clone is None:
         return targets
@@ -288,25 +291,25 @@ def _build_update(
     owner = str(element.get("id"))
     update = etree.Element(element.tag, id=owner)
     if pairs:
-        holder_id, id = _set_id_of(pairs[0]), str(pairs[0].get("id"))
+        containing_set_id, id = _set_id_of(pairs[0]), str(pairs[0].get("id"))
     else:
-        holder_id = set_id or f"{owner}-{kind}"
-        id = pair_id or f"{holder_id}-{name}"
-    pair = etree.SubElement(etree.SubElement(update, kind, id=holder_id), "nvpair", id=id)
+        containing_set_id = set_id or f"{owner}-{kind}"
+        id = pair_id or f"{containing_set_id}-{name}"
+    pair = etree.SubElement(etree.SubElement(update, kind, id=containing_set_id), "nvpair", id=id)
     pair.set("name", name)
     pair.set("value", value)
-    former = pairs[0].get("value") if pairs else None
+    old_value = pairs[0].get("value") if pairs else None
     return update, ParameterChange(
         owner=owner,
         id=id,
-        set_id=None if pairs else holder_id,
+        set_id=None if pairs else containing_set_id,
         name=name,
         value=value,
-        former=former,
+        old_value=old_value,
         note=note,
         tag=str(element.tag),
         kind=kind,
-        holder=holder_id,
+        containing_set_id=containing_set_id,
     )
 
 
@@ -328,4 +331,4 @@ def _refuse_several(pairs: list[etree._Element], name: str) -> None:
 def _format_matches(pairs: list[etree._Element], name: str) -> str:
     lines = [f"Multiple attributes match name={name}"]
     lines += [f"  Value: {pair.get('value')} \t(id={pair.get('id')})" for pair in pairs]
-    return "\n".join(map(one_line, lines)) + "\n"
+    return "\n".join(map(escape_one_line, lines)) + "\n"

@@ -44,7 +44,7 @@ class RecordedOperation(msgspec.Struct, frozen=True, kw_only=True):
 
     key: str
     node: str
-    call: str
+    call_id: str
     rc: str
     status: int
     last_change: int | None
@@ -72,7 +72,7 @@ def require_state(backend: Backend, ws: WorkingSet) -> WorkingSet:
     return ws
 
 
-def not_found(name: str) -> CommandFailed:
+def not_found_error(name: str) -> CommandFailed:
     return NotFound(f"Resource '{name}' not found")
 
 
@@ -83,7 +83,7 @@ def require(ws: WorkingSet, name: str, *, anonymous: bool = False) -> Resource:
     """
     rsc = find(ws, name, anonymous=anonymous)
     if rsc is None:
-        raise not_found(name)
+        raise not_found_error(name)
     return rsc
 
 
@@ -103,9 +103,9 @@ def require_whole(ws: WorkingSet, name: str) -> Resource:
 
 def find(ws: WorkingSet, name: str, *, anonymous: bool = False) -> Resource | None:
     """Look a resource up like `require`, but return None if there is none."""
-    exact = ws.resource_by_id.get(name)
-    if exact is not None:
-        return exact
+    exact_match = ws.resource_by_id.get(name)
+    if exact_match is not None:
+        return exact_match
     for rsc in ws.all_resources:
         if not (anonymous and rsc.unique) and name in (rsc.history_id, rsc.xml.get("id")):
             return rsc
@@ -170,22 +170,22 @@ def _entry_operations(ws: WorkingSet, node: Node, entry: etree._Element, active:
     name = entry.get("id", "")
     rsc = find(ws, name)
     agent = ":".join(p for p in (entry.get("class"), entry.get("provider"), entry.get("type")) if p)
-    ordered = sorted(entry.iterfind("lrm_rsc_op"), key=lambda op: parse_integer(op.get("call-id", "")) or 0)
+    ordered_ops = sorted(entry.iterfind("lrm_rsc_op"), key=lambda op: parse_integer(op.get("call-id", "")) or 0)
     if active:
         # imported late, so that crmadmin starts faster
         from quorate.core.scheduler.facts.history_entries import active_span
 
-        start, stop = active_span(ordered)
-        ordered = [] if start < stop else ordered[max(start, 0) :]
-    for op in ordered:
-        change = op.get("last-rc-change")
+        start, stop = active_span(ordered_ops)
+        ordered_ops = [] if start < stop else ordered_ops[max(start, 0) :]
+    for op in ordered_ops:
+        last_change_text = op.get("last-rc-change")
         yield RecordedOperation(
             key=str(op.get("operation_key") or op.get("id", "")),
             node=node.name,
-            call=op.get("call-id", "0"),
+            call_id=op.get("call-id", "0"),
             rc=op.get("rc-code", ""),
             status=parse_integer(op.get("op-status", "")) or 0,
-            last_change=parse_integer(change) if change else None,
+            last_change=parse_integer(last_change_text) if last_change_text else None,
             exec_ms=op.get("exec-time"),
             resource=rsc,
             resource_id=name,
@@ -219,7 +219,7 @@ def element_of(backend: Backend, name: str) -> etree._Element:
         for element in root.iter(*RESOURCE_TAGS):
             if element.get("id") == resource_id:
                 return element
-    raise not_found(name)
+    raise not_found_error(name)
 
 
 def set_element_attribute(backend: Backend, resource: str, name: str, value: str | None) -> bool:
@@ -283,17 +283,17 @@ def wait_for(
     """
     deadline = time.clock_gettime_ns(time.CLOCK_BOOTTIME) + timeout_ms * MILLISECOND
     while True:
-        left_ms = (deadline - time.clock_gettime_ns(time.CLOCK_BOOTTIME)) // MILLISECOND
+        remaining_ms = (deadline - time.clock_gettime_ns(time.CLOCK_BOOTTIME)) // MILLISECOND
         is_idle = True
         try:
-            wait(backend, max(1, min(POLL_INTERVAL_MS, left_ms)))
+            wait(backend, max(1, min(POLL_INTERVAL_MS, remaining_ms)))
         except CommandFailed as failure:
             if failure.code != Exit.TIMEOUT:
                 raise
             is_idle = False
         if is_reached(load_working_set(backend, wall()), is_idle):
             return True
-        if is_idle or left_ms <= POLL_INTERVAL_MS:
+        if is_idle or remaining_ms <= POLL_INTERVAL_MS:
             return False
 
 
@@ -310,28 +310,28 @@ def running_nodes(ws: WorkingSet, name: str) -> list[Node]:
     return [node for rsc in _instances(ws, name) for node in nodes_of(rsc)]
 
 
-def is_running_again(now: WorkingSet, before: WorkingSet, name: str, *, is_idle: bool) -> bool:
+def is_running_again(current: WorkingSet, before: WorkingSet, name: str, *, is_idle: bool) -> bool:
     """Return whether at least as much of a resource runs as in `before`.
 
     Promotions are awaited only while the cluster is busy, because an agent may not set its promotion score until a
     later monitor.
     """
-    running, promoted = count_active(now, name)
-    ran, were_promoted = count_active(before, name)
-    return running >= ran and (promoted >= were_promoted or is_idle)
+    running_count, promoted_count = count_active(current, name)
+    old_running_count, old_promoted_count = count_active(before, name)
+    return running_count >= old_running_count and (promoted_count >= old_promoted_count or is_idle)
 
 
 def count_active(ws: WorkingSet, name: str) -> tuple[int, int]:
     """Return how many primitives and instances of a resource run, and how many of these are promoted."""
-    up = [part for rsc in _instances(ws, name) for part in _running_primitives(rsc)]
-    return len(up), sum(part.role is Role.PROMOTED for part in up)
+    running_primitives = [part for rsc in _instances(ws, name) for part in _running_primitives(rsc)]
+    return len(running_primitives), sum(part.role is Role.PROMOTED for part in running_primitives)
 
 
 def _running_primitives(rsc: Resource) -> list[Resource]:
     if rsc.kind is not ResourceVariant.PRIMITIVE:
         return [
-            up
+            primitive
             for part in (bundle_parts(rsc) if rsc.kind is ResourceVariant.BUNDLE else rsc.children)
-            for up in _running_primitives(part)
+            for primitive in _running_primitives(part)
         ]
     return [rsc] if rsc.running_on and rsc.pending_task not in ("Starting", "Promoting") else []

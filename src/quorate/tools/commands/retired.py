@@ -13,23 +13,23 @@ from collections.abc import Iterator
 import msgspec
 from lxml import etree
 
-from quorate.model.options import CLUSTER
+from quorate.model.options import CLUSTER_BY_NAME
 from quorate.model.patterns import lazy_pattern
 from quorate.model.values import boolean, is_true
 
-_OPTIONS = {  # options that no schema from 3.0 on allows, and their replacements
+_REMOVED_OPTIONS = {  # options that no schema from 3.0 on allows, and their replacements
     "is-managed-default": "is-managed in rsc_defaults",
     "default-resource-stickiness": "resource-stickiness in rsc_defaults",
     "default-action-timeout": "timeout in op_defaults",
     "notification-agent": "an alert",
     "notification-recipient": "an alert",
 }
-_ISOLATION = frozenset({"isolation", "isolation-instance", "isolation-wrapper", "isolation-host"})
-_PROMOTED = frozenset({"master", "slave", "promoted", "unpromoted"})
-_MAJOR = lazy_pattern(r"pacemaker-(\d+)\.")
+_ISOLATION_ATTRIBUTES = frozenset({"isolation", "isolation-instance", "isolation-wrapper", "isolation-host"})
+_PROMOTABLE_ROLES = frozenset({"master", "slave", "promoted", "unpromoted"})
+_SCHEMA_MAJOR = lazy_pattern(r"pacemaker-(\d+)\.")
 
 
-class Retired(msgspec.Struct, frozen=True, kw_only=True):
+class ObsoleteSetting(msgspec.Struct, frozen=True, kw_only=True):
     """An obsolete setting in a configuration."""
 
     element: etree._Element  # The element that contains it.
@@ -37,13 +37,13 @@ class Retired(msgspec.Struct, frozen=True, kw_only=True):
     text: str
 
 
-def find_obsolete_settings(cib: etree._Element) -> Iterator[Retired]:
+def find_obsolete_settings(cib: etree._Element) -> Iterator[ObsoleteSetting]:
     """Yield the obsolete settings in a `cib` element, in the order of the document's sections."""
     configuration = cib.find("configuration")
     if configuration is None:
         return
-    major = _MAJOR.match(cib.get("validate-with") or "")
-    yield from _check_options(configuration, is_new=major is not None and int(major[1]) >= 3)
+    major = _SCHEMA_MAJOR.match(cib.get("validate-with") or "")
+    yield from _check_options(configuration, is_new_schema=major is not None and int(major[1]) >= 3)
     if major is not None and int(major[1]) >= 3:
         yield from _check_removed_syntax(configuration)
     yield from _check_target_roles(configuration)
@@ -55,46 +55,48 @@ def find_obsolete_settings(cib: etree._Element) -> Iterator[Retired]:
             )
     for pair in configuration.iterfind("resources//meta_attributes/nvpair"):
         if pair.get("name") == "restart-type" and pair.get("value") == "restart":
-            yield _warning(pair, "restart-type=restart is deprecated; order constraints decide what is restarted together")
+            yield _warning(
+                pair, "restart-type=restart is deprecated; order constraints decide what is restarted together"
+            )
 
 
-def _warning(element: etree._Element, text: str) -> Retired:
-    return Retired(element=element, is_error=False, text=text)
+def _warning(element: etree._Element, text: str) -> ObsoleteSetting:
+    return ObsoleteSetting(element=element, is_error=False, text=text)
 
 
-def _error(element: etree._Element, text: str) -> Retired:
-    return Retired(element=element, is_error=True, text=text)
+def _error(element: etree._Element, text: str) -> ObsoleteSetting:
+    return ObsoleteSetting(element=element, is_error=True, text=text)
 
 
 def _order_kind(score: str) -> str:
     return "Optional" if score.lstrip("+-") in ("", "0") else "Mandatory"
 
 
-def _check_options(configuration: etree._Element, *, is_new: bool) -> Iterator[Retired]:
+def _check_options(configuration: etree._Element, *, is_new_schema: bool) -> Iterator[ObsoleteSetting]:
     """Yield the obsolete or invalid cluster options. `is_new_schema` means that the schema is 3.0 or later."""
     pairs = list(configuration.iterfind("crm_config/cluster_property_set/nvpair"))
     values = {pair.get("name") or "": (pair.get("value") or "").lower() for pair in pairs}
-    fencing = boolean(values.get("fencing-enabled", values.get("stonith-enabled"))) is not False
+    is_fencing_enabled = boolean(values.get("fencing-enabled", values.get("stonith-enabled"))) is not False
     for pair in pairs:
         name, value = pair.get("name") or "", pair.get("value") or ""
-        if name in _OPTIONS and is_new:
-            yield _error(pair, f"{name} is no longer a cluster option; use {_OPTIONS[name]}")
-        elif name == "no-quorum-policy" and value.lower() in ("suicide", "fence") and not fencing:
+        if name in _REMOVED_OPTIONS and is_new_schema:
+            yield _error(pair, f"{name} is no longer a cluster option; use {_REMOVED_OPTIONS[name]}")
+        elif name == "no-quorum-policy" and value.lower() in ("suicide", "fence") and not is_fencing_enabled:
             yield _error(pair, f"no-quorum-policy={value} needs fencing, and fencing is off: it would count as stop")
         elif name == "remove-after-stop" and is_true(value):
             yield _warning(pair, "remove-after-stop=true is deprecated and dangerous; leave it out")
         elif name == "stonith-action" and value.lower() == "poweroff":
             yield _warning(pair, "stonith-action=poweroff is a deprecated alias of off")
         elif (
-            name.startswith("pe-") and name in CLUSTER
+            name.startswith("pe-") and name in CLUSTER_BY_NAME
         ):  # the scheduler itself reports errors in the other options that it reads
             try:
-                CLUSTER[name].parse(value)
+                CLUSTER_BY_NAME[name].parse(value)
             except ValueError as error:
                 yield _error(pair, str(error))
 
 
-def _check_removed_syntax(configuration: etree._Element) -> Iterator[Retired]:
+def _check_removed_syntax(configuration: etree._Element) -> Iterator[ObsoleteSetting]:
     """Yield the uses of syntax that schemas from 3.0 on reject."""
     for node in configuration.iterfind("nodes/node"):
         if node.get("type") == "normal":
@@ -105,16 +107,16 @@ def _check_removed_syntax(configuration: etree._Element) -> Iterator[Retired]:
         if op.get("start-delay") is not None and op.get("interval-origin") is not None:
             yield _error(op, f"{op.get('id')}: start-delay and interval-origin exclude each other; leave one out")
     for pair in configuration.iterfind("resources//meta_attributes/nvpair"):
-        if pair.get("name") in _ISOLATION:
+        if pair.get("name") in _ISOLATION_ATTRIBUTES:
             yield _error(pair, f"{pair.get('name')} is no longer a meta attribute; use a bundle")
 
 
-def _check_target_roles(configuration: etree._Element) -> Iterator[Retired]:
+def _check_target_roles(configuration: etree._Element) -> Iterator[ObsoleteSetting]:
     """Yield an error for each promoted or unpromoted `target-role` on a resource that is not promotable."""
     for pair in configuration.iterfind("resources//meta_attributes/nvpair[@name='target-role']"):
         attribute_set = pair.getparent()
         owner = attribute_set.getparent() if attribute_set is not None else None
-        if owner is None or owner.tag == "template" or (pair.get("value") or "").lower() not in _PROMOTED:
+        if owner is None or owner.tag == "template" or (pair.get("value") or "").lower() not in _PROMOTABLE_ROLES:
             continue
         if not any(is_promotable(element) for element in (owner, *owner.iterancestors("clone", "master", "bundle"))):
             yield _error(

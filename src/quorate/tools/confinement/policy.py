@@ -18,13 +18,13 @@ from quorate.model.confinement import APPARMOR, SELINUX
 from ..installation import prefix
 from . import problems
 
-PROFILES = Path("/etc/apparmor.d")
+APPARMOR_DIR = Path("/etc/apparmor.d")
 SELINUX_CONFIG = Path("/etc/selinux/config")
-LOADED = Path("/sys/kernel/security/apparmor/profiles")
+LOADED_PROFILES_FILE = Path("/sys/kernel/security/apparmor/profiles")
 PROGRAM_SEARCH_PATH = "/usr/sbin:/sbin:/usr/bin:/bin"
 _PRIORITY = "200"  # the priority of packaged modules: above the distribution's, below the administrator's
-_PERMISSIVE = "quorate-permissive"
-_LABELLED = ("/run/quorate*", "/run/private/quorate-*", "/var/lib/quorate*", "/var/lib/private/quorate-*")
+_PERMISSIVE_MODULE = "quorate-permissive"
+_LABELLED_PATHS = ("/run/quorate*", "/run/private/quorate-*", "/var/lib/quorate*", "/var/lib/private/quorate-*")
 
 
 class PolicyError(Exception):
@@ -35,33 +35,35 @@ def install() -> list[str]:
     """Install the AppArmor and SELinux policies, and return for which of the two that was done. Raises PolicyError,
     OSError.
     """
-    installed = []
+    installed_modules = []
     if _has_apparmor():
         for source, relative_path in (("apparmor-abstraction", "abstractions/quorate"), ("apparmor", "quorate")):
-            atomic_file.write(PROFILES / relative_path, _source(source).read_bytes(), 0o644)
+            atomic_file.write(APPARMOR_DIR / relative_path, _policy_source(source).read_bytes(), 0o644)
         if _is_live(APPARMOR):
-            _run("apparmor_parser", "--replace", "--skip-read-cache", "--write-cache", str(PROFILES / "quorate"))
-        installed.append(APPARMOR)
+            _run("apparmor_parser", "--replace", "--skip-read-cache", "--write-cache", str(APPARMOR_DIR / "quorate"))
+        installed_modules.append(APPARMOR)
     if _has_selinux():
-        _semodule(
-            "--install", str(_source("quorate.cil")), *(("--remove", _PERMISSIVE) if _PERMISSIVE in _modules() else ())
+        _run_semodule(
+            "--install",
+            str(_policy_source("quorate.cil")),
+            *(("--remove", _PERMISSIVE_MODULE) if _PERMISSIVE_MODULE in _selinux_modules() else ()),
         )
         _relabel()
-        installed.append(SELINUX)
-    return installed
+        installed_modules.append(SELINUX)
+    return installed_modules
 
 
 def is_installed() -> bool:
     """Return whether the policy is installed on this machine. Raises PolicyError, OSError."""
-    return (PROFILES / "quorate").exists() or (_has_selinux() and "quorate" in _modules())
+    return (APPARMOR_DIR / "quorate").exists() or (_has_selinux() and "quorate" in _selinux_modules())
 
 
 def stop_enforcing() -> None:
     """Stop enforcing the policy, also for processes that are already confined. Raises PolicyError, OSError."""
     if _has_apparmor():
         _remove_profiles()
-    if _has_selinux() and "quorate" in _modules():
-        _semodule("--install", str(_source(f"{_PERMISSIVE}.cil")))
+    if _has_selinux() and "quorate" in _selinux_modules():
+        _run_semodule("--install", str(_policy_source(f"{_PERMISSIVE_MODULE}.cil")))
 
 
 def remove() -> bool:
@@ -75,8 +77,10 @@ def remove() -> bool:
         return False
     if _has_apparmor():
         _remove_profiles()
-    if _has_selinux() and (present := [name for name in (_PERMISSIVE, "quorate") if name in _modules()]):
-        _semodule(*(arg for name in present for arg in ("--remove", name)))
+    if _has_selinux() and (
+        installed_modules := [name for name in (_PERMISSIVE_MODULE, "quorate") if name in _selinux_modules()]
+    ):
+        _run_semodule(*(arg for name in installed_modules for arg in ("--remove", name)))
         _relabel()
     return True
 
@@ -86,19 +90,21 @@ def _remove_profiles() -> None:
 
     The profiles are unloaded by name, because the administrator's files may contain an error.
     """
-    loaded = problems.text_of(str(LOADED)) if _is_live(APPARMOR) else ""
-    if names := [name for role in confinement.ROLES if f"{(name := confinement.name_of(APPARMOR, role))} (" in loaded]:
+    loaded_profiles = problems.read_text_or_empty(str(LOADED_PROFILES_FILE)) if _is_live(APPARMOR) else ""
+    if names := [
+        name for role in confinement.ROLES if f"{(name := confinement.name_of(APPARMOR, role))} (" in loaded_profiles
+    ]:
         _run("apparmor_parser", "--remove", stdin_text="".join(f"profile {name} {{}}\n" for name in names))
     for relative_path in ("quorate", "abstractions/quorate"):
-        (PROFILES / relative_path).unlink(missing_ok=True)
+        (APPARMOR_DIR / relative_path).unlink(missing_ok=True)
 
 
-def _source(name: str) -> Path:
+def _policy_source(name: str) -> Path:
     return prefix() / "share/quorate/confinement" / name
 
 
 def _has_apparmor() -> bool:
-    return shutil.which("apparmor_parser", path=PROGRAM_SEARCH_PATH) is not None and (PROFILES / "abi/3.0").exists()
+    return shutil.which("apparmor_parser", path=PROGRAM_SEARCH_PATH) is not None and (APPARMOR_DIR / "abi/3.0").exists()
 
 
 def _has_selinux() -> bool:
@@ -113,22 +119,22 @@ def _is_live(module: str) -> bool:
         return (
             problems.active_module() == module
             and os.path.samefile("/", "/proc/1/root")
-            and (module == SELINUX or LOADED.exists())
+            and (module == SELINUX or LOADED_PROFILES_FILE.exists())
         )
     except OSError:
         return False
 
 
-def _modules() -> list[str]:
+def _selinux_modules() -> list[str]:
     return _run("semodule", "--list-modules").split()
 
 
-def _semodule(*args: str) -> None:
+def _run_semodule(*args: str) -> None:
     _run("semodule", *(() if _is_live(SELINUX) else ("--noreload",)), "--priority", _PRIORITY, *args)
 
 
 def _relabel() -> None:
-    paths = [str(path) for pattern in _LABELLED for path in Path("/").glob(pattern[1:])]
+    paths = [str(path) for pattern in _LABELLED_PATHS for path in Path("/").glob(pattern[1:])]
     if paths and _is_live(SELINUX):
         _run("restorecon", "-R", "-i", *paths)
 

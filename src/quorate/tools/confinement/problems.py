@@ -27,23 +27,23 @@ from quorate.model.untrusted import decode_json
 
 
 ROOT = Path("/")
-_NOTE_BYTES_MAX = 16 * 1024
-_ROLES = {f"quorate-{role}": role for role in confinement.ROLES}
+_REASON_BYTES_MAX = 16 * 1024
+_ROLE_BY_PROCESS_NAME = {f"quorate-{role}": role for role in confinement.ROLES}
 
 
 class ConfinedProcess(msgspec.Struct, frozen=True, kw_only=True):
     """A running process and its confinement."""
 
     role: str
-    id: int  # The PID.
-    began: float  # The start time, in seconds since the epoch.
+    pid: int  # The PID.
+    started_at: float  # The start time, in seconds since the epoch.
     label: str  # Its SELinux context or AppArmor profile.
     is_confined: bool
     is_enforced: bool  # Violations are denied, not only logged.
-    outside: Unconfined | None = None  # Why it is not confined; None if the process gives no reason.
+    unconfined_reason: Unconfined | None = None  # Why it is not confined; None if the process gives no reason.
 
 
-def text_of(path: str, root: Path = ROOT) -> str:
+def read_text_or_empty(path: str, root: Path = ROOT) -> str:
     """Return the text of a file, or "" if it cannot be read."""
     try:
         return (root / path.lstrip("/")).read_text(errors="replace")
@@ -53,65 +53,69 @@ def text_of(path: str, root: Path = ROOT) -> str:
 
 def active_module(root: Path = ROOT) -> str:
     """Return the security module that the kernel uses (SELinux or AppArmor), or ""."""
-    return confinement.active(lambda path: text_of(path, root))
+    return confinement.active(lambda path: read_text_or_empty(path, root))
 
 
-def running_processes(active: str, root: Path = ROOT) -> list[ConfinedProcess]:
+def running_processes(module: str, root: Path = ROOT) -> list[ConfinedProcess]:
     """Return the oldest running process of each role (the console forks). Processes in containers and test clusters are
     left out.
     """
-    processes = (_process(active, int(name), root) for name in os.listdir(root / "proc") if name.isdecimal())
-    oldest = {
+    processes = (_describe_process(module, int(name), root) for name in os.listdir(root / "proc") if name.isdecimal())
+    oldest_by_role = {
         process.role: process
-        for process in sorted(filter(None, processes), key=lambda process: (-process.began, -process.id))
+        for process in sorted(filter(None, processes), key=lambda process: (-process.started_at, -process.pid))
     }
-    return [oldest[role] for role in confinement.ROLES if role in oldest]
+    return [oldest_by_role[role] for role in confinement.ROLES if role in oldest_by_role]
 
 
-def _process(active: str, pid: int, root: Path) -> ConfinedProcess | None:
+def _describe_process(module: str, pid: int, root: Path) -> ConfinedProcess | None:
     """Describe the process with this PID, or return None if it is not one that should be confined."""
-    role = _ROLES.get(text_of(f"/proc/{pid}/comm", root).strip())
+    role = _ROLE_BY_PROCESS_NAME.get(read_text_or_empty(f"/proc/{pid}/comm", root).strip())
     if role is None:
         return None
-    argv = text_of(f"/proc/{pid}/cmdline", root).split("\0")
+    argv = read_text_or_empty(f"/proc/{pid}/cmdline", root).split("\0")
     if "quorate.host.engine.corosync" in argv or (role in ("arbiter", "witness") and "run" not in argv):
         return None  # Corosync handles the network, or this is a one-off command such as `check`
-    status = kernel.split_lines(text_of(f"/proc/{pid}/status", root))
+    status = kernel.split_lines(read_text_or_empty(f"/proc/{pid}/status", root))
     namespace_pids = next((line.split()[1:] for line in status if line.startswith("NSpid:")), [])
-    fields = text_of(f"/proc/{pid}/stat", root).rpartition(")")[2].split()
+    fields = read_text_or_empty(f"/proc/{pid}/stat", root).rpartition(")")[2].split()
     if len(namespace_pids) > 1 or len(fields) < 20 or fields[0] == "Z":
         return None
     age = time.clock_gettime(time.CLOCK_BOOTTIME) - int(fields[19]) / os.sysconf(
         "SC_CLK_TCK"
     )  # proc_pid_stat(5): starttime
-    label = next(filter(None, (text_of(file, root) for file in confinement.label_files(active, pid))), "").strip("\0\n")
+    label = next(
+        filter(None, (read_text_or_empty(file, root) for file in confinement.label_files(module, pid))), ""
+    ).strip("\0\n")
     if not label:
         return None  # the process has exited, or this user may not inspect it
     is_enforced = (
-        "(complain)" not in label if active == APPARMOR else text_of(confinement.SELINUX_ENFORCE, root).strip() == "1"
+        "(complain)" not in label
+        if module == APPARMOR
+        else read_text_or_empty(confinement.SELINUX_ENFORCE, root).strip() == "1"
     )
     return ConfinedProcess(
         role=role,
-        id=pid,
-        began=time.time() - age,
+        pid=pid,
+        started_at=time.time() - age,
         label=label,
-        is_confined=confinement.name_of(active, role) in label,
+        is_confined=confinement.name_of(module, role) in label,
         is_enforced=is_enforced,
-        outside=_note(root / f"proc/{pid}/fd"),
+        unconfined_reason=_read_unconfined_reason(root / f"proc/{pid}/fd"),
     )
 
 
-def _note(descriptors: Path) -> Unconfined | None:
+def _read_unconfined_reason(fd_directory: Path) -> Unconfined | None:
     """Read the memfd in which a process records why it is not confined. Only root can read it."""
     try:
-        names = list(descriptors.iterdir())
+        fd_paths = list(fd_directory.iterdir())
     except OSError:
         return None
-    for descriptor in names:
+    for descriptor in fd_paths:
         try:
             if os.path.basename(os.readlink(descriptor)).startswith(f"memfd:{confinement.NOTE_NAME}"):
                 with open(os.open(descriptor, os.O_RDONLY | os.O_NONBLOCK), "rb") as file:
-                    return decode_json(file.read(_NOTE_BYTES_MAX) or b"", Unconfined)
+                    return decode_json(file.read(_REASON_BYTES_MAX) or b"", Unconfined)
         except (OSError, msgspec.DecodeError):
             continue  # it was closed in the meantime, or another release wrote it
     return None
@@ -122,7 +126,7 @@ def _note(descriptors: Path) -> Unconfined | None:
 
 
 AUDIT_LOG = Path("/var/log/audit/audit.log")
-JOURNAL = (
+JOURNAL_COMMAND = (
     "journalctl",
     "--quiet",
     "--boot",
@@ -144,14 +148,14 @@ class Denial(msgspec.Struct, frozen=True):
 
     role: str
     at: float  # Seconds since the epoch.
-    what: str  # The access and its object, as the kernel logged them.
+    access: str  # The access and its object, as the kernel logged them.
 
 
 def _recent_denials(log: Path = AUDIT_LOG) -> list[Denial]:
     """Return the logged denials, oldest first. The list is empty for a user who can read neither the audit log nor the
     journal.
     """
-    return sorted(parse_denials([*_tail(log), *_journal()]), key=lambda denial: denial.at)
+    return sorted(parse_denials([*_read_log_tail(log), *_read_journal()]), key=lambda denial: denial.at)
 
 
 def parse_denials(lines: Iterable[str]) -> Iterator[Denial]:
@@ -190,7 +194,7 @@ def _decode_field(name: str, value: str) -> str:
     return value.strip('"')
 
 
-def _tail(log: Path) -> list[str]:
+def _read_log_tail(log: Path) -> list[str]:
     try:
         with open(log, "rb") as file:
             file.seek(max(0, file.seek(0, os.SEEK_END) - _TAIL_BYTES))
@@ -199,10 +203,14 @@ def _tail(log: Path) -> list[str]:
         return []
 
 
-def _journal() -> list[str]:
+def _read_journal() -> list[str]:
     try:
         result = subprocess.run(
-            JOURNAL, capture_output=True, timeout=_JOURNAL_TIMEOUT_SECONDS, check=False, stdin=subprocess.DEVNULL
+            JOURNAL_COMMAND,
+            capture_output=True,
+            timeout=_JOURNAL_TIMEOUT_SECONDS,
+            check=False,
+            stdin=subprocess.DEVNULL,
         )
     except (OSError, subprocess.TimeoutExpired):
         return []
@@ -211,12 +219,12 @@ def _journal() -> list[str]:
 
 UNCONFINED, DENIED = "unconfined", "denied"
 DENIALS_SECONDS = 24 * 3600
-ON = "quorate confinement on"
-_LOCAL = "/etc/apparmor.d/local/quorate"
+ENABLE_COMMAND = "quorate confinement on"
+_LOCAL_PROFILE = "/etc/apparmor.d/local/quorate"
 _DIRECTORY_USES = ("run", "state", "store")
 # By the use of a path (`Need.use`), as is `_SELINUX_TYPES`.
-_RULES = {"read": "r", "log": "w", "device": "rwk"}
-_TYPES = {"read": "etc_t", "code": "lib_t", "log": "var_log_t", "device": "tty_device_t"}
+_APPARMOR_PERMISSIONS = {"read": "r", "log": "w", "device": "rwk"}
+_SELINUX_TYPES = {"read": "etc_t", "code": "lib_t", "log": "var_log_t", "device": "tty_device_t"}
 _SHOW_DENIALS_COMMANDS = {
     APPARMOR: "grep -hs 'DENIED.*quorate-' /var/log/audit/audit.log; journalctl -b -g 'DENIED.*quorate-'",
     confinement.SELINUX: "ausearch -m avc -ts today -i | grep quorate_",
@@ -226,21 +234,23 @@ _SHOW_DENIALS_COMMANDS = {
 def problems() -> list[MachineProblem]:
     """Return the confinement problems of this machine. There are none if its kernel has neither SELinux nor AppArmor."""
     module = active_module()
-    running = running_processes(module) if module else []
+    processes = running_processes(module) if module else []
     return list(
-        check_processes(module, running, _recent_denials() if any(process.is_confined for process in running) else ())
+        check_processes(
+            module, processes, _recent_denials() if any(process.is_confined for process in processes) else ()
+        )
     )
 
 
 def check_processes(
-    module: str, running: Sequence[ConfinedProcess], denials: Sequence[Denial]
+    module: str, processes: Sequence[ConfinedProcess], denials: Sequence[Denial]
 ) -> Iterator[MachineProblem]:
     """Yield a problem for processes that are not confined or were denied something.
 
     A denial is reported for one day, or until the process is replaced.
     """
     roles_by_diagnosis: dict[tuple[Said, Said, tuple[str, ...]], list[str]] = {}
-    for process in running:
+    for process in processes:
         if not process.is_confined and (diagnosis := _diagnose_unconfined(module, process)) is not None:
             roles_by_diagnosis.setdefault(diagnosis, []).append(process.role)
     for (reason, remedy, lines), roles in roles_by_diagnosis.items():
@@ -255,11 +265,11 @@ def check_processes(
             lines=(*lines, *restart_commands),
             fatal=False,
         )
-    for process in running:
-        since = max(process.began, time.time() - DENIALS_SECONDS)
+    for process in processes:
+        since = max(process.started_at, time.time() - DENIALS_SECONDS)
         if own_denials := [denial for denial in denials if denial.role == process.role and denial.at >= since]:
             description = say(
-                "confinement.denied", module=module, name=f"quorate-{process.role}", access=own_denials[-1].what
+                "confinement.denied", module=module, name=f"quorate-{process.role}", access=own_denials[-1].access
             )
             message = with_remedy(description, say("confinement.see-denials"))
             yield MachineProblem(
@@ -275,15 +285,15 @@ def _diagnose_unconfined(module: str, process: ConfinedProcess) -> tuple[Said, S
     """Return why a process is not confined, the remedy, and the commands for it. Return None for a process in a
     container.
     """
-    unconfined = process.outside
+    unconfined = process.unconfined_reason
     if unconfined is not None and unconfined.why == "container":
         return None
     if os.path.exists(confinement.OFF_FILE):
-        return say("confinement.is-off"), say("confinement.switch-on"), (ON,)
+        return say("confinement.is-off"), say("confinement.switch-on"), (ENABLE_COMMAND,)
     if unconfined is None or unconfined.why in ("off", "not-loaded"):
-        return say("confinement.not-loaded"), say("confinement.load"), (ON,)
+        return say("confinement.not-loaded"), say("confinement.load"), (ENABLE_COMMAND,)
     if unconfined.need is None:
-        return unconfined.error, say("confinement.load"), (ON,)
+        return unconfined.error, say("confinement.load"), (ENABLE_COMMAND,)
     need = unconfined.need
     # a pipe or a socket, for instance its standard error
     if not need.path.startswith("/") or not need.path.isprintable():
@@ -298,13 +308,13 @@ def _apparmor_commands(role: str, need: Need) -> tuple[str, ...]:
     path = re.sub(r'([\\"*?\[\]{}^@])', r"\\\1", _rule_path(need))
     if need.use in _DIRECTORY_USES:
         variable = f"quorate_{role}_store" if need.use == "store" else f"quorate_{need.use}"
-        line, file = f'@{{{variable}}} += "{path}"', _LOCAL
+        line, file = f'@{{{variable}}} += "{path}"', _LOCAL_PROFILE
     else:
         line, file = (
-            f'"{path}/{{,**}}" mr,' if need.use == "code" else f'"{path}" {_RULES[need.use]},',
-            f"{_LOCAL}-{role}",
+            f'"{path}/{{,**}}" mr,' if need.use == "code" else f'"{path}" {_APPARMOR_PERMISSIONS[need.use]},',
+            f"{_LOCAL_PROFILE}-{role}",
         )
-    return f"echo {shlex.quote(line)} >> {file}", ON
+    return f"echo {shlex.quote(line)} >> {file}", ENABLE_COMMAND
 
 
 def _selinux_commands(role: str, need: Need) -> tuple[str, ...]:
@@ -319,7 +329,7 @@ def _selinux_commands(role: str, need: Need) -> tuple[str, ...]:
     if default_path is not None:
         return f"semanage fcontext -a -e {default_path} {shlex.quote(path)}", relabel
     pattern = re.escape(path) + ("(/.*)?" if need.use == "code" else "")
-    return f"semanage fcontext -a -t {_TYPES[need.use]} {shlex.quote(pattern)}", relabel
+    return f"semanage fcontext -a -t {_SELINUX_TYPES[need.use]} {shlex.quote(pattern)}", relabel
 
 
 def _rule_path(need: Need) -> str:

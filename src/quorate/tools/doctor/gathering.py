@@ -31,13 +31,13 @@ from quorate.model.words import in_words
 from .. import firewall
 from ..client import Connection
 from ..confinement import problems as confinement
-from ..drills import read as read_drills
+from ..drills import read_record as read_drills
 from ..failure import CommandFailed
 from ..node_files import is_running, read_settings
 from ..peer_requests import ask_peers
 from ..setup.check import examine_machine, relax_for_startup
 from . import machine, storage_files, stored
-from .machine import local_interfaces, own_zone
+from .machine import local_interfaces, local_zone_facts
 from .stored import read_configuration
 
 PEERS_TIMEOUT_SECONDS = 20.0  # timeout for the other nodes; each also probes its arbiters (quorum tie-breakers)
@@ -45,16 +45,16 @@ PEERS_TIMEOUT_SECONDS = 20.0  # timeout for the other nodes; each also probes it
 QUERY_TIMEOUT_SECONDS = 5.0
 
 
-class Gathered(msgspec.Struct, frozen=True, kw_only=True):
+class GatheredFacts(msgspec.Struct, frozen=True, kw_only=True):
     """The facts that were gathered for the doctor."""
 
     facts: Facts
-    looked: str  # The sources of the facts, as text for the user.
-    unseen: tuple[str, ...] = ()  # What could not be inspected, each with its remedy.
+    sources: str  # The sources of the facts, as text for the user.
+    uninspected: tuple[str, ...] = ()  # What could not be inspected, each with its remedy.
     is_stopped: bool = False  # No cluster manager answers on this node.
 
 
-def gather(config: Path, cib: Cib | None, environ: Mapping[str, str]) -> Gathered:
+def gather(config: Path, cib: Cib | None, environ: Mapping[str, str]) -> GatheredFacts:
     """Gather the facts about this machine and the cluster.
 
     If `cib` is given, it is checked instead of the cluster's configuration, and the cluster is not queried. Raises
@@ -74,7 +74,7 @@ def gather(config: Path, cib: Cib | None, environ: Mapping[str, str]) -> Gathere
         problems = (*problems, *machine.patching_problems(), *confinement.problems())
     elif cib is None:
         problems = (*_last_exit_problems(settings), *problems)
-    unseen = [
+    uninspected = [
         in_words(say("flaws.at", place=problem.place, problem=problem.full_message))
         for problem in machine_problems
         if _is_permission_problem(problem)
@@ -85,50 +85,60 @@ def gather(config: Path, cib: Cib | None, environ: Mapping[str, str]) -> Gathere
         now=int(time.time()),
         machine=MachineFacts(
             problems=problems,
-            cards=interfaces,
+            interfaces=interfaces,
             is_virtual=machine.is_virtual(),
             watchdog_identity=machine.watchdog_identity(settings),
-            **own_zone(None),
+            **local_zone_facts(None),
         ),
-        tried=_read_fencing_record(settings, unseen),
+        fencing_attempts=_read_fencing_record(settings, uninspected),
         drills=_read_drill_record(settings),
-        took=stored.read_durations(Path(settings.state_dir)),
+        durations=stored.read_durations(Path(settings.state_dir)),
     )
     is_stopped = cib is None and not is_running(settings)
     if cib is not None:
         sources = "quorate.toml, this machine and the given configuration"
     elif is_stopped:
-        facts, sources = _add_stored_facts(facts, unseen)
+        facts, sources = _add_stored_facts(facts, uninspected)
     else:
-        facts, sources = _add_cluster_facts(facts, environ, unseen)
-    return Gathered(facts=facts, looked=sources, unseen=tuple(unseen), is_stopped=is_stopped)
+        facts, sources = _add_cluster_facts(facts, environ, uninspected)
+    return GatheredFacts(facts=facts, sources=sources, uninspected=tuple(uninspected), is_stopped=is_stopped)
 
 
-def _add_stored_facts(facts: Facts, unseen: list[str]) -> tuple[Facts, str]:
+def _add_stored_facts(facts: Facts, uninspected: list[str]) -> tuple[Facts, str]:
     """Add the configuration stored on disk to `facts`. Return the new facts and a description of their sources."""
-    stopped = "the cluster is not running here"
-    state = facts.settings.state_dir
+    stopped_note = "the cluster is not running here"
+    state_dir = facts.settings.state_dir
     try:
-        cib = read_configuration(Path(state) / "cib")
+        cib = read_configuration(Path(state_dir) / "cib")
     except OSError as error:
-        unseen.append(f"the stored configuration in {state}: {error.strerror}; run as root")
-        return msgspec.structs.replace(facts, is_cib_seen=False), f"quorate.toml and this machine; {stopped}"
+        uninspected.append(f"the stored configuration in {state_dir}: {error.strerror}; run as root")
+        return msgspec.structs.replace(facts, is_cib_seen=False), f"quorate.toml and this machine; {stopped_note}"
     if cib is None:  # the cluster has never run, so no fencing test is expected yet
-        return msgspec.structs.replace(facts, tried=None), f"quorate.toml and this machine; {stopped}, and has never run"
+        return msgspec.structs.replace(
+            facts, fencing_attempts=None
+        ), f"quorate.toml and this machine; {stopped_note}, and has never run"
     return msgspec.structs.replace(
         facts, cib=cib
-    ), f"quorate.toml, this machine and the stored configuration; {stopped}"
+    ), f"quorate.toml, this machine and the stored configuration; {stopped_note}"
 
 
 def _disk_space_problems(settings: Settings) -> Iterator[peer_requests.MachineProblem]:
     """Yield a problem if the state directory or the run directory is short of space."""
-    state, run = _file_system_of(Path(settings.state_dir)), _file_system_of(Path(settings.run_dir))
+    state_stats, run_stats = _file_system_of(Path(settings.state_dir)), _file_system_of(Path(settings.run_dir))
     yield from filter(
         None,
         (
-            disk_space_problem(settings.state_dir, state.f_bfree * state.f_frsize, state.f_blocks * state.f_frsize),
+            disk_space_problem(
+                settings.state_dir,
+                state_stats.f_bfree * state_stats.f_frsize,
+                state_stats.f_blocks * state_stats.f_frsize,
+            ),
             run_directory_problem(
-                settings.run_dir, run.f_bfree * run.f_frsize, run.f_blocks * run.f_frsize, run.f_ffree, run.f_files
+                settings.run_dir,
+                run_stats.f_bfree * run_stats.f_frsize,
+                run_stats.f_blocks * run_stats.f_frsize,
+                run_stats.f_ffree,
+                run_stats.f_files,
             ),
         ),
     )
@@ -160,15 +170,15 @@ def _is_permission_problem(problem: peer_requests.MachineProblem) -> bool:
     return os.geteuid() != 0 and problem.is_refused
 
 
-def _read_fencing_record(settings: Settings, unseen: list[str]) -> Mapping[str, FencingAttempts] | None:
+def _read_fencing_record(settings: Settings, uninspected: list[str]) -> Mapping[str, FencingAttempts] | None:
     """Return this node's record of fencing attempts by target node, or None if it cannot be read."""
-    path = Path(settings.state_dir) / fencing_record.NAME
+    path = Path(settings.state_dir) / fencing_record.FILE_NAME
     try:
         return fencing_record.parse(path.read_bytes()) or {}
     except FileNotFoundError:
         return {}
     except OSError as error:
-        unseen.append(f"{path}: {error.strerror}; run as root")
+        uninspected.append(f"{path}: {error.strerror}; run as root")
         return None
 
 
@@ -180,7 +190,7 @@ def _read_drill_record(settings: Settings) -> DrillRecord | None:
         return None
 
 
-def _add_cluster_facts(facts: Facts, environ: Mapping[str, str], unseen: list[str]) -> tuple[Facts, str]:
+def _add_cluster_facts(facts: Facts, environ: Mapping[str, str], uninspected: list[str]) -> tuple[Facts, str]:
     """Add the state of the running cluster to `facts`. Return the new facts and a description of their sources."""
     fallback = msgspec.structs.replace(facts, is_cib_seen=False), "quorate.toml and this machine"
     try:
@@ -188,43 +198,43 @@ def _add_cluster_facts(facts: Facts, environ: Mapping[str, str], unseen: list[st
             status = connection.ask(protocol.StatusQuery(serial=connection.next_serial()), protocol.StatusReply)
         cib = Cib.parse(status.cib or b"")
     except CommandFailed as failure:
-        unseen.append(f"the running cluster: {failure.message}")
+        uninspected.append(f"the running cluster: {failure.message}")
         return fallback
     except CibError as error:
-        unseen.append(f"the configuration of the running cluster: {error}")
+        uninspected.append(f"the configuration of the running cluster: {error}")
         return fallback
     if status.configuration_synced and cib.root.find("status/node_state") is None:
-        unseen.append("what runs on the nodes: ACLs hide it from you; run as root")
-    network_problems = _query_network_problems(facts.settings, unseen)
-    peers, answers = _query_peers(facts.settings, status, environ, unseen)
-    fencing_attempts = facts.tried
-    action_durations = facts.took
+        uninspected.append("what runs on the nodes: ACLs hide it from you; run as root")
+    network_problems = _query_network_problems(facts.settings, uninspected)
+    peers, answers = _query_peers(facts.settings, status, environ, uninspected)
+    fencing_attempts = facts.fencing_attempts
+    action_durations = facts.durations
     for answer in answers:
-        action_durations = durations.merge_durations(action_durations, answer.took)
-        for node, attempt in answer.tried.items() if fencing_attempts is not None else ():
+        action_durations = durations.merge_durations(action_durations, answer.action_stats)
+        for node, attempt in answer.fencing_attempts.items() if fencing_attempts is not None else ():
             fencing_attempts = fencing_record.merge_attempts(fencing_attempts or {}, node, attempt)
-    running = Running(status=status, troubles=network_problems, peers=peers)
+    running = Running(status=status, network_problems=network_problems, peers=peers)
     cluster_facts = msgspec.structs.replace(
-        facts, cib=cib, running=running, tried=fencing_attempts, took=action_durations
+        facts, cib=cib, running=running, fencing_attempts=fencing_attempts, durations=action_durations
     )
     return cluster_facts, "quorate.toml, this machine and the running cluster"
 
 
-def _query_network_problems(settings: Settings, unseen: list[str]) -> tuple[protocol.Trouble, ...]:
+def _query_network_problems(settings: Settings, uninspected: list[str]) -> tuple[protocol.NetworkProblem, ...]:
     """Ask the manager for network problems. This is a separate query, because during an upgrade a manager may not know
     it yet.
     """
     try:
         with Connection(settings.run_dir, client="quorate doctor") as connection:
             query = protocol.TroublesQuery(serial=connection.next_serial())
-            return connection.ask(query, protocol.TroublesReply, timeout=QUERY_TIMEOUT_SECONDS).troubles
+            return connection.ask(query, protocol.TroublesReply, timeout=QUERY_TIMEOUT_SECONDS).problems
     except CommandFailed as failure:
-        unseen.append(f"network problems: {failure.message}")
+        uninspected.append(f"network problems: {failure.message}")
         return ()
 
 
 def _query_peers(
-    settings: Settings, status: protocol.StatusReply, environ: Mapping[str, str], unseen: list[str]
+    settings: Settings, status: protocol.StatusReply, environ: Mapping[str, str], uninspected: list[str]
 ) -> tuple[dict[str, Peer], list[peer_requests.Examined]]:
     """Ask the other online nodes to examine themselves. Return the facts by node name, and the raw reports."""
     names = tuple(node.name for node in status.nodes if node.in_view and node.manager and node.name != status.node)
@@ -233,22 +243,25 @@ def _query_peers(
     start_time = time.time()
     try:
         outcome = ask_peers(
-            {**environ, "QUORATE_RUN": settings.run_dir}, peer_requests.Examine(), names, seconds=PEERS_TIMEOUT_SECONDS
+            {**environ, "QUORATE_RUN": settings.run_dir},
+            peer_requests.Examine(),
+            names,
+            timeout_seconds=PEERS_TIMEOUT_SECONDS,
         )
     except CommandFailed as failure:
-        unseen.append(f"the other nodes: {failure.message}")
+        uninspected.append(f"the other nodes: {failure.message}")
         return {}, []
     end_time = time.time()
     peers: dict[str, Peer] = {}
-    answers: list[peer_requests.Examined] = []
+    reports: list[peer_requests.Examined] = []
     for name, answer in outcome.answers.items():
         if answer.problem:
-            unseen.append(f"{name}: {answer.problem}")
+            uninspected.append(f"{name}: {answer.problem}")
             continue
         try:
             report = peer_requests.decode_examined(answer.data)
         except msgspec.MsgspecError:
-            unseen.append(f"{name}: its reply is from another version")
+            uninspected.append(f"{name}: its reply is from another version")
             continue
         # when the peer read its clock, by our clock
         earliest_ms, latest_ms = start_time * 1000 + report.took_ms, end_time * 1000
@@ -264,8 +277,8 @@ def _query_peers(
             watchdog_identity=report.watchdog_identity,
             renewal_gap_ms=report.renewal_gap_ms,
         )
-        answers.append(report)
-    return peers, answers
+        reports.append(report)
+    return peers, reports
 
 
 def examine_for_peer(config: Path) -> peer_requests.Examined:
@@ -299,20 +312,20 @@ def examine_for_peer(config: Path) -> peer_requests.Examined:
                 said=setting_error.advice,
                 fatal=True,
             )
-            for setting_error in error.mistakes
+            for setting_error in error.problems
         ]
     return peer_requests.Examined(
         version=__version__,
         digest=digest,
         wall_ms=int(time.time() * 1000),
         took_ms=max(0, int((time.time() - start_time) * 1000)),
-        problems=tuple(problem.for_any_release() for problem in problems),
-        tried=dict(fencing_attempts or {}),
-        took=action_durations,
+        problems=tuple(problem.with_english_texts() for problem in problems),
+        fencing_attempts=dict(fencing_attempts or {}),
+        action_stats=action_durations,
         is_virtual=machine.is_virtual(),
         watchdog_identity=identity,
         renewal_gap_ms=gap_ms,
-        **own_zone(os.environ.get("TZ")),
+        **local_zone_facts(os.environ.get("TZ")),
     )
 
 

@@ -82,14 +82,14 @@ class ZoneFacts(TypedDict):
     offsets: tuple[int, ...]
 
 
-def own_zone(variable: str | None) -> ZoneFacts:
+def local_zone_facts(tz_variable: str | None) -> ZoneFacts:
     """Return the facts about this machine's time zone. `tz_variable` is the daemons' TZ, or None if it is not set."""
-    zone, now = find_zone(variable, _read), int(time.time())
-    name = os.path.realpath(LOCAL_FILE).partition(f"{DIRECTORY}/")[2] if variable is None else zone.name
+    zone, now = find_zone(tz_variable, _read_bytes), int(time.time())
+    name = os.path.realpath(LOCAL_FILE).partition(f"{DIRECTORY}/")[2] if tz_variable is None else zone.name
     return ZoneFacts(zone=name or _format_offset(zone.offset(now)), offsets=zone.offsets(now))
 
 
-def _read(path: str) -> bytes:
+def _read_bytes(path: str) -> bytes:
     with open(path, "rb") as file:
         return file.read()
 
@@ -168,12 +168,12 @@ DELAY_SECONDS_MIN = 600  # long enough for another node to reboot
 # sorts after the drop-in of unattended-upgrades, which sets 30 s
 DROP_IN = "/etc/systemd/logind.conf.d/zz-quorate.conf"
 # later directories override files of the same name
-_LOGIND = ("usr/lib/systemd", "lib/systemd", "run/systemd", "etc/systemd")
+_LOGIND_DIRECTORIES = ("usr/lib/systemd", "lib/systemd", "run/systemd", "etc/systemd")
 _APT_REBOOTS = lazy_pattern(r'(?mi)^\s*Unattended-Upgrade::Automatic-Reboot\s+"(\w*)"')
 _DNF_REBOOTS = lazy_pattern(r"(?m)^\s*reboot\s*=\s*when-")
-_DELAY = lazy_pattern(r"(?m)^\s*InhibitDelayMaxSec\s*=\s*(.*?)\s*$")
-_SPAN = lazy_pattern(r"(\d+)\s*([a-z]*)")
-_UNITS = {
+_INHIBIT_DELAY = lazy_pattern(r"(?m)^\s*InhibitDelayMaxSec\s*=\s*(.*?)\s*$")
+_TIME_SPAN = lazy_pattern(r"(\d+)\s*([a-z]*)")
+_SECONDS_BY_UNIT = {
     "": 1,
     "s": 1,
     "sec": 1,
@@ -230,13 +230,15 @@ def _has_automatic_reboot() -> bool:
 
 def _delay_seconds() -> int:
     """Return how long logind waits for an inhibitor lock (InhibitDelayMaxSec). The last setting wins."""
-    drop_ins = {path.name: path for directory in _LOGIND for path in (ROOT / directory).glob("logind.conf.d/*.conf")}
+    drop_ins = {
+        path.name: path for directory in _LOGIND_DIRECTORIES for path in (ROOT / directory).glob("logind.conf.d/*.conf")
+    }
     files = (ROOT / "etc/systemd/logind.conf", *(drop_ins[name] for name in sorted(drop_ins)))
-    value = ["5", *(value for path in files for value in _DELAY.findall(_read_text(path)))][-1]
+    value = ["5", *(value for path in files for value in _INHIBIT_DELAY.findall(_read_text(path)))][-1]
     return (
         DELAY_SECONDS_MIN
         if value == "infinity"
-        else sum(int(count[:9]) * _UNITS.get(unit, 0) for count, unit in _SPAN.findall(value))
+        else sum(int(count[:9]) * _SECONDS_BY_UNIT.get(unit, 0) for count, unit in _TIME_SPAN.findall(value))
     )
 
 
@@ -253,7 +255,7 @@ def _read_text(path: Path) -> str:
 
 
 STORE_CODE = "store-trouble"
-STORE_SECONDS = 2.0
+STORE_TIMEOUT_SECONDS = 2.0
 RETRY_SECONDS_MIN = 5  # `quorate reload` takes the node out of the store's group twice
 UNREPORTED_REASONS = (
     "",
@@ -272,8 +274,8 @@ def store_problems(settings: Settings) -> Iterator[MachineProblem]:
     if settings.node not in settings.store.nodes:
         return
     try:
-        with StoreConnection({"QUORATE_RUN": settings.run_dir}, timeout_seconds=STORE_SECONDS) as connection:
-            store_status, databases = connection.looks(), patroni.databases(connection)
+        with StoreConnection({"QUORATE_RUN": settings.run_dir}, timeout_seconds=STORE_TIMEOUT_SECONDS) as connection:
+            store_status, databases = connection.query_state(), patroni.patroni_clusters(connection)
     except StoreUnreachable:
         yield _store_problem(with_remedy(say("store.silent"), say("store.see-log")))
         return

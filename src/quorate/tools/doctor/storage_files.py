@@ -18,21 +18,21 @@ from quorate.model.sentences import Said, say, with_remedy
 from quorate.model.storage_sets import RAID
 
 FILE_BYTES_MAX = 1 << 20
-_LVM = ("etc/lvm/lvmlocal.conf", "etc/lvm/lvm.conf")  # settings in the first file take precedence
+_LVM_FILES = ("etc/lvm/lvmlocal.conf", "etc/lvm/lvm.conf")  # settings in the first file take precedence
 _FILTER = lazy_pattern(r"^[^#\n]*\bglobal_filter\s*=\s*(\[[^\]#]*(?:\][^\]#\n]*)*\]|\"[^\"\n]*\")", re.MULTILINE)
-_OWNER = lazy_pattern(r"^[^#\n]*\bsystem_id_source\s*=\s*\"uname\"", re.MULTILINE)
+_SYSTEM_ID_SOURCE = lazy_pattern(r"^[^#\n]*\bsystem_id_source\s*=\s*\"uname\"", re.MULTILINE)
 _QUOTED = lazy_pattern(r'"([^"\n]*)"')
-_CLOSING = {"(": ")", "[": "]", "{": "}"}
-_RULES = (
+_CLOSING_DELIMITERS = {"(": ")", "[": "]", "{": "}"}
+_UDEV_RULE_DIRECTORIES = (
     "etc/udev/rules.d",
     "run/udev/rules.d",
     "usr/local/lib/udev/rules.d",
     "usr/lib/udev/rules.d",
     "lib/udev/rules.d",
 )
-_FLAG = "DM_UDEV_DISABLE_OTHER_RULES_FLAG"
-_MDADM = ("etc/mdadm/mdadm.conf", "etc/mdadm.conf")
-_ASSEMBLY = "64-md-raid-assembly.rules"
+_DISABLE_RULES_FLAG = "DM_UDEV_DISABLE_OTHER_RULES_FLAG"
+_MDADM_FILES = ("etc/mdadm/mdadm.conf", "etc/mdadm.conf")
+_ASSEMBLY_RULES_FILE = "64-md-raid-assembly.rules"
 
 
 def problems(root: Path = Path("/")) -> Iterator[MachineProblem]:
@@ -74,11 +74,11 @@ def _read_text(path: Path) -> str | None:
 
 def _check_lvm(root: Path) -> Iterator[MachineProblem]:
     """Check that LVM takes its system ID from the host name, and that its filter admits only MD devices."""
-    texts = [text for name in _LVM if (text := _read_text(root / name)) is not None]
+    texts = [text for name in _LVM_FILES if (text := _read_text(root / name)) is not None]
     if not texts:
         return
-    if not any(_OWNER.search(text) for text in texts):
-        remedy = say("machine.write-into", file=f"/{_LVM[0]}")
+    if not any(_SYSTEM_ID_SOURCE.search(text) for text in texts):
+        remedy = say("machine.write-into", file=f"/{_LVM_FILES[0]}")
         yield _problem(
             "storage-lvm-owner", "/etc/lvm", say("machine.no-owner"), remedy, 'global { system_id_source = "uname" }'
         )
@@ -90,7 +90,7 @@ def _check_lvm(root: Path) -> Iterator[MachineProblem]:
         description = say("machine.filter-wide")
     else:
         return
-    remedy = say("machine.write-filter", file=f"/{_LVM[0]}")
+    remedy = say("machine.write-filter", file=f"/{_LVM_FILES[0]}")
     yield _problem(
         "storage-lvm-filter", "/etc/lvm", description, remedy, 'devices { global_filter = [ "a|^/dev/md|", "r|.*|" ] }'
     )
@@ -103,7 +103,7 @@ def is_admitted(patterns: list[str], device: str) -> bool:
     """
     for pattern in patterns:
         verdict, opening, rest = pattern[:1], pattern[1:2], pattern[2:]
-        expression = rest.removesuffix(_CLOSING.get(opening, opening))
+        expression = rest.removesuffix(_CLOSING_DELIMITERS.get(opening, opening))
         try:
             if compile_pattern(expression).search(device):
                 return verdict == "a"
@@ -129,16 +129,19 @@ def _check_udev(root: Path) -> Iterator[MachineProblem]:
     """
     if not _has_exports(root):
         return
-    directories = [root / name for name in _RULES if (root / name).is_dir()]
+    directories = [root / name for name in _UDEV_RULE_DIRECTORIES if (root / name).is_dir()]
     has_upstream_numbering = any((directory / "10-dm.rules").exists() for directory in directories)
-    after, before, name = (
+    lower_bound, upper_bound, name = (
         ("10-dm.rules", "13", "12-front") if has_upstream_numbering else ("55-dm.rules", "60", "56-front")
     )
-    between = [
-        path for directory in directories for path in sorted(directory.glob("*.rules")) if after < path.name < before
+    rule_files = [
+        path
+        for directory in directories
+        for path in sorted(directory.glob("*.rules"))
+        if lower_bound < path.name < upper_bound
     ]
     if directories and not any(
-        _FLAG in text and "front-" in text for path in between if (text := _read_text(path) or "")
+        _DISABLE_RULES_FLAG in text and "front-" in text for path in rule_files if (text := _read_text(path) or "")
     ):
         yield _problem(
             "storage-udev-rules",
@@ -152,15 +155,19 @@ def _check_udev(root: Path) -> Iterator[MachineProblem]:
 
 def _check_raid_assembly(root: Path) -> Iterator[MachineProblem]:
     """Check that mdadm does not automatically assemble every RAID that it finds."""
-    rules = [root / name / _ASSEMBLY for name in _RULES if (root / name / _ASSEMBLY).exists()]
+    rules = [
+        root / name / _ASSEMBLY_RULES_FILE
+        for name in _UDEV_RULE_DIRECTORIES
+        if (root / name / _ASSEMBLY_RULES_FILE).exists()
+    ]
     if not rules or rules[0].resolve() == Path("/dev/null"):
         return
-    text = next((text for name in _MDADM if (text := _read_text(root / name)) is not None), "")
+    text = next((text for name in _MDADM_FILES if (text := _read_text(root / name)) is not None), "")
     auto_lines = [line.split()[1:] for line in text.splitlines() if line.upper().startswith("AUTO")]
     if not any("-all" in arguments for arguments in auto_lines):
         yield _problem(
             "storage-assembled-at-boot",
-            f"/{_MDADM[0]}",
+            f"/{_MDADM_FILES[0]}",
             say("machine.assembles-all"),
             say("machine.name-own-raids"),
             "AUTO -all",

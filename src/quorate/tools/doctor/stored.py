@@ -11,7 +11,7 @@ from pathlib import Path
 from quorate.core.replication.stored import replay_journal
 from quorate.model.cib import Cib, CibError
 from quorate.model.entries import Position
-from quorate.model.state.durations import NAME, ActionStats, parse
+from quorate.model.state.durations import FILE_NAME, ActionStats, parse
 from quorate.model.state.files import GENERATION_NAME, JOURNAL_NAME, decode_generation, parse_journal
 
 
@@ -30,18 +30,22 @@ def read_configuration(directory: Path) -> Cib | None:
         if generation is None:
             continue  # damaged; the manager skips it too
         try:
-            return replay_journal(generation.xml, _records(directory, number, generation.position, journals)).cib
+            return replay_journal(
+                generation.xml, _journal_records(directory, number, generation.position, journals)
+            ).cib
         except CibError:
             continue
     return None
 
 
-def _records(directory: Path, first: int, position: Position, journals: list[int]) -> list[tuple[Position, bytes]]:
+def _journal_records(
+    directory: Path, first_number: int, position: Position, journals: list[int]
+) -> list[tuple[Position, bytes]]:
     """Return the records of the journals from `first_number` on, as long as each journal continues the previous one."""
     records: list[tuple[Position, bytes]] = []
-    for number in (number for number in journals if number >= first):
+    for number in (number for number in journals if number >= first_number):
         journal = parse_journal(number, (directory / f"journal-{number}").read_bytes())
-        if number != first and journal.base != position:
+        if number != first_number and journal.base != position:
             break
         records.extend(journal.records)
         position = journal.records[-1][0] if journal.records else position
@@ -56,6 +60,6 @@ def read_durations(state_dir: Path) -> dict[str, ActionStats]:
     The result is empty if the file is missing or unreadable.
     """
     try:
-        return parse((state_dir / NAME).read_bytes())
+        return parse((state_dir / FILE_NAME).read_bytes())
     except OSError:
         return {}

@@ -9,11 +9,11 @@ from typing import Any
 from quorate.core.doctor import Diagnosis, Finding, Severity
 from quorate.model.words import in_words
 
-from ..terminal import ALARM, BOLD, GREEN, YELLOW, rule, wrap_paragraph
-from .gathering import Gathered
+from ..terminal import ALARM, BOLD, GREEN, YELLOW, make_colour_rule, wrap_paragraph
+from .gathering import GatheredFacts
 
 WIDTH = 100
-SOUND, WARNED, UNSAFE, UNSEEN = 0, 1, 2, 3  # exit codes, by the convention of monitoring plugins
+EXIT_SOUND, EXIT_WARNING, EXIT_UNSAFE, EXIT_UNKNOWN = 0, 1, 2, 3  # exit codes, by the convention of monitoring plugins
 _DOWN = "DOWN"
 _HEADINGS = {
     Severity.BROKEN: "CANNOT RUN",
@@ -22,39 +22,40 @@ _HEADINGS = {
     Severity.ADVICE: "advice",
 }
 COLOURS = (
-    rule(r"^(?:CANNOT RUN|DOWN|UNSAFE)(?=  )", ALARM),
-    rule(r"^warning(?=  )", YELLOW),
-    rule(r"^advice(?=  )", BOLD),
-    rule(r"^(?:NOT SAFE|UNKNOWN):.*", ALARM),
-    rule(r"^USABLE:.*", YELLOW),
-    rule(r"^SOUND:.*", GREEN),
-    rule(r"^ {4}(\S.*)", BOLD),  # a command to copy
+    make_colour_rule(r"^(?:CANNOT RUN|DOWN|UNSAFE)(?=  )", ALARM),
+    make_colour_rule(r"^warning(?=  )", YELLOW),
+    make_colour_rule(r"^advice(?=  )", BOLD),
+    make_colour_rule(r"^(?:NOT SAFE|UNKNOWN):.*", ALARM),
+    make_colour_rule(r"^USABLE:.*", YELLOW),
+    make_colour_rule(r"^SOUND:.*", GREEN),
+    make_colour_rule(r"^ {4}(\S.*)", BOLD),  # a command to copy
 )
 
 
-def exit_code(diagnosis: Diagnosis, gathered: Gathered) -> int:
+def exit_code(diagnosis: Diagnosis, gathered: GatheredFacts) -> int:
     """Return the exit code. An unsafe finding takes precedence, then an incomplete check, then warnings.
 
     Transient findings and intended states do not count, because they are no reason to alert anybody.
     """
     worst = max(
-        (finding.severity for finding in diagnosis.findings if not (finding.passes or finding.is_meant)), default=None
+        (finding.severity for finding in diagnosis.findings if not (finding.is_transient or finding.is_intended)),
+        default=None,
     )
     if worst is not None and worst >= Severity.UNSAFE:
-        return UNSAFE
-    return UNSEEN if gathered.unseen else SOUND if worst is None else WARNED
+        return EXIT_UNSAFE
+    return EXIT_UNKNOWN if gathered.uninspected else EXIT_SOUND if worst is None else EXIT_WARNING
 
 
-def format_verdict(diagnosis: Diagnosis, gathered: Gathered) -> str:
+def format_verdict(diagnosis: Diagnosis, gathered: GatheredFacts) -> str:
     """Return the one-line summary of a diagnosis."""
     counts = Counter(
         finding.severity
         for finding in diagnosis.findings
-        if not (finding.is_down or finding.passes or finding.is_meant)
+        if not (finding.is_down or finding.is_transient or finding.is_intended)
     )
     parts = []
-    if down := sum(finding.is_down for finding in diagnosis.findings):
-        parts.append(f"{_format_count(down, 'thing is', 'things are')} down")
+    if down_count := sum(finding.is_down for finding in diagnosis.findings):
+        parts.append(f"{_format_count(down_count, 'thing is', 'things are')} down")
     if counts[Severity.BROKEN]:
         parts.append(f"{_format_count(counts[Severity.BROKEN], 'thing keeps', 'things keep')} this node from running")
     if counts[Severity.UNSAFE]:
@@ -63,45 +64,47 @@ def format_verdict(diagnosis: Diagnosis, gathered: Gathered) -> str:
         parts.append(_format_count(counts[Severity.WARNING], "warning", "warnings"))
     if counts[Severity.ADVICE]:
         parts.append(_format_count(counts[Severity.ADVICE], "piece of advice", "pieces of advice"))
-    if transient := sum(finding.passes for finding in diagnosis.findings):
+    if transient_count := sum(finding.is_transient for finding in diagnosis.findings):
         parts += [
             *([] if parts else ["nothing is missing"]),
-            _format_count(transient, "thing is under way", "things are under way"),
+            _format_count(transient_count, "thing is under way", "things are under way"),
         ]
-    if intended := sum(finding.is_meant for finding in diagnosis.findings):
+    if intended_count := sum(finding.is_intended for finding in diagnosis.findings):
         parts += [
             *([] if parts else ["nothing is missing"]),
-            _format_count(intended, "thing to know", "things to know"),
+            _format_count(intended_count, "thing to know", "things to know"),
         ]
     if diagnosis.accepted:
         parts.append(f"{len(diagnosis.accepted)} accepted")
-    if gathered.unseen:
+    if gathered.uninspected:
         parts.append("not everything could be inspected")
-    head = {SOUND: "SOUND", WARNED: "USABLE", UNSAFE: "NOT SAFE", UNSEEN: "UNKNOWN"}[exit_code(diagnosis, gathered)]
-    return f"{head}: {', '.join(parts) or 'nothing is missing'}"
+    heading = {EXIT_SOUND: "SOUND", EXIT_WARNING: "USABLE", EXIT_UNSAFE: "NOT SAFE", EXIT_UNKNOWN: "UNKNOWN"}[
+        exit_code(diagnosis, gathered)
+    ]
+    return f"{heading}: {', '.join(parts) or 'nothing is missing'}"
 
 
 def _format_count(count: int, singular: str, plural: str) -> str:
     return f"{count} {singular if count == 1 else plural}"
 
 
-def format_report(diagnosis: Diagnosis, gathered: Gathered, width: int = WIDTH) -> str:
+def format_report(diagnosis: Diagnosis, gathered: GatheredFacts, width: int = WIDTH) -> str:
     settings = gathered.facts.settings
-    lines = [f"{settings.node} of cluster {settings.cluster}. Looked at: {gathered.looked}.", ""]
+    lines = [f"{settings.node} of cluster {settings.cluster}. Looked at: {gathered.sources}.", ""]
     for finding in diagnosis.findings:
         lines += [*_format_finding(finding, width), ""]
     for finding, reason in diagnosis.accepted:
         lines.append(f"accepted  {finding.code} ({in_words(finding.where)}): {reason}")
-    lines += [f"not seen  {item}" for item in gathered.unseen]
-    if diagnosis.accepted or gathered.unseen:
+    lines += [f"not seen  {item}" for item in gathered.uninspected]
+    if diagnosis.accepted or gathered.uninspected:
         lines.append("")
-    if any(not finding.is_meant for finding in diagnosis.findings):
+    if any(not finding.is_intended for finding in diagnosis.findings):
         lines.append(_next_step(diagnosis, gathered))
     return "\n".join([*lines, format_verdict(diagnosis, gathered)])
 
 
-def _next_step(diagnosis: Diagnosis, gathered: Gathered) -> str:
-    if diagnosis.worst is Severity.BROKEN:
+def _next_step(diagnosis: Diagnosis, gathered: GatheredFacts) -> str:
+    if diagnosis.worst_severity is Severity.BROKEN:
         return "Next: fix what keeps this node from running, then run `quorate doctor` again."
     if gathered.is_stopped:
         return "Next: start every node (`systemctl enable --now quorate`; without systemd `quorate run`), then run `quorate doctor` again."
@@ -114,7 +117,7 @@ def _format_finding(finding: Finding, width: int) -> list[str]:
     lines = [line for line in finding.lines if line not in remedy]
     return [
         f"{_DOWN if finding.is_down else _HEADINGS[finding.severity]}  {finding.code}  [{in_words(finding.where)}]",
-        *wrap_paragraph(_punctuate(in_words(finding.what)), width, "  "),
+        *wrap_paragraph(_punctuate(in_words(finding.problem)), width, "  "),
         *wrap_paragraph("To do: " + _punctuate(remedy, ":" if lines else "."), width, "  ", finding.lines),
         *(f"    {line}" for line in lines),  # never wrapped, so that they can be copied
     ]
@@ -124,7 +127,7 @@ def _punctuate(sentence: str, end: str = ".") -> str:
     return sentence if sentence.endswith((".", ":")) else sentence + end
 
 
-def format_json(diagnosis: Diagnosis, gathered: Gathered) -> str:
+def format_json(diagnosis: Diagnosis, gathered: GatheredFacts) -> str:
     settings = gathered.facts.settings
     report = {
         "verdict": format_verdict(diagnosis, gathered),
@@ -134,7 +137,7 @@ def format_json(diagnosis: Diagnosis, gathered: Gathered) -> str:
         "running": gathered.facts.running is not None,
         "findings": [_finding_as_dict(finding) for finding in diagnosis.findings],
         "accepted": [{**_finding_as_dict(finding), "reason": reason} for finding, reason in diagnosis.accepted],
-        "unseen": list(gathered.unseen),
+        "unseen": list(gathered.uninspected),
     }
     return json.dumps(report, indent=2)
 
@@ -143,7 +146,7 @@ def _finding_as_dict(finding: Finding) -> dict[str, Any]:
     return {
         "code": finding.code,
         "severity": finding.severity.name.lower(),
-        "what": in_words(finding.what),
+        "what": in_words(finding.problem),
         "where": in_words(finding.where),
         "remedy": in_words(finding.remedy),
         "lines": list(finding.lines),

@@ -21,18 +21,18 @@ from quorate.base import frames, handshake
 from quorate.base.handshake import HELLO_BYTES, MAGIC_BYTES
 from quorate.model.messages import enrolment
 
-LANGUAGE = handshake.ProtocolId(b"quorate-enrol-2\n", b"quorate enrolment 2\0")
+PROTOCOL_ID = handshake.ProtocolId(b"quorate-enrol-2\n", b"quorate enrolment 2\0")
 OLDER_MAGIC = b"quorate-enrol-1\n"
-OLDER_REST = 32  # the number of bytes that follow the old magic, in either direction
+OLDER_HELLO_REST_BYTES = 32  # the number of bytes that follow the old magic, in either direction
 TIMEOUT_SECONDS = 20.0  # the time limit for one exchange, on both ends
 _T = TypeVar("_T")
 
 
-class TalkBroken(Exception):
+class ChannelError(Exception):
     """The peer speaks another protocol, sent too much, or closed the connection."""
 
 
-class OtherVersion(TalkBroken):
+class VersionMismatchError(ChannelError):
     """The peer, if it answers at all, does not speak this version of the invitation protocol."""
 
 
@@ -43,27 +43,27 @@ class EnrolmentChannel:
         self._reader = reader
         self._writer = writer
         self._bytes_max = 0
-        self._seal: handshake.SessionCipher | None = None
+        self._cipher: handshake.SessionCipher | None = None
 
     async def join(self, code: bytes) -> None:
         """Run the handshake as the new node, which sends first so that a port scan learns nothing. Raises
         AuthenticationError, ChannelError.
         """
-        caller = handshake.Initiator(LANGUAGE, handshake.Secret(code))
-        self._writer.write(caller.hello)
+        initiator = handshake.Initiator(PROTOCOL_ID, handshake.Secret(code))
+        self._writer.write(initiator.hello)
         try:
             magic = await self._read_exactly(MAGIC_BYTES)
-        except TalkBroken:
-            raise OtherVersion(
+        except ChannelError:
+            raise VersionMismatchError(
                 "it closed the connection at once: the invitation is over, or its quorate is older. Then install this version there first, "
                 "or copy quorate.toml and the key file by hand"
             ) from None
-        if magic != LANGUAGE.magic:
-            raise OtherVersion(
+        if magic != PROTOCOL_ID.magic:
+            raise VersionMismatchError(
                 "it does not use this version's invitation protocol; install the same quorate on both machines"
             )
         self._bytes_max = enrolment.ANSWER_BYTES_MAX
-        self._seal = caller.finish(magic + await self._read_exactly(HELLO_BYTES - MAGIC_BYTES))
+        self._cipher = initiator.finish(magic + await self._read_exactly(HELLO_BYTES - MAGIC_BYTES))
 
     async def invite(self, *codes: bytes) -> bytes:
         """Run the handshake as the inviting node, and return the code that the new node has. Raises
@@ -71,53 +71,53 @@ class EnrolmentChannel:
         """
         magic = await self._read_exactly(MAGIC_BYTES)
         if magic == OLDER_MAGIC:
-            await self._read_exactly(OLDER_REST)  # with unread data, the kernel would discard the reply
-            self._writer.write(LANGUAGE.magic + bytes(OLDER_REST))
-            raise OtherVersion(
+            await self._read_exactly(OLDER_HELLO_REST_BYTES)  # with unread data, the kernel would discard the reply
+            self._writer.write(PROTOCOL_ID.magic + bytes(OLDER_HELLO_REST_BYTES))
+            raise VersionMismatchError(
                 "its quorate is older, and a recording of the exchange could be decrypted later. Nothing was given to it. "
                 "Install this version there, and type the same line again"
             )
-        if magic != LANGUAGE.magic:
-            raise OtherVersion("it does not use this version's invitation protocol")
+        if magic != PROTOCOL_ID.magic:
+            raise VersionMismatchError("it does not use this version's invitation protocol")
         self._writer.write(magic)  # so that the new node can tell a wrong code from an older version
         hello = magic + await self._read_exactly(HELLO_BYTES - MAGIC_BYTES)
-        reply, secret, self._seal = handshake.respond(LANGUAGE, hello, [handshake.Secret(code) for code in codes])
+        reply, secret, self._cipher = handshake.respond(PROTOCOL_ID, hello, [handshake.Secret(code) for code in codes])
         self._writer.write(reply[MAGIC_BYTES:])
         self._bytes_max = enrolment.REQUEST_BYTES_MAX
         return secret.value
 
     async def send(self, message: enrolment.Message) -> None:
-        assert self._seal is not None
-        sealed = self._seal.seal(enrolment.encode(message))
-        self._writer.write(frames.frame(sealed))
+        assert self._cipher is not None
+        ciphertext = self._cipher.seal(enrolment.encode(message))
+        self._writer.write(frames.frame(ciphertext))
         try:
             await self._writer.drain()
         except OSError as error:
-            raise TalkBroken(error.strerror or "the connection ended") from None
+            raise ChannelError(error.strerror or "the connection ended") from None
 
     async def receive(self, kind: type[_T]) -> _T | enrolment.Refusal:
         """Receive a message of type `kind`, or a refusal. It is authenticated before it is decoded. Raises
         AuthenticationError, ChannelError.
         """
-        assert self._seal is not None
-        data = self._seal.open(await _await_read(frames.read(self._reader, self._bytes_max)))
+        assert self._cipher is not None
+        data = self._cipher.open(await _await_read(frames.read(self._reader, self._bytes_max)))
         try:
             message = enrolment.decode(data)
         except msgspec.MsgspecError as error:
-            raise TalkBroken(f"a message of another version ({error})") from None
+            raise ChannelError(f"a message of another version ({error})") from None
         if not isinstance(message, kind | enrolment.Refusal):
-            raise TalkBroken(f"{type(message).__name__} out of turn")
+            raise ChannelError(f"{type(message).__name__} out of turn")
         return message
 
     async def _read_exactly(self, count: int) -> bytes:
         return await _await_read(self._reader.readexactly(count))
 
 
-async def _await_read(reading: Coroutine[object, object, bytes]) -> bytes:
+async def _await_read(read_operation: Coroutine[object, object, bytes]) -> bytes:
     """Await a read from the connection. Raises ChannelError if it fails."""
     try:
-        return await reading
+        return await read_operation
     except asyncio.IncompleteReadError:
-        raise TalkBroken("it closed the connection") from None
+        raise ChannelError("it closed the connection") from None
     except OSError as error:
-        raise TalkBroken(error.strerror or str(error) or "the connection ended") from None
+        raise ChannelError(error.strerror or str(error) or "the connection ended") from None

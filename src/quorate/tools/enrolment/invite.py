@@ -23,7 +23,7 @@ from quorate.model.settings import SerialLink, Settings
 
 from ..failure import CommandFailed, Exit
 from ..node_files import running_status
-from .channel import TIMEOUT_SECONDS, EnrolmentChannel, TalkBroken
+from .channel import TIMEOUT_SECONDS, ChannelError, EnrolmentChannel
 from .keys import TransferKey, load_transfer_key
 
 WRONG_CODES_MAX = 5
@@ -33,34 +33,34 @@ CONNECTIONS_MAX = 8  # open at the same time
 class Invitation(msgspec.Struct):
     """The state of an invitation."""
 
-    waiting: list[str]  # Nodes that may still fetch their files.
-    fetching: list[str] = msgspec.field(default_factory=list)  # Nodes that have just been sent the key.
+    waiting_nodes: list[str]  # Nodes that may still fetch their files.
+    fetching_nodes: list[str] = msgspec.field(default_factory=list)  # Nodes that have just been sent the key.
     # Nodes that did not confirm that they wrote their files.
-    unsure: list[str] = msgspec.field(default_factory=list)
-    wrong: int = 0  # The number of wrong codes so far.
+    unconfirmed_nodes: list[str] = msgspec.field(default_factory=list)
+    wrong_code_count: int = 0  # The number of wrong codes so far.
 
     @property
     def is_over(self) -> bool:
-        return self.wrong >= WRONG_CODES_MAX or not (self.waiting or self.fetching)
+        return self.wrong_code_count >= WRONG_CODES_MAX or not (self.waiting_nodes or self.fetching_nodes)
 
     def admit_node(self, node: str) -> str:
         """Allow a node to fetch the key, once only. Return "" on success, or else the reason for refusing."""
-        if node not in self.waiting:
+        if node not in self.waiting_nodes:
             return (
                 f"{node} is not invited, or has fetched its files already; `quorate invite {node}` invites it (again)"
             )
-        self.waiting.remove(node)
-        self.fetching.append(node)
+        self.waiting_nodes.remove(node)
+        self.fetching_nodes.append(node)
         return ""
 
     def finish(self, node: str, is_written: bool) -> None:
-        self.fetching.remove(node)
+        self.fetching_nodes.remove(node)
         if not is_written:
-            self.unsure.append(node)
+            self.unconfirmed_nodes.append(node)
 
     def format_missing(self) -> str:
         """Return a clause for the end of a message that names the nodes without their files, or "" if there are none."""
-        names = ", ".join([*self.waiting, *self.fetching, *self.unsure])
+        names = ", ".join([*self.waiting_nodes, *self.fetching_nodes, *self.unconfirmed_nodes])
         return f", and {names} did not get its files" if names else ""
 
 
@@ -95,12 +95,12 @@ class Listener:
     ) -> None:
         self._invitation = invitation
         self._invitees = {invitee.code: invitee for invitee in invitees}
-        self._text = text
+        self._settings_text = text
         self._key = key
         self._report = report
         # the peer address of each connection's task, oldest first
         self._connections: dict[asyncio.Task[None], str] = {}
-        self._over = asyncio.Event()
+        self._finished = asyncio.Event()
 
     async def serve(self, addresses: Sequence[str], port: int, seconds: float, on_ready: Callable[[str], None]) -> None:
         """Serve the invited nodes until the invitation is over or `seconds` have passed.
@@ -125,7 +125,7 @@ class Listener:
             on_ready(servers[0].sockets[0].getsockname()[0])
             try:
                 async with asyncio.timeout(seconds):
-                    await self._over.wait()
+                    await self._finished.wait()
             except TimeoutError:
                 pass  # the invitation records which nodes did not connect
         finally:
@@ -153,19 +153,19 @@ class Listener:
         """
         if len(self._connections) < CONNECTIONS_MAX:
             return True
-        expected = [address for invitee in self._invitees.values() for address in invitee.addresses]
-        return any(task.cancel() for task, peer in self._connections.items() if not is_among(peer, expected))
+        invited_addresses = [address for invitee in self._invitees.values() for address in invitee.addresses]
+        return any(task.cancel() for task, peer in self._connections.items() if not is_among(peer, invited_addresses))
 
     async def _serve_connection(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, peer: str) -> None:
         try:
             async with asyncio.timeout(TIMEOUT_SECONDS):
                 await self._send_files(EnrolmentChannel(reader, writer), peer)
-        except (TalkBroken, TimeoutError) as error:
+        except (ChannelError, TimeoutError) as error:
             self._report(f"{peer}: the exchange ended early: {error or 'it fell silent'}")
         finally:
             writer.close()
             if self._invitation.is_over:
-                self._over.set()
+                self._finished.set()
 
     async def _send_files(self, channel: EnrolmentChannel, peer: str) -> None:
         """Authenticate a joining node by its code and address, then send it the configuration and the key."""
@@ -173,9 +173,9 @@ class Listener:
             code = await channel.invite(*self._invitees)
             await channel.receive(enrolment.Proof)  # so that a replayed handshake gets nothing
         except AuthenticationError:
-            self._invitation.wrong += 1
+            self._invitation.wrong_code_count += 1
             self._report(
-                f"{peer}: wrong code ({self._invitation.wrong} of {WRONG_CODES_MAX}, then the invitation ends)"
+                f"{peer}: wrong code ({self._invitation.wrong_code_count} of {WRONG_CODES_MAX}, then the invitation ends)"
             )
             return
         invitee = self._invitees[code]
@@ -188,29 +188,32 @@ class Listener:
                 f"the code is good for {invitee.name} at {allowed_addresses} only; "
                 "give this machine that address, and `quorate join` from there"
             )
-            await channel.send(enrolment.Refusal(why=reason, addresses=invitee.addresses))
+            await channel.send(enrolment.Refusal(reason=reason, addresses=invitee.addresses))
             return
         offer = enrolment.Configuration(
-            text=self._text, invited=(invitee.name,), keys=self._key.marks, wall_ms=int(time.time() * 1000)
+            text=self._settings_text,
+            invited=(invitee.name,),
+            keys=self._key.fingerprints,
+            wall_ms=int(time.time() * 1000),
         )
         await channel.send(offer)
         try:
             choice = await channel.receive(enrolment.Choice)
         except AuthenticationError:
-            raise TalkBroken("a message was altered in transit") from None
+            raise ChannelError("a message was altered in transit") from None
         if isinstance(choice, enrolment.Refusal):
-            self._report(f"{peer}: has not taken the files: {choice.why}")
+            self._report(f"{peer}: has not taken the files: {choice.reason}")
             return
         reason = "" if choice.node == invitee.name else f"this code is good for {invitee.name}, not for {choice.node}"
         if reason := reason or self._invitation.admit_node(choice.node):
             self._report(f"{peer}: {reason}")
-            await channel.send(enrolment.Refusal(why=reason))
+            await channel.send(enrolment.Refusal(reason=reason))
             return
         problem = "it did not confirm that it wrote them"
         try:
             await channel.send(enrolment.Key(text=self._key.text))
             reply = await channel.receive(enrolment.Written)
-            problem = reply.why if isinstance(reply, enrolment.Refusal) else ""
+            problem = reply.reason if isinstance(reply, enrolment.Refusal) else ""
         except AuthenticationError:
             pass  # treated as if there had been no reply
         finally:  # also if the peer went silent or the invitation timed out
@@ -243,15 +246,16 @@ def run_invitation(
     if not addresses:
         raise CommandFailed(Exit.CONFIG, "no link of this node is a network: copy quorate.toml and the key by hand")
     status = running_status(settings)
-    online = {node.name for node in status.nodes if node.in_view} if status else set()
-    invitation = Invitation(nodes_to_invite(settings, names, online))
-    codes = {name: enrolment.new_code(secrets.choice) for name in invitation.waiting}
-    if unreachable := [name for name in codes if not addresses_of(settings, name)]:
+    online_nodes = {node.name for node in status.nodes if node.in_view} if status else set()
+    invitation = Invitation(nodes_to_invite(settings, names, online_nodes))
+    codes = {name: enrolment.new_code(secrets.choice) for name in invitation.waiting_nodes}
+    if nodes_without_address := [name for name in codes if not addresses_of(settings, name)]:
         raise CommandFailed(
-            Exit.CONFIG, f"no link of {' and '.join(unreachable)} is a network: copy quorate.toml and the key by hand"
+            Exit.CONFIG,
+            f"no link of {' and '.join(nodes_without_address)} is a network: copy quorate.toml and the key by hand",
         )
     invitees = [
-        Invitee(name=name, code=enrolment.read_code(code), addresses=addresses_of(settings, name))
+        Invitee(name=name, code=enrolment.parse_code(code), addresses=addresses_of(settings, name))
         for name, code in codes.items()
     ]
 
@@ -272,34 +276,36 @@ def run_invitation(
         asyncio.run(listener.serve(addresses, port, minutes * 60, print_instructions))
     except KeyboardInterrupt:
         raise CommandFailed(Exit.ERROR, f"the invitation is withdrawn{invitation.format_missing()}") from None
-    if invitation.wrong >= WRONG_CODES_MAX:
+    if invitation.wrong_code_count >= WRONG_CODES_MAX:
         raise CommandFailed(
             Exit.INSUFFICIENT_PRIV,
             f"{WRONG_CODES_MAX} wrong codes, so the invitation is over{invitation.format_missing()}; "
             "if nobody here mistyped it, somebody else is guessing codes",
         )
-    if missing := invitation.format_missing():
-        outcome = (Exit.TIMEOUT, "the time is over") if invitation.waiting else (Exit.ERROR, "the invitation is over")
-        raise CommandFailed(outcome[0], f"{outcome[1]}{missing}; `quorate invite` makes a new one")
+    if missing_text := invitation.format_missing():
+        outcome = (
+            (Exit.TIMEOUT, "the time is over") if invitation.waiting_nodes else (Exit.ERROR, "the invitation is over")
+        )
+        raise CommandFailed(outcome[0], f"{outcome[1]}{missing_text}; `quorate invite` makes a new one")
     click.echo("All invited nodes have fetched their files.")
     return Exit.OK
 
 
-def nodes_to_invite(settings: Settings, names: Sequence[str], online: Collection[str]) -> list[str]:
+def nodes_to_invite(settings: Settings, names: Sequence[str], online_nodes: Collection[str]) -> list[str]:
     """Return the nodes to invite: `names`, or else all other nodes that are not online.
 
     Raises CommandFailed for an unknown name, or if there is no node to invite.
     """
-    others = [node.name for node in settings.nodes if node.name != settings.node]
+    other_nodes = [node.name for node in settings.nodes if node.name != settings.node]
     for name in names:
         if name == settings.node:
             raise CommandFailed(Exit.USAGE, f"{name} is this node, and has its files")
-        if name not in others:
+        if name not in other_nodes:
             raise CommandFailed(
                 Exit.NOSUCH,
-                f"{name} is not a node in {settings.source}; write it there first (there are {', '.join(others)})",
+                f"{name} is not a node in {settings.source}; write it there first (there are {', '.join(other_nodes)})",
             )
-    nodes = list(dict.fromkeys(names)) or [name for name in others if name not in online]
+    nodes = list(dict.fromkeys(names)) or [name for name in other_nodes if name not in online_nodes]
     if not nodes:
         raise CommandFailed(Exit.USAGE, "every other node is up and has its files; name a node to invite it again")
     return nodes

@@ -29,7 +29,7 @@ class TransferKey(msgspec.Struct, frozen=True, kw_only=True):
 
     text: str
     # Fingerprints that identify a key that is already installed. They reveal nothing about the key.
-    marks: tuple[str, ...]
+    fingerprints: tuple[str, ...]
 
     def __repr__(self) -> str:
         return "TransferKey(...)"
@@ -43,7 +43,7 @@ def load_transfer_key(settings: Settings) -> TransferKey:
 
 
 def to_transfer_key(keys: Sequence[authkey.AuthKey]) -> TransferKey:
-    return TransferKey(text=authkey.render(keys), marks=tuple(authkey.fingerprint(key) for key in keys))
+    return TransferKey(text=authkey.format_key_file(keys), fingerprints=tuple(authkey.fingerprint(key) for key in keys))
 
 
 def _load_corosync_key() -> TransferKey:
@@ -56,7 +56,7 @@ def _load_corosync_key() -> TransferKey:
         raise authkey.AuthKeyError(str(path), problem) from None
     except corosync_conf.ConfError as error:
         raise authkey.AuthKeyError(error.place, error.problem) from None
-    return TransferKey(text=base64.b64encode(key).decode(), marks=(hashlib.sha256(key).hexdigest()[:16],))
+    return TransferKey(text=base64.b64encode(key).decode(), fingerprints=(hashlib.sha256(key).hexdigest()[:16],))
 
 
 def key_path(settings: Settings) -> Path:
@@ -70,7 +70,7 @@ def installed_fingerprints(settings: Settings) -> tuple[str, ...]:
     try:
         if settings.engine == "corosync":
             return (hashlib.sha256(path.read_bytes()).hexdigest()[:16],)
-        return to_transfer_key(read_keys(path)).marks
+        return to_transfer_key(read_keys(path)).fingerprints
     except (OSError, authkey.AuthKeyError):
         return ()
 

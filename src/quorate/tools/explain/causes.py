@@ -18,9 +18,9 @@ from quorate.core.scheduler.working_set.reasons import Cause, Reason
 from quorate.model.values import INFINITY
 
 from . import explanation, stopped
-from .explanation import FAILURE, Because, Explanation, NodeView, fencing_cause, kind_of, newest_failures
+from .explanation import FAILURE, ExplainedCause, Explanation, NodeRating, fencing_cause, kind_of, newest_failures
 
-__all__ = ["Because", "Explanation", "NodeView", "explain", "find", "main_cause"]
+__all__ = ["ExplainedCause", "Explanation", "NodeRating", "explain", "find", "main_cause"]
 
 NO_NODE = kind_of(Cause.NO_NODE)
 _CLONE_WIDE_CAUSES = (Cause.FAIL_COUNT, Cause.FAILURE)
@@ -31,8 +31,8 @@ def find(ws: WorkingSet, name: str) -> Resource | None:
     rsc = ws.resource_by_id.get(name)
     if rsc is not None:
         return rsc
-    first = ws.resource_by_id.get(f"{name}:0")
-    return first.enclosing_clone if first is not None else None
+    first_instance = ws.resource_by_id.get(f"{name}:0")
+    return first_instance.enclosing_clone if first_instance is not None else None
 
 
 def explain(plan: Schedule, rsc: Resource, visited: frozenset[int] = frozenset()) -> Explanation:
@@ -43,38 +43,40 @@ def explain(plan: Schedule, rsc: Resource, visited: frozenset[int] = frozenset()
     """
     ws = plan.working_set
     assert ws is not None
-    assigned = rsc.assigned
-    is_stopped = assigned is None or rsc.next_role <= Role.STOPPED
+    assigned_node = rsc.assigned
+    is_stopped = assigned_node is None or rsc.next_role <= Role.STOPPED
     result = Explanation(
         resource=rsc.id,
         role=rsc.role.text,
         running_on=[node.name for node in rsc.running_on],
         next_role=rsc.next_role.text,
-        node=assigned.name if assigned is not None and not is_stopped else None,
-        score=rsc.allowed.get(assigned.index) if assigned is not None else None,
+        node=assigned_node.name if assigned_node is not None and not is_stopped else None,
+        score=rsc.allowed.get(assigned_node.index) if assigned_node is not None else None,
     )
-    recorded = _recorded_reasons(ws, rsc)
+    recorded_reasons = _recorded_reasons(ws, rsc)
     for node in _nodes_for(ws, rsc):
-        result.nodes.append(_node_view(ws, rsc, node, None if is_stopped else assigned, recorded))
+        result.nodes.append(_rate_node(ws, rsc, node, None if is_stopped else assigned_node, recorded_reasons))
     if is_stopped:
         result.not_running = list(stopped.why_stopped(ws, rsc, result))
     elif not will_run(rsc):  # this includes a running resource that may not keep running
         result.not_running = list(stopped.why_not_started(ws, rsc))
-    elif assigned not in rsc.running_on and stopped.is_unsupported(rsc):
-        result.not_running = [Because(kind="unsupported", resource=rsc.id)]
-    elif assigned not in rsc.running_on:
-        result.awaited = list(stopped.start_prerequisites(rsc))
+    elif assigned_node not in rsc.running_on and stopped.is_unsupported(rsc):
+        result.not_running = [ExplainedCause(kind="unsupported", resource=rsc.id)]
+    elif assigned_node not in rsc.running_on:
+        result.prerequisites = list(stopped.start_prerequisites(rsc))
     dependency_cause = _dependency_cause(plan, rsc, result, visited | {rsc.index})
     if dependency_cause is not None:
         result.not_running = [dependency_cause, *(cause for cause in result.not_running if cause.kind != NO_NODE)]
     if rsc.next_role is Role.UNPROMOTED and rsc.enclosing_clone is not None:
         result.not_promoted = list(stopped.why_not_promoted(ws, rsc.enclosing_clone))
     result.blocked = list(stopped.why_blocked(ws, rsc))
-    reported = {
+    reported_failures = {
         (cause.subject, cause.node)
-        for cause in (*result.blocked, *(cause for view in result.nodes for cause in view.because))
+        for cause in (*result.blocked, *(cause for view in result.nodes for cause in view.causes))
     }
-    result.failures = [cause for cause in explanation.failures_of(rsc) if (cause.subject, cause.node) not in reported]
+    result.failures = [
+        cause for cause in explanation.failures_of(rsc) if (cause.subject, cause.node) not in reported_failures
+    ]
     return result
 
 
@@ -93,7 +95,9 @@ def _nodes_for(ws: WorkingSet, rsc: Resource) -> list[Node]:
     return [node for node in ws.ordered_nodes if node in candidates or node in rsc.running_on or node is rsc.assigned]
 
 
-def _dependency_cause(plan: Schedule, rsc: Resource, view: Explanation, visited: frozenset[int]) -> Because | None:
+def _dependency_cause(
+    plan: Schedule, rsc: Resource, view: Explanation, visited: frozenset[int]
+) -> ExplainedCause | None:
     """Return the cause that a resource on which `rsc` depends does not run either, with the reason for that.
 
     In a chain of such dependencies, the last one is named.
@@ -107,19 +111,25 @@ def _dependency_cause(plan: Schedule, rsc: Resource, view: Explanation, visited:
         names += [
             cause.resource
             for node in view.nodes
-            for cause in node.because
+            for cause in node.causes
             if cause.kind == "colocation" and _forbids(cause)
         ]
     for name in dict.fromkeys(names):
-        other = ws.resource_by_id.get(name or "")
-        parts = [] if other is None or stopped.is_within(rsc, other) else list(primitives(other))
-        if any(map(will_run, parts)):
+        dependency = ws.resource_by_id.get(name or "")
+        dependency_primitives = (
+            [] if dependency is None or stopped.is_within(rsc, dependency) else list(primitives(dependency))
+        )
+        if any(map(will_run, dependency_primitives)):
             continue
-        now_visited = visited | {part.index for part in parts}
-        for part in parts:
-            cause = None if part.index in visited else main_cause(explain(plan, part, now_visited), view.not_running)
+        next_visited = visited | {part.index for part in dependency_primitives}
+        for part in dependency_primitives:
+            cause = None if part.index in visited else main_cause(explain(plan, part, next_visited), view.not_running)
             if cause is not None:
-                return cause if cause.kind == "needs" else Because(kind="needs", resource=fail_name(part), behind=cause)
+                return (
+                    cause
+                    if cause.kind == "needs"
+                    else ExplainedCause(kind="needs", resource=fail_name(part), underlying_cause=cause)
+                )
     return None
 
 
@@ -128,17 +138,17 @@ def _bundle_dependencies(rsc: Resource) -> list[str]:
     bundle = rsc.top_with_bundle.bundle
     replicas = (
         [replica for replica in bundle.replicas if replica.child is rsc]
-        if bundle is not None and bundle.has_our_daemon
+        if bundle is not None and bundle.has_quorate_daemon
         else []
     )
     return [part.id for replica in replicas for part in (replica.container, replica.remote) if part is not None]
 
 
-def _forbids(cause: Because) -> bool:
+def _forbids(cause: ExplainedCause) -> bool:
     return cause.score is not None and cause.score <= -INFINITY
 
 
-def main_cause(view: Explanation, reported: Sequence[Because] = ()) -> Because | None:
+def main_cause(view: Explanation, reported: Sequence[ExplainedCause] = ()) -> ExplainedCause | None:
     """Return the cause that best explains why a resource does not run.
 
     Causes in `reported` are skipped in `view.not_running`. Return None if no cause is left or the cause lies with other
@@ -149,17 +159,17 @@ def main_cause(view: Explanation, reported: Sequence[Because] = ()) -> Because |
     excluded_nodes = sorted(
         (node for node in view.nodes if node.verdict in ("forbidden", "unavailable")), key=_relevance_key
     )
-    ruled_out = [cause for node in excluded_nodes for cause in node.because]
-    candidates += [cause for cause in ruled_out if cause.kind == FAILURE]
+    exclusion_causes = [cause for node in excluded_nodes for cause in node.causes]
+    candidates += [cause for cause in exclusion_causes if cause.kind == FAILURE]
     candidates += [
-        cause for cause in ruled_out if cause.kind != "colocation" and (cause.score is None or _forbids(cause))
+        cause for cause in exclusion_causes if cause.kind != "colocation" and (cause.score is None or _forbids(cause))
     ]
     return next(iter(candidates), None)
 
 
-def _relevance_key(node: NodeView) -> tuple[bool, bool]:
+def _relevance_key(node: NodeRating) -> tuple[bool, bool]:
     """Sort the most informative nodes first: those that are online and on which the resource is allowed at all."""
-    return node.score is None, any(cause.kind in ("node-offline", "node-unclean") for cause in node.because)
+    return node.score is None, any(cause.kind in ("node-offline", "node-unclean") for cause in node.causes)
 
 
 def _recorded_reasons(ws: WorkingSet, rsc: Resource) -> list[Reason]:
@@ -179,95 +189,109 @@ def _recorded_reasons(ws: WorkingSet, rsc: Resource) -> list[Reason]:
     return reasons
 
 
-def _node_view(ws: WorkingSet, rsc: Resource, node: Node, assigned: Node | None, recorded: list[Reason]) -> NodeView:
+def _rate_node(
+    ws: WorkingSet, rsc: Resource, node: Node, assigned_node: Node | None, recorded_reasons: list[Reason]
+) -> NodeRating:
     score = rsc.allowed.get(node.index)
-    because: list[Because] = []
-    for reason in recorded:
+    node_causes: list[ExplainedCause] = []
+    for reason in recorded_reasons:
         if reason.node == node.index:
-            because += _to_causes(ws, rsc, reason)
-    because = list(dict.fromkeys(because))
-    state = list(_node_state(node))
-    if node is assigned:
-        return NodeView(node=node.name, verdict="chosen", score=score, because=because)
-    if state:
-        return NodeView(node=node.name, verdict="unavailable", score=score, because=state + because)
+            node_causes += _to_causes(ws, rsc, reason)
+    node_causes = list(dict.fromkeys(node_causes))
+    state_causes = list(_node_state_causes(node))
+    if node is assigned_node:
+        return NodeRating(node=node.name, verdict="chosen", score=score, causes=node_causes)
+    if state_causes:
+        return NodeRating(node=node.name, verdict="unavailable", score=score, causes=state_causes + node_causes)
     if score is None:
-        because.append(Because(kind=kind_of(Cause.ASYMMETRIC), subject="symmetric-cluster", node=node.name))
-        return NodeView(node=node.name, verdict="forbidden", score=None, because=because)
+        node_causes.append(ExplainedCause(kind=kind_of(Cause.ASYMMETRIC), subject="symmetric-cluster", node=node.name))
+        return NodeRating(node=node.name, verdict="forbidden", score=None, causes=node_causes)
     if score < 0:
-        return NodeView(node=node.name, verdict="forbidden", score=score, because=because)
-    if assigned is not None:
-        because.append(Because(kind=kind_of(Cause.BEST), node=assigned.name, score=rsc.allowed.get(assigned.index)))
-    return NodeView(node=node.name, verdict="possible", score=score, because=because)
+        return NodeRating(node=node.name, verdict="forbidden", score=score, causes=node_causes)
+    if assigned_node is not None:
+        node_causes.append(
+            ExplainedCause(
+                kind=kind_of(Cause.BEST), node=assigned_node.name, score=rsc.allowed.get(assigned_node.index)
+            )
+        )
+    return NodeRating(node=node.name, verdict="possible", score=score, causes=node_causes)
 
 
-def _to_causes(ws: WorkingSet, rsc: Resource, reason: Reason) -> Iterator[Because]:
+def _to_causes(ws: WorkingSet, rsc: Resource, reason: Reason) -> Iterator[ExplainedCause]:
     """Convert one of the scheduler's reasons to the causes that are shown for it."""
     node = ws.nodes[reason.node].name if reason.node >= 0 else None
     kind, subject, score = kind_of(reason.cause), reason.subject, reason.score
     if isinstance(subject, Colocation):
-        other = subject.primary if stopped.is_within(rsc, subject.dependent) else subject.dependent
-        yield Because(
+        other_resource = subject.primary if stopped.is_within(rsc, subject.dependent) else subject.dependent
+        yield ExplainedCause(
             kind=kind,
             subject=subject.id,
-            resource=other.id,
+            resource=other_resource.id,
             node=node,
             score=score,
             detail=None if subject.explicit else "implied",
         )
     elif isinstance(subject, Resource):
-        yield Because(kind=kind, subject=subject.id, resource=subject.id, node=node, score=score)
+        yield ExplainedCause(kind=kind, subject=subject.id, resource=subject.id, node=node, score=score)
     elif reason.cause is Cause.STICKINESS:
-        yield Because(kind=kind, subject="resource-stickiness", resource=rsc.id, node=node, score=score)
+        yield ExplainedCause(kind=kind, subject="resource-stickiness", resource=rsc.id, node=node, score=score)
     elif reason.cause is Cause.FAIL_COUNT:
-        failed = ws.resource_by_id.get(str(subject), rsc)
-        count = fail_count(ws, ws.nodes[reason.node], failed).count
-        yield Because(
+        failed_resource = ws.resource_by_id.get(str(subject), rsc)
+        count = fail_count(ws, ws.nodes[reason.node], failed_resource).count
+        yield ExplainedCause(
             kind=kind,
-            subject=f"fail-count-{fail_name(failed)}",
-            resource=fail_name(failed),
+            subject=f"fail-count-{fail_name(failed_resource)}",
+            resource=fail_name(failed_resource),
             node=node,
             score=score,
-            detail=f"{_format_count(count)} of migration-threshold {_format_count(failed.migration_threshold)}",
+            detail=f"{_format_count(count)} of migration-threshold {_format_count(failed_resource.migration_threshold)}",
         )
-        yield from explanation.newest_failures(explanation.failure_group(failed), reason.node)
+        yield from explanation.newest_failures(explanation.failure_group(failed_resource), reason.node)
     elif reason.cause is Cause.FAILURE:
-        parts, others = explanation.failure_group(rsc), primitives(rsc.top)
+        parts, related_primitives = explanation.failure_group(rsc), primitives(rsc.top)
         failures = (
-            newest_failures(parts, reason.node) or newest_failures(parts, None) or newest_failures(others, reason.node)
+            newest_failures(parts, reason.node)
+            or newest_failures(parts, None)
+            or newest_failures(related_primitives, reason.node)
         )
-        yield from failures or [Because(kind=kind, subject=str(subject), resource=rsc.id, node=node, score=score)]
+        yield from failures or [
+            ExplainedCause(kind=kind, subject=str(subject), resource=rsc.id, node=node, score=score)
+        ]
     elif reason.cause is Cause.LOCATION and node is not None:
         # not a configured constraint, so it comes from node-health-strategy
         if explanation.find_constraint(ws, str(subject)) is None:
             detail = explanation.format_health_attributes(ws.nodes[reason.node])
-            yield Because(kind=kind_of(Cause.HEALTH), subject=str(subject), node=node, score=score, detail=detail)
+            yield ExplainedCause(
+                kind=kind_of(Cause.HEALTH), subject=str(subject), node=node, score=score, detail=detail
+            )
         else:
             detail = explanation.format_rule_attributes(ws, str(subject), ws.nodes[reason.node])
-            yield Because(kind=kind, subject=str(subject), node=node, score=score, detail=detail)
+            yield ExplainedCause(kind=kind, subject=str(subject), node=node, score=score, detail=detail)
     elif reason.cause is Cause.UTILIZATION and node is not None:
-        yield Because(kind=kind, node=node, score=score, detail=explanation.format_shortage(rsc, ws.nodes[reason.node]))
+        yield ExplainedCause(
+            kind=kind, node=node, score=score, detail=explanation.format_shortage(rsc, ws.nodes[reason.node])
+        )
     elif reason.cause not in (Cause.BEST, Cause.NO_NODE):
-        yield Because(kind=kind, subject=None if subject is None else str(subject), node=node, score=score)
+        yield ExplainedCause(kind=kind, subject=None if subject is None else str(subject), node=node, score=score)
 
 
 def _format_count(value: int) -> str:
     return "INFINITY" if value >= INFINITY else str(value)
 
 
-def _node_state(node: Node) -> Iterator[Because]:
+def _node_state_causes(node: Node) -> Iterator[ExplainedCause]:
     """Yield the reasons why a node cannot run any resource now."""
     if node_available(node):
         return
     if node.unclean:
         yield fencing_cause(kind_of(Cause.NODE_UNCLEAN), node.name, node.fence_reason)
     if not node.online:
-        yield Because(kind=kind_of(Cause.NODE_OFFLINE), node=node.name)
+        yield ExplainedCause(kind=kind_of(Cause.NODE_OFFLINE), node=node.name)
     if node.standby:
-        yield Because(
+        yield ExplainedCause(
             kind=kind_of(Cause.STANDBY), subject="on-fail=standby" if node.standby_onfail else "standby", node=node.name
         )
     if node.maintenance:
-        yield Because(kind=kind_of(Cause.MAINTENANCE), subject="maintenance", node=node.name)
+        yield ExplainedCause(kind=kind_of(Cause.MAINTENANCE), subject="maintenance", node=node.name)
     if node.shutdown:
-        yield Because(kind=kind_of(Cause.NODE_SHUTDOWN), subject="shutdown", node=node.name)
+        yield ExplainedCause(kind=kind_of(Cause.NODE_SHUTDOWN), subject="shutdown", node=node.name)

@@ -15,7 +15,7 @@ from quorate.core.scheduler.facts.failcounts import fail_name
 from quorate.core.scheduler.outcome import primitives
 from quorate.core.scheduler.working_set import Resource, Role, WorkingSet
 
-from .explanation import HEALTH
+from .explanation import HEALTH_PREFIX
 
 ID_PREFIX = "explain-trial"  # the prefix of the ids of all elements that an edit adds
 
@@ -37,10 +37,14 @@ def exempt_node(root: etree._Element, identifier: str, node: str) -> None:
                 element.remove(rule)
                 continue
             attributes = {str(name): str(value) for name, value in rule.attrib.items()}
-            outer = etree.Element("rule", attributes | {"id": f"{ID_PREFIX}-{rule.get('id')}", "boolean-op": "and"})
-            element.replace(rule, outer)
-            etree.SubElement(outer, "expression", id=f"{ID_PREFIX}-not", attribute="#uname", operation="ne", value=node)
-            outer.append(rule)
+            outer_rule = etree.Element(
+                "rule", attributes | {"id": f"{ID_PREFIX}-{rule.get('id')}", "boolean-op": "and"}
+            )
+            element.replace(rule, outer_rule)
+            etree.SubElement(
+                outer_rule, "expression", id=f"{ID_PREFIX}-not", attribute="#uname", operation="ne", value=node
+            )
+            outer_rule.append(rule)
 
 
 def clear_health_attributes(root: etree._Element, node: str) -> None:
@@ -48,7 +52,7 @@ def clear_health_attributes(root: etree._Element, node: str) -> None:
         for element in root.iterfind(path):
             for pair in list(element.iter("nvpair")) if element.get("uname") == node else ():
                 parent = pair.getparent()
-                if parent is not None and (pair.get("name") or "").startswith(HEALTH):
+                if parent is not None and (pair.get("name") or "").startswith(HEALTH_PREFIX):
                     parent.remove(pair)
 
 
@@ -114,10 +118,10 @@ def set_cluster_option(root: etree._Element, name: str, value: str) -> None:
         return
     block = etree.SubElement(config, "cluster_property_set", {"id": f"{ID_PREFIX}-options-{name}", "score": "INFINITY"})
     etree.SubElement(block, "nvpair", {"id": f"{ID_PREFIX}-{name}", "name": name, "value": value})
-    for pairs in config.iterfind("cluster_property_set"):
-        for pair in list(pairs):
-            if pair.get("name") == name and pairs is not block:
-                pairs.remove(pair)
+    for property_set in config.iterfind("cluster_property_set"):
+        for pair in list(property_set):
+            if pair.get("name") == name and property_set is not block:
+                property_set.remove(pair)
 
 
 def add_fence_device(root: etree._Element) -> None:
@@ -168,7 +172,7 @@ def simulate_cleanup(ws: WorkingSet, root: etree._Element, rsc: Resource, node: 
     """Simulate a cleanup of `rsc` on `node`: remove its fail counts and its operation history there."""
     names = {fail_name(part) for part in primitives(rsc)}
     histories = {part.history_id for part in primitives(rsc)} | names
-    running = {
+    running_roles = {
         part.history_id: part.role
         for part in primitives(rsc)
         if any(active_node.name == node for active_node in part.running_on)
@@ -183,8 +187,8 @@ def simulate_cleanup(ws: WorkingSet, root: etree._Element, rsc: Resource, node: 
                 parent.remove(pair)
         for element in list(state.iterfind("lrm/lrm_resources/lrm_resource")):
             parent = element.getparent()
-            if element.get("id") in running:
-                _record_probe(element, running[element.get("id", "")])
+            if element.get("id") in running_roles:
+                _record_probe(element, running_roles[element.get("id", "")])
             elif element.get("id") in histories and parent is not None:
                 parent.remove(element)
 

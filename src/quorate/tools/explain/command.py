@@ -10,7 +10,7 @@ from lxml import etree
 
 from quorate.core.scheduler import schedule
 from quorate.core.scheduler.outcome import primitives
-from quorate.model.escaping import one_line
+from quorate.model.escaping import escape_one_line
 from quorate.model.messages import protocol
 from quorate.model.zones import LocalTime
 
@@ -49,7 +49,7 @@ def query_status(call: Invocation, file: str | None) -> protocol.StatusReply | N
         return backend.status(cib=False)
 
 
-def query_waiting(call: Invocation, file: str | None) -> tuple[protocol.Waiting, ...]:
+def query_waiting(call: Invocation, file: str | None) -> tuple[protocol.WaitReason, ...]:
     """Return what the running cluster is waiting for, or nothing for a file."""
     reply = query_status(call, file)
     return reply.waiting if reply is not None else ()
@@ -71,7 +71,7 @@ def format_explanation(
     name: str,
     node: str | None,
     as_json: bool,
-    waiting: tuple[protocol.Waiting, ...] = (),
+    waiting: tuple[protocol.WaitReason, ...] = (),
 ) -> str:
     """Return the complete output for one resource. Raises CommandFailed(NOSUCH) for an unknown resource or node.
 
@@ -84,20 +84,20 @@ def format_explanation(
                 indent=2,
             )
         return "\n".join([f"{name}: nothing can be planned for it", *(f"! {wait.text}" for wait in waiting)])
-    plan = schedule(root, now, explained=True)
+    plan = schedule(root, now, record_causes=True)
     ws = plan.working_set
     assert ws is not None
     rsc = causes.find(ws, name)
     if rsc is None:
-        known = ", ".join(sorted(top_level.id for top_level in ws.resources)[:20]) or "none"
-        raise CommandFailed(Exit.NOSUCH, f"there is no resource '{name}'; there are: {known}")
+        known_ids = ", ".join(sorted(top_level.id for top_level in ws.resources)[:20]) or "none"
+        raise CommandFailed(Exit.NOSUCH, f"there is no resource '{name}'; there are: {known_ids}")
     if node is not None and node not in ws.node_by_name:
         raise CommandFailed(Exit.NOSUCH, f"there is no node '{node}'; there are: {', '.join(sorted(ws.node_by_name))}")
     views = [causes.explain(plan, part) for part in primitives(rsc)]
     moves = trials.find_moves(plan, rsc, views, now, node)
     for view in views:
         if is_held_up(view, waiting):
-            view.not_running.append(causes.Because(kind="waiting", resource=view.resource))
+            view.not_running.append(causes.ExplainedCause(kind="waiting", resource=view.resource))
     if as_json:
         view_dicts = [msgspec.to_builtins(view) for view in views]
         if node is not None:
@@ -118,26 +118,26 @@ def format_explanation(
             indent=2,
         )
     return "\n".join(
-        map(one_line, [*text.format_lines(name, views, moves, node), *(f"! {wait.text}" for wait in waiting)])
+        map(escape_one_line, [*text.format_lines(name, views, moves, node), *(f"! {wait.text}" for wait in waiting)])
     )
 
 
-def _waiting_as_json(waiting: tuple[protocol.Waiting, ...]) -> list[object]:
+def _waiting_as_json(waiting: tuple[protocol.WaitReason, ...]) -> list[object]:
     return [msgspec.to_builtins(wait) for wait in waiting]
 
 
-def is_held_up(view: causes.Explanation, waiting: tuple[protocol.Waiting, ...]) -> bool:
+def is_held_up(view: causes.Explanation, waiting: tuple[protocol.WaitReason, ...]) -> bool:
     """Return whether a planned start is held up because the cluster is waiting.
 
     The wait either blocks all resources, or concerns a lost node on which this resource may still run.
     """
     if view.node is None or view.node in view.running_on or view.not_running:
         return False
-    lost = {*view.running_on, *(cause.node for cause in view.awaited if cause.node)}
-    return any(wait.stops_all or _lost_node(wait) in lost for wait in waiting)
+    relevant_nodes = {*view.running_on, *(cause.node for cause in view.prerequisites if cause.node)}
+    return any(wait.stops_all or _lost_node(wait) in relevant_nodes for wait in waiting)
 
 
-def _lost_node(waiting: protocol.Waiting) -> object:
+def _lost_node(waiting: protocol.WaitReason) -> object:
     """Return the node that a wait concerns. A manager of an earlier release sends only a text, which begins with the
     node's name.
     """

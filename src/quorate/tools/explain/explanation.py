@@ -27,7 +27,7 @@ from quorate.model.values import format_score
 from quorate.model.words import in_words
 
 
-class Because(msgspec.Struct, frozen=True, kw_only=True):
+class ExplainedCause(msgspec.Struct, frozen=True, kw_only=True):
     """One cause in an explanation.
 
     `kind` determines what `subject` is: the id of a constraint, an attribute, an option, an operation or a resource.
@@ -41,24 +41,26 @@ class Because(msgspec.Struct, frozen=True, kw_only=True):
     score: int | None = None
     detail: str | None = None
     said: Sentence | msgspec.UnsetType = msgspec.UNSET  # `detail` as a localized message, with its code
-    lasts: bool = False  # for a failure: it will recur until its cause is fixed
+    is_permanent: bool = msgspec.field(
+        default=False, name="lasts"
+    )  # for a failure: it will recur until its cause is fixed
     # the underlying cause: why a needed resource does not run, or the last of several failures
-    behind: Because | None = None
+    underlying_cause: ExplainedCause | None = msgspec.field(default=None, name="behind")
 
 
-def fencing_cause(kind: str, node: str, reason: Said | None) -> Because:
+def fencing_cause(kind: str, node: str, reason: Said | None) -> ExplainedCause:
     """Build the cause that a node must be fenced, with the reason."""
     message = reason if isinstance(reason, Sentence) else msgspec.UNSET
-    return Because(kind=kind, node=node, detail=None if reason is None else in_words(reason), said=message)
+    return ExplainedCause(kind=kind, node=node, detail=None if reason is None else in_words(reason), said=message)
 
 
-class NodeView(msgspec.Struct, kw_only=True):
+class NodeRating(msgspec.Struct, kw_only=True):
     """How one node was rated for a resource, and why."""
 
     node: str
     verdict: str  # chosen, possible (another node scored higher), forbidden or unavailable
     score: int | None  # None: the node was never allowed (asymmetric cluster)
-    because: list[Because] = msgspec.field(default_factory=list)
+    causes: list[ExplainedCause] = msgspec.field(name="because", default_factory=list)
 
 
 class Explanation(msgspec.Struct, kw_only=True):
@@ -70,14 +72,16 @@ class Explanation(msgspec.Struct, kw_only=True):
     next_role: str
     node: str | None  # the node on which it will run
     score: int | None
-    nodes: list[NodeView] = msgspec.field(default_factory=list)
-    not_running: list[Because] = msgspec.field(default_factory=list)  # why it will not run
+    nodes: list[NodeRating] = msgspec.field(default_factory=list)
+    not_running: list[ExplainedCause] = msgspec.field(default_factory=list)  # why it will not run
     # why no instance of its clone is promoted
-    not_promoted: list[Because] = msgspec.field(default_factory=list)
-    awaited: list[Because] = msgspec.field(default_factory=list)  # what its start waits for
-    blocked: list[Because] = msgspec.field(default_factory=list)  # what keeps the cluster from acting on it
+    not_promoted: list[ExplainedCause] = msgspec.field(default_factory=list)
+    prerequisites: list[ExplainedCause] = msgspec.field(
+        name="awaited", default_factory=list
+    )  # what its start waits for
+    blocked: list[ExplainedCause] = msgspec.field(default_factory=list)  # what keeps the cluster from acting on it
     # failures in its history that no other cause mentions
-    failures: list[Because] = msgspec.field(default_factory=list)
+    failures: list[ExplainedCause] = msgspec.field(default_factory=list)
 
 
 def kind_of(cause: Cause) -> str:
@@ -93,7 +97,7 @@ FAILURE = kind_of(Cause.FAILURE)
 
 # OCF exit codes of failures that recur: invalid parameter, unimplemented action, insufficient privileges, not
 # installed, misconfigured.
-LASTING_CODES = frozenset({"2", "3", "4", "5", "6"})
+PERMANENT_FAILURE_CODES = frozenset({"2", "3", "4", "5", "6"})
 
 
 def failure_group(rsc: Resource) -> Sequence[Resource]:
@@ -104,7 +108,7 @@ def failure_group(rsc: Resource) -> Sequence[Resource]:
     return [part for part in primitives(clone) if fail_name(part) == fail_name(rsc)]
 
 
-def newest_failures(parts: Iterable[Resource], node: int | None) -> list[Because]:
+def newest_failures(parts: Iterable[Resource], node: int | None) -> list[ExplainedCause]:
     """Return the latest failure of `parts` on `node` that is still in the history, as a list of at most one cause.
 
     If `node` is None, take the latest failure on any node, and say that it counts for all nodes.
@@ -122,7 +126,7 @@ def newest_failures(parts: Iterable[Resource], node: int | None) -> list[Because
     return [with_detail(cause, say("reasons.for-all", what=cause.said)) for cause in causes]  # type: ignore[arg-type]
 
 
-def failures_of(rsc: Resource) -> list[Because]:
+def failures_of(rsc: Resource) -> list[ExplainedCause]:
     """Return a resource's failures, newest first, one for each operation and node."""
     return list(
         {
@@ -131,19 +135,19 @@ def failures_of(rsc: Resource) -> list[Because]:
     )
 
 
-def failure_cause(rsc: Resource, operation: Operation) -> Because:
-    because = Because(
+def failure_cause(rsc: Resource, operation: Operation) -> ExplainedCause:
+    cause = ExplainedCause(
         kind=kind_of(Cause.FAILURE),
         subject=operation.key,
         resource=rsc.id,
         node=operation.node.name,
-        lasts=operation.xml.get("rc-code") in LASTING_CODES,
+        is_permanent=operation.xml.get("rc-code") in PERMANENT_FAILURE_CODES,
     )
-    return with_detail(because, exit_message(operation))
+    return with_detail(cause, exit_message(operation))
 
 
-def with_detail(because: Because, message: Sentence) -> Because:
-    return replace(because, detail=in_words(message), said=message)
+def with_detail(cause: ExplainedCause, message: Sentence) -> ExplainedCause:
+    return replace(cause, detail=in_words(message), said=message)
 
 
 def exit_message(operation: Operation) -> Sentence:
@@ -157,7 +161,7 @@ def exit_message(operation: Operation) -> Sentence:
 # cause.
 
 
-HEALTH = "#health"
+HEALTH_PREFIX = "#health"
 
 
 def find_constraint(ws: WorkingSet, identifier: str) -> etree._Element | None:
@@ -196,7 +200,7 @@ def format_health_attributes(node: Node) -> str | None:
         ", ".join(
             _format_attribute(name, node)
             for name, value in sorted(node.attributes.items())
-            if name.startswith(HEALTH) and value not in ("green", "0")
+            if name.startswith(HEALTH_PREFIX) and value not in ("green", "0")
         )
         or None
     )
@@ -210,19 +214,19 @@ def format_shortage(rsc: Resource, node: Node) -> str | None:
     """Describe the capacities that the node lacks for the resource and those colocated with it, or return None if it
     lacks none.
     """
-    needs: dict[str, int] = {}
-    left = dict(node.capacity)
+    required: dict[str, int] = {}
+    remaining = dict(node.capacity)
     for part in colocated_resources(rsc):
         for name, amount in part.utilization.items() if part.kind is ResourceVariant.PRIMITIVE else ():
-            needs[name] = needs.get(name, 0) + amount
-            if part.assigned is node and name in left:
-                left[name] += amount
-    short = [
-        f"{name}: {amount} needed, {left.get(name, 0)} left"
-        for name, amount in sorted(needs.items())
-        if amount > left.get(name, 0)
+            required[name] = required.get(name, 0) + amount
+            if part.assigned is node and name in remaining:
+                remaining[name] += amount
+    shortages = [
+        f"{name}: {amount} needed, {remaining.get(name, 0)} left"
+        for name, amount in sorted(required.items())
+        if amount > remaining.get(name, 0)
     ]
-    return ", ".join(short) or None
+    return ", ".join(shortages) or None
 
 
 def clone_min_shortfall(ws: WorkingSet, identifier: str) -> tuple[str, int, str] | None:
@@ -235,20 +239,20 @@ def clone_min_shortfall(ws: WorkingSet, identifier: str) -> tuple[str, int, str]
     clone = find_resource(ws, element.get("first")) if element is not None else None
     if clone is None or clone.clone is None:
         return None
-    runnable = sum(all(will_run(part) for part in primitives(child)) for child in clone.children)
-    required = clone.clone.clone_min or 1
-    return clone.id, required, f"{runnable} can run, {max(required - runnable, 0)} missing"
+    runnable_count = sum(all(will_run(part) for part in primitives(child)) for child in clone.children)
+    required_count = clone.clone.clone_min or 1
+    return clone.id, required_count, f"{runnable_count} can run, {max(required_count - runnable_count, 0)} missing"
 
 
 def promotion_score_problems(ws: WorkingSet, clone: Resource) -> Iterator[tuple[str, str]]:
     """Yield (attribute names, explanation) if no instance is promoted because of the promotion scores that the agents
     set.
     """
-    placed = [
+    placed_instances = [
         (part, part.assigned) for child in clone.children for part in primitives(child) if part.assigned is not None
     ]
-    scores = {node.name: promotion_score_on(ws, part, node) for part, node in placed}
-    names = ", ".join(dict.fromkeys(f"master-{strip_instance(part.id)}" for part, _ in placed))
+    scores = {node.name: promotion_score_on(ws, part, node) for part, node in placed_instances}
+    names = ", ".join(dict.fromkeys(f"master-{strip_instance(part.id)}" for part, _ in placed_instances))
     if scores and all(score is None for score in scores.values()):
         yield names, "no node has a promotion score"
     elif scores and all(score is None or score < 0 for score in scores.values()):

@@ -18,7 +18,7 @@ from quorate.core.scheduler.outcome import primitives
 from quorate.core.scheduler.pipeline import Schedule
 from quorate.core.scheduler.working_set import Resource, Role
 from quorate.model.cib import Cib
-from quorate.model.escaping import one_line
+from quorate.model.escaping import escape_one_line
 from quorate.model.messages.protocol import StatusReply
 from quorate.model.state import left_running
 from quorate.model.words import in_words
@@ -26,7 +26,7 @@ from quorate.model.words import in_words
 from . import causes, text
 from .explanation import FAILURE
 
-_ORDER: tuple[State, ...] = (
+_STATE_ORDER: tuple[State, ...] = (
     "failed",
     "stopped",
     "unknown",
@@ -44,7 +44,7 @@ class OverviewLine(msgspec.Struct, frozen=True, kw_only=True):
 
     resource: str
     state: State
-    serves: bool  # It provides its service, though perhaps not on all nodes.
+    is_serving: bool = msgspec.field(name="serves")  # It provides its service, though perhaps not on all nodes.
     nodes: tuple[str, ...]
     cause: str = ""  # Why it does not run, or does not run everywhere.
     failed_on: tuple[str, ...] = ()  # Other nodes on which it has failed, so that it may not start there.
@@ -53,9 +53,10 @@ class OverviewLine(msgspec.Struct, frozen=True, kw_only=True):
 def format_overview(root: etree._Element, now: int, reply: StatusReply | None, as_json: bool) -> str:
     """Return the complete output. `reply` is None if the CIB comes from a file."""
     points = verdict(Cib(root), now, reply) if reply is not None else ()
-    lines = [] if _is_hidden(points) else list(overview_lines(schedule(root, now, explained=True)))
+    lines = [] if _is_hidden(points) else list(overview_lines(schedule(root, now, record_causes=True)))
     left_running_notes = [
-        in_words(sentence) for sentence in left_running.select_messages(reply.sentences if reply is not None else ())
+        in_words(sentence)
+        for sentence in left_running.select_messages(reply.banner_messages if reply is not None else ())
     ]
     if as_json:
         point_dicts = [
@@ -69,7 +70,7 @@ def format_overview(root: etree._Element, now: int, reply: StatusReply | None, a
         ]
         document = {"points": point_dicts, "resources": [msgspec.to_builtins(line) for line in lines]}
         return json.dumps(document | ({"left_running": left_running_notes} if left_running_notes else {}), indent=2)
-    return "\n".join(map(one_line, (*_format_lines(points, lines, now), *left_running_notes)))
+    return "\n".join(map(escape_one_line, (*_format_lines(points, lines, now), *left_running_notes)))
 
 
 def _is_hidden(points: tuple[Point, ...]) -> bool:
@@ -82,15 +83,19 @@ def overview_lines(plan: Schedule) -> Iterator[OverviewLine]:
     ws = plan.working_set
     assert ws is not None
     failures = failed_resource_ids(ws)
-    lines = [_line(plan, rsc, state_of(rsc, failures)) for rsc in ws.resources if not rsc.removed or rsc.running_on]
-    yield from sorted(lines, key=lambda line: (line.serves or line.state == "disabled", _ORDER.index(line.state)))
+    lines = [
+        _overview_line(plan, rsc, state_of(rsc, failures)) for rsc in ws.resources if not rsc.removed or rsc.running_on
+    ]
+    yield from sorted(
+        lines, key=lambda line: (line.is_serving or line.state == "disabled", _STATE_ORDER.index(line.state))
+    )
 
 
-def _line(plan: Schedule, rsc: Resource, state: State) -> OverviewLine:
+def _overview_line(plan: Schedule, rsc: Resource, state: State) -> OverviewLine:
     parts = list(primitives(rsc))
-    promoted = {node.name for part in parts if part.role is Role.PROMOTED for node in part.running_on}
+    promoted_nodes = {node.name for part in parts if part.role is Role.PROMOTED for node in part.running_on}
     names = dict.fromkeys(node.name for part in parts for node in part.running_on)
-    nodes = tuple(f"{name} (promoted)" if name in promoted else name for name in names)
+    nodes = tuple(f"{name} (promoted)" if name in promoted_nodes else name for name in names)
     failed_on = dict.fromkeys(
         failure.node.name for part in parts for failure in part.failures if failure.node.name not in names
     )
@@ -98,7 +103,7 @@ def _line(plan: Schedule, rsc: Resource, state: State) -> OverviewLine:
     return OverviewLine(
         resource=rsc.id,
         state=state,
-        serves=is_serving(rsc),
+        is_serving=is_serving(rsc),
         nodes=nodes,
         cause="" if is_healthy else _format_main_cause(plan, parts),
         failed_on=tuple(failed_on),
@@ -111,17 +116,19 @@ def _format_main_cause(plan: Schedule, parts: list[Resource]) -> str:
     for view in views:
         if view.running_on and not view.blocked and not view.failures and not view.not_running:
             continue
-        last = (
-            [because for node in view.nodes for because in node.because if because.kind == FAILURE]
+        failure_causes = (
+            [candidate for node in view.nodes for candidate in node.causes if candidate.kind == FAILURE]
             if view.blocked
             else []
         )
-        cause = last[0] if last else causes.main_cause(view)
+        cause = failure_causes[0] if failure_causes else causes.main_cause(view)
         if cause is not None:
-            return text.format_cause(cause.behind if cause.kind == "failed" and cause.behind is not None else cause)
+            return text.format_cause(
+                cause.underlying_cause if cause.kind == "failed" and cause.underlying_cause is not None else cause
+            )
         if view.node is not None and not view.running_on:
             return f"it is to start on {view.node}"
-    return next((text.format_cause(because) for view in views for because in view.not_promoted), "")
+    return next((text.format_cause(candidate) for view in views for candidate in view.not_promoted), "")
 
 
 def _format_lines(points: tuple[Point, ...], lines: list[OverviewLine], now: int) -> Iterator[str]:
@@ -137,15 +144,17 @@ def _format_lines(points: tuple[Point, ...], lines: list[OverviewLine], now: int
     for line in lines:
         yield f"{line.resource:{width}}  {_format_state(line)}"
     yield (
-        "`quorate explain NAME` explains one resource, and what would move it." if lines else "No resource is configured."
+        "`quorate explain NAME` explains one resource, and what would move it."
+        if lines
+        else "No resource is configured."
     )
 
 
 def _format_state(line: OverviewLine) -> str:
     on_nodes = f" on {', '.join(line.nodes)}" if line.nodes else ""
-    failed = f"; it has failed on {', '.join(line.failed_on)}" if line.failed_on else ""
+    failed_text = f"; it has failed on {', '.join(line.failed_on)}" if line.failed_on else ""
     phrases = {
-        "running": f"runs{on_nodes}{failed}",
+        "running": f"runs{on_nodes}{failed_text}",
         "partly": f"runs{on_nodes}, and not everywhere",
         "starting": f"is starting{on_nodes}",
         "stopping": f"is stopping{on_nodes}",

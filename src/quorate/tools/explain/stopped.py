@@ -20,7 +20,7 @@ from quorate.model.values import INFINITY, is_true
 from quorate.model.words import in_words
 
 from . import explanation
-from .explanation import FAILURE, Because, Explanation, fencing_cause, kind_of
+from .explanation import FAILURE, ExplainedCause, Explanation, fencing_cause, kind_of
 
 # the subject of the scheduler's reason -> the setting that is shown for it
 _STOPPED_BY_FAILURE = {"on-fail=stop": "on-fail=stop", "remote reset": "reconnect_interval"}
@@ -45,18 +45,18 @@ def self_and_ancestors(rsc: Resource) -> Iterator[Resource]:
         current = current.parent
 
 
-def why_stopped(ws: WorkingSet, rsc: Resource, view: Explanation) -> Iterator[Because]:
+def why_stopped(ws: WorkingSet, rsc: Resource, view: Explanation) -> Iterator[ExplainedCause]:
     """Yield why a resource is not meant to run: the setting that stops it, or that no node is left for it."""
     is_explained = False
-    disabled = disabling_resource(rsc)
-    if disabled is not None:
-        yield Because(kind=kind_of(Cause.TARGET_ROLE), subject="target-role", resource=disabled.id)
+    stopping_resource = disabling_resource(rsc)
+    if stopping_resource is not None:
+        yield ExplainedCause(kind=kind_of(Cause.TARGET_ROLE), subject="target-role", resource=stopping_resource.id)
         is_explained = True
     elif (failure_cause := _stopped_by_failure(rsc)) is not None:
         yield failure_cause
         is_explained = True
     if ws.stop_all:
-        yield Because(kind=kind_of(Cause.OPTION), subject="stop-all-resources")
+        yield ExplainedCause(kind=kind_of(Cause.OPTION), subject="stop-all-resources")
         is_explained = True
     for ancestor in self_and_ancestors(rsc):
         for constraint in ancestor.tickets:
@@ -67,128 +67,142 @@ def why_stopped(ws: WorkingSet, rsc: Resource, view: Explanation) -> Iterator[Be
         yield quorum_cause
         is_explained = True
     if rsc.removed and rsc.parent is None:
-        yield Because(kind=kind_of(Cause.REMOVED), resource=rsc.id)
+        yield ExplainedCause(kind=kind_of(Cause.REMOVED), resource=rsc.id)
         is_explained = True
     elif rsc.parent is not None and rsc.parent.kind is ResourceVariant.CLONE and not is_explained:
-        assigned = [child for child in rsc.parent.children if child.assigned is not None]
+        assigned_instances = [child for child in rsc.parent.children if child.assigned is not None]
         limit = rsc.parent.clone.clone_max if rsc.parent.clone is not None else 0
-        if len(assigned) >= limit:
-            yield Because(kind=kind_of(Cause.CLONE_LIMIT), subject="clone-max", resource=rsc.parent.id, score=limit)
+        if len(assigned_instances) >= limit:
+            yield ExplainedCause(
+                kind=kind_of(Cause.CLONE_LIMIT), subject="clone-max", resource=rsc.parent.id, score=limit
+            )
             is_explained = True
     if any(reason.cause is Cause.OPTION for reason in rsc.reasons) and not ws.stop_all:
         yield from (
-            Because(kind="option", subject=str(reason.subject))
+            ExplainedCause(kind="option", subject=str(reason.subject))
             for reason in rsc.reasons
             if reason.cause is Cause.OPTION
         )
         is_explained = True
     if not is_explained or rsc.assigned is None:
         if ws.fencing_enabled and not ws.have_fencing_device:
-            yield Because(
+            yield ExplainedCause(
                 kind=kind_of(Cause.FENCING), subject="fencing-enabled", detail="no fencing device is configured"
             )
         if not is_explained and all(node.verdict in ("forbidden", "unavailable") for node in view.nodes):
-            yield _common_exclusion_cause(rsc, view) or Because(kind=kind_of(Cause.NO_NODE))
+            yield _common_exclusion_cause(rsc, view) or ExplainedCause(kind=kind_of(Cause.NO_NODE))
         for ancestor in self_and_ancestors(rsc):
             for colocation in this_with(ancestor):
                 if colocation.primary_role is Role.PROMOTED and colocation.score >= INFINITY:
                     yield from why_not_promoted(ws, colocation.primary)
 
 
-def _quorum_cause(ws: WorkingSet) -> Because | None:
+def _quorum_cause(ws: WorkingSet) -> ExplainedCause | None:
     if ws.has_quorum or ws.quorum_policy.value == "ignore":
         return None
-    return Because(kind=kind_of(Cause.QUORUM), subject="no-quorum-policy", detail=ws.quorum_policy.value)
+    return ExplainedCause(kind=kind_of(Cause.QUORUM), subject="no-quorum-policy", detail=ws.quorum_policy.value)
 
 
-def _stopped_by_failure(rsc: Resource) -> Because | None:
+def _stopped_by_failure(rsc: Resource) -> ExplainedCause | None:
     """Return the cause if a failure keeps the resource stopped: by on-fail=stop, or for a while by a remote node's
     reconnect_interval.
     """
     for reason in rsc.reasons:
         if reason.cause is Cause.TARGET_ROLE and reason.subject in _STOPPED_BY_FAILURE:
-            last = explanation.newest_failures(explanation.failure_group(rsc), None)
-            return Because(
+            latest_failures = explanation.newest_failures(explanation.failure_group(rsc), None)
+            return ExplainedCause(
                 kind="on-fail",
                 subject=_STOPPED_BY_FAILURE[str(reason.subject)],
                 resource=rsc.id,
-                node=last[0].node if last else None,
+                node=latest_failures[0].node if latest_failures else None,
             )
     return None
 
 
-def _common_exclusion_cause(rsc: Resource, view: Explanation) -> Because | None:
+def _common_exclusion_cause(rsc: Resource, view: Explanation) -> ExplainedCause | None:
     """Return the one kind of cause that excludes a resource from all available nodes, or None if the causes differ by
     node.
     """
     available_nodes = [node for node in view.nodes if node.verdict == "forbidden"]
-    failed = [[cause for cause in node.because if cause.kind == FAILURE] for node in available_nodes]
-    if failed and all(failed):
-        last = [node_causes[0] for node_causes in failed]
+    failures_by_node = [[cause for cause in node.causes if cause.kind == FAILURE] for node in available_nodes]
+    if failures_by_node and all(failures_by_node):
+        latest_failures = [node_causes[0] for node_causes in failures_by_node]
         # a single failure that counts for all nodes
-        if len({(cause.subject, cause.node) for cause in last}) == 1 < len(last):
-            return max(last, key=lambda cause: len(cause.detail or ""))
-        newest = max(
+        if len({(cause.subject, cause.node) for cause in latest_failures}) == 1 < len(latest_failures):
+            return max(latest_failures, key=lambda cause: len(cause.detail or ""))
+        newest_failure = max(
             rsc.failures, key=lambda operation: (operation.task == "stop", operation.last_change or 0), default=None
         )  # the same choice as in the doctor's verdict
-        behind = next((cause for cause in last if newest is not None and cause.node == newest.node.name), last[0])
-        return Because(kind="failed", resource=rsc.id, behind=behind)
-    banned = [
-        [cause for cause in node.because if cause.kind == "location" and cause.score == -INFINITY]
+        underlying_cause = next(
+            (
+                cause
+                for cause in latest_failures
+                if newest_failure is not None and cause.node == newest_failure.node.name
+            ),
+            latest_failures[0],
+        )
+        return ExplainedCause(kind="failed", resource=rsc.id, underlying_cause=underlying_cause)
+    bans_by_node = [
+        [cause for cause in node.causes if cause.kind == "location" and cause.score == -INFINITY]
         for node in available_nodes
     ]
-    if banned and all(banned):
-        names = dict.fromkeys(cause.subject or "" for node_causes in banned for cause in node_causes[:1])
-        return Because(kind="forbidden", subject=", ".join(names), resource=rsc.id)
+    if bans_by_node and all(bans_by_node):
+        names = dict.fromkeys(cause.subject or "" for node_causes in bans_by_node for cause in node_causes[:1])
+        return ExplainedCause(kind="forbidden", subject=", ".join(names), resource=rsc.id)
     return None
 
 
 def is_unsupported(rsc: Resource) -> bool:
     """Return whether the scheduler places the resource although no executor can start it (`model/cib/unsupported`)."""
     bundle = rsc.top_with_bundle.bundle
-    unsupported_replicas = bundle.replicas if bundle is not None and not bundle.has_our_daemon else []
+    unsupported_replicas = bundle.replicas if bundle is not None and not bundle.has_quorate_daemon else []
     return is_unsupported_connection(rsc) or any(
         is_within(rsc, replica.child) for replica in unsupported_replicas if replica.child is not None
     )
 
 
-def start_prerequisites(rsc: Resource) -> Iterator[Because]:
+def start_prerequisites(rsc: Resource) -> Iterator[ExplainedCause]:
     """Yield what must happen before the start: the fencing of nodes, and connections to remote nodes.
 
     If one of them fails, the resource does not start.
     """
     queue = list(find_actions(rsc, op_key(rsc.id, "start")))
-    seen: set[int] = set()
+    visited_ids: set[int] = set()
     while queue:
         action = queue.pop()
-        if action.id in seen or action.flags & OPTIONAL:
+        if action.id in visited_ids or action.flags & OPTIONAL:
             continue
-        seen.add(action.id)
-        first = action.rsc
+        visited_ids.add(action.id)
+        prerequisite = action.rsc
         if action.task == "stonith" and action.node is not None:
             yield fencing_cause(kind_of(Cause.FENCING), action.node.name, action.node.fence_reason)
-        elif first is not None and first is not rsc and action.task == "start" and first.is_remote_connection:
-            yield Because(kind="connection", resource=first.id)
+        elif (
+            prerequisite is not None
+            and prerequisite is not rsc
+            and action.task == "start"
+            and prerequisite.is_remote_connection
+        ):
+            yield ExplainedCause(kind="connection", resource=prerequisite.id)
         queue += [relation.action for relation in action.before if relation.flags]
 
 
-def why_not_promoted(ws: WorkingSet, clone: Resource) -> Iterator[Because]:
+def why_not_promoted(ws: WorkingSet, clone: Resource) -> Iterator[ExplainedCause]:
     """Yield why no instance of a clone is promoted.
 
     Yield nothing if an instance is promoted, or if the obstacle is already reported for the individual nodes.
     """
     info = clone.clone
-    if info is None or not clone.promotable or info.promoted_now or not info.promoted_max:
+    if info is None or not clone.promotable or info.promoted_count or not info.promoted_max:
         return
     for constraint in clone.tickets:
         if constraint.role is Role.PROMOTED and (not constraint.ticket.granted or constraint.ticket.standby):
             yield _ticket_cause(constraint)
     for attribute, detail in explanation.promotion_score_problems(ws, clone):
-        yield Because(kind="not-promoted", subject=attribute, resource=clone.id, detail=detail)
+        yield ExplainedCause(kind="not-promoted", subject=attribute, resource=clone.id, detail=detail)
 
 
-def _ticket_cause(constraint: TicketConstraint) -> Because:
-    return Because(
+def _ticket_cause(constraint: TicketConstraint) -> ExplainedCause:
+    return ExplainedCause(
         kind=kind_of(Cause.TICKET),
         subject=constraint.id,
         resource=constraint.ticket.id,
@@ -196,7 +210,7 @@ def _ticket_cause(constraint: TicketConstraint) -> Because:
     )
 
 
-def _freeze_cause(rsc: Resource) -> Because | None:
+def _freeze_cause(rsc: Resource) -> ExplainedCause | None:
     """Return the cause if the resource is frozen because this site has lost a ticket with loss-policy=freeze."""
     tickets = (constraint for ancestor in self_and_ancestors(rsc) for constraint in ancestor.tickets)
     return next(
@@ -209,31 +223,33 @@ def _freeze_cause(rsc: Resource) -> Because | None:
     )
 
 
-def why_not_started(ws: WorkingSet, rsc: Resource) -> Iterator[Because]:
+def why_not_started(ws: WorkingSet, rsc: Resource) -> Iterator[ExplainedCause]:
     """Yield why a resource that is assigned to a node does not start."""
     starts = find_actions(rsc, op_key(rsc.id, "start"))
     is_explained = False
     if rsc.index in ws.refused:
-        yield Because(kind=kind_of(Cause.UNDEFENDED), subject=OPTION, resource=rsc.id, detail=REFUSED)
+        yield ExplainedCause(kind=kind_of(Cause.UNDEFENDED), subject=OPTION, resource=rsc.id, detail=REFUSED)
         is_explained = True
     if (quorum_cause := _quorum_cause(ws)) is not None:
         yield quorum_cause
         is_explained = True
     if ws.fencing_enabled and not ws.have_fencing_device:
-        yield Because(kind=kind_of(Cause.FENCING), subject="fencing-enabled", detail="no fencing device is configured")
+        yield ExplainedCause(
+            kind=kind_of(Cause.FENCING), subject="fencing-enabled", detail="no fencing device is configured"
+        )
         is_explained = True
     ancestors = list(self_and_ancestors(rsc))
     for ordering in ws.orderings:
-        gate = ordering.first
+        first_action = ordering.first
         if (
             ordering.then_rsc in ancestors
-            and gate is not None
-            and gate.task.startswith("clone-one-or-more:")
-            and not gate.flags & RUNNABLE
+            and first_action is not None
+            and first_action.task.startswith("clone-one-or-more:")
+            and not first_action.flags & RUNNABLE
         ):
             shortfall = explanation.clone_min_shortfall(ws, ordering.constraint or "")
             if shortfall is not None:
-                yield Because(
+                yield ExplainedCause(
                     kind=kind_of(Cause.ORDERING),
                     subject=ordering.constraint,
                     resource=shortfall[0],
@@ -250,39 +266,43 @@ def why_not_started(ws: WorkingSet, rsc: Resource) -> Iterator[Because]:
         ):
             continue
         if any(not action.flags & RUNNABLE for action in find_actions(ordering.first_rsc, ordering.first_key or "")):
-            yield Because(kind=kind_of(Cause.ORDERING), subject=ordering.constraint, resource=ordering.first_rsc.id)
+            yield ExplainedCause(
+                kind=kind_of(Cause.ORDERING), subject=ordering.constraint, resource=ordering.first_rsc.id
+            )
             if "_promote" in (ordering.first_key or ""):
                 yield from why_not_promoted(ws, ordering.first_rsc)
             is_explained = True
     if not is_explained:
         reason = next((start.reason for start in starts if start.reason), None)
         if reason is not None:
-            yield Because(kind=kind_of(Cause.BLOCKED), resource=rsc.id, detail=in_words(reason))
+            yield ExplainedCause(kind=kind_of(Cause.BLOCKED), resource=rsc.id, detail=in_words(reason))
 
 
-def why_blocked(ws: WorkingSet, rsc: Resource) -> Iterator[Because]:
+def why_blocked(ws: WorkingSet, rsc: Resource) -> Iterator[ExplainedCause]:
     """Yield what keeps the cluster from acting on a resource, and whether it is active on several nodes."""
     departed_node = holding_node(ws, rsc)
     if rsc.blocked and departed_node is not None:
-        yield Because(
+        yield ExplainedCause(
             kind=kind_of(Cause.BLOCKED),
             resource=rsc.id,
             node=departed_node.name,
             detail=format_release_advice(departed_node),
         )
-    elif rsc.blocked and not rsc.failures and (frozen := _freeze_cause(rsc)) is not None:
-        yield frozen
+    elif rsc.blocked and not rsc.failures and (freeze_cause := _freeze_cause(rsc)) is not None:
+        yield freeze_cause
     elif rsc.blocked:
-        failed = rsc.failures[-1] if rsc.failures else None
-        if failed is None:
-            yield Because(kind=kind_of(Cause.BLOCKED), resource=rsc.id)
+        last_failure = rsc.failures[-1] if rsc.failures else None
+        if last_failure is None:
+            yield ExplainedCause(kind=kind_of(Cause.BLOCKED), resource=rsc.id)
         else:
-            because = Because(kind=kind_of(Cause.BLOCKED), subject=failed.key, resource=rsc.id, node=failed.node.name)
-            yield explanation.with_detail(because, explanation.exit_message(failed))
+            cause = ExplainedCause(
+                kind=kind_of(Cause.BLOCKED), subject=last_failure.key, resource=rsc.id, node=last_failure.node.name
+            )
+            yield explanation.with_detail(cause, explanation.exit_message(last_failure))
     elif not rsc.managed and (unmanaged_cause := why_unmanaged(ws, rsc)) is not None:
         yield unmanaged_cause
     if len(rsc.running_on) > 1:
-        yield Because(
+        yield ExplainedCause(
             kind=kind_of(Cause.MULTIPLE_ACTIVE),
             subject=f"multiple-active={rsc.multiple_active.value}",
             resource=rsc.id,
@@ -290,20 +310,20 @@ def why_blocked(ws: WorkingSet, rsc: Resource) -> Iterator[Because]:
         )
 
 
-def why_unmanaged(ws: WorkingSet, rsc: Resource) -> Because | None:
+def why_unmanaged(ws: WorkingSet, rsc: Resource) -> ExplainedCause | None:
     """Return the setting that tells the cluster to leave the resource alone.
 
     Return None if there is none. If the resource is unmanaged nevertheless, another cause explains it.
     """
     if ws.maintenance_mode:
-        return Because(kind=kind_of(Cause.MAINTENANCE), subject="maintenance-mode")
+        return ExplainedCause(kind=kind_of(Cause.MAINTENANCE), subject="maintenance-mode")
     if rsc.maintenance:
         node = next((node.name for node in rsc.running_on if node.maintenance), None)
         if node is not None:
-            return Because(kind=kind_of(Cause.MAINTENANCE), subject="maintenance", node=node)
-        return Because(kind=kind_of(Cause.UNMANAGED), subject="maintenance", resource=rsc.id)
+            return ExplainedCause(kind=kind_of(Cause.MAINTENANCE), subject="maintenance", node=node)
+        return ExplainedCause(kind=kind_of(Cause.UNMANAGED), subject="maintenance", resource=rsc.id)
     if not rsc.removed and not is_true(rsc.meta.get("is-managed", "true")):
-        return Because(kind=kind_of(Cause.UNMANAGED), subject="is-managed", resource=rsc.id)
+        return ExplainedCause(kind=kind_of(Cause.UNMANAGED), subject="is-managed", resource=rsc.id)
     return None
 
 

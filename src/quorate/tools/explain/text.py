@@ -12,7 +12,7 @@ from quorate.model.sentences import Said, Sentence, say
 from quorate.model.values import format_score
 from quorate.model.words import in_words
 
-from .explanation import Because, Explanation, NodeView
+from .explanation import ExplainedCause, Explanation, NodeRating
 from .trials import Trial
 
 
@@ -40,22 +40,20 @@ def _format_trial(trial: Trial, outcome: str) -> Iterator[str]:
 
 
 def _format_outcome(trial: Trial) -> str:
-    opened = f"; {', '.join(trial.opens)} would be open to it again" if trial.opens else ""
-    return (
-        f"{', '.join(trial.places) or 'stopped'}{'; the cluster would act on it again' if trial.frees else ''}{opened}"
-    )
+    reopened_text = f"; {', '.join(trial.reopened_nodes)} would be open to it again" if trial.reopened_nodes else ""
+    return f"{', '.join(trial.target_nodes) or 'stopped'}{'; the cluster would act on it again' if trial.unblocks else ''}{reopened_text}"
 
 
 def _format_primitive(view: Explanation, node: str | None) -> Iterator[str]:
     yield format_headline(view)
-    for because in (*view.blocked, *view.failures):
-        yield f"  {format_cause(because)}"
-    for because in view.not_running:
-        yield f"  {'does not keep running' if view.running_on and not lost_node_state(view) else 'does not run'}: {format_cause(because)}"
-    for because in view.not_promoted:
-        yield f"  is not promoted: {format_cause(because)}"
-    for because in view.awaited:
-        prerequisite = f"{because.node} is fenced" if because.kind == "fencing" else format_cause(because)
+    for cause in (*view.blocked, *view.failures):
+        yield f"  {format_cause(cause)}"
+    for cause in view.not_running:
+        yield f"  {'does not keep running' if view.running_on and not lost_node_state(view) else 'does not run'}: {format_cause(cause)}"
+    for cause in view.not_promoted:
+        yield f"  is not promoted: {format_cause(cause)}"
+    for cause in view.prerequisites:
+        prerequisite = f"{cause.node} is fenced" if cause.kind == "fencing" else format_cause(cause)
         yield f"  first {prerequisite}; if that fails, it does not start"
     for node_view in sorted(view.nodes, key=lambda node_view: node_view.verdict != "chosen"):
         if node is None or node_view.node == node or node_view.verdict == "chosen":
@@ -68,9 +66,9 @@ def format_headline(view: Explanation) -> str:
     """
     current = f"{view.role} on {', '.join(view.running_on)}" if view.running_on else "Stopped"
     planned = f"{view.next_role} on {view.node}" if view.node is not None and not view.not_running else "Stopped"
-    planned = current if any(because.kind == "waiting" for because in view.not_running) else planned
-    if lost := lost_node_state(view):
-        return f"{view.resource}: was {current}, which is {lost}{f'; will be {planned}' if planned not in (current, 'Stopped') else ''}"
+    planned = current if any(cause.kind == "waiting" for cause in view.not_running) else planned
+    if node_state := lost_node_state(view):
+        return f"{view.resource}: was {current}, which is {node_state}{f'; will be {planned}' if planned not in (current, 'Stopped') else ''}"
     return (
         f"{view.resource}: is {current}, will be {planned}"
         if current != planned
@@ -80,58 +78,58 @@ def format_headline(view: Explanation) -> str:
 
 def lost_node_state(view: Explanation) -> str:
     """Return "lost" or "offline" if that is the state of all nodes on which the resource ran, else ""."""
-    kinds = {node_view.node: {cause.kind for cause in node_view.because} for node_view in view.nodes}
+    kinds = {node_view.node: {cause.kind for cause in node_view.causes} for node_view in view.nodes}
     kinds_per_node = [kinds.get(name, set()) for name in view.running_on]
     if not kinds_per_node or not all({"node-unclean", "node-offline"} & node_kinds for node_kinds in kinds_per_node):
         return ""
     return "lost" if any("node-unclean" in node_kinds for node_kinds in kinds_per_node) else "offline"
 
 
-def _format_node(node_view: NodeView) -> Iterator[str]:
+def _format_node(node_view: NodeRating) -> Iterator[str]:
     score = "no score" if node_view.score is None else f"score {format_score(node_view.score)}"
     labels = {"chosen": "chosen", "possible": "possible", "forbidden": "not possible", "unavailable": "not available"}
-    is_implied = bool(node_view.because) and all(
-        cause.kind == "colocation" and cause.detail == "implied" for cause in node_view.because
+    is_implied = bool(node_view.causes) and all(
+        cause.kind == "colocation" and cause.detail == "implied" for cause in node_view.causes
     )
     yield (
         f"  {node_view.node}: "
         f"{labels[node_view.verdict]}{' by itself' if is_implied and node_view.verdict == 'forbidden' else ''}, {score}"
     )
-    for because in node_view.because:
+    for because in node_view.causes:
         yield f"    - {format_cause(because)}"
 
 
-def format_cause(cause: Because) -> str:
+def format_cause(cause: ExplainedCause) -> str:
     """Return one cause as text."""
     return in_words(cause_message(cause))
 
 
-def cause_message(cause: Because) -> Sentence:
+def cause_message(cause: ExplainedCause) -> Sentence:
     """Return one cause as a localized message."""
     subject, resource, node = cause.subject or "", cause.resource or "", cause.node or ""
-    points = "" if cause.score is None else f" ({'+' if cause.score > 0 else ''}{format_score(cause.score)})"
+    score_text = "" if cause.score is None else f" ({'+' if cause.score > 0 else ''}{format_score(cause.score)})"
     detail_text: Said = cause.said if isinstance(cause.said, Sentence) else cause.detail or ""
     detail: Said = say("reasons.detail", text=detail_text) if detail_text else ""
     match cause.kind:
         case "location" if detail_text:
-            return say("why.attribute", detail=detail_text, node=node, subject=subject, points=points)
+            return say("why.attribute", detail=detail_text, node=node, subject=subject, points=score_text)
         case "health":
             value = detail_text or say("why.no-attribute")
-            return say("why.health", node=node, value=value, subject=subject, points=points)
+            return say("why.health", node=node, value=value, subject=subject, points=score_text)
         case "location":
-            return say("why.location", subject=subject, points=points)
+            return say("why.location", subject=subject, points=score_text)
         case "colocation" if detail_text == "implied":
-            return say("why.together", resource=resource, points=points)
+            return say("why.together", resource=resource, points=score_text)
         case "colocation":
-            return say("why.colocation", subject=subject, resource=resource, points=points)
+            return say("why.colocation", subject=subject, resource=resource, points=score_text)
         case "stickiness":
-            return say("why.stickiness", subject=subject, resource=resource, points=points)
+            return say("why.stickiness", subject=subject, resource=resource, points=score_text)
         case "fail-count":
             return say("why.fail-count", subject=subject, detail=detail)
         case "failure":
             return say("why.failure", subject=subject, node=node, detail=detail)
         case "best":
-            return say("why.best", node=node, points=points)
+            return say("why.best", node=node, points=score_text)
         case "fencing":
             return say("why.fencing", detail=detail_text, subject=subject)
         case "undefended":
@@ -147,7 +145,7 @@ def cause_message(cause: Because) -> Sentence:
         case "utilization":
             return say("why.utilization", detail=detail)
         case "promotion":
-            return say("why.promotion", points=points)
+            return say("why.promotion", points=score_text)
         case "no-node":
             return say("why.no-node")
         case "waiting":
@@ -156,10 +154,10 @@ def cause_message(cause: Because) -> Sentence:
             return say("why.unsupported")
         case "connection":
             return say("why.connection", resource=resource)
-        case "needs" if cause.behind is not None:
-            return say("why.needs", resource=resource, cause=cause_message(cause.behind))
-        case "failed" if cause.behind is not None:
-            return say("why.failed", resource=resource, cause=cause_message(cause.behind))
+        case "needs" if cause.underlying_cause is not None:
+            return say("why.needs", resource=resource, cause=cause_message(cause.underlying_cause))
+        case "failed" if cause.underlying_cause is not None:
+            return say("why.failed", resource=resource, cause=cause_message(cause.underlying_cause))
         case "forbidden":
             return say("why.forbidden", resource=resource, subject=subject)
         case "on-fail":
@@ -169,9 +167,11 @@ def cause_message(cause: Because) -> Sentence:
                 resource=resource,
             )
     message = _node_message(cause.kind, node, subject, detail) or _resource_message(
-        cause, subject, resource, points, detail
+        cause, subject, resource, score_text, detail
     )
-    return message or say("why.other", text=f"{cause.kind}{' ' + subject if subject else ''}{points}{in_words(detail)}")
+    return message or say(
+        "why.other", text=f"{cause.kind}{' ' + subject if subject else ''}{score_text}{in_words(detail)}"
+    )
 
 
 def _node_message(kind: str, node: str, subject: str, detail: Said) -> Sentence | None:
@@ -194,7 +194,9 @@ def _node_message(kind: str, node: str, subject: str, detail: Said) -> Sentence 
     return None
 
 
-def _resource_message(cause: Because, subject: str, resource: str, points: str, detail: Said) -> Sentence | None:
+def _resource_message(
+    cause: ExplainedCause, subject: str, resource: str, score_text: str, detail: Said
+) -> Sentence | None:
     """Return the message for a cause that lies in the resource or in one that must start first, or None for other
     kinds.
     """
@@ -202,7 +204,7 @@ def _resource_message(cause: Because, subject: str, resource: str, points: str, 
     resource_name: Said = resource or say("why.it")
     match cause.kind:
         case "unmanaged":
-            return say("why.unmanaged", subject=subject or "is-managed", resource=resource_name, points=points)
+            return say("why.unmanaged", subject=subject or "is-managed", resource=resource_name, points=score_text)
         case "blocked":
             on_node: Said = say("why.on", node=cause.node) if cause.node else ""
             by_failure: Said = say("why.by-failed", subject=subject, where=on_node) if subject else ""

@@ -25,13 +25,13 @@ from quorate.model.zones import LocalTime, zone_of
 
 from . import changes, explanation, stopped
 from .causes import explain, find
-from .explanation import Because, Explanation, find_constraint
+from .explanation import ExplainedCause, Explanation, find_constraint
 
 TRIALS_MAX = 48
 WORK_MAX = 250_000  # nodes x resources x trials; about ten seconds
-TOGETHER_MAX = 6  # the most changes that are tried in combination
+COMBINED_CHANGES_MAX = 6  # the most changes that are tried in combination
 RECHECKS_MAX = 3  # the most future recheck times at which the outcome is tested
-CLEANED = "cleaned-up"
+CLEANUP_KIND = "cleaned-up"
 _PLACEMENT_REQUESTS = ("preference", "standby")  # tried last, because they remove no cause
 FAILURE_KINDS = ("fail-count", "failure", "blocked", "on-fail")  # causes that a cleanup removes
 CLI_CONSTRAINT_PREFIXES = (
@@ -49,13 +49,15 @@ class Trial(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     subject: str
     node: str | None
     remedy: str | None  # The command or advice for making the change.
-    places: tuple[str, ...]  # The nodes on which the resource would run.
+    target_nodes: tuple[str, ...] = msgspec.field(name="places")  # The nodes on which the resource would run.
     resource: str = ""  # For a location preference: the resource that prefers `node`.
     score: int = 0  # For a location preference: its score.
     # For a cleanup: the cause that must be fixed first, or the failure will recur.
-    cause: Because | None = None
-    frees: bool = False  # The cluster would act on the resource again.
-    opens: tuple[str, ...] = ()  # Nodes that the resource could use again, although it stays where it is.
+    cause: ExplainedCause | None = None
+    unblocks: bool = msgspec.field(default=False, name="frees")  # The cluster would act on the resource again.
+    reopened_nodes: tuple[str, ...] = msgspec.field(
+        default=(), name="opens"
+    )  # Nodes that the resource could use again, although it stays where it is.
     parts: tuple[Trial, ...] = ()  # For kind "together": changes that help only in combination.
 
 
@@ -69,16 +71,16 @@ class _Change(msgspec.Struct, frozen=True):
     apply: Callable[[etree._Element], None]
     resource: str = ""
     score: int = 0
-    cause: Because | None = None
+    cause: ExplainedCause | None = None
 
 
 class _Placement(msgspec.Struct, frozen=True):
     """What the scheduler decided for a resource."""
 
-    places: tuple[str, ...]  # The nodes on which it will run.
+    target_nodes: tuple[str, ...]  # The nodes on which it will run.
     count: int  # How many of its primitives will run.
-    is_held: bool  # Some of it is blocked or unmanaged.
-    nodes: frozenset[str]  # The available nodes on which it is allowed.
+    is_blocked: bool  # Some of it is blocked or unmanaged.
+    allowed_nodes: frozenset[str]  # The available nodes on which it is allowed.
 
 
 def _placement(ws: WorkingSet, rsc: Resource | None) -> _Placement:
@@ -98,8 +100,8 @@ def _target_nodes(rsc: Resource) -> tuple[str, ...]:
     names = []
     for part in primitives(rsc):
         if part.assigned is not None and will_run(part):
-            promoted = " (promoted)" if part.next_role is Role.PROMOTED else ""
-            names.append(f"{part.assigned.name}{promoted}")
+            role_suffix = " (promoted)" if part.next_role is Role.PROMOTED else ""
+            names.append(f"{part.assigned.name}{role_suffix}")
     return tuple(sorted(set(names)))
 
 
@@ -113,70 +115,83 @@ def find_moves(
     ws = plan.working_set
     assert ws is not None
     budget = max(6, min(TRIALS_MAX, WORK_MAX // max(1, len(ws.nodes) * len(ws.all_resources))))
-    present = _placement(ws, rsc)
+    current = _placement(ws, rsc)
     trials: list[Trial] = []
-    tried: dict[tuple[str, str, str | None], _Change] = {}
+    tried_changes: dict[tuple[str, str, str | None], _Change] = {}
     has_found_fix = False
     is_lost = any(
         active_node.unclean for part in primitives(rsc) for active_node in part.running_on
     )  # neither waiting nor a placement request can replace the fencing
-    if not is_lost and (time_trial := _try_waiting(ws, rsc, now, present)) is not None:
+    if not is_lost and (time_trial := _try_waiting(ws, rsc, now, current)) is not None:
         trials.append(time_trial)
     for change in _candidate_changes(plan, rsc, views):
         if (has_found_fix or is_lost) and change.kind in _PLACEMENT_REQUESTS:
             break
         key = (change.kind, change.subject, change.node)
-        if key in tried:
+        if key in tried_changes:
             continue
-        if len(tried) >= budget:
+        if len(tried_changes) >= budget:
             break
-        tried[key] = change
+        tried_changes[key] = change
         outcome = _placement_after([change], ws, rsc, now)
-        frees = present.is_held and not outcome.is_held
-        opens = {change.node if change.kind == CLEANED else node} & (
-            outcome.nodes - present.nodes - _without_roles(outcome.places)
+        unblocks = current.is_blocked and not outcome.is_blocked
+        reopened_nodes = {change.node if change.kind == CLEANUP_KIND else node} & (
+            outcome.allowed_nodes - current.allowed_nodes - _without_roles(outcome.target_nodes)
         )
-        if (outcome.places, outcome.count) == (present.places, present.count) and not frees and not opens:
+        if (
+            (outcome.target_nodes, outcome.count) == (current.target_nodes, current.count)
+            and not unblocks
+            and not reopened_nodes
+        ):
             continue
         if (
             node is not None
-            and node not in opens
-            and (node in _without_roles(outcome.places)) == (node in _without_roles(present.places))
+            and node not in reopened_nodes
+            and (node in _without_roles(outcome.target_nodes)) == (node in _without_roles(current.target_nodes))
         ):
             continue
-        has_found_fix |= outcome.count > present.count
-        trial = _trial(change, rsc, outcome.places)
-        trials.append(msgspec.structs.replace(trial, frees=frees, opens=tuple(name for name in opens if name)))
-    if not trials and not present.places and node is None:
+        has_found_fix |= outcome.count > current.count
+        trial = _make_trial(change, rsc, outcome.target_nodes)
+        trials.append(
+            msgspec.structs.replace(
+                trial, unblocks=unblocks, reopened_nodes=tuple(name for name in reopened_nodes if name)
+            )
+        )
+    if not trials and not current.target_nodes and node is None:
         trials += _try_combined(
-            [candidate for candidate in tried.values() if candidate.kind not in _PLACEMENT_REQUESTS], ws, rsc, now
+            [candidate for candidate in tried_changes.values() if candidate.kind not in _PLACEMENT_REQUESTS],
+            ws,
+            rsc,
+            now,
         )
     return trials
 
 
-def _try_waiting(ws: WorkingSet, rsc: Resource, now: int, present: _Placement) -> Trial | None:
+def _try_waiting(ws: WorkingSet, rsc: Resource, now: int, current: _Placement) -> Trial | None:
     """Return what the passing of time changes: a failure expires, a start is retried, or a date rule ends."""
     recheck_at = ws.recheck_at
     for _ in range(RECHECKS_MAX):
         if recheck_at is None:
             return None
-        after = schedule(deepcopy(ws.cib), LocalTime(recheck_at, zone_of(now))).working_set
-        assert after is not None
-        outcome = _placement(after, find(after, rsc.id))
-        if (outcome.places, outcome.count) != (present.places, present.count):
-            return Trial(kind="time", subject=str(recheck_at - now), node=None, remedy=None, places=outcome.places)
-        recheck_at = after.recheck_at
+        later_working_set = schedule(deepcopy(ws.cib), LocalTime(recheck_at, zone_of(now))).working_set
+        assert later_working_set is not None
+        outcome = _placement(later_working_set, find(later_working_set, rsc.id))
+        if (outcome.target_nodes, outcome.count) != (current.target_nodes, current.count):
+            return Trial(
+                kind="time", subject=str(recheck_at - now), node=None, remedy=None, target_nodes=outcome.target_nodes
+            )
+        recheck_at = later_working_set.recheck_at
     return None
 
 
-def _trial(change: _Change, rsc: Resource, nodes: tuple[str, ...]) -> Trial:
+def _make_trial(change: _Change, rsc: Resource, nodes: tuple[str, ...]) -> Trial:
     remedy = change.remedy if is_shell_safe(rsc.id, change.subject, change.resource, change.node or "") else None
     return Trial(
         kind=change.kind,
         subject=change.subject,
         node=change.node,
         remedy=remedy,
-        places=nodes,
+        target_nodes=nodes,
         resource=change.resource,
         score=change.score,
         cause=change.cause,
@@ -187,9 +202,9 @@ def _placement_after(change_set: Sequence[_Change], ws: WorkingSet, rsc: Resourc
     copy = deepcopy(ws.cib)
     for change in change_set:
         change.apply(copy)
-    after = schedule(copy, now).working_set
-    assert after is not None
-    return _placement(after, find(after, rsc.id))
+    new_working_set = schedule(copy, now).working_set
+    assert new_working_set is not None
+    return _placement(new_working_set, find(new_working_set, rsc.id))
 
 
 def _try_combined(change_set: list[_Change], ws: WorkingSet, rsc: Resource, now: int) -> Iterator[Trial]:
@@ -197,16 +212,16 @@ def _try_combined(change_set: list[_Change], ws: WorkingSet, rsc: Resource, now:
 
     If all changes together bring it back, the trial holds a minimal set of them that still does.
     """
-    change_set = change_set[:TOGETHER_MAX]
-    nodes = _placement_after(change_set, ws, rsc, now).places if len(change_set) > 1 else ()
+    change_set = change_set[:COMBINED_CHANGES_MAX]
+    nodes = _placement_after(change_set, ws, rsc, now).target_nodes if len(change_set) > 1 else ()
     if not nodes:
         return
     for change in list(change_set):
-        fewer = [other for other in change_set if other is not change]
-        if nodes_with_fewer := _placement_after(fewer, ws, rsc, now).places:
-            change_set, nodes = fewer, nodes_with_fewer
-    parts = tuple(_trial(change, rsc, nodes) for change in change_set)
-    yield Trial(kind="together", subject=rsc.id, node=None, remedy=None, places=nodes, parts=parts)
+        smaller_set = [other for other in change_set if other is not change]
+        if nodes_with_fewer := _placement_after(smaller_set, ws, rsc, now).target_nodes:
+            change_set, nodes = smaller_set, nodes_with_fewer
+    parts = tuple(_make_trial(change, rsc, nodes) for change in change_set)
+    yield Trial(kind="together", subject=rsc.id, node=None, remedy=None, target_nodes=nodes, parts=parts)
 
 
 def _without_roles(names: tuple[str, ...]) -> set[str]:
@@ -221,32 +236,32 @@ def _candidate_changes(plan: Schedule, rsc: Resource, views: list[Explanation]) 
     """
     ws = plan.working_set
     assert ws is not None
-    needed = [
+    dependencies = [
         dependency
         for view in views
         for cause in view.not_running
         if cause.kind == "needs" and (dependency := find(ws, cause.resource or ""))
     ]
-    dependency_views = [explain(plan, part) for dependency in needed for part in primitives(dependency)]
+    dependency_views = [explain(plan, part) for dependency in dependencies for part in primitives(dependency)]
     for view in (*dependency_views, *views):
-        for because in view.not_running + view.blocked:
-            yield from _changes_for_cause(ws, rsc, because, because.node, needed)
+        for node_cause in view.not_running + view.blocked:
+            yield from _changes_for_cause(ws, rsc, node_cause, node_cause.node, dependencies)
     for view in (*dependency_views, *views):
         for node_view in view.nodes:
             if node_view.verdict != "chosen":
-                for because in node_view.because:
-                    yield from _changes_for_cause(ws, rsc, because, node_view.node, needed)
+                for node_cause in node_view.causes:
+                    yield from _changes_for_cause(ws, rsc, node_cause, node_view.node, dependencies)
     for view in views:
         for node_view in view.nodes:
             if node_view.verdict == "chosen":
-                for because in node_view.because:
-                    if because.kind in ("location", "colocation", "stickiness"):
-                        yield from _changes_for_cause(ws, rsc, because, node_view.node, needed)
+                for node_cause in node_view.causes:
+                    if node_cause.kind in ("location", "colocation", "stickiness"):
+                        yield from _changes_for_cause(ws, rsc, node_cause, node_view.node, dependencies)
     for view in views:
-        best = view.score if view.score is not None else 0
+        best_score = view.score if view.score is not None else 0
         for node_view in view.nodes:
-            if node_view.verdict == "possible" and node_view.score is not None and best < INFINITY:
-                yield _preference_change(rsc, node_view.node, best - node_view.score + 1)
+            if node_view.verdict == "possible" and node_view.score is not None and best_score < INFINITY:
+                yield _preference_change(rsc, node_view.node, best_score - node_view.score + 1)
     for view in views:
         if view.node is not None:
             yield _Change(
@@ -259,7 +274,7 @@ def _candidate_changes(plan: Schedule, rsc: Resource, views: list[Explanation]) 
 
 
 def _changes_for_cause(
-    ws: WorkingSet, rsc: Resource, because: Because, node: str | None, needed: list[Resource]
+    ws: WorkingSet, rsc: Resource, cause: ExplainedCause, node: str | None, dependencies: list[Resource]
 ) -> Iterator[_Change]:
     """Yield the changes that remove one cause.
 
@@ -267,34 +282,34 @@ def _changes_for_cause(
     constraint. If that resource has only failed (`dependencies`), the constraint is left alone. Deleting what protects
     data is never suggested: nothing is offered for DRBD's ban, and for a ticket only the way to grant it.
     """
-    kind, subject, other = because.kind, because.subject, because.resource
-    disabled = None
-    if kind in ("colocation", "ordering") and other in ws.resource_by_id:
-        disabled = stopped.disabling_resource(ws.resource_by_id[other])
-        if disabled is not None:
-            yield _meta_change(disabled, "target-role", "Started")
-    if kind == "health" and node is not None and because.detail:
+    kind, subject, other_id = cause.kind, cause.subject, cause.resource
+    stopped_resource = None
+    if kind in ("colocation", "ordering") and other_id in ws.resource_by_id:
+        stopped_resource = stopped.disabling_resource(ws.resource_by_id[other_id])
+        if stopped_resource is not None:
+            yield _meta_change(stopped_resource, "target-role", "Started")
+    if kind == "health" and node is not None and cause.detail:
         yield _Change(
             "attribute",
-            because.detail,
+            cause.detail,
             node,
-            f"see why: {because.detail}",
+            f"see why: {cause.detail}",
             lambda root: changes.clear_health_attributes(root, node),
         )
-    elif kind == "location" and node is not None and because.detail and subject is not None:
+    elif kind == "location" and node is not None and cause.detail and subject is not None:
         yield _Change(
             "attribute",
-            because.detail,
+            cause.detail,
             node,
-            f"see why: {because.detail}",
+            f"see why: {cause.detail}",
             lambda root: changes.exempt_node(root, subject, node),
         )
-    elif kind == "ticket" and other is not None:
-        flags = "--activate" if because.detail == "in standby" else "--grant --force"
-        remedy = f"only when no other site has it: crm_ticket --ticket {other} {flags}"
-        yield _Change("ticket-granted", other, None, remedy, lambda root: changes.grant_ticket(root, other))
+    elif kind == "ticket" and other_id is not None:
+        flags = "--activate" if cause.detail == "in standby" else "--grant --force"
+        remedy = f"only when no other site has it: crm_ticket --ticket {other_id} {flags}"
+        yield _Change("ticket-granted", other_id, None, remedy, lambda root: changes.grant_ticket(root, other_id))
     elif kind in ("location", "colocation", "ordering") and subject is not None:
-        is_blameless = kind != "location" and disabled is None and bool(needed)
+        is_blameless = kind != "location" and stopped_resource is None and bool(dependencies)
         element = None if is_blameless else find_constraint(ws, subject)
         if element is not None and not subject.startswith(DRBD_FENCING_PREFIXES):
             yield _Change(
@@ -307,17 +322,17 @@ def _changes_for_cause(
     elif kind == "stickiness":
         yield _meta_change(rsc, "resource-stickiness", "0")
     elif kind in FAILURE_KINDS and node is not None:
-        yield from _cleanup_change(ws, rsc, because, node)
+        yield from _cleanup_change(ws, rsc, cause, node)
     elif kind == "target-role":
-        yield _meta_change(ws.resource_by_id.get(other or "", rsc), "target-role", "Started")
+        yield _meta_change(ws.resource_by_id.get(other_id or "", rsc), "target-role", "Started")
     elif kind == "unmanaged":
         yield _meta_change(
-            ws.resource_by_id.get(other or "", rsc),
+            ws.resource_by_id.get(other_id or "", rsc),
             subject or "is-managed",
             "false" if subject == "maintenance" else "true",
         )
-    elif kind == "clone-limit" and subject == "clone-max" and other is not None:
-        yield _meta_change(ws.resource_by_id.get(other, rsc), "clone-max", str(len(ws.nodes)))
+    elif kind == "clone-limit" and subject == "clone-max" and other_id is not None:
+        yield _meta_change(ws.resource_by_id.get(other_id, rsc), "clone-max", str(len(ws.nodes)))
     elif kind == "standby" and node is not None:
         yield _Change(
             "not-standby", "standby", node, f"crm_standby -N {node} -v off", changes.standby_edit(ws, node, False)
@@ -373,7 +388,7 @@ def _format_removal(element: etree._Element, identifier: str) -> str:
     return f"somebody has set this ban: ask why before you lift it: {command}" if is_ban else command
 
 
-def _cleanup_change(ws: WorkingSet, rsc: Resource, because: Because, node: str) -> Iterator[_Change]:
+def _cleanup_change(ws: WorkingSet, rsc: Resource, failure_cause: ExplainedCause, node: str) -> Iterator[_Change]:
     """Yield the change that cleans up a failure on a node, if the node can report what runs on it.
 
     The failed resource is `rsc`, a part of it, or a resource that it needs.
@@ -381,17 +396,17 @@ def _cleanup_change(ws: WorkingSet, rsc: Resource, because: Because, node: str) 
     target = ws.node_by_name.get(node)
     if target is None or not target.online or target.unclean:
         return
-    failed = find(ws, because.resource or "") or rsc
-    if stopped.is_within(failed, rsc) or stopped.is_within(rsc, failed):
-        failed = rsc
-    last = explanation.newest_failures(primitives(failed), target.index)
-    cause = last[0] if last and last[0].lasts else None
+    failed_resource = find(ws, failure_cause.resource or "") or rsc
+    if stopped.is_within(failed_resource, rsc) or stopped.is_within(rsc, failed_resource):
+        failed_resource = rsc
+    latest_failures = explanation.newest_failures(primitives(failed_resource), target.index)
+    cause = latest_failures[0] if latest_failures and latest_failures[0].is_permanent else None
     yield _Change(
-        CLEANED,
-        failed.id,
+        CLEANUP_KIND,
+        failed_resource.id,
         node,
-        f"crm_resource --cleanup -r {failed.id} -N {node}",
-        lambda root: changes.simulate_cleanup(ws, root, failed, node),
+        f"crm_resource --cleanup -r {failed_resource.id} -N {node}",
+        lambda root: changes.simulate_cleanup(ws, root, failed_resource, node),
         cause=cause,
     )
 

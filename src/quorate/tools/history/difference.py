@@ -16,16 +16,16 @@ from quorate.model.cib import Cib
 from quorate.model.settings.agreed import AgreedError, agreed_settings, differences
 from quorate.model.words import in_words
 
-from ..masks import HIDDEN, Masks
-from ..shell.language.kinds import Object, in_listing_order, objects
+from ..masks import HIDDEN, SecretMasker
+from ..shell.language.kinds import ConfigObject, in_listing_order, objects
 from ..shell.language.render import render
-from ..shell.language.render_sets import Rendering
+from ..shell.language.render_sets import RenderOptions
 
 Element = etree._Element
-_UNMASKED = Rendering(checked=False)  # shows all values, for comparison only
+_UNMASKED = RenderOptions(checks_round_trip=False)  # shows all values, for comparison only
 
 
-def difference(old: Cib, new: Cib) -> list[str]:
+def format_difference(old: Cib, new: Cib) -> list[str]:
     """Return diff lines that begin with `- `, `+ `, or two spaces for context. The list is empty if the configurations
     are equal.
     """
@@ -33,8 +33,10 @@ def difference(old: Cib, new: Cib) -> list[str]:
     lines = [] if schemas[0] == schemas[1] else [f"- schema {schemas[0]}", f"+ schema {schemas[1]}"]
     lines += [f"+ settings: {change}" for change in _settings_changes(old, new)]
     nodes = sorted({node.get("uname") or "" for cib in (old, new) for node in cib.configuration.iterfind("nodes/node")})
-    rendering = Rendering(hidden=Masks().hides, nodes=nodes, checked=False, masks_urls=True)
-    before, after = (_by_name(part) for part in _without_equal_elements(old.configuration, new.configuration))
+    rendering = RenderOptions(is_hidden=SecretMasker().is_secret, nodes=nodes, checks_round_trip=False, masks_urls=True)
+    before, after = (
+        _by_name(configuration) for configuration in _without_equal_elements(old.configuration, new.configuration)
+    )
     for name in sorted({**before, **after}, key=lambda name: (after.get(name) or before[name]).kind.rank):
         lines += _diff_object(before.get(name), after.get(name), rendering)
     return lines
@@ -78,21 +80,23 @@ def _prune(sections: _Sections, other: _Sections) -> Element:
     for section, children in sections:
         differing = [child for text, child in children if text not in equal]
         if differing:
-            part = etree.SubElement(
+            pruned_section = etree.SubElement(
                 configuration, section.tag, {str(name): str(value) for name, value in section.attrib.items()}
             )
-            part.extend(copy.deepcopy(child) for child in (section if section.tag == "fencing-topology" else differing))
+            pruned_section.extend(
+                copy.deepcopy(child) for child in (section if section.tag == "fencing-topology" else differing)
+            )
     return configuration
 
 
-def _by_name(configuration: Element) -> dict[tuple[str, str], Object]:
+def _by_name(configuration: Element) -> dict[tuple[str, str], ConfigObject]:
     return {
         (config_object.keyword, config_object.id): config_object
         for config_object in in_listing_order(objects(configuration))
     }
 
 
-def _diff_object(before: Object | None, after: Object | None, rendering: Rendering) -> Iterator[str]:
+def _diff_object(before: ConfigObject | None, after: ConfigObject | None, rendering: RenderOptions) -> Iterator[str]:
     old, new = _lines(before, rendering), _lines(after, rendering)
     if old != new:
         yield from _diff_lines(old, new)
@@ -101,22 +105,25 @@ def _diff_object(before: Object | None, after: Object | None, rendering: Renderi
             yield from (f"- {line}", f"+ {line}") if HIDDEN in line else (f"  {line}",)
 
 
-def _lines(config_object: Object | None, rendering: Rendering) -> list[str]:
+def _lines(config_object: ConfigObject | None, rendering: RenderOptions) -> list[str]:
     """Return the lines of an object without continuation backslashes, which would make the line before a new one differ
     too.
     """
-    return [line.rstrip(" \\") for line in Masks().text(_text(config_object, rendering)).expandtabs(4).splitlines()]
+    return [
+        line.rstrip(" \\")
+        for line in SecretMasker().mask_text(_text(config_object, rendering)).expandtabs(4).splitlines()
+    ]
 
 
-def _text(config_object: Object | None, rendering: Rendering) -> str:
+def _text(config_object: ConfigObject | None, rendering: RenderOptions) -> str:
     return "" if config_object is None else render(config_object, rendering)
 
 
 def _diff_lines(old: list[str], new: list[str]) -> Iterator[str]:
     matcher = difflib.SequenceMatcher(None, old, new, autojunk=False)
-    for operation, i, j, k, m in matcher.get_opcodes():
+    for operation, old_start, old_end, new_start, new_end in matcher.get_opcodes():
         if operation == "equal":
-            yield from (f"  {line}" for line in old[i:j])
+            yield from (f"  {line}" for line in old[old_start:old_end])
         else:
-            yield from (f"- {line}" for line in old[i:j])
-            yield from (f"+ {line}" for line in new[k:m])
+            yield from (f"- {line}" for line in old[old_start:old_end])
+            yield from (f"+ {line}" for line in new[new_start:new_end])

@@ -27,7 +27,7 @@ from quorate.model.state.history import (
     DIRECTORY,
     FILE_NAME,
     FORK_NAME,
-    FORKS,
+    FORKS_DIRECTORY,
     NOTE_SUFFIX,
     Fork,
     HistorySnapshot,
@@ -38,20 +38,20 @@ from quorate.model.state.history import (
     encode_note,
     parse_note,
 )
-from quorate.model.update import STEP
+from quorate.model.update import CHANGE_ID_PREFIX
 from quorate.model.words import in_words
 
 from ..failure import CommandFailed, Exit
 from .incidents.entries import may_be_from_agent
 
 CLUSTER_CLIENT = "quorate-core"  # the client name on changes that the cluster makes by itself
-ITSELF, SETTINGS = "the cluster by itself", "a change of the cluster's settings"
+AUTOMATIC_CHANGE_LABEL, SETTINGS_CHANGE_LABEL = "the cluster by itself", "a change of the cluster's settings"
 OFFLINE_NOTE = "changes made while this node was away"
 UNREADABLE_NOTE = "what came of the changes that cannot be read"
 OLDEST_NOTE = "the oldest configuration that is kept"
 
 
-class Entry(msgspec.Struct, kw_only=True):
+class HistoryEntry(msgspec.Struct, kw_only=True):
     """One configuration in the history."""
 
     at: int  # Unix time in seconds; 0 if it is unknown.
@@ -64,22 +64,22 @@ class Entry(msgspec.Struct, kw_only=True):
     fork: str = ""  # The name of the fork that this configuration replaced, if any.
     problem: str = ""  # Why the configuration cannot be rebuilt.
     epoch: str = ""
-    packed: bytes = b""  # b"" if the CIB cannot be rebuilt.
-    before: bytes = b""  # b"" if the previous CIB is unknown.
+    compressed_cib: bytes = msgspec.field(default=b"", name="packed")  # b"" if the CIB cannot be rebuilt.
+    compressed_previous_cib: bytes = msgspec.field(default=b"", name="before")  # b"" if the previous CIB is unknown.
     is_by_agent: bool = False  # A resource agent may have made the change, in which case `user` means nothing.
     # A step of a node upgrade: it has a number, but changes nothing that users configured.
-    is_step: bool = False
+    is_upgrade_step: bool = msgspec.field(default=False, name="is_step")
 
     @property
     def cib(self) -> Cib:
         """Return the CIB of this entry. Raises CommandFailed if it cannot be rebuilt."""
-        if not self.packed:
+        if not self.compressed_cib:
             message = (
                 f"The configuration of this entry cannot be rebuilt: {self.problem}; choose one before it, "
                 "or a later one with a number"
             )
             raise CommandFailed(Exit.DATAERR, message)
-        return decompress_cib(self.packed)
+        return decompress_cib(self.compressed_cib)
 
 
 def decompress_cib(data: bytes) -> Cib:
@@ -102,7 +102,7 @@ class ConfigurationHistory:
         except OSError as error:
             raise CommandFailed(Exit.INSUFFICIENT_PRIV, f"{directory}: {error.strerror}; run as root") from None
         self._unread_paths = sorted(paths)
-        self.entries: list[Entry] = []
+        self.entries: list[HistoryEntry] = []
 
     def read_older_file(self) -> bool:
         """Read the next older file. Return False if none is left."""
@@ -110,15 +110,15 @@ class ConfigurationHistory:
             return False
         path = self._unread_paths.pop()
         try:
-            older = list(_file_entries(history.records(path.read_bytes())))
+            older_entries = list(_file_entries(history.read_records(path.read_bytes())))
         except FileNotFoundError:  # it was just pruned, and so were all older files
             self._unread_paths.clear()
             return False
         except OSError as error:
             raise CommandFailed(Exit.NOINPUT, f"{path}: {error.strerror}; run as root, or check the disk") from None
-        if older and self.entries:
-            _link_files(older[-1], self.entries)
-        self.entries[:0] = older
+        if older_entries and self.entries:
+            _link_files(older_entries[-1], self.entries)
+        self.entries[:0] = older_entries
         if not self._unread_paths:
             _mark_oldest(self.entries)
         _assign_numbers(self.entries)
@@ -128,17 +128,17 @@ class ConfigurationHistory:
         while self.read_older_file():
             pass
 
-    def latest(self, count: int) -> list[Entry]:
+    def latest_changes(self, count: int) -> list[HistoryEntry]:
         while len(self.changes) <= count and self.read_older_file():
             pass
         return self.changes[-count:]
 
     @property
-    def changes(self) -> list[Entry]:
+    def changes(self) -> list[HistoryEntry]:
         """Return the entries that are listed to the user, which are all but the upgrade steps."""
-        return [entry for entry in self.entries if not entry.is_step]
+        return [entry for entry in self.entries if not entry.is_upgrade_step]
 
-    def find_by_number(self, number: str) -> Entry | None:
+    def find_by_number(self, number: str) -> HistoryEntry | None:
         """Return the entry with this number: `45`, or `0.45` with the admin_epoch."""
         while True:
             match = next(
@@ -147,7 +147,7 @@ class ConfigurationHistory:
             if match is not None or not self.read_older_file():
                 return match
 
-    def as_of(self, at: int) -> Entry | None:
+    def entry_at_time(self, at: int) -> HistoryEntry | None:
         """Return the entry that was in force at this time."""
         while True:
             match = next((entry for entry in reversed(self.entries[1:]) if entry.at <= at), None)
@@ -155,23 +155,28 @@ class ConfigurationHistory:
                 break
         return match or next((entry for entry in self.entries[:1] if entry.at <= at), None)
 
-    def at_position(self, position: Position) -> Entry | None:
+    def entry_at_position(self, position: Position) -> HistoryEntry | None:
         """Return the entry at this log position, or else the last one before it."""
         self.read_all()
-        known = [entry for entry in self.entries if entry.position is not None and entry.packed]
-        return next((entry for entry in reversed(known) if entry.position == position), None) or next(
-            (entry for entry in reversed(known) if entry.position is not None and entry.position <= position), None
+        restorable_entries = [entry for entry in self.entries if entry.position is not None and entry.compressed_cib]
+        return next((entry for entry in reversed(restorable_entries) if entry.position == position), None) or next(
+            (
+                entry
+                for entry in reversed(restorable_entries)
+                if entry.position is not None and entry.position <= position
+            ),
+            None,
         )
 
 
-def _file_entries(records: Iterator[history.Record | Unreadable]) -> Iterator[Entry]:
+def _file_entries(records: Iterator[history.Record | Unreadable]) -> Iterator[HistoryEntry]:
     """Yield the entries of one file. The first one has no predecessor yet."""
     cib: Cib | None = None
-    before, last_at, reason, was_lost = b"", 0, "there is no whole configuration before it", False
+    previous_cib, last_at, reason, was_unreadable = b"", 0, "there is no whole configuration before it", False
     for record in records:
         if isinstance(record, Unreadable):
-            cib, reason, was_lost = None, f"a change before it {in_words(record.why)}", True
-            yield Entry(at=last_at, note="unreadable", problem=f"this record {in_words(record.why)}")
+            cib, reason, was_unreadable = None, f"a change before it {in_words(record.reason)}", True
+            yield HistoryEntry(at=last_at, note="unreadable", problem=f"this record {in_words(record.reason)}")
             continue
         entry = _step_entry(record) if isinstance(record, HistoryStep) else _snapshot_entry(record)
         if isinstance(record, HistorySnapshot):
@@ -182,12 +187,21 @@ def _file_entries(records: Iterator[history.Record | Unreadable]) -> Iterator[En
         if cib is None:
             entry.problem = reason
         else:
-            entry.packed, entry.before, entry.epoch = _compress_cib(cib), before, _epoch(cib)
-            if before and not entry.command and not entry.fork and _is_same_configuration(before, entry.packed):
+            entry.compressed_cib, entry.compressed_previous_cib, entry.epoch = (
+                _compress_cib(cib),
+                previous_cib,
+                _epoch(cib),
+            )
+            if (
+                previous_cib
+                and not entry.command
+                and not entry.fork
+                and _is_same_configuration(previous_cib, entry.compressed_cib)
+            ):
                 continue  # the same configuration was stored again, usually at a start
-            entry.note = UNREADABLE_NOTE if was_lost and entry.note == OFFLINE_NOTE else entry.note
-            before = entry.packed
-        was_lost = cib is None
+            entry.note = UNREADABLE_NOTE if was_unreadable and entry.note == OFFLINE_NOTE else entry.note
+            previous_cib = entry.compressed_cib
+        was_unreadable = cib is None
         yield entry
 
 
@@ -211,11 +225,11 @@ def _try_parse(document: bytes) -> Cib | None:
         return None
 
 
-def _step_entry(step: HistoryStep) -> Entry:
+def _step_entry(step: HistoryStep) -> HistoryEntry:
     return _change_entry(step.change, step.position, 0)
 
 
-def _snapshot_entry(snapshot: HistorySnapshot) -> Entry:
+def _snapshot_entry(snapshot: HistorySnapshot) -> HistoryEntry:
     if snapshot.change:
         return _change_entry(snapshot.change, snapshot.position, snapshot.at)
     note = (
@@ -223,24 +237,26 @@ def _snapshot_entry(snapshot: HistorySnapshot) -> Entry:
         if snapshot.fork
         else OFFLINE_NOTE
     )
-    return Entry(at=snapshot.at, position=snapshot.position, note=note, fork=snapshot.fork)
+    return HistoryEntry(at=snapshot.at, position=snapshot.position, note=note, fork=snapshot.fork)
 
 
-def _change_entry(data: bytes, position: Position, at: int) -> Entry:
+def _change_entry(data: bytes, position: Position, at: int) -> HistoryEntry:
     """Build the entry for an encoded change, with its author and command."""
     try:
         change = entries.decode_change(data)
     except msgspec.MsgspecError:
-        return Entry(at=at, position=position, note="a change of a later release")
-    cluster_label = SETTINGS if change.user else ITSELF  # both kinds of change have the cluster as their client
-    return Entry(
+        return HistoryEntry(at=at, position=position, note="a change of a later release")
+    cluster_label = (
+        SETTINGS_CHANGE_LABEL if change.user else AUTOMATIC_CHANGE_LABEL
+    )  # both kinds of change have the cluster as their client
+    return HistoryEntry(
         at=change.at or at,
         position=position,
         node=change.origin,
         user=change.user,
         command=mask_urls(change.command)
         or (cluster_label if change.client == CLUSTER_CLIENT else change.client or change.kind),
-        is_step=change.client == CLUSTER_CLIENT and change.request.startswith(STEP),
+        is_upgrade_step=change.client == CLUSTER_CLIENT and change.request.startswith(CHANGE_ID_PREFIX),
         is_by_agent=may_be_from_agent(change),
     )
 
@@ -255,21 +271,21 @@ def _is_same_configuration(packed: bytes, other_packed: bytes) -> bool:
     ) == etree.tostring(second.configuration)
 
 
-def _link_files(last: Entry, following: list[Entry]) -> None:
+def _link_files(last_entry: HistoryEntry, later_entries: list[HistoryEntry]) -> None:
     """Link the first entry of a file to the last entry of the previous file, and drop it if it only repeats that one."""
-    first = following[0]
-    first.before = last.packed
+    first_entry = later_entries[0]
+    first_entry.compressed_previous_cib = last_entry.compressed_cib
     if (
-        last.packed
-        and first.packed
-        and not first.command
-        and not first.fork
-        and _is_same_configuration(last.packed, first.packed)
+        last_entry.compressed_cib
+        and first_entry.compressed_cib
+        and not first_entry.command
+        and not first_entry.fork
+        and _is_same_configuration(last_entry.compressed_cib, first_entry.compressed_cib)
     ):
-        del following[0]
+        del later_entries[0]
 
 
-def _mark_oldest(history_entries: list[Entry]) -> None:
+def _mark_oldest(history_entries: list[HistoryEntry]) -> None:
     if (
         history_entries
         and not history_entries[0].command
@@ -279,7 +295,7 @@ def _mark_oldest(history_entries: list[Entry]) -> None:
         history_entries[0].note = OLDEST_NOTE
 
 
-def _assign_numbers(history_entries: list[Entry]) -> None:
+def _assign_numbers(history_entries: list[HistoryEntry]) -> None:
     """Number the entries by epoch, which is the same on all nodes.
 
     An epoch can recur after a fork. The earlier entry is then marked with ~.
@@ -308,35 +324,35 @@ class StoredFork(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def is_unseen(self) -> bool:
-        return self.note is not None and not self.note.seen_by
+        return self.note is not None and not self.note.reviewed_by
 
 
-def _forks_directory(state: Path) -> Path:
-    return state / "cib" / FORKS
+def _forks_directory(state_dir: Path) -> Path:
+    return state_dir / "cib" / FORKS_DIRECTORY
 
 
-def local_forks(state: Path) -> list[StoredFork]:
+def local_forks(state_dir: Path) -> list[StoredFork]:
     """Return the forks that are stored on this node, oldest first."""
     forks = []
     try:
-        for path in _forks_directory(state).glob("*.xml"):
+        for path in _forks_directory(state_dir).glob("*.xml"):
             note = _read_note(path)
             at = note.at if note is not None and note.at else int(path.stat().st_mtime)
             forks.append(StoredFork(name=path.stem, at=at, note=note))
     except OSError as error:
         raise CommandFailed(
-            Exit.INSUFFICIENT_PRIV, f"{_forks_directory(state)}: {error.strerror}; run as root"
+            Exit.INSUFFICIENT_PRIV, f"{_forks_directory(state_dir)}: {error.strerror}; run as root"
         ) from None
     return sorted(forks, key=lambda fork: (fork.at, fork.name))
 
 
-def take_fork(state: Path, request: TakeFork) -> Fork | None:
+def take_fork(state_dir: Path, request: TakeFork) -> Fork | None:
     """Read a fork with what is needed to restore it, and mark its note as seen. Return None if this node has no such
     fork.
     """
     if not FORK_NAME.fullmatch(request.name):
         return None
-    path = _forks_directory(state) / f"{request.name}.xml"
+    path = _forks_directory(state_dir) / f"{request.name}.xml"
     try:
         document = path.read_bytes()
         Cib.parse(document)
@@ -347,15 +363,19 @@ def take_fork(state: Path, request: TakeFork) -> Fork | None:
             Exit.NOINPUT, f"{path} cannot be read: {getattr(error, 'strerror', None) or error}"
         ) from None
     note = _read_note(path)
-    if note is not None and not note.seen_by:
-        _write_note(path, msgspec.structs.replace(note, seen_by=request.by or "root"))
-    base = _base(state / DIRECTORY, note)
+    if note is not None and not note.reviewed_by:
+        _write_note(path, msgspec.structs.replace(note, reviewed_by=request.reviewer or "root"))
+    base = _fork_base_entry(state_dir / DIRECTORY, note)
     return Fork(document=document, base=base.cib.serialize() if base is not None else b"")
 
 
-def _base(history: Path, note: LossNote | None) -> Entry | None:
+def _fork_base_entry(history_dir: Path, note: LossNote | None) -> HistoryEntry | None:
     """Return the history entry from which a fork diverged, if it is known."""
-    return ConfigurationHistory(history).at_position(note.base) if note is not None and note.base is not None else None
+    return (
+        ConfigurationHistory(history_dir).entry_at_position(note.base)
+        if note is not None and note.base is not None
+        else None
+    )
 
 
 def _read_note(path: Path) -> LossNote | None:
@@ -370,4 +390,6 @@ def _write_note(path: Path, note: LossNote) -> None:
     try:
         atomic_file.write(target, encode_note(note), 0o600)
     except OSError as error:
-        raise CommandFailed(Exit.CANTCREAT, f"{target}: {error.strerror}; the lost changes will still be reported") from None
+        raise CommandFailed(
+            Exit.CANTCREAT, f"{target}: {error.strerror}; the lost changes will still be reported"
+        ) from None

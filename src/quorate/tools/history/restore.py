@@ -23,7 +23,7 @@ from quorate.model.zones import LocalTime
 from ..failure import CommandFailed, Exit
 from ..shell.configuration import EditConflict, apply_changes
 from ..simulate import summary as simulate_summary
-from .difference import difference
+from .difference import format_difference
 
 Element = etree._Element
 
@@ -32,74 +32,76 @@ class Restoration(msgspec.Struct, frozen=True, kw_only=True):
     """A change that would restore a configuration."""
 
     patch: bytes  # Valid for the current version only: any change in between invalidates it.
-    lines: list[str]  # The difference, for the user.
+    diff_lines: list[str]  # The difference, for the user.
     result: Cib  # The CIB that the cluster will have.
 
 
-def with_past_configuration(present: Cib, past: Cib, sections: Collection[str] = ()) -> Cib:
+def with_past_configuration(current_cib: Cib, past_cib: Cib, sections: Collection[str] = ()) -> Cib:
     """Return `current_cib` with the configuration of `past_cib`, or with only the given sections of it."""
-    target, past = present.copy(), without_internal_sets(past)
+    target, past_cib = current_cib.copy(), without_internal_sets(past_cib)
     for name in sections or CONFIGURATION_SECTIONS:
-        new = past.section(name)
-        old = target.section(name)
+        past_section = past_cib.section(name)
+        current_section = target.section(name)
         if name == "nodes":
-            _restore_node_attributes(old, new)
-        elif new is None:
-            if old is not None:
-                target.configuration.remove(old)
-        elif old is None:
-            target.configuration.append(copy.deepcopy(new))
+            _restore_node_attributes(current_section, past_section)
+        elif past_section is None:
+            if current_section is not None:
+                target.configuration.remove(current_section)
+        elif current_section is None:
+            target.configuration.append(copy.deepcopy(past_section))
         else:
-            target.configuration.replace(old, copy.deepcopy(new))
+            target.configuration.replace(current_section, copy.deepcopy(past_section))
     if not sections:
-        target.root.set("validate-with", past.root.get("validate-with") or "")
-    target.touch()
+        target.root.set("validate-with", past_cib.root.get("validate-with") or "")
+    target.invalidate_caches()
     return target
 
 
-def _restore_node_attributes(present: Element | None, past: Element | None) -> None:
+def _restore_node_attributes(current_section: Element | None, past_section: Element | None) -> None:
     """Restore the attributes of the nodes that exist in both. Nodes that were added or removed since stay that way."""
-    past_nodes = {node.get("uname"): node for node in past.iterchildren("node")} if past is not None else {}
-    for node in present.iterchildren("node") if present is not None else ():
-        before = past_nodes.get(node.get("uname"))
-        if before is not None:
-            node[:] = [copy.deepcopy(child) for child in before]
+    past_nodes = (
+        {node.get("uname"): node for node in past_section.iterchildren("node")} if past_section is not None else {}
+    )
+    for node in current_section.iterchildren("node") if current_section is not None else ():
+        past_node = past_nodes.get(node.get("uname"))
+        if past_node is not None:
+            node[:] = [copy.deepcopy(child) for child in past_node]
 
 
-def with_changes_of(present: Cib, base: Cib, fork: Cib) -> Cib:
-    """Return `present` with the changes from `base` to `fork` applied.
+def merge_fork(current_cib: Cib, base: Cib, fork: Cib) -> Cib:
+    """Return `current_cib` with the changes from `base` to `fork` applied.
 
-    A fork is a configuration that a node had but the cluster did not adopt. Raises CommandFailed if `present` has
+    A fork is a configuration that a node had but the cluster did not adopt. Raises CommandFailed if `current_cib` has
     conflicting changes.
     """
-    target = present.copy()
+    target = current_cib.copy()
     try:
-        merged = apply_changes(without_internal_sets(base), without_internal_sets(fork), present)
+        merged = apply_changes(without_internal_sets(base), without_internal_sets(fork), current_cib)
     except EditConflict as failure:
         message = f"The cluster has changed the same places since{failure.place}; compare both, then use --whole or merge by hand"
         raise CommandFailed(Exit.OLD, message) from None
     target.root.replace(target.configuration, merged)
-    target.touch()
+    target.invalidate_caches()
     return target
 
 
 def stage_change(
-    present: Cib, target: Cib, at: int, remedy: str = "give other sections with it, or fewer (--only)"
+    current_cib: Cib, target: Cib, at: int, remedy: str = "give other sections with it, or fewer (--only)"
 ) -> Restoration | None:
-    """Prepare the change from `present` to `target`, or return None if nothing would change.
+    """Prepare the change from `current_cib` to `target`, or return None if nothing would change.
 
     Raises CommandFailed, with `remedy`, if the cluster would refuse it.
     """
-    patch = etree.fromstring(diff(present, target))
+    patch = etree.fromstring(diff(current_cib, target))
     for source in patch.iterfind("version/source"):
         source.attrib.pop("num_updates", "")  # status updates in the meantime do not matter
     xml: bytes = etree.tostring(patch, encoding="utf-8", xml_declaration=False)
-    result = present.copy()
+    result = current_cib.copy()
     change = entries.Change(request="", origin="", client="quorate", user="root", kind="patch", xml=xml, at=at)
     if refusal := apply_stored_change(result, change, is_new=True):
         raise CommandFailed(Exit.CONFIG, f"The cluster would refuse this: {refusal}; {remedy}")
-    lines = difference(present, result)
-    return Restoration(patch=xml, lines=lines, result=result) if lines else None
+    lines = format_difference(current_cib, result)
+    return Restoration(patch=xml, diff_lines=lines, result=result) if lines else None
 
 
 def preview_actions(result: Cib, now: LocalTime) -> list[str]:

@@ -14,23 +14,23 @@ from quorate.model.time import clamp_to_calendar
 from quorate.model.update import UpdateRun
 from quorate.model.words import in_words, message_or_fallback
 
-from .difference import difference
-from .reader import ITSELF, ConfigurationHistory, Entry, StoredFork, decompress_cib
+from .difference import format_difference
+from .reader import AUTOMATIC_CHANGE_LABEL, ConfigurationHistory, HistoryEntry, StoredFork, decompress_cib
 
-BRIEF_LINES = 6  # the most diff lines that the list shows for one entry
+BRIEF_LINES_MAX = 6  # the most diff lines that the list shows for one entry
 
 
 def format_time(at: int) -> str:
     return time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(clamp_to_calendar(at))) if at else "time not known"
 
 
-def changes_of(entry: Entry) -> list[str]:
-    if not entry.packed or not entry.before:
+def format_entry_diff(entry: HistoryEntry) -> list[str]:
+    if not entry.compressed_cib or not entry.compressed_previous_cib:
         return []
-    return difference(decompress_cib(entry.before), entry.cib)
+    return format_difference(decompress_cib(entry.compressed_previous_cib), entry.cib)
 
 
-def format_heading(entry: Entry) -> str:
+def format_heading(entry: HistoryEntry) -> str:
     author = "" if not entry.node else f"on {entry.node}" if entry.is_by_agent else f"{entry.user or '?'}@{entry.node}"
     description = entry.command or entry.note
     if entry.problem:
@@ -40,16 +40,18 @@ def format_heading(entry: Entry) -> str:
     )
 
 
-def format_brief(entry: Entry) -> list[str]:
+def format_brief(entry: HistoryEntry) -> list[str]:
     """Return an entry's heading and the first lines of its diff. Return nothing for the cluster's internal bookkeeping."""
-    if entry.command == ITSELF and entry.before and not changes_of(entry):
+    if entry.command == AUTOMATIC_CHANGE_LABEL and entry.compressed_previous_cib and not format_entry_diff(entry):
         return []
     # Keep only the changed lines and the line that names their object.
-    changed = [line for line in changes_of(entry) if not line.startswith("   ")]
-    shown = changed if len(changed) <= BRIEF_LINES else changed[: BRIEF_LINES - 1]
-    lines = [format_heading(entry), *(f"         {line}" for line in shown)]
-    if len(changed) > len(shown):
-        lines.append(f"         ... {len(changed) - len(shown)} more lines: quorate history show {entry.number}")
+    changed_lines = [line for line in format_entry_diff(entry) if not line.startswith("   ")]
+    shown_lines = changed_lines if len(changed_lines) <= BRIEF_LINES_MAX else changed_lines[: BRIEF_LINES_MAX - 1]
+    lines = [format_heading(entry), *(f"         {line}" for line in shown_lines)]
+    if len(changed_lines) > len(shown_lines):
+        lines.append(
+            f"         ... {len(changed_lines) - len(shown_lines)} more lines: quorate history show {entry.number}"
+        )
     return lines
 
 
@@ -58,18 +60,21 @@ def format_drill(drill: Drill) -> str:
     kind = "power cut" if drill.is_hard else "planned move"
     steps = [f"{step.origin} to {step.target} {format_outage(step)}" for step in drill.steps]
     moves = ", ".join(steps) or "nothing moved"
-    return f"{format_time(drill.at)}  {drill.service}  {kind} by {drill.by}: {moves}; {drill.outcome or 'not finished'}"
+    return (
+        f"{format_time(drill.at)}  {drill.service}  {kind} by {drill.user}: {moves}; {drill.outcome or 'not finished'}"
+    )
 
 
 def format_update(run: UpdateRun) -> list[str]:
     """Return one line that describes an update run, and one more for each time it stopped."""
     updated_nodes = [turn.node + (" (rebooted)" if turn.has_rebooted else "") for turn in run.turns if turn.ended_at]
-    suspect = "".join(f"; {turn.node} was not completed" for turn in run.turns if turn.is_suspect)
+    incomplete_nodes_text = "".join(f"; {turn.node} was not completed" for turn in run.turns if turn.is_suspect)
     causes = [
-        in_words(message_or_fallback(cause, cause if isinstance(cause, str) else cause.code)) for cause in run.stops
+        in_words(message_or_fallback(cause, cause if isinstance(cause, str) else cause.code))
+        for cause in run.stop_reasons
     ]
     line = (
-        f"{format_time(run.began_at)}  update by {run.by}: {', '.join(updated_nodes) or 'no node'}{suspect}; "
+        f"{format_time(run.began_at)}  update by {run.requested_by}: {', '.join(updated_nodes) or 'no node'}{incomplete_nodes_text}; "
         f"{run.step.value} at {format_time(run.step_at)}"
     )
     return [line, *(f"    stopped: {cause}" for cause in causes)]
@@ -88,7 +93,7 @@ def format_fork(fork: StoredFork) -> str:
     return f"    *  {format_time(fork.at)}  {fork.name}: {state}{'.' if unseen_warning else ''}{unseen_warning}"
 
 
-def format_timeline(entries: Sequence[Entry], forks: Sequence[StoredFork]) -> list[str]:
+def format_timeline(entries: Sequence[HistoryEntry], forks: Sequence[StoredFork]) -> list[str]:
     """Return the lines for entries and forks in time order. Forks that are older than the first entry appear only if
     they are unseen.
     """
@@ -109,7 +114,7 @@ def format_period(history: ConfigurationHistory, since: int, until: int) -> list
     return [line for entry in history.entries if since <= entry.at <= until for line in format_brief(entry)]
 
 
-def entry_as_dict(entry: Entry) -> Mapping[str, object]:
+def entry_as_dict(entry: HistoryEntry) -> Mapping[str, object]:
     return {
         "number": entry.number,
         "at": entry.at,
@@ -119,5 +124,5 @@ def entry_as_dict(entry: Entry) -> Mapping[str, object]:
         "note": entry.note,
         "fork": entry.fork,
         "problem": entry.problem,
-        "difference": changes_of(entry),
+        "difference": format_entry_diff(entry),
     }

@@ -17,7 +17,7 @@ from quorate.model.alerts.answers import USER as ANSWERS
 from quorate.model.state.console import USER as CONSOLE
 from quorate.model.store.requests import ETCD_USER as ETCD
 
-from .layout import inside
+from .layout import path_in_root
 
 GROUP, ADMINISTRATOR = "haclient", "hacluster"
 
@@ -30,7 +30,7 @@ class Account(msgspec.Struct, frozen=True):
     command: tuple[str, ...]  # the command that creates it
 
 
-def _user(name: str, home: str, *options: str) -> Account:
+def _system_user(name: str, home: str, *options: str) -> Account:
     argv = (
         "useradd",
         "--system",
@@ -47,23 +47,27 @@ def _user(name: str, home: str, *options: str) -> Account:
 
 ACCOUNTS = (
     Account(GROUP, Path("/etc/group"), ("groupadd", "--system", GROUP)),
-    _user(ADMINISTRATOR, "/var/lib/pacemaker", "--gid", GROUP),
-    _user(CONSOLE, "/nonexistent", "--user-group"),
-    _user(ANSWERS, "/nonexistent", "--user-group"),
-    _user(ETCD, "/nonexistent", "--user-group"),
+    _system_user(ADMINISTRATOR, "/var/lib/pacemaker", "--gid", GROUP),
+    _system_user(CONSOLE, "/nonexistent", "--user-group"),
+    _system_user(ANSWERS, "/nonexistent", "--user-group"),
+    _system_user(ETCD, "/nonexistent", "--user-group"),
 )
 
 
 def missing_accounts(root: Path = Path("/")) -> list[Account]:
     """Return the accounts that the system lacks. An image without its own account files lacks none."""
-    return [account for account in ACCOUNTS if inside(root, account.file).exists() and not _is_known(account, root)]
+    return [
+        account
+        for account in ACCOUNTS
+        if path_in_root(root, account.file).exists() and not _account_exists(account, root)
+    ]
 
 
-def _is_known(account: Account, root: Path) -> bool:
+def _account_exists(account: Account, root: Path) -> bool:
     if root != Path("/"):
         return any(
             line.startswith(f"{account.name}:")
-            for line in inside(root, account.file).read_text(errors="replace").splitlines()
+            for line in path_in_root(root, account.file).read_text(errors="replace").splitlines()
         )
     # getent also finds accounts in a directory service
     kind = "group" if account.file.name == "group" else "passwd"
@@ -78,6 +82,4 @@ def create_account(account: Account, root: Path = Path("/")) -> str:
         result = subprocess.run([program, *prefix, *args], capture_output=True, text=True, errors="replace")
     except OSError as error:
         return f"{program}: {error.strerror}"
-    return (
-        "" if result.returncode == 0 else result.stderr.strip() or f"{program} exited with code {result.returncode}"
-    )
+    return "" if result.returncode == 0 else result.stderr.strip() or f"{program} exited with code {result.returncode}"

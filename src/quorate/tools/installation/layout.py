@@ -19,38 +19,38 @@ from ..invocation import COMMANDS, DAEMONS
 
 OWN_COMMANDS = ("quorate", "quorate-arbiter", "quorate-witness")
 SBIN = Path("/usr/sbin")  # agents call commands here by absolute path, and fence agents are searched here
-AGENTS = Path("/usr/lib/ocf/resource.d")
+OCF_AGENTS_DIR = Path("/usr/lib/ocf/resource.d")
 OWN_PROVIDER = "quorate"
-DAEMONS_OF_DEBIAN, DAEMONS_ELSEWHERE = (
+DEBIAN_DAEMON_DIR, DEFAULT_DAEMON_DIR = (
     Path("/usr/lib/pacemaker"),
     Path("/usr/libexec/pacemaker"),
 )  # where pcs and crmsh call Pacemaker's daemons
-UNITS = Path("/etc/systemd/system")
-RESTARTS = Path(
+LOCAL_UNIT_DIR = Path("/etc/systemd/system")
+NEEDRESTART_DIR = Path(
     "/etc/needrestart/restart.d"
 )  # scripts that needrestart runs instead of `systemctl restart`, named after the unit
-UNITS_OF_PACKAGES = (
+PACKAGE_UNIT_DIRS = (
     Path("/lib/systemd/system"),
     Path("/usr/lib/systemd/system"),
 )  # a unit of the same name in LOCAL_UNIT_DIR would override these
-ALIAS = "pacemaker.service"
-SHARED = (
+PACEMAKER_UNIT_ALIAS = "pacemaker.service"
+SHARED_DIRS = (
     "share/man/man8",
     "share/bash-completion/completions",
     "share/fish/vendor_completions.d",
     "share/dbus-1/system.d",
 )
-ZSH = "share/zsh/site-functions"
-ZSH_OF_DEBIAN = "share/zsh/vendor-completions"
-MARK = "# Written by `quorate setup`; `quorate setup --remove` deletes it.\n"
+ZSH_COMPLETION_DIR = "share/zsh/site-functions"
+DEBIAN_ZSH_COMPLETION_DIR = "share/zsh/vendor-completions"
+GENERATED_HEADER = "# Written by `quorate setup`; `quorate setup --remove` deletes it.\n"
 _TEST_ONLY_AGENTS = frozenset({"fence_laboratory"})
-_PROGRAM = re.compile(r"^(Exec\w+=)/usr/sbin/", re.MULTILINE)
+_EXEC_PATH_PATTERN = re.compile(r"^(Exec\w+=)/usr/sbin/", re.MULTILINE)
 
 
 class Symlink(msgspec.Struct, frozen=True):
     """A symbolic link that the installation creates."""
 
-    place: Path  # The path of the link.
+    path: Path  # The path of the link.
     target: Path
     command: str = ""  # The command that it belongs to.
 
@@ -60,23 +60,23 @@ class Symlink(msgspec.Struct, frozen=True):
 
         That is so for the commands of Pacemaker and Corosync, and for the agents of their providers.
         """
-        is_foreign = self.place.is_relative_to(AGENTS) and self.place.parent.name != OWN_PROVIDER
-        return is_foreign or self.command in COMMANDS or self.command in DAEMONS or self.command == ALIAS
+        is_foreign = self.path.is_relative_to(OCF_AGENTS_DIR) and self.path.parent.name != OWN_PROVIDER
+        return is_foreign or self.command in COMMANDS or self.command in DAEMONS or self.command == PACEMAKER_UNIT_ALIAS
 
 
 class Unit(msgspec.Struct, frozen=True):
     """A systemd unit file: its path and its content."""
 
-    place: Path
+    path: Path
     text: str
 
 
-def inside(root: Path, path: Path) -> Path:
+def path_in_root(root: Path, path: Path) -> Path:
     """Return where `path` is in the image at `root`."""
     return root / path.relative_to("/")
 
 
-def links(installed: Path, root: Path = Path("/")) -> list[Symlink]:
+def links(prefix: Path, root: Path = Path("/")) -> list[Symlink]:
     """Return the links that an installation needs.
 
     Files that are already at their final path, as after a pip installation for the system's Python, need none.
@@ -91,95 +91,102 @@ def links(installed: Path, root: Path = Path("/")) -> list[Symlink]:
             _needrestart_links,
             _pacemaker_alias_links,
         )
-        for link in make_links(installed, root)
+        for link in make_links(prefix, root)
     )
-    return [link for link in all_links if link.place != link.target]
+    return [link for link in all_links if link.path != link.target]
 
 
-def _command_links(installed: Path, root: Path) -> Iterator[Symlink]:
+def _command_links(prefix: Path, root: Path) -> Iterator[Symlink]:
     for name in (*OWN_COMMANDS, *COMMANDS):
-        if inside(root, installed / "bin" / name).exists():
-            yield Symlink(SBIN / name, installed / "bin" / name, name)
+        if path_in_root(root, prefix / "bin" / name).exists():
+            yield Symlink(SBIN / name, prefix / "bin" / name, name)
 
 
-def _daemon_links(installed: Path, root: Path) -> Iterator[Symlink]:
+def _daemon_links(prefix: Path, root: Path) -> Iterator[Symlink]:
     """Yield the links that stand in for Pacemaker's daemons. They point to the command launcher, which dispatches on
     the name it is called by.
     """
-    program = installed / "bin" / "crm_attribute"
-    if inside(root, program).exists():
-        directory = DAEMONS_OF_DEBIAN if _is_debian(root) else DAEMONS_ELSEWHERE
+    program = prefix / "bin" / "crm_attribute"
+    if path_in_root(root, program).exists():
+        directory = DEBIAN_DAEMON_DIR if _is_debian(root) else DEFAULT_DAEMON_DIR
         for name in DAEMONS:
             yield Symlink(directory / name, program, name)
 
 
 def _is_debian(root: Path) -> bool:
-    return inside(root, Path("/etc/debian_version")).exists()
+    return path_in_root(root, Path("/etc/debian_version")).exists()
 
 
-def _shared_file_links(installed: Path, root: Path) -> Iterator[Symlink]:
-    zsh = ZSH_OF_DEBIAN if _is_debian(root) else ZSH
-    for source, destination in (*((directory, directory) for directory in SHARED), (ZSH, zsh)):
-        for name in _names(inside(root, installed / source)):
+def _shared_file_links(prefix: Path, root: Path) -> Iterator[Symlink]:
+    zsh_dir = DEBIAN_ZSH_COMPLETION_DIR if _is_debian(root) else ZSH_COMPLETION_DIR
+    for source, destination in (*((directory, directory) for directory in SHARED_DIRS), (ZSH_COMPLETION_DIR, zsh_dir)):
+        for name in _file_names(path_in_root(root, prefix / source)):
             yield Symlink(
                 Path("/usr") / destination / name,
-                installed / source / name,
+                prefix / source / name,
                 name.removesuffix(".gz").split(".")[0].lstrip("_"),
             )
 
 
-def _agent_links(installed: Path, root: Path) -> Iterator[Symlink]:
-    own = installed / "share" / "quorate"
-    for name in _names(inside(root, own / "fence")):
+def _agent_links(prefix: Path, root: Path) -> Iterator[Symlink]:
+    share_dir = prefix / "share" / "quorate"
+    for name in _file_names(path_in_root(root, share_dir / "fence")):
         if name.startswith("fence_") and name not in _TEST_ONLY_AGENTS:
-            yield Symlink(SBIN / name, own / "fence" / name)
-    for provider in _names(inside(root, own / "ocf/resource.d")):
-        directory = own / "ocf/resource.d" / provider
-        for name in _names(inside(root, directory)):
-            if os.access(inside(root, directory / name), os.X_OK):
-                yield Symlink(AGENTS / provider / name, directory / name)
+            yield Symlink(SBIN / name, share_dir / "fence" / name)
+    for provider in _file_names(path_in_root(root, share_dir / "ocf/resource.d")):
+        directory = share_dir / "ocf/resource.d" / provider
+        for name in _file_names(path_in_root(root, directory)):
+            if os.access(path_in_root(root, directory / name), os.X_OK):
+                yield Symlink(OCF_AGENTS_DIR / provider / name, directory / name)
 
 
-def _needrestart_links(installed: Path, root: Path) -> Iterator[Symlink]:
-    directory = installed / "share/quorate/needrestart"
-    for name in _names(inside(root, directory)):
-        yield Symlink(RESTARTS / name, directory / name, name.removesuffix(".service"))
+def _needrestart_links(prefix: Path, root: Path) -> Iterator[Symlink]:
+    directory = prefix / "share/quorate/needrestart"
+    for name in _file_names(path_in_root(root, directory)):
+        yield Symlink(NEEDRESTART_DIR / name, directory / name, name.removesuffix(".service"))
 
 
-def _pacemaker_alias_links(installed: Path, root: Path) -> Iterator[Symlink]:
+def _pacemaker_alias_links(prefix: Path, root: Path) -> Iterator[Symlink]:
     """Yield the link that makes pacemaker.service an alias of quorate.service.
 
     crmsh and published guides use that name to query, start and stop the cluster.
     """
-    packaged = UNITS_OF_PACKAGES[-1]
-    own = UNITS if (inside(root, installed) / "lib/systemd/system/quorate.service").exists() else packaged
-    yield Symlink(packaged / ALIAS, own / "quorate.service", ALIAS)
+    package_unit_dir = PACKAGE_UNIT_DIRS[-1]
+    own_unit_dir = (
+        LOCAL_UNIT_DIR
+        if (path_in_root(root, prefix) / "lib/systemd/system/quorate.service").exists()
+        else package_unit_dir
+    )
+    yield Symlink(package_unit_dir / PACEMAKER_UNIT_ALIAS, own_unit_dir / "quorate.service", PACEMAKER_UNIT_ALIAS)
 
 
-def _names(directory: Path) -> list[str]:
+def _file_names(directory: Path) -> list[str]:
     try:
         return sorted(entry.name for entry in directory.iterdir() if not entry.name.startswith((".", "__")))
     except FileNotFoundError:
         return []
 
 
-SERIAL_LINES = "SupplementaryGroups=dialout\n"
+SERIAL_GROUP_LINE = "SupplementaryGroups=dialout\n"
 
 
-def units(installed: Path, root: Path = Path("/")) -> list[Unit]:
+def units(prefix: Path, root: Path = Path("/")) -> list[Unit]:
     """Return the systemd units, rewritten to call the programs of this installation by absolute path."""
-    source = inside(root, installed / "lib/systemd/system")
-    lines = _group_of_serial_lines(root)
+    source = path_in_root(root, prefix / "lib/systemd/system")
+    group_line = _serial_group_line(root)
     return [
         Unit(
-            UNITS / name,
-            MARK + _PROGRAM.sub(rf"\g<1>{installed}/bin/", (source / name).read_text()).replace(SERIAL_LINES, lines),
+            LOCAL_UNIT_DIR / name,
+            GENERATED_HEADER
+            + _EXEC_PATH_PATTERN.sub(rf"\g<1>{prefix}/bin/", (source / name).read_text()).replace(
+                SERIAL_GROUP_LINE, group_line
+            ),
         )
-        for name in _names(source)
+        for name in _file_names(source)
     ]
 
 
-def _group_of_serial_lines(root: Path) -> str:
+def _serial_group_line(root: Path) -> str:
     """Return the unit line that adds the group of serial devices, or "" if there is no such group.
 
     systemd does not start a service whose group is missing, and `dialout` is the name only on systems like Debian and
@@ -187,10 +194,11 @@ def _group_of_serial_lines(root: Path) -> str:
     """
     try:
         groups = {
-            line.partition(":")[0] for line in inside(root, Path("/etc/group")).read_text(errors="replace").splitlines()
+            line.partition(":")[0]
+            for line in path_in_root(root, Path("/etc/group")).read_text(errors="replace").splitlines()
         }
     except OSError:
-        return SERIAL_LINES
+        return SERIAL_GROUP_LINE
     group = next((name for name in ("dialout", "uucp") if name in groups), "")
     return f"SupplementaryGroups={group}\n" if group else ""
 
@@ -198,7 +206,7 @@ def _group_of_serial_lines(root: Path) -> str:
 # How a node is started on this machine: by systemd if it runs and knows the unit, else by hand.
 
 
-UNIT = "quorate.service"
+UNIT_NAME = "quorate.service"
 
 
 def has_systemd() -> bool:
@@ -207,6 +215,6 @@ def has_systemd() -> bool:
 
 def start_command() -> str:
     """Return the command with which the user starts a node on this machine."""
-    if has_systemd() and any((directory / UNIT).exists() for directory in (UNITS, *UNITS_OF_PACKAGES)):
+    if has_systemd() and any((directory / UNIT_NAME).exists() for directory in (LOCAL_UNIT_DIR, *PACKAGE_UNIT_DIRS)):
         return "systemctl enable --now quorate"
     return "quorate run"

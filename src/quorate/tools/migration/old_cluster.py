@@ -15,8 +15,8 @@ from pathlib import Path
 import msgspec
 
 from quorate.model.cib import Cib, CibError
-from quorate.model.escaping import visible
-from quorate.model.migration import CannotImport
+from quorate.model.escaping import replace_invisible
+from quorate.model.migration import MigrationError
 from quorate.model.settings import corosync as corosync_conf
 from quorate.model.settings.corosync import Section
 
@@ -26,10 +26,10 @@ from ..invocation import Invocation
 
 SAVED_CIB = "/var/lib/pacemaker/cib/cib.xml"
 CONF_BYTES_MAX = 1 << 20
-COMMAND_SECONDS = 60
+COMMAND_TIMEOUT_SECONDS = 60
 
 
-class Source(msgspec.Struct, frozen=True, kw_only=True):
+class CibSource(msgspec.Struct, frozen=True, kw_only=True):
     """Pacemaker's CIB and its origin."""
 
     cib: Cib
@@ -56,19 +56,19 @@ def read_conf(path: Path) -> Section:
     if b"\0" in data:
         raise CommandFailed(Exit.DATAERR, f"{path} is not a corosync.conf; name the right file with --corosync-conf")
     try:
-        return corosync_conf.parse(visible(data.decode("utf-8-sig", errors="replace")), str(path))
+        return corosync_conf.parse(replace_invisible(data.decode("utf-8-sig", errors="replace")), str(path))
     except corosync_conf.ConfError as error:
         raise CommandFailed(Exit.CONFIG, str(error)) from None
 
 
-def find_cib(call: Invocation, path: str | None) -> Source:
+def find_cib(call: Invocation, path: str | None) -> CibSource:
     """Return the CIB from the file `path`, else from the running Pacemaker, else the one that Pacemaker saved. Raises
     CommandFailed.
     """
     if path is None:
-        running = running_cib()
-        if running is not None:
-            return Source(cib=running, name="the running Pacemaker", is_running=True)
+        live_cib = running_cib()
+        if live_cib is not None:
+            return CibSource(cib=live_cib, name="the running Pacemaker", is_running=True)
         path = SAVED_CIB
     try:
         data = call.read_file(path)
@@ -77,7 +77,7 @@ def find_cib(call: Invocation, path: str | None) -> Source:
         raise CommandFailed(Exit.NOINPUT, f"{problem} {path}; name its CIB with --cib") from None
     except OSError as error:
         raise CommandFailed(Exit.NOINPUT, f"{path} cannot be read: {error.strerror or error}") from None
-    return Source(cib=_parse_cib(data.removeprefix(b"\xef\xbb\xbf"), path), name=path)
+    return CibSource(cib=_parse_cib(data.removeprefix(b"\xef\xbb\xbf"), path), name=path)
 
 
 def _parse_cib(data: bytes, source: str) -> Cib:
@@ -94,17 +94,17 @@ def running_cib() -> Cib | None:
     return _parse_cib(run_pacemaker_command("cibadmin", "--query").encode(), "the running Pacemaker's answer")
 
 
-def run_pacemaker_command(name: str, *arguments: str, seconds: int = COMMAND_SECONDS) -> str:
+def run_pacemaker_command(name: str, *arguments: str, timeout_seconds: int = COMMAND_TIMEOUT_SECONDS) -> str:
     """Run Pacemaker's own command of this name, and return its output. Raises CommandFailed with its error message."""
-    real = real_command(name)
-    if real is None:
+    real_path = real_command(name)
+    if real_path is None:
         raise CommandFailed(
             Exit.NOT_INSTALLED, f"Pacemaker's {name} is not installed here; run this on one of its nodes"
         )
-    return run([real, *arguments], seconds)
+    return run([real_path, *arguments], timeout_seconds)
 
 
-def run(command: Sequence[str], seconds: int) -> str:
+def run(command: Sequence[str], timeout_seconds: int) -> str:
     """Run a command, and return its output. Raises CommandFailed."""
     try:
         result = subprocess.run(
@@ -112,7 +112,7 @@ def run(command: Sequence[str], seconds: int) -> str:
             capture_output=True,
             text=True,
             errors="replace",
-            timeout=seconds,
+            timeout=timeout_seconds,
             check=False,
             stdin=subprocess.DEVNULL,
         )
@@ -145,13 +145,13 @@ def resolve(host: str) -> str:
 
 
 __all__ = [
-    "CannotImport",
-    "Source",
-    "run_pacemaker_command",
+    "CibSource",
+    "MigrationError",
     "find_cib",
     "is_running",
     "read_conf",
     "resolve",
     "run",
+    "run_pacemaker_command",
     "running_cib",
 ]

@@ -22,7 +22,7 @@ from quorate.model.cib import Cib, options_at
 from quorate.model.cib.options import option_texts
 from quorate.model.entries import Position
 from quorate.model.files import authkey
-from quorate.model.migration.configuration import active_nodes_by_resource, first_cib
+from quorate.model.migration.configuration import active_nodes_by_resource, build_first_cib
 from quorate.model.migration.members import Member
 from quorate.model.sentences import say
 from quorate.model.settings import Settings, SettingsError
@@ -45,34 +45,36 @@ from . import old_cluster
 # NAME.old, and `undo` restores them.
 
 
-FIRST = Position(0, 1)  # a log position after the empty state, and before anything that a cluster has written
-_FORMER = "imported.xml"  # Pacemaker's CIB as it was read, in the state directory
+INITIAL_POSITION = Position(
+    0, 1
+)  # a log position after the empty state, and before anything that a cluster has written
+_IMPORTED_CIB_FILE = "imported.xml"  # Pacemaker's CIB as it was read, in the state directory
 
 
 def key_text(root: Section, cluster: str) -> str | None:
     """Return the text of a key file that is derived from Corosync's key, or None if Corosync has no key."""
     totem = root.merged_section("totem").values
-    shared = totem.get("key", "").encode()
+    corosync_key = totem.get("key", "").encode()
     path = Path(totem.get("keyfile") or corosync_conf.KEY_FILE_DEFAULT)
-    if "keyfile" in totem or not shared:
+    if "keyfile" in totem or not corosync_key:
         try:
-            shared = path.read_bytes()
+            corosync_key = path.read_bytes()
         except FileNotFoundError:
             return None
         except OSError as error:
             raise CommandFailed(
                 Exit.INSUFFICIENT_PRIV, f"{path} cannot be read ({error.strerror}); run this as root"
             ) from None
-    if len(shared) < authkey.SECRET_BYTES:
+    if len(corosync_key) < authkey.SECRET_BYTES:
         return None
-    secret = hmac.digest(shared, b"quorate key of cluster " + cluster.encode(), hashlib.sha256)
-    return authkey.render([authkey.AuthKey(epoch=1, secret=secret)])
+    secret = hmac.digest(corosync_key, b"quorate key of cluster " + cluster.encode(), hashlib.sha256)
+    return authkey.format_key_file([authkey.AuthKey(epoch=1, secret=secret)])
 
 
-def former_cib(settings: Settings) -> Cib | None:
+def imported_cib(settings: Settings) -> Cib | None:
     """Return Pacemaker's CIB as it was last read, or None if this node was not imported."""
     try:
-        return Cib.parse((Path(settings.state_dir) / _FORMER).read_bytes())
+        return Cib.parse((Path(settings.state_dir) / _IMPORTED_CIB_FILE).read_bytes())
     except FileNotFoundError:
         return None
 
@@ -91,8 +93,8 @@ def check_writable(settings: Settings, target: Path) -> None:
     if is_running(settings):
         raise CommandFailed(Exit.EXISTS, "quorate runs on this node already; `quorate stop` it before you import")
     for path in (target, Path(settings.key_file), Path(settings.state_dir) / "cib" / "cib-1.xml"):
-        nearest = next(parent for parent in path.absolute().parents if parent.exists())
-        if not nearest.is_dir() or not os.access(nearest, os.W_OK | os.X_OK):
+        existing_parent = next(parent for parent in path.absolute().parents if parent.exists())
+        if not existing_parent.is_dir() or not os.access(existing_parent, os.W_OK | os.X_OK):
             raise CommandFailed(Exit.CANTCREAT, f"{path} cannot be written by this user; run this as root")
 
 
@@ -107,29 +109,33 @@ def write_settings(settings: Settings, target: Path, text: str, key: str | None)
         write_atomically(path, content, mode)
 
 
-def write_state(settings: Settings, former: Cib, first: Cib) -> None:
+def write_state(settings: Settings, pacemaker_cib: Cib, initial_cib: Cib) -> None:
     """Write the initial state directory. The state of another cluster is kept under a different name."""
-    state = Path(settings.state_dir)
-    _set_aside(state)
-    directories.own(state, 0o750)
-    directories.own(state / "cib", 0o700)
-    write_atomically(state / _FORMER, former.serialize(pretty=True).decode(), 0o600)
-    write_atomically(state / "cib" / "cib-1.xml", encode_generation(1, 0, FIRST, first.serialize()).decode(), 0o600)
+    state_dir = Path(settings.state_dir)
+    _set_aside(state_dir)
+    directories.own(state_dir, 0o750)
+    directories.own(state_dir / "cib", 0o700)
+    write_atomically(state_dir / _IMPORTED_CIB_FILE, pacemaker_cib.serialize(pretty=True).decode(), 0o600)
+    write_atomically(
+        state_dir / "cib" / "cib-1.xml",
+        encode_generation(1, 0, INITIAL_POSITION, initial_cib.serialize()).decode(),
+        0o600,
+    )
 
 
 def undo(settings: Settings, target: Path) -> list[str]:
     """Undo the writing of this node's files, and return what was done. The files are kept as NAME.undone. Raises
     CommandFailed.
     """
-    state = Path(settings.state_dir)
+    state_dir = Path(settings.state_dir)
     if is_running(settings):
         raise CommandFailed(
             Exit.EXISTS, "quorate runs on this node; go back to Pacemaker first: quorate import switch --undo"
         )
-    if not (state / _FORMER).exists():
+    if not (state_dir / _IMPORTED_CIB_FILE).exists():
         raise CommandFailed(Exit.NOSUCH, f"{target} was not imported, so there is nothing to undo")
-    _set_aside(state)
-    (state / _FORMER).unlink()
+    _set_aside(state_dir)
+    (state_dir / _IMPORTED_CIB_FILE).unlink()
     lines = []
     for path in (target, Path(settings.key_file)):
         if path.exists():
@@ -145,20 +151,20 @@ def _backup_path(path: Path) -> Path:
     return path.with_name(f"{path.name}.old")
 
 
-def _set_aside(state: Path) -> None:
+def _set_aside(state_dir: Path) -> None:
     """Rename the state that belongs to one cluster: its configuration with all changes, and the copy of its settings.
 
     An imported configuration that was never started is deleted instead.
     """
     for name in ("cib", "settings", "history"):
-        path = state / name
+        path = state_dir / name
         if not path.exists():
             continue
         if name == "cib" and _is_untouched(path):
             (path / "cib-1.xml").unlink(missing_ok=True)
             continue
-        number = next(number for number in range(1, 10_000) if not (state / f"{name}.old{number}").exists())
-        os.replace(path, state / f"{name}.old{number}")
+        number = next(number for number in range(1, 10_000) if not (state_dir / f"{name}.old{number}").exists())
+        os.replace(path, state_dir / f"{name}.old{number}")
 
 
 def _is_untouched(directory: Path) -> bool:
@@ -169,21 +175,21 @@ def _is_untouched(directory: Path) -> bool:
     ]
     if state_files != ["cib-1.xml"]:
         return not state_files
-    first = decode_generation(1, (directory / "cib-1.xml").read_bytes())
-    return first is not None and first.position == FIRST and first.promised == 0
+    generation = decode_generation(1, (directory / "cib-1.xml").read_bytes())
+    return generation is not None and generation.position == INITIAL_POSITION and generation.promised == 0
 
 
 WAIT_SECONDS = 300
-_OPTION = ("--type", "crm_config", "--name", "maintenance-mode")
+_MAINTENANCE_OPTION_ARGS = ("--type", "crm_config", "--name", "maintenance-mode")
 
 
-def own_settings(config: Path) -> Settings:
+def read_local_settings(config: Path) -> Settings:
     """Read this node's settings. Raises CommandFailed."""
     try:
         return read_settings(config)
     except SettingsError as error:
         raise CommandFailed(
-            Exit.CONFIG, f"{error.mistakes[0]}; `quorate import` writes this node's files first"
+            Exit.CONFIG, f"{error.problems[0]}; `quorate import` writes this node's files first"
         ) from None
 
 
@@ -192,33 +198,37 @@ def hold(undo: bool) -> list[str]:
     cib = old_cluster.running_cib()
     if cib is None:
         raise CommandFailed(Exit.DISCONNECT, "Pacemaker does not run on this node; run this on one where it does")
-    is_held = options_at(cib, int(time.time())).maintenance_mode
-    if is_held is not undo:
+    is_in_maintenance = options_at(cib, int(time.time())).maintenance_mode
+    if is_in_maintenance is not undo:
         return [
-            f"Pacemaker {'leaves' if is_held else 'does not leave'} the services alone already; nothing was changed."
+            f"Pacemaker {'leaves' if is_in_maintenance else 'does not leave'} the services alone already; nothing was changed."
         ]
     if undo:
-        old_cluster.run_pacemaker_command("crm_attribute", *_OPTION, "--update", "false")
+        old_cluster.run_pacemaker_command("crm_attribute", *_MAINTENANCE_OPTION_ARGS, "--update", "false")
         return ["Pacemaker manages the services again."]
-    old_cluster.run_pacemaker_command("crm_attribute", *_OPTION, "--update", "true")
-    old_cluster.run_pacemaker_command("crm_resource", "--wait", f"--timeout={WAIT_SECONDS}", seconds=WAIT_SECONDS + 60)
+    old_cluster.run_pacemaker_command("crm_attribute", *_MAINTENANCE_OPTION_ARGS, "--update", "true")
+    old_cluster.run_pacemaker_command(
+        "crm_resource", "--wait", f"--timeout={WAIT_SECONDS}", timeout_seconds=WAIT_SECONDS + 60
+    )
     return ["Pacemaker leaves the services alone (maintenance-mode=true). They keep running, unmonitored."]
 
 
 def switch(config: Path, undo: bool) -> list[str]:
     """Stop the old cluster stack and start quorate, or undo that. Run this on each node."""
-    settings = own_settings(config)
-    former = ["pacemaker"] if settings.engine == "corosync" else ["pacemaker", "corosync"]
+    settings = read_local_settings(config)
+    old_units = ["pacemaker"] if settings.engine == "corosync" else ["pacemaker", "corosync"]
     if undo:
-        _check_held(settings)
-        return _swap_units(["quorate"], former[::-1])
+        _check_maintenance_mode(settings)
+        return _swap_units(["quorate"], old_units[::-1])
     if is_running(settings):
         raise CommandFailed(Exit.EXISTS, "quorate runs on this node already; there is nothing to switch")
-    if former_cib(settings) is None:
+    if imported_cib(settings) is None:
         raise CommandFailed(Exit.NOSUCH, "this node has no imported configuration; run `quorate import` first")
     cib = old_cluster.running_cib()
     if cib is None and old_cluster.is_running("pacemakerd"):
-        raise CommandFailed(Exit.DISCONNECT, "Pacemaker runs here and cannot be queried (cibadmin --query); see its log")
+        raise CommandFailed(
+            Exit.DISCONNECT, "Pacemaker runs here and cannot be queried (cibadmin --query); see its log"
+        )
     if cib is not None and not options_at(cib, int(time.time())).maintenance_mode:
         raise CommandFailed(
             Exit.UNSAFE,
@@ -227,11 +237,11 @@ def switch(config: Path, undo: bool) -> list[str]:
     _check_no_dlm()
     _check_readiness(settings)
     if cib is not None:
-        first = first_cib(
+        initial_cib = build_first_cib(
             cib, _members(settings, cib), cluster=settings.cluster, version=__version__, engine=settings.engine
         )
-        write_state(settings, cib, first)
-    return _swap_units(former, ["quorate"])
+        write_state(settings, cib, initial_cib)
+    return _swap_units(old_units, ["quorate"])
 
 
 def _check_no_dlm() -> None:
@@ -265,16 +275,20 @@ def _check_readiness(settings: Settings) -> None:
 
 
 def _members(settings: Settings, cib: Cib) -> tuple[Member, ...]:
-    former = {node.get("uname", ""): node.get("id", "") for node in cib.configuration.iterfind("nodes/node")}
+    pacemaker_ids = {node.get("uname", ""): node.get("id", "") for node in cib.configuration.iterfind("nodes/node")}
     return tuple(
         Member(
-            name=node.name, id=node.id, former_id=former.get(node.name, str(node.id)), votes=node.votes, addresses={}
+            name=node.name,
+            id=node.id,
+            former_id=pacemaker_ids.get(node.name, str(node.id)),
+            votes=node.votes,
+            addresses={},
         )
         for node in settings.nodes
     )
 
 
-def _check_held(settings: Settings) -> None:
+def _check_maintenance_mode(settings: Settings) -> None:
     """Check that quorate is in maintenance mode or is not running. Raises CommandFailed."""
     if not is_running(settings):
         return
@@ -301,47 +315,49 @@ def _swap_units(to_stop: Sequence[str], to_start: Sequence[str]) -> list[str]:
         try:
             old_cluster.run(command, WAIT_SECONDS)
         except CommandFailed as failure:
-            rest = "; then: ".join(" ".join(argv) for argv in commands[number:])
-            raise CommandFailed(failure.code, f"{failure.message}; correct that, then: {rest}") from None
+            remaining_commands = "; then: ".join(" ".join(argv) for argv in commands[number:])
+            raise CommandFailed(failure.code, f"{failure.message}; correct that, then: {remaining_commands}") from None
     return [f"Done: {' '.join(command)}" for command in commands]
 
 
-def manage(config: Path, undo: bool, forced: bool) -> list[str]:
+def manage(config: Path, undo: bool, force: bool) -> list[str]:
     """Let quorate manage the services, or undo that. Run this once, on any node, after all nodes have switched."""
-    settings = own_settings(config)
+    settings = read_local_settings(config)
     call = _local_invocation(settings)
     with closing(open_backend(call)) as backend:
         if undo:
             _set_option(call, "maintenance-mode", "true")
             return ["quorate leaves the services alone (maintenance-mode=true). They keep running, unmonitored."]
         status = backend.status(cib=False)
-        unswitched = [node.name for node in status.nodes if not (node.manager and node.synced)]
-        missing = [] if forced else _missing_services(settings, active_nodes_by_resource(backend.cib()), unswitched)
-        if unswitched and not forced:
+        unswitched_nodes = [node.name for node in status.nodes if not (node.manager and node.synced)]
+        missing_services = (
+            [] if force else _missing_services(settings, active_nodes_by_resource(backend.cib()), unswitched_nodes)
+        )
+        if unswitched_nodes and not force:
             raise CommandFailed(
-                Exit.UNSAFE, f"{' and '.join(unswitched)} has not switched yet; wait for it, or use --force"
+                Exit.UNSAFE, f"{' and '.join(unswitched_nodes)} has not switched yet; wait for it, or use --force"
             )
-        if missing:
+        if missing_services:
             raise CommandFailed(
                 Exit.UNSAFE,
-                f"{'; '.join(missing)}; wait a moment, look at `crm_mon -1`, or use --force, and what does not run is started",
+                f"{'; '.join(missing_services)}; wait a moment, look at `crm_mon -1`, or use --force, and what does not run is started",
             )
-        _end_maintenance(call, former_cib(settings))
+        _end_maintenance(call, imported_cib(settings))
         return ["quorate manages the services."]
 
 
-def _missing_services(settings: Settings, present: dict[str, set[str]], unswitched: Sequence[str]) -> list[str]:
+def _missing_services(settings: Settings, current_nodes: dict[str, set[str]], unswitched: Sequence[str]) -> list[str]:
     """Describe each resource that ran under Pacemaker but is not found on the same nodes now. Nodes in `unswitched` are
     ignored.
     """
-    former = former_cib(settings)
-    if former is None:
+    pacemaker_cib = imported_cib(settings)
+    if pacemaker_cib is None:
         return []
     messages = []
-    for resource, nodes in sorted(active_nodes_by_resource(former).items()):
-        lacking = sorted(nodes - present.get(resource, set()) - set(unswitched))
-        if lacking:
-            messages.append(f"{resource} ran on {' and '.join(lacking)} and is not found there")
+    for resource, nodes in sorted(active_nodes_by_resource(pacemaker_cib).items()):
+        missing_nodes = sorted(nodes - current_nodes.get(resource, set()) - set(unswitched))
+        if missing_nodes:
+            messages.append(f"{resource} ran on {' and '.join(missing_nodes)} and is not found there")
     return messages
 
 
@@ -350,12 +366,14 @@ def _local_invocation(settings: Settings) -> Invocation:
     return Invocation(name="quorate import", args=[], out=sys.stdout, err=sys.stderr, cwd=os.getcwd(), environ=environ)
 
 
-def _end_maintenance(call: Invocation, former: Cib | None) -> None:
+def _end_maintenance(call: Invocation, pacemaker_cib: Cib | None) -> None:
     """Restore startup-fencing, then end maintenance mode.
 
     In this order, a node that has not joined is fenced before its resources are started elsewhere.
     """
-    startup_fencing = "true" if former is None else next(iter(option_texts(former, "startup-fencing")), "true")
+    startup_fencing = (
+        "true" if pacemaker_cib is None else next(iter(option_texts(pacemaker_cib, "startup-fencing")), "true")
+    )
     _set_option(call, "startup-fencing", startup_fencing)
     _set_option(call, "maintenance-mode", "false")
 

@@ -8,10 +8,10 @@ from __future__ import annotations
 import time
 from collections.abc import Iterable, Sequence
 
-from quorate.model.escaping import one_line
+from quorate.model.escaping import escape_one_line
 from quorate.model.messages import protocol
 from quorate.model.sentences import Sentence, say
-from quorate.model.state.fencings import MANUAL
+from quorate.model.state.fencings import MANUAL_DEVICE
 from quorate.model.time import clamp_to_calendar
 
 RC_TEXT = {
@@ -55,7 +55,7 @@ def status_text(status: int) -> str:
     return STATUS_TEXT.get(status, "UNKNOWN!")
 
 
-_RC = {
+_RC_MESSAGE_CODES = {
     1: "error",
     2: "arguments",
     3: "unimplemented",
@@ -66,7 +66,7 @@ _RC = {
     8: "promoted",
     9: "promoted-failed",
 }
-_STATUS = {
+_STATUS_MESSAGE_CODES = {
     1: "cancelled",
     2: "timed-out",
     3: "not-supported",
@@ -85,7 +85,9 @@ def result_message(rc: int, status: int) -> Sentence:
     """Return a localizable message for a failed operation: the execution status if it is not 0, else the agent's exit
     code.
     """
-    return say(f"reasons.{_STATUS.get(status, 'unknown') if status else _RC.get(rc, 'unknown')}")
+    return say(
+        f"reasons.{_STATUS_MESSAGE_CODES.get(status, 'unknown') if status else _RC_MESSAGE_CODES.get(rc, 'unknown')}"
+    )
 
 
 def format_ctime(seconds: float) -> str:
@@ -95,78 +97,78 @@ def format_ctime(seconds: float) -> str:
 
 def format_iso_time(seconds: float) -> str:
     """Format a timestamp as in `2026-11-21 11:59:11Z`, with the local zone's offset in place of `Z` if it is not UTC."""
-    local = time.localtime(clamp_to_calendar(seconds))
-    offset = local.tm_gmtoff
+    local_time = time.localtime(clamp_to_calendar(seconds))
+    offset = local_time.tm_gmtoff
     if offset == 0:
-        return time.strftime("%Y-%m-%d %H:%M:%SZ", local)
+        return time.strftime("%Y-%m-%d %H:%M:%SZ", local_time)
     sign = "-" if offset < 0 else "+"
     minutes = abs(offset) // 60
-    return time.strftime("%Y-%m-%d %H:%M:%S ", local) + f"{sign}{minutes // 60:02d}:{minutes % 60:02d}"
+    return time.strftime("%Y-%m-%d %H:%M:%S ", local_time) + f"{sign}{minutes // 60:02d}:{minutes % 60:02d}"
 
 
 def format_interval(milliseconds: int) -> str:
     """Format a duration, as in `10s`, `1m30s`, `15.001s` or `33ms`."""
     if milliseconds <= 0:
         return "0s"
-    seconds, rest = divmod(milliseconds, 1000)
+    seconds, remainder_ms = divmod(milliseconds, 1000)
     minutes, seconds = divmod(seconds, 60)
     hours, minutes = divmod(minutes, 60)
     days, hours = divmod(hours, 24)
     parts = [f"{value}{unit}" for value, unit in ((days, "d"), (hours, "h"), (minutes, "m")) if value]
-    if seconds and rest:
-        parts.append(f"{seconds}.{rest:03d}s")
+    if seconds and remainder_ms:
+        parts.append(f"{seconds}.{remainder_ms:03d}s")
     elif seconds:
         parts.append(f"{seconds}s")
-    elif rest:
-        parts.append(f"{rest}ms")
+    elif remainder_ms:
+        parts.append(f"{remainder_ms}ms")
     return "".join(parts)
 
 
-def plural(count: int, word: str) -> str:
-    return f"{count} {word}" if count == 1 else f"{count} {word}s"
+def format_count(count: int, noun: str) -> str:
+    return f"{count} {noun}" if count == 1 else f"{count} {noun}s"
 
 
 # Nested lists as text: `* item`, indented by two spaces per level, in titled sections separated by an empty line.
 
 
-class Lines:
+class ListWriter:
     """A builder for the lines of a nested list. Each text becomes exactly one line, whatever characters it contains."""
 
     def __init__(self) -> None:
         self.lines: list[str] = []
         self._level = 0
 
-    def section(self, title: str) -> None:
+    def begin_section(self, title: str) -> None:
         """Begin a top-level section, separated from the previous output by an empty line."""
         if self.lines:
             self.lines.append("")
-        self.raw(f"{title}:")
+        self.add_line(f"{title}:")
         self._level = 1
 
-    def heading(self, title: str) -> None:
+    def begin_adjacent_section(self, title: str) -> None:
         """Begin a top-level section without an empty line before it."""
-        self.raw(f"{title}:")
+        self.add_line(f"{title}:")
         self._level = 1
 
     def end_section(self) -> None:
         self._level = 0
 
-    def item(self, text: str) -> None:
-        self.raw(f"{'  ' * self._level}* {text}")
+    def add_item(self, text: str) -> None:
+        self.add_line(f"{'  ' * self._level}* {text}")
 
-    def raw(self, text: str) -> None:
-        self.lines.append(one_line(text))
+    def add_line(self, text: str) -> None:
+        self.lines.append(escape_one_line(text))
 
-    def begin(self, title: str) -> None:
+    def begin_list(self, title: str) -> None:
         """Begin a nested list under the item `title`."""
-        self.item(title)
+        self.add_item(title)
         self._level += 1
 
-    def indent(self) -> None:
+    def begin_untitled_list(self) -> None:
         """Begin a nested list without a title."""
         self._level += 1
 
-    def end(self) -> None:
+    def end_list(self) -> None:
         self._level -= 1
 
     @property
@@ -189,18 +191,20 @@ def format_later_resolution(record: protocol.FenceRecord, records: Sequence[prot
     """
     if record.state != "failed":
         return ""
-    later = [
+    later_successes = [
         later_record
         for later_record in records[: records.index(record)]
         if later_record.state == "success" and later_record.target == record.target
     ]
-    attempts = [
+    executors = [
         later_record.executor
-        for later_record in later
-        if later_record.action == record.action and later_record.device != MANUAL
+        for later_record in later_successes
+        if later_record.action == record.action and later_record.device != MANUAL_DEVICE
     ]
-    if attempts:
-        return f" (a later attempt from {record.executor if record.executor in attempts else attempts[0]} succeeded)"
+    if executors:
+        return f" (a later attempt from {record.executor if record.executor in executors else executors[0]} succeeded)"
     return (
-        " (confirmed as off by a person since)" if any(later_record.device == MANUAL for later_record in later) else ""
+        " (confirmed as off by a person since)"
+        if any(later_record.device == MANUAL_DEVICE for later_record in later_successes)
+        else ""
     )

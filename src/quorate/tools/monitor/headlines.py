@@ -38,15 +38,15 @@ _COVERED_BY_MANAGER = (
 )
 
 
-def headlines(cib: etree._Element, now: int, reply: StatusReply, *, is_down: bool = False) -> tuple[str, ...]:
+def headlines(cib: etree._Element, now: int, reply: StatusReply, *, outages_only: bool = False) -> tuple[str, ...]:
     """Return the headlines, the most important first. With `outages_only`, return only those about what is down."""
     # imported late: it loads much of the core, and only a live status needs it
     from quorate.core.doctor import verdict
 
-    return format_points(verdict(Cib(cib), now, reply), now, is_down=is_down)
+    return format_points(verdict(Cib(cib), now, reply), now, outages_only=outages_only)
 
 
-def first_lines(cib: etree._Element, now: int, reply: StatusReply, more: Iterable[str] = ()) -> tuple[str, ...]:
+def top_lines(cib: etree._Element, now: int, reply: StatusReply, extra_lines: Iterable[str] = ()) -> tuple[str, ...]:
     """Return all lines at the top of a status.
 
     They say what is down, what the manager waits for, and what the next loss would take down. The manager's other
@@ -55,36 +55,46 @@ def first_lines(cib: etree._Element, now: int, reply: StatusReply, more: Iterabl
     from quorate.core.doctor import Rank, verdict
 
     points = verdict(Cib(cib), now, reply)
-    down, main_lines = (
-        format_points(points, now, is_down=True),
+    outage_lines, main_lines = (
+        format_points(points, now, outages_only=True),
         format_points([point for point in points if point.rank is not Rank.REST], now),
     )
-    rest = format_points([point for point in points if point.rank is Rank.REST], now)
-    waiting = tuple(wait.text for wait in reply.waiting)
+    minor_lines = format_points([point for point in points if point.rank is Rank.REST], now)
+    wait_lines = tuple(wait.text for wait in reply.waiting)
     # these come first, because they block everything else
-    blocking = tuple(wait.text for wait in reply.waiting if wait.stops_all)
+    blocking_lines = tuple(wait.text for wait in reply.waiting if wait.stops_all)
     # a headline already says this
-    thin_quorum_warnings = {in_words(message) for message in reply.sentences if message.code == "manager.thin-quorum"}
-    others = tuple(
+    thin_quorum_warnings = {
+        in_words(message) for message in reply.banner_messages if message.code == "manager.thin-quorum"
+    }
+    other_banners = tuple(
         text
         for text in reply.banners
-        if text not in waiting and not (text in thin_quorum_warnings and len(main_lines) > len(down))
+        if text not in wait_lines and not (text in thin_quorum_warnings and len(main_lines) > len(outage_lines))
     )
-    waits = tuple(text for text in waiting if text not in blocking)
-    return (*blocking, *down, *waits, *(line for line in main_lines if line not in down), *others, *rest, *more)
+    other_wait_lines = tuple(text for text in wait_lines if text not in blocking_lines)
+    return (
+        *blocking_lines,
+        *outage_lines,
+        *other_wait_lines,
+        *(line for line in main_lines if line not in outage_lines),
+        *other_banners,
+        *minor_lines,
+        *extra_lines,
+    )
 
 
-def format_points(points: Iterable[Point], now: int, *, is_down: bool = False) -> tuple[str, ...]:
+def format_points(points: Iterable[Point], now: int, *, outages_only: bool = False) -> tuple[str, ...]:
     """Return a line for each warning or error among `points` that the manager does not report itself."""
     from quorate.core.doctor import Rank, format_point_with_command
 
     points = tuple(points)
-    lines, ranks = [], (Rank.DOWN,) if is_down else tuple(Rank)
+    lines, ranks = [], (Rank.DOWN,) if outages_only else tuple(Rank)
     # without quorum, the manager does not report what ran on lost nodes
     lacks_quorum = any(point.code == "no-quorum" for point in points)
     for point in points:
         # the manager says only that the arbiter (quorum tie-breaker) is silent
-        adds_detail = point.code == "arbiter" and bool(point.said.fields["risk"])
+        adds_detail = point.code == "arbiter" and bool(point.message.fields["risk"])
         is_covered = (
             point.code in _COVERED_BY_MANAGER and not (lacks_quorum and point.code == "down-unseen") and not adds_detail
         )

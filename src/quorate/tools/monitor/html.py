@@ -31,23 +31,23 @@ def render(
         item = line.lstrip(" ")
         if item.startswith("* "):
             level = (len(line) - len(item)) // 2
-            depth = _nest(lines, depth, max(level, 1))
+            depth = _change_list_depth(lines, depth, max(level, 1))
             item_text = item[2:].expandtabs(2)
-            bad = ' class="bad"' if any(word in item_text for word in _PROBLEM_WORDS) else ""
-            lines.append(f"<li{bad}>{html.escape(item_text)}</li>")
+            class_attribute = ' class="bad"' if any(word in item_text for word in _PROBLEM_WORDS) else ""
+            lines.append(f"<li{class_attribute}>{html.escape(item_text)}</li>")
             continue
-        depth = _nest(lines, depth, 0)
+        depth = _change_list_depth(lines, depth, 0)
         if line.startswith("!! "):
             lines.append(f'<p class="banner">{html.escape(line[3:])}</p>')
         elif line:
             lines.append(f"<h2>{html.escape(line.rstrip(':').strip())}</h2>")
-    _nest(lines, depth, 0)
+    _change_list_depth(lines, depth, 0)
     lines += ["</body>", "</html>"]
-    head = "Content-Type: text/html\n\n" if cgi else ""
-    return head + "\n".join(lines) + "\n"
+    cgi_header = "Content-Type: text/html\n\n" if cgi else ""
+    return cgi_header + "\n".join(lines) + "\n"
 
 
-def _nest(lines: list[str], depth: int, new_depth: int) -> int:
+def _change_list_depth(lines: list[str], depth: int, new_depth: int) -> int:
     """Append the list tags that lead from `depth` to `new_depth`, and return `new_depth`."""
     lines += ["<ul>"] * (new_depth - depth) + ["</ul>"] * (depth - new_depth)
     return new_depth

@@ -11,14 +11,14 @@ import msgspec
 from lxml import etree
 
 from .status import ClusterStatus
-from .xml import fill
+from .xml import add_status_sections
 
 _BOOLEANS = {"true": True, "false": False}
 
 
 def render(status: ClusterStatus) -> str:
     root = etree.Element("status")
-    fill(root, status)
+    add_status_sections(root, status)
     value = as_object(root)
     if status.reply is not None:
         reply = status.reply
@@ -39,7 +39,7 @@ def render(status: ClusterStatus) -> str:
             for link in reply.links
         ]
         value["promises"] = msgspec.to_builtins(reply.promises)
-    value["banners"] = list(status.first_lines)
+    value["banners"] = list(status.top_lines)
     return json.dumps(value, indent=2, ensure_ascii=False) + "\n"
 
 
@@ -47,7 +47,7 @@ def as_object(element: etree._Element) -> dict[str, Any]:
     """Convert an element to a dict: attributes become members ("true" and "false" as booleans), and children become
     lists by tag.
     """
-    value: dict[str, Any] = {str(n): _BOOLEANS.get(str(t), str(t)) for n, t in element.attrib.items()}
+    value: dict[str, Any] = {str(name): _BOOLEANS.get(str(text), str(text)) for name, text in element.attrib.items()}
     for child in element.iterchildren(etree.Element):
         value.setdefault(str(child.tag), []).append(as_object(child))
     return value

@@ -50,7 +50,7 @@ TEXT_DEFAULT = frozenset(
 XML_DEFAULT = frozenset(SECTIONS)
 
 
-class ShownParts(msgspec.Struct, kw_only=True):
+class DisplayOptions(msgspec.Struct, kw_only=True):
     """The sections and details that `crm_mon` shows."""
 
     sections: set[str] = msgspec.field(default_factory=lambda: set(TEXT_DEFAULT))
@@ -65,28 +65,28 @@ class ShownParts(msgspec.Struct, kw_only=True):
     only_node: str | None = None  # a name or a tag
     only_resource: str | None = None  # a name or a tag
 
-    def has(self, section: str) -> bool:
+    def has_section(self, section: str) -> bool:
         return section in self.sections
 
     @property
-    def any_summary(self) -> bool:
+    def has_summary(self) -> bool:
         return bool(self.sections & (SUMMARY | {"options"}))
 
 
 def apply_section_option(sections: set[str], text: str, *, include: bool, default: frozenset[str]) -> None:
     """Apply one --include or --exclude value."""
-    for word in (part.strip() for part in text.split(",") if part.strip()):
-        if word in ("default", "defaults") and include:
+    for section_name in (part.strip() for part in text.split(",") if part.strip()):
+        if section_name in ("default", "defaults") and include:
             sections |= default
             continue
-        if word in ("all", "none"):
-            selects_all = (word == "all") == include
+        if section_name in ("all", "none"):
+            selects_all = (section_name == "all") == include
             sections.clear()
             if selects_all:
                 sections |= ALIASES["all"] if default == XML_DEFAULT else ALIASES["all"] - {"options"}
             continue
-        group = ALIASES.get(word) or (frozenset({word}) if word in SECTIONS else None)
-        if group is None:
+        named_sections = ALIASES.get(section_name) or (frozenset({section_name}) if section_name in SECTIONS else None)
+        if named_sections is None:
             option = "include" if include else "exclude"
             raise CommandFailed(
                 Exit.USAGE,
@@ -95,16 +95,16 @@ def apply_section_option(sections: set[str], text: str, *, include: bool, defaul
                 "operations, options, resources, stack, summary, tickets, times",
             )
         if include:
-            sections |= group
+            sections |= named_sections
         else:
-            sections -= group
+            sections -= named_sections
 
 
 # The interactive keys of `crm_mon`, each of which toggles a part of the display. Source: Pacemaker's crm_mon 3. Only
 # `q`, which quits, is specific to quorate.
 
 
-HELP, END = "?", "q"
+HELP_KEY, QUIT_KEY = "?", "q"
 _FENCE_LEVELS = 4
 
 
@@ -112,54 +112,54 @@ class Key(msgspec.Struct, frozen=True):
     """A key that toggles a part of the display. `letter` is also the short option for the same part."""
 
     letter: str
-    is_on: Callable[[ShownParts], bool]
-    press: Callable[[ShownParts], None]
+    is_on: Callable[[DisplayOptions], bool]
+    toggle: Callable[[DisplayOptions], None]
 
 
 def _section_key(letter: str, name: str) -> Key:
-    def press(shown: ShownParts) -> None:
-        shown.sections ^= {name}
+    def toggle(options: DisplayOptions) -> None:
+        options.sections ^= {name}
 
-    return Key(letter, lambda shown: shown.has(name), press)
+    return Key(letter, lambda shown: shown.has_section(name), toggle)
 
 
 def _flag_key(letter: str, field: str) -> Key:
-    def press(shown: ShownParts) -> None:
-        setattr(shown, field, not getattr(shown, field))
+    def toggle(options: DisplayOptions) -> None:
+        setattr(options, field, not getattr(options, field))
 
-    return Key(letter, lambda shown: bool(getattr(shown, field)), press)
-
-
-def _toggle_operations(shown: ShownParts) -> None:
-    shown.sections ^= {"operations"}
-    shown.timing = shown.timing and shown.has("operations")
+    return Key(letter, lambda shown: bool(getattr(shown, field)), toggle)
 
 
-def _toggle_timing(shown: ShownParts) -> None:
-    shown.timing = not shown.timing
-    if shown.timing:
-        shown.sections.add("operations")
+def _toggle_operations(options: DisplayOptions) -> None:
+    options.sections ^= {"operations"}
+    options.timing = options.timing and options.has_section("operations")
 
 
-def _toggle_headers(shown: ShownParts) -> None:
+def _toggle_timing(options: DisplayOptions) -> None:
+    options.timing = not options.timing
+    if options.timing:
+        options.sections.add("operations")
+
+
+def _toggle_headers(options: DisplayOptions) -> None:
     """Hide all summary sections if any is shown, else show them all."""
-    if shown.sections & SUMMARY:
-        shown.sections -= SUMMARY
+    if options.sections & SUMMARY:
+        options.sections -= SUMMARY
     else:
-        shown.sections |= SUMMARY
+        options.sections |= SUMMARY
 
 
-def _cycle_fencing_level(shown: ShownParts) -> None:
+def _cycle_fencing_level(options: DisplayOptions) -> None:
     """Show the next level of fencing history; after the last level, show none."""
-    shown.fence_level = (shown.fence_level + 1) % _FENCE_LEVELS
-    shown.sections |= FENCING
+    options.fence_level = (options.fence_level + 1) % _FENCE_LEVELS
+    options.sections |= FENCING
 
 
 KEYS = (
     _section_key("c", "tickets"),
     _section_key("f", "failcounts"),
     _flag_key("n", "by_node"),
-    Key("o", lambda shown: shown.has("operations"), _toggle_operations),
+    Key("o", lambda shown: shown.has_section("operations"), _toggle_operations),
     _flag_key("r", "inactive"),
     Key("t", lambda shown: shown.timing, _toggle_timing),
     _section_key("A", "attributes"),
@@ -172,18 +172,18 @@ KEYS = (
 _BY_LETTER = {key.letter: key for key in KEYS}
 
 
-def on_key(shown: ShownParts, letter: str) -> bool:
+def on_key(options: DisplayOptions, letter: str) -> bool:
     """Toggle the part of the display that a key controls. Return False for a key without a function."""
     key = _BY_LETTER.get(letter)
     if key is not None:
-        key.press(shown)
+        key.toggle(options)
     return key is not None
 
 
-def help_page(shown: ShownParts, texts: dict[str, str]) -> str:
+def format_help_page(options: DisplayOptions, descriptions: dict[str, str]) -> str:
     """Return the page that lists the keys. `descriptions` holds the description of each short option."""
     lines = ["Display option change mode", ""]
     for key in KEYS:
-        mark = str(shown.fence_level) if key.letter == "m" else "*" if key.is_on(shown) else " "
-        lines.append(f"{mark} {key.letter}: \t{texts[key.letter]}")
+        indicator = str(options.fence_level) if key.letter == "m" else "*" if key.is_on(options) else " "
+        lines.append(f"{indicator} {key.letter}: \t{descriptions[key.letter]}")
     return "\n".join([*lines, "", "Toggle fields via field letter, type any other key to return (q ends crm_mon)", ""])

@@ -12,9 +12,9 @@ import os
 import re
 
 SCHEMA_DIRECTORY = "/usr/share/pacemaker/api"
-MAINTENANCE = 28  # a resource's `maintenance`; optional
-REMOVED = 41  # `removed` on a resource and its history, next to the old name `orphaned`; required
-FENCING = 42  # `fencing-enabled` and `fencing-timeout-ms`, next to the old names; required
+MAINTENANCE_VERSION = 28  # a resource's `maintenance`; optional
+REMOVED_VERSION = 41  # `removed` on a resource and its history, next to the old name `orphaned`; required
+FENCING_VERSION = 42  # `fencing-enabled` and `fencing-timeout-ms`, next to the old names; required
 
 
 def has_feature(feature: int, *, by_default: bool = False) -> bool:
@@ -22,10 +22,10 @@ def has_feature(feature: int, *, by_default: bool = False) -> bool:
     is returned.
     """
     try:
-        newest = _newest_version(SCHEMA_DIRECTORY, os.stat(SCHEMA_DIRECTORY).st_mtime_ns)
+        newest_version = _newest_version(SCHEMA_DIRECTORY, os.stat(SCHEMA_DIRECTORY).st_mtime_ns)
     except OSError:
         return by_default
-    return newest >= feature if newest else by_default
+    return newest_version >= feature if newest_version else by_default
 
 
 @functools.lru_cache(maxsize=4)

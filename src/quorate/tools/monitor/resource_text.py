@@ -11,8 +11,8 @@ from collections.abc import Iterator
 from quorate.core.scheduler.working_set import BundleReplica, Node, Resource, ResourceVariant, Role, WorkingSet
 from quorate.model.reports import exit_description
 
-from .formatting import Lines
-from .options import ShownParts
+from .formatting import ListWriter
+from .options import DisplayOptions
 from .resources import (
     all_managed,
     collective_remarks,
@@ -30,12 +30,12 @@ from .resources import (
     single_location,
 )
 from .status import ClusterStatus, name_key
-from .storage_sets import SetLocation, SetState, states
+from .storage_sets import SetLocation, SetState, storage_set_states
 
-Names = frozenset[str] | None  # None means no filter
+NameFilter = frozenset[str] | None  # None means no filter
 
 
-class ResourceText:
+class ResourceListWriter:
     """Writes resources into `lines`.
 
     `only_nodes` and `only_resources` are the names to show, or None for all. `with_nodes` says whether to show where a
@@ -45,148 +45,154 @@ class ResourceText:
     def __init__(
         self,
         ws: WorkingSet,
-        lines: Lines,
-        shown: ShownParts,
+        lines: ListWriter,
+        options: DisplayOptions,
         *,
-        only_nodes: Names = None,
-        only_resources: Names = None,
+        only_nodes: NameFilter = None,
+        only_resources: NameFilter = None,
         with_nodes: bool = True,
     ) -> None:
         self.ws = ws
         self.lines = lines
-        self.shown = shown
+        self.options = options
         self.only_nodes = only_nodes
         self.only_resources = only_resources
         self.with_nodes = with_nodes
 
     def write_list(self) -> None:
         """Write the resources section. Write nothing if resources are listed by node and inactive ones are not shown."""
-        shown = self.shown
-        if shown.by_node:
-            if not shown.inactive:
+        options = self.options
+        if options.by_node:
+            if not options.inactive:
                 return
-            title, empty = "Inactive Resources", "No inactive resources"
-        elif shown.inactive:
-            title, empty = "Full List of Resources", "No resources"
+            title, empty_text = "Inactive Resources", "No inactive resources"
+        elif options.inactive:
+            title, empty_text = "Full List of Resources", "No resources"
         else:
-            title, empty = "Active Resources", "No active resources"
-        self.lines.section(title)
+            title, empty_text = "Active Resources", "No active resources"
+        self.lines.begin_section(title)
         if not self.write_items():
-            self.lines.item(empty)
+            self.lines.add_item(empty_text)
         self.lines.end_section()
 
     def write_items(self) -> bool:
         """Write the resources without a title, and return whether there were any."""
-        before = len(self.lines.lines)
-        if self.shown.brief and not self.shown.by_node:
+        initial_line_count = len(self.lines.lines)
+        if self.options.brief and not self.options.by_node:
             self.write_brief(
                 [r for r in self.ws.resources if r.kind is ResourceVariant.PRIMITIVE and self._matches_filter(r)]
             )
         for rsc in self.ws.resources:
             if self._is_listed(rsc):
                 self.write(rsc, self.only_resources)
-        return len(self.lines.lines) > before
+        return len(self.lines.lines) > initial_line_count
 
     def _is_listed(self, rsc: Resource) -> bool:
-        wholly, partly = is_active(rsc, wholly=True), is_active(rsc, wholly=False)
-        if rsc.removed and not wholly:
+        is_fully_active, is_partly_active = is_active(rsc, fully=True), is_active(rsc, fully=False)
+        if rsc.removed and not is_fully_active:
             return False
-        if self.shown.by_node:
-            return not wholly
-        if self.shown.brief and rsc.kind is ResourceVariant.PRIMITIVE:
+        if self.options.by_node:
+            return not is_fully_active
+        if self.options.brief and rsc.kind is ResourceVariant.PRIMITIVE:
             return False
-        if not partly:
-            return self.shown.inactive
+        if not is_partly_active:
+            return self.options.inactive
         return runs_on_any(rsc, self.only_nodes)
 
-    def _matches_filter(self, rsc: Resource, only: Names = None) -> bool:
-        only = self.only_resources if only is None else only
-        if only is None:
+    def _matches_filter(self, rsc: Resource, name_filter: NameFilter = None) -> bool:
+        name_filter = self.only_resources if name_filter is None else name_filter
+        if name_filter is None:
             return True
         names = {rsc.id, rsc.history_id, display_id(rsc)}
-        return bool(names & only) or any(self._matches_filter(child, only) for child in rsc.children)
+        return bool(names & name_filter) or any(self._matches_filter(child, name_filter) for child in rsc.children)
 
-    def write(self, rsc: Resource, only: Names) -> None:
-        if only is not None and not self._matches_filter(rsc, only):
+    def write(self, rsc: Resource, name_filter: NameFilter) -> None:
+        if name_filter is not None and not self._matches_filter(rsc, name_filter):
             return
         if rsc.kind is ResourceVariant.PRIMITIVE:
             # internal resources are implied by the configured ones
-            if rsc.meta.get("internal") != "true" or self.shown.detail:
+            if rsc.meta.get("internal") != "true" or self.options.detail:
                 self._write_primitive(rsc)
         elif rsc.kind is ResourceVariant.GROUP:
-            self._write_group(rsc, only)
+            self._write_group(rsc, name_filter)
         elif rsc.kind is ResourceVariant.CLONE:
-            self._write_clone(rsc, only)
+            self._write_clone(rsc, name_filter)
         else:
-            self._write_bundle(rsc, only)
+            self._write_bundle(rsc, name_filter)
 
     def _write_primitive(self, rsc: Resource) -> None:
         node = (current_node(rsc) or rsc.pending_node or rsc.lock_node) if self.with_nodes else None
-        self.lines.item(self._format_line(rsc, display_id(rsc), node))
+        self.lines.add_item(self._format_line(rsc, display_id(rsc), node))
 
     def _format_line(self, rsc: Resource, name: str, node: Node | None) -> str:
-        return format_primitive(self.ws, rsc, name, node, with_node=self.with_nodes, described=self.shown.description)
+        return format_primitive(
+            self.ws, rsc, name, node, with_node=self.with_nodes, with_description=self.options.description
+        )
 
     def _description(self, rsc: Resource) -> str:
-        return description_text(rsc) if self.shown.description else ""
+        return description_text(rsc) if self.options.description else ""
 
-    def _write_group(self, rsc: Resource, only: Names) -> None:
-        inner = None if only is not None and {rsc.id, display_id(rsc)} & only else only
-        inactive = sum(not is_active(child, wholly=True) for child in rsc.children)
+    def _write_group(self, rsc: Resource, name_filter: NameFilter) -> None:
+        child_filter = None if name_filter is not None and {rsc.id, display_id(rsc)} & name_filter else name_filter
+        inactive_count = sum(not is_active(child, fully=True) for child in rsc.children)
         remarks = []
-        partly = is_active(rsc, wholly=False) and inactive
-        if partly and not self.shown.inactive:
-            remarks.append(f"{inactive} member{'' if inactive == 1 else 's'} inactive")
+        is_partly_active = is_active(rsc, fully=False) and inactive_count
+        if is_partly_active and not self.options.inactive:
+            remarks.append(f"{inactive_count} member{'' if inactive_count == 1 else 's'} inactive")
         remarks += collective_remarks(rsc)
-        if not self.shown.inactive and not is_active(rsc, wholly=False):
+        if not self.options.inactive and not is_active(rsc, fully=False):
             return  # an instance of a clone that runs nowhere
-        self.lines.begin(f"Resource Group: {rsc.id}{_in_parentheses(remarks)}{self._description(rsc)}:")
-        if self.shown.brief:
-            self.write_brief(rsc.children, totals=True)
+        self.lines.begin_list(f"Resource Group: {rsc.id}{_in_parentheses(remarks)}{self._description(rsc)}:")
+        if self.options.brief:
+            self.write_brief(rsc.children, with_totals=True)
         else:
             for child in rsc.children:
-                if self.shown.inactive or is_active(child, wholly=True):
-                    self.write(child, inner)
-        self.lines.end()
+                if self.options.inactive or is_active(child, fully=True):
+                    self.write(child, child_filter)
+        self.lines.end_list()
 
-    def _write_clone(self, rsc: Resource, only: Names) -> None:
-        inner = None if only is not None and (rsc.id in only or rsc.history_id in only) else only
+    def _write_clone(self, rsc: Resource, name_filter: NameFilter) -> None:
+        child_filter = (
+            None
+            if name_filter is not None and (rsc.id in name_filter or rsc.history_id in name_filter)
+            else name_filter
+        )
         remarks = ["promotable"] * rsc.promotable + ["unique"] * rsc.unique + collective_remarks(rsc)
         child_id = _clone_child_id(rsc)
-        self.lines.begin(f"Clone Set: {rsc.id} [{child_id}]{_in_parentheses(remarks)}{self._description(rsc)}:")
-        promoted: list[Node] = []
-        started: list[Node] = []
+        self.lines.begin_list(f"Clone Set: {rsc.id} [{child_id}]{_in_parentheses(remarks)}{self._description(rsc)}:")
+        promoted_nodes: list[Node] = []
+        started_nodes: list[Node] = []
         for child in rsc.children:
-            if inner is not None and not self._matches_filter(child, inner):
+            if child_filter is not None and not self._matches_filter(child, child_filter):
                 continue
             if self._has_own_line(rsc, child):
-                if not is_active(child, wholly=False) or runs_on_any(child, self.only_nodes):
-                    self.write(child, inner)
-            elif is_active(child, wholly=False):
+                if not is_active(child, fully=False) or runs_on_any(child, self.only_nodes):
+                    self.write(child, child_filter)
+            elif is_active(child, fully=False):
                 location = single_location(child)
                 assert location is not None
-                (promoted if current_role(child) > Role.UNPROMOTED else started).append(location)
-        if not self.shown.detail:
-            self._write_node_list("Promoted", promoted)
-            self._write_node_list("Unpromoted" if rsc.promotable else "Started", started)
-            if self.shown.inactive and not rsc.unique:
-                self._write_stopped_lists(rsc, len(promoted) + len(started))
-        self.lines.end()
+                (promoted_nodes if current_role(child) > Role.UNPROMOTED else started_nodes).append(location)
+        if not self.options.detail:
+            self._write_node_list("Promoted", promoted_nodes)
+            self._write_node_list("Unpromoted" if rsc.promotable else "Started", started_nodes)
+            if self.options.inactive and not rsc.unique:
+                self._write_stopped_lists(rsc, len(promoted_nodes) + len(started_nodes))
+        self.lines.end_list()
 
     def _has_own_line(self, clone: Resource, child: Resource) -> bool:
         """Return whether an instance gets its own line, instead of only its node's name in a list."""
-        partly = is_active(child, wholly=False)
-        if self.shown.detail:
+        is_partly_active = is_active(child, fully=False)
+        if self.options.detail:
             return True
         if clone.unique:
-            return partly or not child.removed
+            return is_partly_active or not child.removed
         if child.pending_task is not None and child.pending_task != "Monitoring":
             return True
-        if not partly:
+        if not is_partly_active:
             return False
         if has_flag_in_tree(child, "removed") or not all_managed(child) or has_flag_in_tree(child, "failed"):
             return True
-        if not is_active(child, wholly=True):
+        if not is_active(child, fully=True):
             return True
         location = single_location(child)
         return location is None or (not location.online and location.unclean)
@@ -194,17 +200,17 @@ class ResourceText:
     def _write_node_list(self, title: str, nodes: list[Node]) -> None:
         names = sorted({n.name for n in nodes if self.only_nodes is None or n.name in self.only_nodes}, key=name_key)
         if names:
-            self.lines.item(f"{title}: [ {' '.join(names)} ]")
+            self.lines.add_item(f"{title}: [ {' '.join(names)} ]")
 
-    def _write_stopped_lists(self, rsc: Resource, active: int) -> None:
+    def _write_stopped_lists(self, rsc: Resource, active_count: int) -> None:
         """List the nodes without a running instance, grouped by reason, if fewer instances run than clone-max allows."""
         assert rsc.clone is not None
-        if rsc.clone.clone_max <= active:
+        if rsc.clone.clone_max <= active_count:
             return
-        running = {node.index for node in nodes_of(rsc)}
+        running_indexes = {node.index for node in nodes_of(rsc)}
         by_reason: dict[str, list[Node]] = {}
         for node in self.ws.nodes:
-            if node.index in running or not self._may_be_listed(rsc, node):
+            if node.index in running_indexes or not self._may_be_listed(rsc, node):
                 continue
             reason = "Stopped (disabled)" if rsc.target_role is Role.STOPPED else "Stopped"
             probe = next((p for c in rsc.children if (p := failed_probe(self.ws, c, node.name)) is not None), None)
@@ -220,14 +226,14 @@ class ResourceText:
         """
         return node.index in (rsc.allowed or rsc.known_on)
 
-    def _write_bundle(self, rsc: Resource, only: Names) -> None:
+    def _write_bundle(self, rsc: Resource, name_filter: NameFilter) -> None:
         bundle = rsc.bundle
         assert bundle is not None
-        inner = None if only is not None and rsc.id in only else only
+        child_filter = None if name_filter is not None and rsc.id in name_filter else name_filter
         flags = ["unique"] * rsc.unique + collective_remarks(rsc)
         kind = "Container bundle set" if len(bundle.replicas) > 1 else "Container bundle"
         remarks = "".join(f" ({flag})" for flag in flags) + self._description(rsc)
-        self.lines.begin(f"{kind}: {rsc.id} [{bundle.image}]{remarks}:")
+        self.lines.begin_list(f"{kind}: {rsc.id} [{bundle.image}]{remarks}:")
         for replica in bundle.replicas:
             if (
                 self.only_nodes is not None
@@ -235,23 +241,27 @@ class ResourceText:
                 and not any(node.name in self.only_nodes for node in replica.container.running_on)
             ):
                 continue
-            parts = [part for part in replica_parts(replica) if inner is None or self._matches_filter(part, inner)]
-            if self.shown.detail or (
-                inner is not None and parts
+            parts = [
+                part
+                for part in replica_parts(replica)
+                if child_filter is None or self._matches_filter(part, child_filter)
+            ]
+            if self.options.detail or (
+                child_filter is not None and parts
             ):  # show the parts that match the filter, not the whole replica
                 self._write_replica_detail(replica, len(bundle.replicas), parts)
             elif parts:
                 self._write_replica(replica)
-        self.lines.end()
+        self.lines.end_list()
 
     def _write_replica_detail(self, replica: BundleReplica, count: int, parts: list[Resource]) -> None:
         if count > 1:
-            self.lines.begin(f"Replica[{replica.offset}]")
+            self.lines.begin_list(f"Replica[{replica.offset}]")
         else:
-            self.lines.indent()
+            self.lines.begin_untitled_list()
         for part in parts:
             self._write_primitive(part)
-        self.lines.end()
+        self.lines.end_list()
 
     def _write_replica(self, replica: BundleReplica) -> None:
         rsc = replica.child or replica.container
@@ -259,29 +269,29 @@ class ResourceText:
         if replica.ip_address:
             name += f" ({replica.ip_address})"
         node = replica.container.running_on[0] if replica.container.running_on and self.with_nodes else None
-        self.lines.item(self._format_line(rsc, name, node))
+        self.lines.add_item(self._format_line(rsc, name, node))
 
-    def write_brief(self, resources: list[Resource], *, by_node: bool = False, totals: bool = False) -> None:
-        """Write the number of active resources by agent and node. With `totals`, or if inactive ones are listed, add
+    def write_brief(self, resources: list[Resource], *, by_node: bool = False, with_totals: bool = False) -> None:
+        """Write the number of active resources by agent and node. With `with_totals`, or if inactive ones are listed, add
         the total.
         """
-        totals = totals or (self.shown.inactive and not by_node)
-        total: Counter[str] = Counter(r.agent for r in resources)
-        active: dict[str, Counter[str]] = {}
+        with_totals = with_totals or (self.options.inactive and not by_node)
+        count_by_agent: Counter[str] = Counter(r.agent for r in resources)
+        active_by_agent: dict[str, Counter[str]] = {}
         for rsc in resources:
-            if rsc.removed and not is_active(rsc, wholly=True):
-                total[rsc.agent] -= 1
+            if rsc.removed and not is_active(rsc, fully=True):
+                count_by_agent[rsc.agent] -= 1
                 continue
             for node in rsc.running_on:
                 if node.online or node.unclean or not rsc.managed:
-                    active.setdefault(rsc.agent, Counter())[node.name] += 1
-        for agent in sorted(total):
-            nodes = active.get(agent, Counter())
+                    active_by_agent.setdefault(rsc.agent, Counter())[node.name] += 1
+        for agent in sorted(count_by_agent):
+            nodes = active_by_agent.get(agent, Counter())
             for name in sorted(nodes, key=name_key):
-                count = f"{nodes[name]}/{total[agent]}" if totals else str(nodes[name])
-                self.lines.item(f"{count}\t({agent}):\tActive {'' if by_node else name}")
-            if not nodes and not by_node and self.shown.inactive and total[agent] > 0:
-                self.lines.item(f"0/{total[agent]}\t({agent}):\tActive")
+                count = f"{nodes[name]}/{count_by_agent[agent]}" if with_totals else str(nodes[name])
+                self.lines.add_item(f"{count}\t({agent}):\tActive {'' if by_node else name}")
+            if not nodes and not by_node and self.options.inactive and count_by_agent[agent] > 0:
+                self.lines.add_item(f"0/{count_by_agent[agent]}\t({agent}):\tActive")
 
 
 def _clone_child_id(rsc: Resource) -> str:
@@ -298,31 +308,29 @@ def _in_parentheses(remarks: list[str]) -> str:
 # have them.
 
 
-def write_storage_sets(status: ClusterStatus, lines: Lines) -> None:
+def write_storage_sets(status: ClusterStatus, lines: ListWriter) -> None:
     resource_by_id = status.ws.resource_by_id
     set_states = [
         state
-        for state in states(status.ws)
+        for state in storage_set_states(status.ws)
         if status.shows_resource(resource_by_id.get(state.storage_set.resource), state.storage_set.resource)
     ]
-    away = [
-        f"{state.storage_set.name}: {state.location_text}"
-        for state in set_states
-        if state.whereabouts is SetLocation.AWAY
+    away_lines = [
+        f"{state.storage_set.name}: {state.location_text}" for state in set_states if state.location is SetLocation.AWAY
     ]
     problems = [line for state in set_states for line in _format_problems(state)]
-    for title, items in (("Storage Sets Away From Home", away), ("Storage Sets With Problems", problems)):
+    for title, items in (("Storage Sets Away From Home", away_lines), ("Storage Sets With Problems", problems)):
         if items:
-            lines.section(title)
+            lines.begin_section(title)
             for item in items:
-                lines.item(item)
+                lines.add_item(item)
             lines.end_section()
 
 
 def _format_problems(state: SetState) -> Iterator[str]:
-    if state.worry:
-        yield state.worry
-    if state.node and not state.task:
-        for volume, missing in state.unserved.items():
+    if state.degraded_reason:
+        yield state.degraded_reason
+    if state.node and not state.pending_task:
+        for volume, missing in state.missing_resources.items():
             if missing:
                 yield f"{state.storage_set.name}: no client reaches the files of {volume}, because {missing[0]} does not run"

@@ -23,7 +23,7 @@ def display_id(rsc: Resource) -> str:
     return rsc.id if rsc.unique else rsc.xml.get("id") or rsc.history_id
 
 
-def is_active(rsc: Resource, *, wholly: bool) -> bool:
+def is_active(rsc: Resource, *, fully: bool) -> bool:
     """Return whether a resource is active.
 
     With `fully`, every part of a collective must be active; otherwise one active part is enough.
@@ -31,12 +31,12 @@ def is_active(rsc: Resource, *, wholly: bool) -> bool:
     if rsc.kind is ResourceVariant.PRIMITIVE:
         return any(node.unclean or node.online or not rsc.managed for node in rsc.running_on)
     if rsc.kind is ResourceVariant.BUNDLE:
-        parts = [is_active(part, wholly=wholly) for part in bundle_parts(rsc)]
-        return all(parts) if wholly else any(parts)
-    children = [is_active(child, wholly=wholly) for child in rsc.children]
+        parts = [is_active(part, fully=fully) for part in bundle_parts(rsc)]
+        return all(parts) if fully else any(parts)
+    children = [is_active(child, fully=fully) for child in rsc.children]
     if not any(children):
         return False
-    return all(children) if wholly else True
+    return all(children) if fully else True
 
 
 def is_bundle_connection(rsc: Resource) -> bool:
@@ -76,20 +76,24 @@ def nodes_of(rsc: Resource) -> list[Node]:
     return list(nodes_by_index.values())
 
 
-def runs_on_any(rsc: Resource, only: frozenset[str] | None) -> bool:
+def runs_on_any(rsc: Resource, node_names: frozenset[str] | None) -> bool:
     """Return whether the resource is active on one of the named nodes. None means no filter."""
-    return only is None or any(node.name in only for node in nodes_of(rsc))
+    return node_names is None or any(node.name in node_names for node in nodes_of(rsc))
 
 
 def current_node(rsc: Resource) -> Node | None:
     """Return the node to show for a primitive: prefer an online node, and the source of a migration over its target."""
-    best: Node | None = None
+    best_node: Node | None = None
     for node in rsc.running_on:
-        if best is None or (not best.online and node.online) or (best.unclean and not node.unclean and node.online):
-            best = node
+        if (
+            best_node is None
+            or (not best_node.online and node.online)
+            or (best_node.unclean and not node.unclean and node.online)
+        ):
+            best_node = node
     if rsc.partial_source is not None and rsc.partial_source in rsc.running_on:
         return rsc.partial_source
-    return best
+    return best_node
 
 
 def target_role_text(rsc: Resource) -> str | None:
@@ -97,8 +101,8 @@ def target_role_text(rsc: Resource) -> str | None:
 
     The value may be the resource's own, inherited, a default, or that of a collective's first child.
     """
-    own = rsc.meta.get("target-role")
-    return rsc.children[0].meta.get("target-role") if own is None and rsc.children else own
+    own_role = rsc.meta.get("target-role")
+    return rsc.children[0].meta.get("target-role") if own_role is None and rsc.children else own_role
 
 
 def is_disabled(rsc: Resource) -> bool:
@@ -188,7 +192,13 @@ def remarks(rsc: Resource, node: Node | None) -> list[str]:
 
 
 def format_primitive(
-    ws: WorkingSet, rsc: Resource, name: str, node: Node | None, *, with_node: bool = True, described: bool = False
+    ws: WorkingSet,
+    rsc: Resource,
+    name: str,
+    node: Node | None,
+    *,
+    with_node: bool = True,
+    with_description: bool = False,
 ) -> str:
     """Return a primitive's status line: `name (agent): State node (remarks) (description)`, with tabs around the agent.
 
@@ -214,7 +224,7 @@ def format_primitive(
     labels = remarks(rsc, node)
     if labels:
         text += f" ({', '.join(labels)})"
-    if described or not with_node or len(rsc.running_on) > 1:
+    if with_description or not with_node or len(rsc.running_on) > 1:
         text += description_text(rsc)
     if with_node and len(rsc.running_on) > 1:
         text += f" [ {' '.join(n.name for n in rsc.running_on)} ]"

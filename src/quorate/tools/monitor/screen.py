@@ -17,7 +17,7 @@ import tty
 from types import TracebackType
 
 _HOME, _CLEAR_LINE, _CLEAR_BELOW = "\033[H", "\033[K", "\033[J"
-_STYLE = re.compile(r"\033\[[\d;]*m")
+_ANSI_STYLE = re.compile(r"\033\[[\d;]*m")
 TERMINAL_CLOSED = ""  # returned by `read_key` when no more input can arrive
 
 
@@ -25,8 +25,8 @@ class Screen:
     """The terminal. Use it as a context manager, which restores the terminal settings on exit."""
 
     def __init__(self) -> None:
-        self._input = sys.stdin.fileno()
-        self._saved_settings = termios.tcgetattr(self._input)
+        self._input_fd = sys.stdin.fileno()
+        self._saved_settings = termios.tcgetattr(self._input_fd)
 
     def __enter__(self) -> Screen:
         return self
@@ -36,7 +36,7 @@ class Screen:
     ) -> None:
         with contextlib.suppress(termios.error):  # the terminal may be closed
             if self._is_in_foreground():
-                termios.tcsetattr(self._input, termios.TCSADRAIN, self._saved_settings)
+                termios.tcsetattr(self._input_fd, termios.TCSADRAIN, self._saved_settings)
 
     def show(self, text: str) -> None:
         """Draw a page over the previous one. A page that is too long keeps its top, where the banners are."""
@@ -54,10 +54,10 @@ class Screen:
             return None
         try:
             tty.setcbreak(
-                self._input, termios.TCSANOW
+                self._input_fd, termios.TCSANOW
             )  # set on every call: the shell may have changed the mode during a suspend (Ctrl+Z)
-            ready, _, _ = select.select([self._input], [], [], seconds)
-            return os.read(self._input, 1).decode(errors="replace") if ready else None
+            ready, _, _ = select.select([self._input_fd], [], [], seconds)
+            return os.read(self._input_fd, 1).decode(errors="replace") if ready else None
         except (OSError, termios.error):  # the terminal is closed
             return TERMINAL_CLOSED
 
@@ -66,18 +66,18 @@ class Screen:
         stopped.
         """
         try:
-            return os.tcgetpgrp(self._input) == os.getpgrp()
+            return os.tcgetpgrp(self._input_fd) == os.getpgrp()
         except OSError:
             return True
 
 
 def truncate_to_screen(lines: list[str], columns: int, rows: int) -> list[str]:
     """Return the lines that fit on the screen. If some do not fit, end with a line that says how many were left out."""
-    heights = [max(1, -(-len(_STYLE.sub("", line).expandtabs()) // max(1, columns))) for line in lines]
+    heights = [max(1, -(-len(_ANSI_STYLE.sub("", line).expandtabs()) // max(1, columns))) for line in lines]
     if sum(heights) <= rows:
         return lines
-    kept, used = 0, 1
-    while kept < len(lines) and used + heights[kept] <= rows:
-        used += heights[kept]
-        kept += 1
-    return [*lines[:kept], f"... {len(lines) - kept} more lines: `crm_mon -1` shows all"]
+    kept_lines, used_rows = 0, 1
+    while kept_lines < len(lines) and used_rows + heights[kept_lines] <= rows:
+        used_rows += heights[kept_lines]
+        kept_lines += 1
+    return [*lines[:kept_lines], f"... {len(lines) - kept_lines} more lines: `crm_mon -1` shows all"]

@@ -26,12 +26,12 @@ from quorate.model.values import parse_digits, parse_integer, parse_score
 from quorate.model.words import in_words
 
 from .formatting import newest_first
-from .headlines import first_lines, headlines
-from .options import ShownParts
+from .headlines import headlines, top_lines
+from .options import DisplayOptions
 from .resources import bundle_parts, display_id, masked_code
 
-COUNTS_BY_OPERATION = [3, 0, 13]  # the first CRM feature set that counts failures per operation
-HIDDEN_ATTRIBUTES = ("fail-count-", "last-failure-", "shutdown", "terminate", "standby", "#")
+PER_OPERATION_FEATURE_SET = [3, 0, 13]  # the first CRM feature set that counts failures per operation
+HIDDEN_ATTRIBUTE_PREFIXES = ("fail-count-", "last-failure-", "shutdown", "terminate", "standby", "#")
 
 
 class ClusterStatus(msgspec.Struct, kw_only=True):
@@ -40,11 +40,11 @@ class ClusterStatus(msgspec.Struct, kw_only=True):
     ws: WorkingSet
     now: int  # wall-clock time of the snapshot, in seconds
     reply: protocol.StatusReply | None = None  # None if the CIB does not come from a live cluster
-    shown: ShownParts
+    options: DisplayOptions
     node_names: frozenset[str] | None = None  # names that pass the node filter; None for all
     resource_names: frozenset[str] | None = None  # names that pass the resource filter; None for all
     # ids of resources blocked by a lost ticket; the summary counts only those blocked by failures
-    frozen: frozenset[str] = frozenset()
+    blocked_by_ticket: frozenset[str] = frozenset()
 
     @property
     def cib(self) -> etree._Element:
@@ -77,7 +77,7 @@ class ClusterStatus(msgspec.Struct, kw_only=True):
     @property
     def outages(self) -> tuple[str, ...]:
         """The headlines that report what is down."""
-        return () if self.reply is None else headlines(self.cib, self.now, self.reply, is_down=True)
+        return () if self.reply is None else headlines(self.cib, self.now, self.reply, outages_only=True)
 
     @property
     def banners(self) -> tuple[str, ...]:
@@ -87,9 +87,9 @@ class ClusterStatus(msgspec.Struct, kw_only=True):
         return (*self.reply.banners, *self._invalid_value_banners)
 
     @property
-    def first_lines(self) -> tuple[str, ...]:
+    def top_lines(self) -> tuple[str, ...]:
         """The headlines and banners, most important first."""
-        return () if self.reply is None else first_lines(self.cib, self.now, self.reply, self._invalid_value_banners)
+        return () if self.reply is None else top_lines(self.cib, self.now, self.reply, self._invalid_value_banners)
 
     @property
     def _invalid_value_banners(self) -> tuple[str, ...]:
@@ -99,7 +99,7 @@ class ClusterStatus(msgspec.Struct, kw_only=True):
 class HistoryOperation(msgspec.Struct, frozen=True, kw_only=True):
     """One operation in a resource's history on a node."""
 
-    call: str
+    call_id: str
     task: str  # "probe" for a monitor without interval
     rc: int
     interval_ms: int
@@ -130,7 +130,7 @@ class ShownFailure(msgspec.Struct, frozen=True, kw_only=True):
     node: str
     rc: int
     status: int
-    call: str
+    call_id: str
     reason: str
     last_change: int | None
     exec_ms: int | None
@@ -151,32 +151,34 @@ class Ban(msgspec.Struct, frozen=True, kw_only=True):
     promoted_only: bool
 
 
-def build(
-    cib: etree._Element, now: int, *, reply: protocol.StatusReply | None = None, shown: ShownParts | None = None
+def build_status(
+    cib: etree._Element, now: int, *, reply: protocol.StatusReply | None = None, options: DisplayOptions | None = None
 ) -> ClusterStatus:
     """Build the status from a CIB and, for a live cluster, the manager's reply.
 
     Raises CommandFailed(105) if a filter names nothing known.
     """
     ws = unpack(cib, now)
-    shown = shown or ShownParts()
-    blocked = {rsc.id for rsc in ws.all_resources if rsc.blocked}
+    options = options or DisplayOptions()
+    already_blocked = {rsc.id for rsc in ws.all_resources if rsc.blocked}
     # the effect of a lost ticket on its resources is shown along with the tickets
-    if shown.has("tickets") or shown.has("bans"):
+    if options.has_section("tickets") or options.has_section("bans"):
         for element in cib.iterfind("configuration/constraints/rsc_ticket"):
             unpack_ticket(ws, element)
-    for facts in reply.nodes if reply is not None else ():
-        node = ws.node_by_name.get(facts.name)
-        if node is not None and node.feature_set is None and facts.feature_set:
-            node.feature_set = facts.feature_set
+    for node_status in reply.nodes if reply is not None else ():
+        node = ws.node_by_name.get(node_status.name)
+        if node is not None and node.feature_set is None and node_status.feature_set:
+            node.feature_set = node_status.feature_set
     return ClusterStatus(
         ws=ws,
         now=now,
         reply=reply,
-        shown=shown,
-        node_names=_node_names(ws, shown.only_node),
-        resource_names=_expand_filter(ws, shown.only_resource),
-        frozen=frozenset(rsc.id for rsc in ws.all_resources if rsc.blocked and rsc.id not in blocked),
+        options=options,
+        node_names=_node_names(ws, options.only_node),
+        resource_names=_expand_filter(ws, options.only_resource),
+        blocked_by_ticket=frozenset(
+            rsc.id for rsc in ws.all_resources if rsc.blocked and rsc.id not in already_blocked
+        ),
     )
 
 
@@ -252,7 +254,7 @@ def is_mixed_version(status: ClusterStatus) -> bool:
 
 def attributes_of(node: Node) -> list[tuple[str, str]]:
     """Return the node attributes to show, sorted by name. Internal attributes are left out."""
-    return sorted((n, v) for n, v in node.attributes.items() if not n.startswith(HIDDEN_ATTRIBUTES))
+    return sorted((n, v) for n, v in node.attributes.items() if not n.startswith(HIDDEN_ATTRIBUTE_PREFIXES))
 
 
 def expected_pingd(status: ClusterStatus, node: Node, name: str) -> int | None:
@@ -267,9 +269,9 @@ def expected_pingd(status: ClusterStatus, node: Node, name: str) -> int | None:
         parameters = parameters_of(rsc)
         if parameters.get("name", "pingd") != name:
             continue
-        hosts = len(parameters.get("host_list", "").split())
+        host_count = len(parameters.get("host_list", "").split())
         multiplier = parameters.get("multiplier", "1")
-        return hosts * parse_digits(multiplier) if multiplier.isdecimal() else hosts
+        return host_count * parse_digits(multiplier) if multiplier.isdecimal() else host_count
     return None
 
 
@@ -303,17 +305,17 @@ def _history(status: ClusterStatus, node: Node, entry: etree._Element, operation
     rsc = find_by_history(status.ws, name, node)
     if not status.shows_resource(rsc, name) and (rsc is None or not _is_shown_with_others(status, rsc)):
         return None
-    shown = tuple(_operations(entry)) if operations else ()
-    count, last = fail_count(node, name, status.cib.get("crm_feature_set"))
-    if operations and not shown or not operations and (count <= 0 or rsc is None):
+    shown_operations = tuple(_operations(entry)) if operations else ()
+    count, last_failure = fail_count(node, name, status.cib.get("crm_feature_set"))
+    if operations and not shown_operations or not operations and (count <= 0 or rsc is None):
         return None
     return ResourceHistory(
         id=display_id(rsc) if rsc is not None else name,
         resource=rsc,
         threshold=rsc.migration_threshold if rsc is not None else 0,
         fail_count=count,
-        last_failure=last,
-        operations=shown,
+        last_failure=last_failure,
+        operations=shown_operations,
     )
 
 
@@ -349,24 +351,24 @@ def _operations(entry: etree._Element) -> list[HistoryOperation]:
     operations = []
     for xml in entry.iterfind("lrm_rsc_op"):
         task = xml.get("operation", "")
-        interval_ms = _number(xml.get("interval-ms") or xml.get("interval")) or 0
-        rc = _number(xml.get("rc-code"))
+        interval_ms = _parse_optional_int(xml.get("interval-ms") or xml.get("interval")) or 0
+        rc = _parse_optional_int(xml.get("rc-code"))
         if task == "monitor" and interval_ms == 0:
             task = "probe"
         if task == "notify" or (task == "probe" and rc == 7):
             continue
         operations.append(
             HistoryOperation(
-                call=xml.get("call-id", "0"),
+                call_id=xml.get("call-id", "0"),
                 task=task,
                 rc=rc if rc is not None else -1,
                 interval_ms=interval_ms,
-                last_change=_number(xml.get("last-rc-change")),
+                last_change=_parse_optional_int(xml.get("last-rc-change")),
                 exec_ms=xml.get("exec-time"),
                 queue_ms=xml.get("queue-time"),
             )
         )
-    operations.sort(key=lambda op: _number(op.call) or 0)
+    operations.sort(key=lambda op: _parse_optional_int(op.call_id) or 0)
     return operations
 
 
@@ -376,8 +378,8 @@ def fail_count(node: Node, name: str, feature_set: str | None = None) -> tuple[i
     Both come from node attributes, whether expired or not. Clusters up to feature set 3.0.12 counted per resource, so
     per-operation counts in their status are ignored.
     """
-    by_operation = _version_numbers(feature_set) >= COUNTS_BY_OPERATION
-    total, last = 0, 0
+    by_operation = _version_numbers(feature_set) >= PER_OPERATION_FEATURE_SET
+    total, last_failure = 0, 0
     for key, value in node.attributes.items():
         for prefix in ("fail-count-", "last-failure-"):
             if not key.startswith(prefix):
@@ -388,18 +390,18 @@ def fail_count(node: Node, name: str, feature_set: str | None = None) -> tuple[i
             if resource != name and resource.partition(":")[0] != name:
                 continue
             if prefix == "fail-count-":
-                number = 1_000_000 if value in ("INFINITY", "+INFINITY") else _number(value) or 0
+                number = 1_000_000 if value in ("INFINITY", "+INFINITY") else _parse_optional_int(value) or 0
                 total = min(1_000_000, total + number)
             else:
-                last = max(last, _number(value) or 0)
-    return total, last
+                last_failure = max(last_failure, _parse_optional_int(value) or 0)
+    return total, last_failure
 
 
 def _version_numbers(version: str | None) -> list[int]:
     return [parse_digits(part) for part in re.findall(r"\d+", version or "")]
 
 
-def _number(text: str | None) -> int | None:
+def _parse_optional_int(text: str | None) -> int | None:
     return None if text is None else parse_integer(text)
 
 
@@ -422,17 +424,17 @@ def failures(status: ClusterStatus) -> list[ShownFailure]:
             ShownFailure(
                 key=key,
                 has_key=xml.get("operation_key") is not None,
-                resource=_resource_in(key, operation.history_id),
+                resource=_resource_from_key(key, operation.history_id),
                 task=operation.task,
                 interval_ms=operation.interval_ms,
                 node=node.name,
                 rc=operation.rc,
-                status=_number(xml.get("op-status")) or 0,
-                call=xml.get("call-id", "0"),
+                status=_parse_optional_int(xml.get("op-status")) or 0,
+                call_id=xml.get("call-id", "0"),
                 reason=operation.exit_reason or "",
                 last_change=operation.last_change,
-                exec_ms=_number(xml.get("exec-time")),
-                queue_ms=_number(xml.get("queue-time")),
+                exec_ms=_parse_optional_int(xml.get("exec-time")),
+                queue_ms=_parse_optional_int(xml.get("queue-time")),
                 raw_reason=xml.get("exit-reason", "none"),
                 exec_text=xml.get("exec-time"),
                 queue_text=xml.get("queue-time"),
@@ -442,7 +444,7 @@ def failures(status: ClusterStatus) -> list[ShownFailure]:
     return shown_failures
 
 
-def _resource_in(key: str, fallback: str) -> str:
+def _resource_from_key(key: str, fallback: str) -> str:
     """Return the resource name in an operation key of the form NAME_TASK_INTERVAL."""
     head, _, interval = key.rpartition("_")
     if not interval.isdecimal():
@@ -460,15 +462,15 @@ def bans(status: ClusterStatus) -> list[Ban]:
     shown_bans = []
     constraints = status.cib.findall("configuration/constraints/rsc_location")
     for location in reversed(constraints):
-        if not location.get("id", "").startswith(status.shown.ban_prefix):
+        if not location.get("id", "").startswith(status.options.ban_prefix):
             continue
         for rsc in reversed(located_resources(status.ws, location)):
             if not status.shows_resource(rsc):
                 continue
-            for id, node, weight, promoted in reversed(list(weights_of(status.ws, location))):
+            for id, node, weight, promoted_only in reversed(list(weights_of(status.ws, location))):
                 if weight < 0:
                     shown_bans.append(
-                        Ban(id=id, resource=rsc.id, node=node.name, weight=weight, promoted_only=promoted)
+                        Ban(id=id, resource=rsc.id, node=node.name, weight=weight, promoted_only=promoted_only)
                     )
     return shown_bans
 
@@ -489,19 +491,19 @@ def located_resources(ws: WorkingSet, location: etree._Element) -> list[Resource
     names += [ref.get("id") for ref in location.iterfind("resource_set/resource_ref")]
     pattern = location.get("rsc-pattern")
     if pattern:
-        negated = pattern.startswith("!")
+        is_negated = pattern.startswith("!")
         try:
             expression = compile_pattern(pattern.removeprefix("!"))
         except PatternError:  # the scheduler also skips the constraint, and reports that
             return []
-        names += [r.id for r in ws.resources if (expression.search(r.id) is not None) != negated]
-    resolved: list[Resource] = []
+        names += [r.id for r in ws.resources if (expression.search(r.id) is not None) != is_negated]
+    resources: list[Resource] = []
     for name in names:
         for resource_id in ws.tags.get(name or "", None) or ws.templates.get(name or "", None) or [name or ""]:
             rsc = ws.resource_by_id.get(resource_id)
             if rsc is not None:
-                resolved.append(rsc)
-    return resolved
+                resources.append(rsc)
+    return resources
 
 
 def weights_of(ws: WorkingSet, location: etree._Element) -> Iterator[tuple[str, Node, int, bool]]:
@@ -509,21 +511,21 @@ def weights_of(ws: WorkingSet, location: etree._Element) -> Iterator[tuple[str, 
 
     The constraint either names its node or has rules, which are evaluated for the current time.
     """
-    promoted = (location.get("role") or "").lower() in ("master", "promoted")
+    promoted_only = (location.get("role") or "").lower() in ("master", "promoted")
     if location.get("node"):
         node = ws.node_by_name.get(location.get("node", ""))
         if node is not None:
-            yield location.get("id", ""), node, parse_score(location.get("score"), 0) or 0, promoted
+            yield location.get("id", ""), node, parse_score(location.get("score"), 0) or 0, promoted_only
         return
     for rule in location.iterfind("rule"):
         weight = parse_score(rule.get("score"), 0) or 0
-        role = (rule.get("role") or "").lower() in ("master", "promoted")
+        is_promoted_rule = (rule.get("role") or "").lower() in ("master", "promoted")
         nodes = sorted_nodes(ws)
         for node in (
             reversed(nodes) if (rule.get("boolean-op") or "").lower() == "or" else nodes
         ):  # the same order as Pacemaker
             if evaluate_rule(rule, RuleInput(now=ws.now, node_attributes=_rule_attributes(node))):
-                yield rule.get("id", ""), node, weight, role
+                yield rule.get("id", ""), node, weight, is_promoted_rule
 
 
 def _rule_attributes(node: Node) -> dict[str, str]:
@@ -538,7 +540,7 @@ def _rule_attributes(node: Node) -> dict[str, str]:
 def all_fences(status: ClusterStatus) -> list[protocol.FenceRecord]:
     """Return the fencing events, newest first. Below fence history level 3, keep only the latest of each kind."""
     records = newest_first(r for r in (status.reply.fences if status.reply else ()) if status.shows_node(r.target))
-    if status.shown.fence_level >= 3:
+    if status.options.fence_level >= 3:
         return records
     latest: dict[tuple[str, str, str, str], protocol.FenceRecord] = {}
     for record in records:
@@ -546,7 +548,7 @@ def all_fences(status: ClusterStatus) -> list[protocol.FenceRecord]:
     return list(latest.values())
 
 
-def fences(
+def fences_by_state(
     status: ClusterStatus,
 ) -> tuple[list[protocol.FenceRecord], list[protocol.FenceRecord], list[protocol.FenceRecord]]:
     """Return the failed, pending and successful fencing events, each list newest first."""

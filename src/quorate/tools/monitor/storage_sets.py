@@ -23,13 +23,13 @@ class SetLocation(enum.Enum):
 
     HOME = "home"
     AWAY = "away"  # taken over by another controller
-    HOMELESS = "no-home"  # running, but no home node is configured
-    TWICE = "twice"  # active on more than one node
+    NO_HOME = "no-home"  # running, but no home node is configured
+    MULTIPLE_ACTIVE = "twice"  # active on more than one node
     STOPPED = "stopped"
     UNKNOWN = "unknown"
 
 
-class Cache(enum.Enum):
+class CacheMode(enum.Enum):
     """The write cache mode, which determines what the acknowledgement of a client's write means.
 
     The agent switches to write-through whenever the mirror or the RAID is degraded.
@@ -41,80 +41,90 @@ class Cache(enum.Enum):
     UNKNOWN = "unknown"
 
 
-class Path(msgspec.Struct, frozen=True, kw_only=True):
+class VolumePath(msgspec.Struct, frozen=True, kw_only=True):
     """A controller through which clients reach a volume."""
 
     node: str
-    is_best: bool  # the set runs on this controller; the other controller forwards all I/O to it
-    worry: str = ""  # why the path does not work at the moment, or ""
+    is_direct: bool  # the set runs on this controller; the other controller forwards all I/O to it
+    degraded_reason: str = ""  # why the path does not work at the moment, or ""
 
 
 class SetState(msgspec.Struct, frozen=True, kw_only=True):
     """The state of one storage set."""
 
     storage_set: StorageSet  # the set as configured
-    whereabouts: SetLocation
+    location: SetLocation
     node: str = ""  # where the set runs or was last seen; "" for nowhere
-    task: str = ""  # "Starting" or "Stopping" while that action is in flight
+    pending_task: str = ""  # "Starting" or "Stopping" while that action is in flight
     # interface -> node -> has link; None if not checked yet
     ports: Mapping[str, Mapping[str, bool | None]] = {}
-    paths: Mapping[str, tuple[Path, ...]] = {}  # by volume name
+    paths: Mapping[str, tuple[VolumePath, ...]] = {}  # by volume name
     # by NFS share name: the resources that clients need and that are not running
-    unserved: Mapping[str, tuple[str, ...]] = {}
+    missing_resources: Mapping[str, tuple[str, ...]] = {}
     # volumes that clients may still reach through a lost, unfenced controller
-    unsure: frozenset[str] = frozenset()
+    uncertain_volumes: frozenset[str] = frozenset()
     # why the running set is degraded, from the last monitor; "" if healthy, None if there is no result yet
-    worry: str | None = None
+    degraded_reason: str | None = None
 
     @property
-    def cache(self) -> Cache:
+    def cache(self) -> CacheMode:
         if not self.storage_set.journal:
-            return Cache.NONE
-        return Cache.UNKNOWN if self.worry is None else Cache.WRITE_THROUGH if self.worry else Cache.WRITE_BACK
+            return CacheMode.NONE
+        return (
+            CacheMode.UNKNOWN
+            if self.degraded_reason is None
+            else CacheMode.WRITE_THROUGH
+            if self.degraded_reason
+            else CacheMode.WRITE_BACK
+        )
 
     @property
     def location_text(self) -> str:
         """The set's location as a phrase, without the set's name."""
         home, node = self.storage_set.home, self.node
-        match self.whereabouts:
+        match self.location:
             case SetLocation.HOME:
                 text = f"on {node}, its home"
             case SetLocation.AWAY:
                 text = f"on {node}, taken over from {home}, not given back"
-            case SetLocation.HOMELESS:
+            case SetLocation.NO_HOME:
                 text = f"on {node}; it has no home"
-            case SetLocation.TWICE:
+            case SetLocation.MULTIPLE_ACTIVE:
                 text = f"on {node} at once, which damages data"
             case SetLocation.STOPPED:
                 text = "runs nowhere"
             case SetLocation.UNKNOWN:
                 text = f"not known: {node} does not answer and is not fenced yet"
-        return f"{text} ({self.task.lower()})" if self.task else text
+        return f"{text} ({self.pending_task.lower()})" if self.pending_task else text
 
 
-def states(ws: WorkingSet) -> list[SetState]:
+def storage_set_states(ws: WorkingSet) -> list[SetState]:
     """Return the states of all storage sets, sorted by name."""
     return [
-        _state(ws, storage_set)
+        _set_state(ws, storage_set)
         for storage_set in sorted(storage_of(ws.cib).sets, key=lambda storage_set: storage_set.name)
     ]
 
 
-def _state(ws: WorkingSet, storage_set: StorageSet) -> SetState:
+def _set_state(ws: WorkingSet, storage_set: StorageSet) -> SetState:
     resource = ws.resource_by_id.get(storage_set.resource)
     active_nodes = resource.running_on if resource is not None else []
     location, node = _locate_set(ws, storage_set, active_nodes)
     paths = {volume.name: _paths(ws, volume.front) for volume in storage_set.volumes}
-    unserved = {share.name: _missing_resources(ws, share) for share in storage_set.shares}
-    unsure = {volume.name for volume in storage_set.volumes if _is_unsure(ws, volume.front, paths[volume.name])}
-    unsure |= {
-        share.name for share in storage_set.shares if not unserved[share.name] and _inactive_resources(ws, share)
+    missing_resources = {share.name: _missing_resources(ws, share) for share in storage_set.shares}
+    uncertain_volumes = {
+        volume.name for volume in storage_set.volumes if _is_reachability_unknown(ws, volume.front, paths[volume.name])
+    }
+    uncertain_volumes |= {
+        share.name
+        for share in storage_set.shares
+        if not missing_resources[share.name] and _inactive_resources(ws, share)
     }
     return SetState(
         storage_set=storage_set,
-        whereabouts=location,
+        location=location,
         node=node,
-        task=(resource.pending_task or "")
+        pending_task=(resource.pending_task or "")
         if resource is not None and resource.pending_task in ("Starting", "Stopping")
         else "",
         ports={
@@ -122,9 +132,9 @@ def _state(ws: WorkingSet, storage_set: StorageSet) -> SetState:
             for port in storage_set.ports
         },
         paths=paths,
-        unserved=unserved,
-        unsure=frozenset(unsure),
-        worry=_degraded_reason(ws, storage_set.resource, node),
+        missing_resources=missing_resources,
+        uncertain_volumes=frozenset(uncertain_volumes),
+        degraded_reason=_degraded_reason(ws, storage_set.resource, node),
     )
 
 
@@ -133,17 +143,17 @@ def controllers(ws: WorkingSet) -> list[Node]:
 
 
 def _locate_set(ws: WorkingSet, storage_set: StorageSet, active_nodes: list[Node]) -> tuple[SetLocation, str]:
-    lost = [node.name for node in active_nodes if _is_lost(node)]
-    if lost:
-        return SetLocation.UNKNOWN, lost[0]
+    lost_nodes = [node.name for node in active_nodes if _is_lost(node)]
+    if lost_nodes:
+        return SetLocation.UNKNOWN, lost_nodes[0]
     if len(active_nodes) > 1:
-        return SetLocation.TWICE, " and ".join(sorted(node.name for node in active_nodes))
+        return SetLocation.MULTIPLE_ACTIVE, " and ".join(sorted(node.name for node in active_nodes))
     if not active_nodes:
         lost_controllers = [node.name for node in controllers(ws) if _is_lost(node)]
         return (SetLocation.UNKNOWN, lost_controllers[0]) if lost_controllers else (SetLocation.STOPPED, "")
     node = active_nodes[0].name
     return (
-        SetLocation.HOMELESS
+        SetLocation.NO_HOME
         if not storage_set.home
         else SetLocation.HOME
         if node == storage_set.home
@@ -163,9 +173,9 @@ def _may_run(ws: WorkingSet, rsc: Resource | None) -> bool:
     )
 
 
-def _degraded_reason(ws: WorkingSet, resource: str, name: str) -> str | None:
+def _degraded_reason(ws: WorkingSet, resource: str, node_name: str) -> str | None:
     """Return why the resource is degraded on a node: "" if it is healthy, None if that is not known."""
-    node = ws.node_by_name.get(name)
+    node = ws.node_by_name.get(node_name)
     return None if node is None or not node.online else degraded_reason(ws.cib, resource, node.id)
 
 
@@ -174,17 +184,17 @@ def _has_link(node: Node, attribute: str) -> bool | None:
     return None if value is None else value not in ("0", "")
 
 
-def _paths(ws: WorkingSet, export_id: str) -> tuple[Path, ...]:
+def _paths(ws: WorkingSet, export_id: str) -> tuple[VolumePath, ...]:
     """Return the paths to a volume, with the direct one first."""
-    active = [
+    active_instances = [
         (rsc.role is not Role.PROMOTED, node.name)
         for rsc in _instances(ws, export_id)
         for node in rsc.running_on
         if node.online
     ]
     return tuple(
-        Path(node=name, is_best=not is_other, worry=_degraded_reason(ws, export_id, name) or "")
-        for is_other, name in sorted(active)
+        VolumePath(node=name, is_direct=not is_indirect, degraded_reason=_degraded_reason(ws, export_id, name) or "")
+        for is_indirect, name in sorted(active_instances)
     )
 
 
@@ -192,19 +202,19 @@ def _instances(ws: WorkingSet, export_id: str) -> list[Resource]:
     return [rsc for rsc in ws.all_resources if rsc.id.partition(":")[0] == export_id]
 
 
-def _is_unsure(ws: WorkingSet, export_id: str, paths: tuple[Path, ...]) -> bool:
+def _is_reachability_unknown(ws: WorkingSet, export_id: str, paths: tuple[VolumePath, ...]) -> bool:
     """Return whether clients may still reach a volume through a lost controller.
 
     This is not the case if an online controller has the direct path, because the other controller forwards all I/O to
     that one.
     """
-    return not any(path.is_best for path in paths) and any(_may_run(ws, rsc) for rsc in _instances(ws, export_id))
+    return not any(path.is_direct for path in paths) and any(_may_run(ws, rsc) for rsc in _instances(ws, export_id))
 
 
 def _inactive_resources(ws: WorkingSet, share: Share) -> list[str]:
     """Return the ids of the share's resources that run on no online controller."""
-    needed = [(name, ws.resource_by_id.get(name)) for name in (share.mount, share.export, *share.addresses)]
-    return [name for name, rsc in needed if rsc is None or not any(node.online for node in rsc.running_on)]
+    required_resources = [(name, ws.resource_by_id.get(name)) for name in (share.mount, share.export, *share.addresses)]
+    return [name for name, rsc in required_resources if rsc is None or not any(node.online for node in rsc.running_on)]
 
 
 def _missing_resources(ws: WorkingSet, share: Share) -> tuple[str, ...]:

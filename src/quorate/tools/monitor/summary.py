@@ -15,6 +15,7 @@ from .status import ClusterStatus, is_mixed_version
 
 class Summary(msgspec.Struct, frozen=True, kw_only=True):
     """The values that crm_mon shows under "Cluster Summary"."""
+
     stack: str
     pacemaker_running: bool
     dc: Node | None
@@ -25,45 +26,45 @@ class Summary(msgspec.Struct, frozen=True, kw_only=True):
     change_user: str
     change_client: str
     change_origin: str
-    nodes: int
-    instances: int
-    disabled: int
-    blocked: int
+    node_count: int
+    instance_count: int
+    disabled_count: int
+    blocked_count: int
 
 
 def summarize(status: ClusterStatus) -> Summary:
     ws, root = status.ws, status.cib
-    live = status.reply is not None
+    is_live = status.reply is not None
     dc = ws.dc
     if status.reply is not None:
         dc = ws.node_by_name.get(status.reply.dc or "")
-    quorate = status.reply.quorate if status.reply is not None else is_true(root.get("have-quorum"))
-    counts = _Counts(frozen=status.frozen)
+    has_quorum = status.reply.quorate if status.reply is not None else is_true(root.get("have-quorum"))
+    counts = _Counts(blocked_by_ticket=status.blocked_by_ticket)
     for rsc in ws.resources:
         counts.add(rsc)
     return Summary(
         stack=(status.reply.engine if status.reply is not None else "")
         or ws.options.cluster_infrastructure
         or "unknown",
-        pacemaker_running=live,
+        pacemaker_running=is_live,
         dc=dc,
         dc_version=ws.options.dc_version
         or (f"quorate-{status.reply.version}" if status.reply is not None and status.reply.version else "unknown"),
-        has_quorum=quorate,
+        has_quorum=has_quorum,
         mixed_version=is_mixed_version(status),
         last_change=root.get("cib-last-written", ""),
         change_user=root.get("update-user", ""),
         change_client=root.get("update-client", ""),
         change_origin=root.get("update-origin", ""),
-        nodes=len(ws.nodes),
-        instances=counts.instances,
-        disabled=counts.disabled,
-        blocked=counts.blocked,
+        node_count=len(ws.nodes),
+        instance_count=counts.instances,
+        disabled_count=counts.disabled,
+        blocked_count=counts.blocked,
     )
 
 
 class _Counts(msgspec.Struct):
-    frozen: frozenset[str]  # ids of resources blocked by a lost ticket, which are not counted as blocked
+    blocked_by_ticket: frozenset[str]  # ids of resources blocked by a lost ticket, which are not counted as blocked
     instances: int = 0
     disabled: int = 0
     blocked: int = 0
@@ -77,4 +78,4 @@ class _Counts(msgspec.Struct):
         elif not rsc.removed or rsc.role > Role.STOPPED:
             self.instances += 1
             self.disabled += is_disabled(rsc)
-            self.blocked += rsc.blocked and rsc.id not in self.frozen
+            self.blocked += rsc.blocked and rsc.id not in self.blocked_by_ticket

@@ -4,24 +4,24 @@ from __future__ import annotations
 
 from quorate.core.scheduler.working_set import Node, WorkingSet
 from quorate.model.cib.failures import failed_resource
-from quorate.model.escaping import one_line
+from quorate.model.escaping import escape_one_line
 from quorate.model.messages import protocol
 from quorate.model.promise_summary import summarize_promises
 from quorate.model.words import in_words
 
 from . import resource_text
 from .formatting import (
-    Lines,
+    ListWriter,
+    format_count,
     format_ctime,
     format_interval,
     format_iso_time,
     format_later_resolution,
     newest_first,
-    plural,
     rc_text,
     status_text,
 )
-from .resource_text import ResourceText
+from .resource_text import ResourceListWriter
 from .resources import display_id, format_primitive, is_bundle_connection
 from .status import (
     ClusterStatus,
@@ -34,7 +34,7 @@ from .status import (
     expected_pingd,
     failures,
     feature_set_of,
-    fences,
+    fences_by_state,
     histories,
     shown_nodes,
     sorted_nodes,
@@ -42,85 +42,93 @@ from .status import (
 )
 from .summary import summarize
 
-BANNER_MARK = "!!"
+BANNER_PREFIX = "!!"
 RECENT_FENCING_S = 24 * 3600  # how long a fencing caused by a failed resource is shown by default
 
 
 def render(status: ClusterStatus) -> str:
     """Return the status as text: the banners first, then the sections in crm_mon's order."""
-    lines = Lines()
-    for banner in status.first_lines:
-        lines.raw(f"{BANNER_MARK} {banner}")
-    shown = status.shown
-    if shown.any_summary or summarize(status).dc is None:
+    lines = ListWriter()
+    for banner in status.top_lines:
+        lines.add_line(f"{BANNER_PREFIX} {banner}")
+    options = status.options
+    if options.has_summary or summarize(status).dc is None:
         _write_summary(status, lines)
-    if shown.has("nodes"):
+    if options.has_section("nodes"):
         _write_nodes(status, lines)
-    if shown.has("resources"):
+    if options.has_section("resources"):
         _resource_writer(status, lines).write_list()
         resource_text.write_storage_sets(status, lines)
-    if shown.has("attributes"):
+    if options.has_section("attributes"):
         _write_attributes(status, lines)
-    if shown.has("operations") or shown.has("failcounts"):
+    if options.has_section("operations") or options.has_section("failcounts"):
         _write_histories(status, lines)
-    if shown.has("failures"):
+    if options.has_section("failures"):
         _write_failures(status, lines)
-    failed, pending, successes = fences(status)
-    if shown.fence_level and shown.has("fencing-failed") and failed:
-        _write_fencing(status, lines, "Failed Fencing Actions", failed)
-    if shown.has("tickets"):
+    failed_fencings, pending_fencings, successful_fencings = fences_by_state(status)
+    if options.fence_level and options.has_section("fencing-failed") and failed_fencings:
+        _write_fencing(status, lines, "Failed Fencing Actions", failed_fencings)
+    if options.has_section("tickets"):
         _write_tickets(status, lines)
-    if shown.has("bans"):
+    if options.has_section("bans"):
         _write_bans(status, lines)
-    if shown.fence_level and shown.has("fencing-pending") and pending:
-        _write_fencing(status, lines, "Pending Fencing Actions", pending)
-    if shown.fence_level == 1:
-        successes = [record for record in successes if _is_recent_failure_fencing(record, status.now)]
+    if options.fence_level and options.has_section("fencing-pending") and pending_fencings:
+        _write_fencing(status, lines, "Pending Fencing Actions", pending_fencings)
+    if options.fence_level == 1:
+        successful_fencings = [
+            record for record in successful_fencings if _is_recent_failure_fencing(record, status.now)
+        ]
     if (
-        shown.fence_level
-        and shown.has("fencing-succeeded" if shown.fence_level > 1 else "fencing-failed")
-        and successes
+        options.fence_level
+        and options.has_section("fencing-succeeded" if options.fence_level > 1 else "fencing-failed")
+        and successful_fencings
     ):
-        _write_fencing(status, lines, "Fencing History", successes)
+        _write_fencing(status, lines, "Fencing History", successful_fencings)
     return lines.text
 
 
-def _resource_writer(status: ClusterStatus, lines: Lines) -> ResourceText:
-    return ResourceText(
-        status.ws, lines, status.shown, only_nodes=status.node_names, only_resources=status.resource_names
+def _resource_writer(status: ClusterStatus, lines: ListWriter) -> ResourceListWriter:
+    return ResourceListWriter(
+        status.ws, lines, status.options, only_nodes=status.node_names, only_resources=status.resource_names
     )
 
 
-def _write_summary(status: ClusterStatus, lines: Lines) -> None:
-    shown, summary = status.shown, summarize(status)
-    lines.section("Cluster Summary")
-    if shown.has("stack"):
-        running = " (Pacemaker is running)" if summary.pacemaker_running else ""
-        lines.item(f"Stack: {summary.stack}{running}")
+def _write_summary(status: ClusterStatus, lines: ListWriter) -> None:
+    options, summary = status.options, summarize(status)
+    lines.begin_section("Cluster Summary")
+    if options.has_section("stack"):
+        running_text = " (Pacemaker is running)" if summary.pacemaker_running else ""
+        lines.add_item(f"Stack: {summary.stack}{running_text}")
     if summary.dc is None:  # never hidden
-        lines.item("Current DC: NONE")
-    elif shown.has("dc"):
+        lines.add_item("Current DC: NONE")
+    elif options.has_section("dc"):
         quorum = "with" if summary.has_quorum else "WITHOUT"
-        name = display_name(summary.dc, detail=shown.detail)
-        mixed = "MIXED-VERSION " if summary.mixed_version else ""
-        lines.item(f"Current DC: {name} (version {summary.dc_version}) - {mixed}partition {quorum} quorum")
-    if shown.has("times"):
-        on = f" on {status.reply.node}" if status.reply is not None and status.reply.node else ""
-        lines.item(f"Last updated: {format_ctime(status.now)}{on}")
-        by = [(" by ", summary.change_user), (" via ", summary.change_client), (" on ", summary.change_origin)]
-        lines.item(f"Last change:  {summary.last_change}{''.join(word + value for word, value in by if value)}")
-    if shown.has("counts"):
-        lines.item(f"{plural(summary.nodes, 'node')} configured")
-        lines.item(
-            f"{plural(summary.instances, 'resource instance')} configured{_format_inactive_counts(summary.disabled, summary.blocked)}"
+        name = display_name(summary.dc, detail=options.detail)
+        mixed_text = "MIXED-VERSION " if summary.mixed_version else ""
+        lines.add_item(f"Current DC: {name} (version {summary.dc_version}) - {mixed_text}partition {quorum} quorum")
+    if options.has_section("times"):
+        node_text = f" on {status.reply.node}" if status.reply is not None and status.reply.node else ""
+        lines.add_item(f"Last updated: {format_ctime(status.now)}{node_text}")
+        change_details = [
+            (" by ", summary.change_user),
+            (" via ", summary.change_client),
+            (" on ", summary.change_origin),
+        ]
+        lines.add_item(
+            f"Last change:  {summary.last_change}{''.join(preposition + value for preposition, value in change_details if value)}"
         )
-    if shown.has("stack") and status.reply is not None:
+    if options.has_section("counts"):
+        lines.add_item(f"{format_count(summary.node_count, 'node')} configured")
+        lines.add_item(
+            f"{format_count(summary.instance_count, 'resource instance')} configured{_format_inactive_counts(summary.disabled_count, summary.blocked_count)}"
+        )
+    if options.has_section("stack") and status.reply is not None:
         for sentence in summarize_promises(status.reply.promises):
-            lines.item(f"Self-fencing: {in_words(sentence)}")
-    if shown.has("options"):
+            lines.add_item(f"Self-fencing: {in_words(sentence)}")
+    if options.has_section("options"):
         _write_options(status, lines)
     lines.end_section()
-    if shown.has("maint-mode"):
+    if options.has_section("maint-mode"):
         _write_maintenance_notice(status, lines)
 
 
@@ -130,7 +138,7 @@ def _format_inactive_counts(disabled: int, blocked: int) -> str:
     return f" ({', '.join(parts)})" if parts else ""
 
 
-def _write_options(status: ClusterStatus, lines: Lines) -> None:
+def _write_options(status: ClusterStatus, lines: ListWriter) -> None:
     ws = status.ws
     policy_labels = {
         "ignore": "Ignore",
@@ -140,20 +148,20 @@ def _write_options(status: ClusterStatus, lines: Lines) -> None:
         "fence": "Fence",
         "suicide": "Suicide",
     }
-    lines.item(f"STONITH of failed nodes {'enabled' if ws.fencing_enabled else 'disabled'}")
-    lines.item(f"Cluster is {'symmetric' if ws.symmetric else 'asymmetric'}")
-    lines.item(f"No quorum policy: {policy_labels.get(ws.quorum_policy.value, ws.quorum_policy.value)}")
+    lines.add_item(f"STONITH of failed nodes {'enabled' if ws.fencing_enabled else 'disabled'}")
+    lines.add_item(f"Cluster is {'symmetric' if ws.symmetric else 'asymmetric'}")
+    lines.add_item(f"No quorum policy: {policy_labels.get(ws.quorum_policy.value, ws.quorum_policy.value)}")
 
 
-def _write_maintenance_notice(status: ClusterStatus, lines: Lines) -> None:
+def _write_maintenance_notice(status: ClusterStatus, lines: ListWriter) -> None:
     if status.ws.maintenance_mode:
-        lines.raw("")
-        lines.raw("              *** Resource management is DISABLED ***")
-        lines.raw("  The cluster will not attempt to start, stop or recover services")
+        lines.add_line("")
+        lines.add_line("              *** Resource management is DISABLED ***")
+        lines.add_line("  The cluster will not attempt to start, stop or recover services")
     elif status.ws.stop_all:
-        lines.raw("")
-        lines.raw("    *** Resource management is DISABLED ***")
-        lines.raw("  The cluster will keep all resources stopped")
+        lines.add_line("")
+        lines.add_line("    *** Resource management is DISABLED ***")
+        lines.add_line("  The cluster will keep all resources stopped")
 
 
 def format_node_state(node: Node) -> str:
@@ -192,13 +200,13 @@ def node_kind(node: Node) -> str:
     return "GuestNode" if node.is_guest else "RemoteNode" if node.is_remote else "Node"
 
 
-def _write_nodes(status: ClusterStatus, lines: Lines) -> None:
-    shown = status.shown
-    lists: dict[str, list[str]] = {}
+def _write_nodes(status: ClusterStatus, lines: ListWriter) -> None:
+    options = status.options
+    names_by_state: dict[str, list[str]] = {}
     nodes = shown_nodes(status)
     if not nodes:
         return
-    lines.section("Node List")
+    lines.begin_section("Node List")
     for node in nodes:
         health = health_of(status.ws, node)
         needs_own_line = (
@@ -207,55 +215,55 @@ def _write_nodes(status: ClusterStatus, lines: Lines) -> None:
             or (node.standby_onfail and node.online)
             or node.standby
             or node.maintenance
-            or shown.by_node
-            or shown.detail
+            or options.by_node
+            or options.detail
             or health != "green"
         )
         if needs_own_line:
             _write_node(status, lines, node, health)
         elif node.online:
             key = "GuestOnline" if node.is_guest else "RemoteOnline" if node.is_remote else "Online"
-            lists.setdefault(key, []).append(node.name)
+            names_by_state.setdefault(key, []).append(node.name)
         elif not node.is_guest:
-            lists.setdefault("RemoteOFFLINE" if node.is_remote else "OFFLINE", []).append(node.name)
+            names_by_state.setdefault("RemoteOFFLINE" if node.is_remote else "OFFLINE", []).append(node.name)
     for key in ("Online", "OFFLINE", "RemoteOnline", "RemoteOFFLINE", "GuestOnline"):
-        if key in lists:
-            lines.item(f"{key}: [ {' '.join(lists[key])} ]")
+        if key in names_by_state:
+            lines.add_item(f"{key}: [ {' '.join(names_by_state[key])} ]")
     lines.end_section()
 
 
-def _write_node(status: ClusterStatus, lines: Lines, node: Node, health: str) -> None:
-    shown = status.shown
-    text = f"{node_kind(node)} {display_name(node, detail=shown.detail)}: {format_node_state(node)}"
+def _write_node(status: ClusterStatus, lines: ListWriter, node: Node, health: str) -> None:
+    options = status.options
+    text = f"{node_kind(node)} {display_name(node, detail=options.detail)}: {format_node_state(node)}"
     if health != "green":
         text += f" (health is {health.upper()})"
     feature_set = feature_set_of(node)
-    if shown.detail and node.online and feature_set:
+    if options.detail and node.online and feature_set:
         text += f", feature set {feature_set}"
-    if not shown.by_node:
-        lines.item(text)
+    if not options.by_node:
+        lines.add_item(text)
         return
-    running = [r for r in node.running if status.shows_any_of(r.top_with_bundle)]
-    if shown.brief and not running:
+    running_resources = [r for r in node.running if status.shows_any_of(r.top_with_bundle)]
+    if options.brief and not running_resources:
         return
-    lines.begin(f"{text}:")
-    lines.begin("Resources:")
-    if shown.brief:
-        _resource_writer(status, lines).write_brief(running, by_node=True)
+    lines.begin_list(f"{text}:")
+    lines.begin_list("Resources:")
+    if options.brief:
+        _resource_writer(status, lines).write_brief(running_resources, by_node=True)
     else:
-        for rsc in (r for r in running if not is_bundle_connection(r)):
-            lines.item(format_primitive(status.ws, rsc, display_id(rsc), None, with_node=False))
-    lines.end()
-    lines.end()
+        for rsc in (r for r in running_resources if not is_bundle_connection(r)):
+            lines.add_item(format_primitive(status.ws, rsc, display_id(rsc), None, with_node=False))
+    lines.end_list()
+    lines.end_list()
 
 
-def _write_attributes(status: ClusterStatus, lines: Lines) -> None:
+def _write_attributes(status: ClusterStatus, lines: ListWriter) -> None:
     attributes_by_node = [(n, a) for n in shown_nodes(status) if n.online and (a := attributes_of(n))]
     if not attributes_by_node:
         return
-    lines.section("Node Attributes")
+    lines.begin_section("Node Attributes")
     for node, attributes in attributes_by_node:
-        lines.begin(f"Node: {display_name(node, detail=status.shown.detail)}:")
+        lines.begin_list(f"Node: {display_name(node, detail=status.options.detail)}:")
         for name, value in attributes:
             text = f"{name:<32}\t: {value:<10}"
             expected = expected_pingd(status, node, name)
@@ -265,31 +273,31 @@ def _write_attributes(status: ClusterStatus, lines: Lines) -> None:
                     text += "\t: Connectivity is lost"
                 elif number < expected:
                     text += f"\t: Connectivity is degraded (Expected={expected})"
-            lines.item(text)
-        lines.end()
+            lines.add_item(text)
+        lines.end_list()
     lines.end_section()
 
 
-def _write_histories(status: ClusterStatus, lines: Lines) -> None:
-    operations = status.shown.has("operations")
-    node_histories = list(histories(status, operations=operations))
+def _write_histories(status: ClusterStatus, lines: ListWriter) -> None:
+    with_operations = status.options.has_section("operations")
+    node_histories = list(histories(status, operations=with_operations))
     if not node_histories:
         return
-    lines.section("Operations" if operations else "Migration Summary")
+    lines.begin_section("Operations" if with_operations else "Migration Summary")
     for node, entries in node_histories:
         if not entries:
             continue
-        lines.begin(f"Node: {display_name(node, detail=status.shown.detail)}:")
+        lines.begin_list(f"Node: {display_name(node, detail=status.options.detail)}:")
         for entry in entries:
-            head = _format_history_heading(entry)
+            heading = _format_history_heading(entry)
             if not entry.operations:
-                lines.item(head)
+                lines.add_item(heading)
                 continue
-            lines.begin(f"{head}:")
+            lines.begin_list(f"{heading}:")
             for operation in entry.operations:
-                lines.item(_format_operation(operation, timing=status.shown.timing))
-            lines.end()
-        lines.end()
+                lines.add_item(_format_operation(operation, timing=status.options.timing))
+            lines.end_list()
+        lines.end_list()
     lines.end_section()
 
 
@@ -305,7 +313,7 @@ def _format_history_heading(entry: ResourceHistory) -> str:
 
 
 def _format_operation(operation: HistoryOperation, *, timing: bool) -> str:
-    text = f"({operation.call}) {operation.task}"
+    text = f"({operation.call_id}) {operation.task}"
     interval_text = f' interval="{operation.interval_ms}ms"' if operation.interval_ms else ""
     if not timing:
         return f"{text}:{interval_text}" if interval_text else text
@@ -319,13 +327,13 @@ def _format_operation(operation: HistoryOperation, *, timing: bool) -> str:
     return f"{text} rc={operation.rc} ({rc_text(operation.rc)})"
 
 
-def _write_failures(status: ClusterStatus, lines: Lines) -> None:
+def _write_failures(status: ClusterStatus, lines: ListWriter) -> None:
     shown_failures = failures(status)
     if not shown_failures:
         return
-    lines.section("Failed Resource Actions")
+    lines.begin_section("Failed Resource Actions")
     for failure in shown_failures:
-        lines.item(format_failure_detail(failure) if status.shown.detail else format_failure(failure))
+        lines.add_item(format_failure_detail(failure) if status.options.detail else format_failure(failure))
     lines.end_section()
 
 
@@ -350,7 +358,7 @@ def format_failure(failure: ShownFailure) -> str:
 
 def format_failure_detail(failure: ShownFailure) -> str:
     text = (
-        f"{failure.key} on {failure.node} '{rc_text(failure.rc)}' ({failure.rc}): call={failure.call}, "
+        f"{failure.key} on {failure.node} '{rc_text(failure.rc)}' ({failure.rc}): call={failure.call_id}, "
         f"status='{status_text(failure.status)}'"
     )
     if failure.reason:
@@ -369,16 +377,20 @@ def _is_recent_failure_fencing(record: protocol.FenceRecord, now: int) -> bool:
 
     Such a fencing is still worth showing: the operator who is called out would otherwise find only a healthy cluster.
     """
-    return record.ended_at > now - RECENT_FENCING_S and bool(failed_resource(record.why))
+    return record.ended_at > now - RECENT_FENCING_S and bool(failed_resource(record.cause_message))
 
 
-def format_fencing(record: protocol.FenceRecord, later: str = "") -> str:
+def format_fencing(record: protocol.FenceRecord, resolution: str = "") -> str:
     """Return the status line of a fencing event.
 
     `resolution` says what has since resolved a failed fencing. If a resource failure caused the fencing, the cause is
     appended last, so that the text before it matches crm_mon's.
     """
-    return _format_fencing_outcome(record) + later + (f": {record.cause}" if failed_resource(record.why) else "")
+    return (
+        _format_fencing_outcome(record)
+        + resolution
+        + (f": {record.cause}" if failed_resource(record.cause_message) else "")
+    )
 
 
 def _format_fencing_outcome(record: protocol.FenceRecord) -> str:
@@ -402,43 +414,45 @@ def format_fencing_detail(record: protocol.FenceRecord) -> str:
         parts.append(f"exit-reason='{record.reason}'")
     if record.state != "pending":
         parts.append(f"completed='{format_iso_time(record.ended_at)}'")
-    if failed_resource(record.why):
+    if failed_resource(record.cause_message):
         parts.append(f"cause='{record.cause}'")
     return f"{record.action} of {record.target} {state_labels.get(record.state, 'pending')}: {', '.join(parts)}"
 
 
-def _write_fencing(status: ClusterStatus, lines: Lines, title: str, records: list[protocol.FenceRecord]) -> None:
-    lines.section(title)
+def _write_fencing(status: ClusterStatus, lines: ListWriter, title: str, records: list[protocol.FenceRecord]) -> None:
+    lines.begin_section(title)
     history = newest_first(status.reply.fences) if status.reply else []
     for record in records:
-        later = format_later_resolution(record, history)
-        lines.item(format_fencing_detail(record) + later if status.shown.detail else format_fencing(record, later))
+        resolution = format_later_resolution(record, history)
+        lines.add_item(
+            format_fencing_detail(record) + resolution if status.options.detail else format_fencing(record, resolution)
+        )
     lines.end_section()
 
 
-def _write_tickets(status: ClusterStatus, lines: Lines) -> None:
+def _write_tickets(status: ClusterStatus, lines: ListWriter) -> None:
     if not tickets(status.ws):
         return
-    lines.section("Tickets")
+    lines.begin_section("Tickets")
     for ticket in tickets(status.ws):
         text = f"{ticket.id}: {'granted' if ticket.granted else 'revoked'}{' [standby]' if ticket.standby else ''}"
         if ticket.last_granted is not None and ticket.last_granted >= 0:
             text += f' last-granted="{format_ctime(ticket.last_granted)}"'
-        lines.item(text)
+        lines.add_item(text)
     lines.end_section()
 
 
-def _write_bans(status: ClusterStatus, lines: Lines) -> None:
+def _write_bans(status: ClusterStatus, lines: ListWriter) -> None:
     shown_bans = bans(status)
     if not shown_bans:
         return
-    lines.section("Negative Location Constraints")
+    lines.begin_section("Negative Location Constraints")
     for ban in shown_bans:
         node = status.ws.node_by_name[ban.node]
-        promoted = "as promoted " if ban.promoted_only else ""
-        lines.item(
-            f"{ban.id}\tprevents {ban.resource} from running {promoted}on "
-            f"{display_name(node, detail=status.shown.detail)}"
+        role_text = "as promoted " if ban.promoted_only else ""
+        lines.add_item(
+            f"{ban.id}\tprevents {ban.resource} from running {role_text}on "
+            f"{display_name(node, detail=status.options.detail)}"
         )
     lines.end_section()
 
@@ -449,18 +463,18 @@ def format_simple_status(status: ClusterStatus) -> str:
     """
     ws = status.ws
     has_node_states = status.reply is None or ws.cib.find("status/node_state") is not None
-    offline = [node.name for node in sorted_nodes(ws) if not node.online and has_node_states]
+    offline_names = [node.name for node in sorted_nodes(ws) if not node.online and has_node_states]
     problems = ["No DC"] * (summarize(status).dc is None)
-    if offline:
-        problems.append(" ".join(f"offline node: {name}" for name in offline))
+    if offline_names:
+        problems.append(" ".join(f"offline node: {name}" for name in offline_names))
     problems += status.outages
     if problems:
-        return one_line(f"CLUSTER WARN: {', '.join(problems)}") + "\n"
-    online = [node for node in ws.nodes if node.online]
-    standby = sum(node.standby for node in online)
-    maintenance = sum(node.maintenance and not node.standby for node in online)
-    parts = [f"{plural(len(online) - standby - maintenance, 'node')} online"]
-    parts += [plural(standby, "standby node")] * bool(standby)
-    parts += [plural(maintenance, "maintenance node")] * bool(maintenance)
-    parts.append(f"{plural(summarize(status).instances, 'resource instance')} configured")
+        return escape_one_line(f"CLUSTER WARN: {', '.join(problems)}") + "\n"
+    online_nodes = [node for node in ws.nodes if node.online]
+    standby_count = sum(node.standby for node in online_nodes)
+    maintenance_count = sum(node.maintenance and not node.standby for node in online_nodes)
+    parts = [f"{format_count(len(online_nodes) - standby_count - maintenance_count, 'node')} online"]
+    parts += [format_count(standby_count, "standby node")] * bool(standby_count)
+    parts += [format_count(maintenance_count, "maintenance node")] * bool(maintenance_count)
+    parts.append(f"{format_count(summarize(status).instance_count, 'resource instance')} configured")
     return f"CLUSTER OK: {', '.join(parts)}\n"

@@ -13,7 +13,7 @@ from quorate.model.cib.failures import failed_resource
 from quorate.model.messages import protocol
 
 from .formatting import format_ctime, format_iso_time, rc_text, status_text
-from .output_schema import FENCING, MAINTENANCE, REMOVED, has_feature
+from .output_schema import FENCING_VERSION, MAINTENANCE_VERSION, REMOVED_VERSION, has_feature
 from .resources import (
     display_id,
     is_active,
@@ -42,66 +42,66 @@ from .text import health_of
 Element = etree._Element
 
 
-def fill(root: Element, status: ClusterStatus) -> None:
+def add_status_sections(root: Element, status: ClusterStatus) -> None:
     """Add the selected sections to `root` (`crm_mon` or `pacemaker-result`)."""
-    shown = status.shown
+    options = status.options
     if status.reply is not None:
         etree.SubElement(
             root, "pacemakerd", sys_from="pacemakerd", state="running", last_updated=format_iso_time(status.now)
         )
-    if shown.any_summary or summarize(status).dc is None:
+    if options.has_summary or summarize(status).dc is None:
         _add_summary(root, status)
-    if shown.has("nodes"):
+    if options.has_section("nodes"):
         _add_nodes(root, status)
-    if shown.has("resources"):
-        fill_resources(root, status)
-    if shown.has("attributes"):
+    if options.has_section("resources"):
+        add_resources(root, status)
+    if options.has_section("attributes"):
         _add_attributes(root, status)
-    if shown.has("operations") or shown.has("failcounts"):
+    if options.has_section("operations") or options.has_section("failcounts"):
         _add_histories(root, status)
-    if shown.has("failures"):
+    if options.has_section("failures"):
         _add_failures(root, status)
-    if shown.fence_level:
+    if options.fence_level:
         _add_fence_history(root, status)
-    if shown.has("tickets"):
+    if options.has_section("tickets"):
         _add_tickets(root, status)
-    if shown.has("bans"):
+    if options.has_section("bans"):
         _add_bans(root, status)
     # Banners are XML comments because the schema has no element for them. They come last because agents pass the output
     # to printf, which stops at a stray "%".
-    for banner in status.first_lines:
+    for banner in status.top_lines:
         root.append(etree.Comment(f" {banner.replace('--', '- -')} "))
 
 
-def _bool(value: object) -> str:
+def _format_bool(value: object) -> str:
     return "true" if value else "false"
 
 
-def _sub(parent: Element, tag: str, **attributes: str) -> Element:
+def _add_child(parent: Element, tag: str, **attributes: str) -> Element:
     return etree.SubElement(parent, tag, attributes)
 
 
 def _add_summary(root: Element, status: ClusterStatus) -> None:
-    shown, summary, ws = status.shown, summarize(status), status.ws
-    section = _sub(root, "summary")
-    if shown.has("stack"):
-        _sub(section, "stack", type=summary.stack)
+    shown, summary, ws = status.options, summarize(status), status.ws
+    section = _add_child(root, "summary")
+    if shown.has_section("stack"):
+        _add_child(section, "stack", type=summary.stack)
     if summary.dc is None:  # never hidden
-        _sub(section, "current_dc", present="false")
-    elif shown.has("dc"):
-        _sub(
+        _add_child(section, "current_dc", present="false")
+    elif shown.has_section("dc"):
+        _add_child(
             section,
             "current_dc",
             present="true",
             version="" if summary.dc_version == "unknown" else summary.dc_version,
             name=summary.dc.name,
             id=summary.dc.id,
-            with_quorum=_bool(summary.has_quorum),
-            mixed_version=_bool(summary.mixed_version),
+            with_quorum=_format_bool(summary.has_quorum),
+            mixed_version=_format_bool(summary.mixed_version),
         )
-    if shown.has("times"):
-        _sub(section, "last_update", time=format_ctime(status.now))
-        _sub(
+    if shown.has_section("times"):
+        _add_child(section, "last_update", time=format_ctime(status.now))
+        _add_child(
             section,
             "last_change",
             time=summary.last_change,
@@ -109,27 +109,27 @@ def _add_summary(root: Element, status: ClusterStatus) -> None:
             client=summary.change_client,
             origin=summary.change_origin,
         )
-    if shown.has("counts"):
-        _sub(section, "nodes_configured", number=str(summary.nodes))
-        _sub(
+    if shown.has_section("counts"):
+        _add_child(section, "nodes_configured", number=str(summary.node_count))
+        _add_child(
             section,
             "resources_configured",
-            number=str(summary.instances),
-            disabled=str(summary.disabled),
-            blocked=str(summary.blocked),
+            number=str(summary.instance_count),
+            disabled=str(summary.disabled_count),
+            blocked=str(summary.blocked_count),
         )
-    if shown.has("options"):
+    if shown.has_section("options"):
         policy = ws.quorum_policy.value
         options = {
-            "stonith-enabled": _bool(ws.fencing_enabled),
-            "symmetric-cluster": _bool(ws.symmetric),
+            "stonith-enabled": _format_bool(ws.fencing_enabled),
+            "symmetric-cluster": _format_bool(ws.symmetric),
             "no-quorum-policy": "suicide" if policy == "fence" else policy,
-            "maintenance-mode": _bool(ws.maintenance_mode),
-            "stop-all-resources": _bool(ws.stop_all),
+            "maintenance-mode": _format_bool(ws.maintenance_mode),
+            "stop-all-resources": _format_bool(ws.stop_all),
             "stonith-timeout-ms": str(ws.fencing_timeout_ms),
             "priority-fencing-delay-ms": str(ws.priority_fencing_delay_ms),
         }
-        if has_feature(FENCING):
+        if has_feature(FENCING_VERSION):
             options |= {
                 "fencing-enabled": options["stonith-enabled"],
                 "fencing-timeout-ms": options["stonith-timeout-ms"],
@@ -138,35 +138,35 @@ def _add_summary(root: Element, status: ClusterStatus) -> None:
 
 
 def _add_nodes(root: Element, status: ClusterStatus) -> None:
-    section = _sub(root, "nodes")
+    section = _add_child(root, "nodes")
     for node in shown_nodes(status):
         element = add_node_element(section, status.ws, node)
-        if status.shown.by_node:
+        if status.options.by_node:
             for rsc in node.running:
                 if status.shows_any_of(rsc.top_with_bundle):
-                    _add_primitive(element, rsc, described=True)
+                    _add_primitive(element, rsc, with_description=True)
 
 
 def add_node_element(parent: Element, ws: WorkingSet, node: Node) -> Element:
-    element = _sub(
+    element = _add_child(
         parent,
         "node",
         name=node.name,
         id=node.id,
-        online=_bool(node.online),
-        standby=_bool(node.standby),
-        standby_onfail=_bool(node.standby_onfail),
-        maintenance=_bool(node.maintenance),
-        pending=_bool(node.pending),
-        unclean=_bool(node.unclean),
+        online=_format_bool(node.online),
+        standby=_format_bool(node.standby),
+        standby_onfail=_format_bool(node.standby_onfail),
+        maintenance=_format_bool(node.maintenance),
+        pending=_format_bool(node.pending),
+        unclean=_format_bool(node.unclean),
         health=health_of(ws, node),
     )
     feature_set = feature_set_of(node)
     if feature_set is not None and node.online:
         element.set("feature_set", feature_set)
-    element.set("shutdown", _bool(node.shutdown))
-    element.set("expected_up", _bool(node.expected_up))
-    element.set("is_dc", _bool(node.is_dc))
+    element.set("shutdown", _format_bool(node.shutdown))
+    element.set("expected_up", _format_bool(node.expected_up))
+    element.set("is_dc", _format_bool(node.is_dc))
     element.set("resources_running", str(len(node.running)))
     element.set("type", node.kind.value)
     if node.is_guest and node.remote_resource is not None and node.remote_resource.container is not None:
@@ -174,43 +174,45 @@ def add_node_element(parent: Element, ws: WorkingSet, node: Node) -> Element:
     return element
 
 
-def fill_resources(root: Element, status: ClusterStatus) -> Element | None:
+def add_resources(root: Element, status: ClusterStatus) -> Element | None:
     """Add the resource list to `root`. With `by_node`, list only what is not already shown under the nodes."""
-    shown, ws = status.shown, status.ws
-    if shown.by_node and not shown.inactive:
+    options, ws = status.options, status.ws
+    if options.by_node and not options.inactive:
         return None
     section = etree.Element("resources")
     any_listed = False
     for rsc in ws.resources:
-        wholly, partly = is_active(rsc, wholly=True), is_active(rsc, wholly=False)
-        if rsc.removed and not wholly:
+        is_fully_active, is_partly_active = is_active(rsc, fully=True), is_active(rsc, fully=False)
+        if rsc.removed and not is_fully_active:
             continue
-        if shown.by_node and wholly:
+        if options.by_node and is_fully_active:
             continue
-        if not shown.by_node and not partly and not shown.inactive:
+        if not options.by_node and not is_partly_active and not options.inactive:
             continue
-        if not shown.by_node and partly and not runs_on_any(rsc, status.node_names):
+        if not options.by_node and is_partly_active and not runs_on_any(rsc, status.node_names):
             continue
         any_listed = True
-        add_resource_element(section, rsc, status.resource_names, status.node_names, described=shown.description)
+        add_resource_element(
+            section, rsc, status.resource_names, status.node_names, with_description=options.description
+        )
     if any_listed:  # even if the resource filter has left the list empty
         root.append(section)
     return section
 
 
-def _matches_filter(rsc: Resource, only: frozenset[str] | None) -> bool:
-    if only is None or {rsc.id, rsc.history_id, display_id(rsc)} & only:
+def _matches_filter(rsc: Resource, name_filter: frozenset[str] | None) -> bool:
+    if name_filter is None or {rsc.id, rsc.history_id, display_id(rsc)} & name_filter:
         return True
-    return any(_matches_filter(child, only) for child in rsc.children)
+    return any(_matches_filter(child, name_filter) for child in rsc.children)
 
 
 def add_resource_element(
     parent: Element,
     rsc: Resource,
-    only: frozenset[str] | None,
-    nodes: frozenset[str] | None = None,
+    name_filter: frozenset[str] | None,
+    node_filter: frozenset[str] | None = None,
     *,
-    described: bool = False,
+    with_description: bool = False,
 ) -> None:
     """Add the element of a resource to `parent`.
 
@@ -218,41 +220,43 @@ def add_resource_element(
     and bundle replicas that run only on other nodes are left out. `with_description` adds the description from the
     configuration.
     """
-    if not _matches_filter(rsc, only):
+    if not _matches_filter(rsc, name_filter):
         return
     if rsc.kind is ResourceVariant.PRIMITIVE:
-        _add_primitive(parent, rsc, described=described)
+        _add_primitive(parent, rsc, with_description=with_description)
         return
-    inner = None if only is not None and {rsc.id, display_id(rsc)} & only else only
+    child_filter = None if name_filter is not None and {rsc.id, display_id(rsc)} & name_filter else name_filter
     if rsc.kind is ResourceVariant.BUNDLE:
-        _add_bundle(parent, rsc, inner, nodes, described=described)
+        _add_bundle(parent, rsc, child_filter, node_filter, with_description=with_description)
         return
     if rsc.kind is ResourceVariant.GROUP:
-        element = _sub(parent, "group", id=rsc.id, number_resources=str(len(rsc.children)))
+        element = _add_child(parent, "group", id=rsc.id, number_resources=str(len(rsc.children)))
         _set_managed(element, rsc)
-        element.set("disabled", _bool(is_disabled(rsc)))
+        element.set("disabled", _format_bool(is_disabled(rsc)))
     else:
-        element = _sub(
+        element = _add_child(
             parent,
             "clone",
             id=rsc.id,
-            multi_state=_bool(rsc.promotable),
-            unique=_bool(rsc.unique),
+            multi_state=_format_bool(rsc.promotable),
+            unique=_format_bool(rsc.unique),
         )
         _set_managed(element, rsc)
-        element.set("disabled", _bool(is_disabled(rsc)))
-        element.set("failed", _bool(rsc.failed))
-        element.set("failure_ignored", _bool(rsc.failure_ignored))
-        target = target_role_text(rsc)
-        if target is not None:
-            element.set("target_role", target)
-    _set_description(element, rsc, described)
+        element.set("disabled", _format_bool(is_disabled(rsc)))
+        element.set("failed", _format_bool(rsc.failed))
+        element.set("failure_ignored", _format_bool(rsc.failure_ignored))
+        target_role = target_role_text(rsc)
+        if target_role is not None:
+            element.set("target_role", target_role)
+    _set_description(element, rsc, with_description)
     for child in rsc.children:
         if rsc.kind is ResourceVariant.GROUP:
-            add_resource_element(element, child, inner, nodes, described=described)
-        elif _matches_filter(child, inner) and (not is_active(child, wholly=False) or runs_on_any(child, nodes)):
+            add_resource_element(element, child, child_filter, node_filter, with_description=with_description)
+        elif _matches_filter(child, child_filter) and (
+            not is_active(child, fully=False) or runs_on_any(child, node_filter)
+        ):
             # an instance is shown with all its parts
-            add_resource_element(element, child, None, nodes, described=described)
+            add_resource_element(element, child, None, node_filter, with_description=with_description)
 
 
 def _set_managed(element: Element, rsc: Resource) -> None:
@@ -261,65 +265,72 @@ def _set_managed(element: Element, rsc: Resource) -> None:
     Schema 2.28 added `maintenance` as optional. It is left out when possible, so that older programs get a document
     that they know.
     """
-    if rsc.maintenance and has_feature(MAINTENANCE, by_default=True):
+    if rsc.maintenance and has_feature(MAINTENANCE_VERSION, by_default=True):
         element.set("maintenance", "true")
-    element.set("managed", _bool(rsc.managed))
+    element.set("managed", _format_bool(rsc.managed))
 
 
-def _set_description(element: Element, rsc: Resource, described: bool) -> None:
+def _set_description(element: Element, rsc: Resource, with_description: bool) -> None:
     description = rsc.xml.get("description")
-    if described and description is not None:
+    if with_description and description is not None:
         element.set("description", description)
 
 
 def _add_bundle(
-    parent: Element, rsc: Resource, only: frozenset[str] | None, nodes: frozenset[str] | None, *, described: bool
+    parent: Element,
+    rsc: Resource,
+    name_filter: frozenset[str] | None,
+    node_filter: frozenset[str] | None,
+    *,
+    with_description: bool,
 ) -> None:
     assert rsc.bundle is not None
-    element = _sub(
+    element = _add_child(
         parent,
         "bundle",
         id=rsc.id,
         type=rsc.bundle.agent,
         image=rsc.bundle.image,
-        unique=_bool(rsc.unique),
+        unique=_format_bool(rsc.unique),
     )
     _set_managed(element, rsc)
-    element.set("failed", _bool(rsc.failed))
-    _set_description(element, rsc, described)
+    element.set("failed", _format_bool(rsc.failed))
+    _set_description(element, rsc, with_description)
     for replica in rsc.bundle.replicas:
-        if not is_active(replica.container, wholly=False) or runs_on_any(replica.container, nodes):
-            _add_replica(element, replica, only, described)
+        if not is_active(replica.container, fully=False) or runs_on_any(replica.container, node_filter):
+            _add_replica(element, replica, name_filter, with_description)
 
 
-def _add_replica(parent: Element, replica: BundleReplica, only: frozenset[str] | None, described: bool) -> None:
-    parts = [part for part in replica_parts(replica) if _matches_filter(part, only)]
+def _add_replica(
+    parent: Element, replica: BundleReplica, name_filter: frozenset[str] | None, with_description: bool
+) -> None:
+    parts = [part for part in replica_parts(replica) if _matches_filter(part, name_filter)]
     if parts:
-        element = _sub(parent, "replica", id=str(replica.offset))
+        element = _add_child(parent, "replica", id=str(replica.offset))
         for part in parts:
-            add_resource_element(element, part, only, described=described)
+            add_resource_element(element, part, name_filter, with_description=with_description)
 
 
-def _add_primitive(parent: Element, rsc: Resource, *, described: bool) -> None:
-    element = _sub(parent, "resource", id=display_id(rsc), resource_agent=rsc.agent, role=shown_state(rsc))
-    target = target_role_text(rsc)
-    if target is not None:
-        element.set("target_role", target)
-    element.set("active", _bool(is_active(rsc, wholly=True)))
-    element.set("orphaned", _bool(rsc.removed))
-    if has_feature(REMOVED):
-        element.set("removed", _bool(rsc.removed))
-    element.set("blocked", _bool(rsc.blocked))
+def _add_primitive(parent: Element, rsc: Resource, *, with_description: bool) -> None:
+    element = _add_child(parent, "resource", id=display_id(rsc), resource_agent=rsc.agent, role=shown_state(rsc))
+    target_role = target_role_text(rsc)
+    if target_role is not None:
+        element.set("target_role", target_role)
+    element.set("active", _format_bool(is_active(rsc, fully=True)))
+    element.set("orphaned", _format_bool(rsc.removed))
+    if has_feature(REMOVED_VERSION):
+        element.set("removed", _format_bool(rsc.removed))
+    element.set("blocked", _format_bool(rsc.blocked))
     _set_managed(element, rsc)
-    element.set("failed", _bool(rsc.failed))
-    element.set("failure_ignored", _bool(rsc.failure_ignored))
+    element.set("failed", _format_bool(rsc.failed))
+    element.set("failure_ignored", _format_bool(rsc.failure_ignored))
     element.set("nodes_running_on", str(len(rsc.running_on)))
     pending = pending_text(rsc)
     if pending is not None:
         element.set("pending", pending)
-    _set_description(element, rsc, described)
+    _set_description(element, rsc, with_description)
     for node in rsc.running_on:
-        _sub(element, "node", name=node.name, id=node.id, cached=_bool(node.online))
+        _add_child(element, "node", name=node.name, id=node.id, cached=_format_bool(node.online))
 
 
 def _add_attributes(root: Element, status: ClusterStatus) -> None:
@@ -328,9 +339,9 @@ def _add_attributes(root: Element, status: ClusterStatus) -> None:
         attributes = attributes_of(node)
         if not node.online or not attributes:
             continue
-        element = _sub(section, "node", name=node.name)
+        element = _add_child(section, "node", name=node.name)
         for name, value in attributes:
-            attribute = _sub(element, "attribute", name=name, value=value)
+            attribute = _add_child(element, "attribute", name=name, value=value)
             expected = expected_pingd(status, node, name)
             if expected is not None:
                 attribute.set("expected", str(expected))
@@ -340,17 +351,17 @@ def _add_attributes(root: Element, status: ClusterStatus) -> None:
 
 def _add_histories(root: Element, status: ClusterStatus) -> None:
     section = etree.Element("node_history")
-    entries_seen = False
-    for node, entries in histories(status, operations=status.shown.has("operations")):
-        entries_seen = True
+    has_nodes = False
+    for node, entries in histories(status, operations=status.options.has_section("operations")):
+        has_nodes = True
         if not entries:
             continue
-        element = _sub(section, "node", name=node.name)
+        element = _add_child(section, "node", name=node.name)
         for entry in entries:
-            history = _sub(element, "resource_history", id=entry.id)
-            history.set("orphan", _bool(entry.resource is None))
-            if has_feature(REMOVED):
-                history.set("removed", _bool(entry.resource is None))
+            history = _add_child(element, "resource_history", id=entry.id)
+            history.set("orphan", _format_bool(entry.resource is None))
+            if has_feature(REMOVED_VERSION):
+                history.set("removed", _format_bool(entry.resource is None))
             if entry.resource is not None:
                 history.set("migration-threshold", str(entry.threshold))
                 if entry.fail_count > 0:
@@ -358,23 +369,23 @@ def _add_histories(root: Element, status: ClusterStatus) -> None:
                 if entry.last_failure > 0:
                     history.set("last-failure", format_ctime(entry.last_failure))
             for operation in entry.operations:
-                line = _sub(
+                operation_element = _add_child(
                     history,
                     "operation_history",
-                    call=operation.call,
+                    call=operation.call_id,
                     task=operation.task,
                     rc=str(operation.rc),
                     rc_text=rc_text(operation.rc),
                 )
                 if operation.interval_ms:
-                    line.set("interval", f"{operation.interval_ms}ms")
+                    operation_element.set("interval", f"{operation.interval_ms}ms")
                 if operation.last_change:
-                    line.set("last-rc-change", format_ctime(operation.last_change))
+                    operation_element.set("last-rc-change", format_ctime(operation.last_change))
                 if operation.exec_ms is not None:
-                    line.set("exec-time", f"{operation.exec_ms}ms")
+                    operation_element.set("exec-time", f"{operation.exec_ms}ms")
                 if operation.queue_ms is not None:
-                    line.set("queue-time", f"{operation.queue_ms}ms")
-    if len(section) or entries_seen:
+                    operation_element.set("queue-time", f"{operation.queue_ms}ms")
+    if len(section) or has_nodes:
         root.append(section)
 
 
@@ -382,9 +393,9 @@ def _add_failures(root: Element, status: ClusterStatus) -> None:
     shown_failures = failures(status)
     if not shown_failures:
         return
-    section = _sub(root, "failures")
+    section = _add_child(root, "failures")
     for failure in shown_failures:
-        element = _sub(
+        element = _add_child(
             section,
             "failure",
             **{"op_key" if failure.has_key else "id": failure.key},
@@ -392,7 +403,7 @@ def _add_failures(root: Element, status: ClusterStatus) -> None:
             exitstatus=rc_text(failure.rc),
             exitreason=failure.raw_reason,
             exitcode=str(failure.rc),
-            call=failure.call,
+            call=failure.call_id,
             status=status_text(failure.status),
         )
         if failure.last_change:
@@ -408,13 +419,13 @@ def _add_failures(root: Element, status: ClusterStatus) -> None:
 def _add_fence_history(root: Element, status: ClusterStatus) -> None:
     if not (records := all_fences(status)):
         return
-    section = _sub(root, "fence_history")
+    section = _add_child(root, "fence_history")
     for record in records:
         add_fence_element(section, record)
 
 
 def add_fence_element(parent: Element, record: protocol.FenceRecord) -> Element:
-    element = _sub(
+    element = _add_child(
         parent,
         "fence_event",
         action=record.action,
@@ -425,7 +436,7 @@ def add_fence_element(parent: Element, record: protocol.FenceRecord) -> Element:
     )
     # The schema that pcs validates against has only one attribute for both texts: why the fencing failed, and the
     # resource failure that caused it.
-    texts = [record.reason] * (record.state == "failed") + [record.cause] * bool(failed_resource(record.why))
+    texts = [record.reason] * (record.state == "failed") + [record.cause] * bool(failed_resource(record.cause_message))
     if any(texts):
         element.set("exit-reason", "; ".join(filter(None, texts)))
     if record.executor:
@@ -440,14 +451,14 @@ def add_fence_element(parent: Element, record: protocol.FenceRecord) -> Element:
 def _add_tickets(root: Element, status: ClusterStatus) -> None:
     if not tickets(status.ws):
         return
-    section = _sub(root, "tickets")
+    section = _add_child(root, "tickets")
     for ticket in tickets(status.ws):
-        element = _sub(
+        element = _add_child(
             section,
             "ticket",
             id=ticket.id,
             status="granted" if ticket.granted else "revoked",
-            standby=_bool(ticket.standby),
+            standby=_format_bool(ticket.standby),
         )
         if ticket.last_granted is not None and ticket.last_granted >= 0:
             element.set("last-granted", format_ctime(ticket.last_granted))
@@ -457,8 +468,8 @@ def _add_bans(root: Element, status: ClusterStatus) -> None:
     shown_bans = bans(status)
     if not shown_bans:
         return
-    section = _sub(root, "bans")
+    section = _add_child(root, "bans")
     for ban in shown_bans:
-        element = _sub(section, "ban", id=ban.id, resource=ban.resource, node=ban.node, weight=str(ban.weight))
-        element.set("promoted-only", _bool(ban.promoted_only))
-        element.set("master_only", _bool(ban.promoted_only))
+        element = _add_child(section, "ban", id=ban.id, resource=ban.resource, node=ban.node, weight=str(ban.weight))
+        element.set("promoted-only", _format_bool(ban.promoted_only))
+        element.set("master_only", _format_bool(ban.promoted_only))

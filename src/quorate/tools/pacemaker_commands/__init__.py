@@ -18,7 +18,7 @@ from quorate.model.escaping import format_invisible_warning
 from ..failure import CommandFailed, Exit
 from ..invocation import COMMANDS, DAEMONS, Invocation
 
-LONG_RUNNING = (
+LONG_RUNNING_OPTIONS = (
     "wait",
     "restart",
     "validate",
@@ -50,14 +50,14 @@ def execute(call: Invocation) -> int:
     if (
         call.name != "crm" and (code or call.stdin_is_tty) and (hint := format_invisible_warning(call.args))
     ):  # the crm shell treats such invisible characters as spaces
-        call.error(f"{call.name}: {hint}")
+        call.print_error(f"{call.name}: {hint}")
     return code
 
 
 def _execute(call: Invocation) -> int:
     name = os.path.basename(call.name).removesuffix(".cgi")
     if name not in COMMANDS and name not in DAEMONS:
-        call.error(f"{call.name}: unknown command; the commands are {', '.join(sorted(COMMANDS))}")
+        call.print_error(f"{call.name}: unknown command; the commands are {', '.join(sorted(COMMANDS))}")
         return Exit.USAGE
     try:
         return int(command_module(name).main(call))
@@ -65,21 +65,21 @@ def _execute(call: Invocation) -> int:
         if failure.output:
             call.out.write(failure.output)
         if failure.message:
-            call.error(f"{call.name}: {failure.message}")
+            call.print_error(f"{call.name}: {failure.message}")
         return failure.code
     except OSError as error:
         prefix = f"{error.filename}: " if error.filename else ""
-        call.error(f"{call.name}: {prefix}{error.strerror or error}")
+        call.print_error(f"{call.name}: {prefix}{error.strerror or error}")
         return Exit.NOINPUT if isinstance(error, FileNotFoundError) else Exit.OSERR
     except UnicodeEncodeError as error:
-        call.error(f"{call.name}: {ascii(error.object[error.start : error.end])} is not UTF-8 text")
+        call.print_error(f"{call.name}: {ascii(error.object[error.start : error.end])} is not UTF-8 text")
         return Exit.DATAERR
     except RecursionError:
-        call.error(f"{call.name}: the input is nested too deeply")
+        call.print_error(f"{call.name}: the input is nested too deeply")
         return Exit.DATAERR
 
 
-def is_local(name: str, args: list[str], stdout_tty: bool) -> bool:
+def needs_caller_process(name: str, args: list[str], stdout_tty: bool) -> bool:
     """Return whether a call must run in the caller's own process, for example because it controls the terminal or
     starts an editor or shell.
     """
@@ -92,13 +92,13 @@ def is_local(name: str, args: list[str], stdout_tty: bool) -> bool:
     if name == "crm_standby":
         return stdout_tty and _has_any_option(args, ("update", "attr-value"), "v")
     if name == "crm_simulate":  # everything except a query of the live cluster uses the caller's files
-        return not is_long(name, args)
+        return not is_cpu_heavy(name, args)
     if WATCH_OPTIONS.get(name) and _has_any_option(args, (), WATCH_OPTIONS[name]):
         return True
     if name == "crm_mon":
         return not _is_one_shot(args) or _has_any_option(args, ("daemonize",), "d")
     if name == "crm_resource":  # a long-running operation must stop when its caller does
-        return _has_any_option(args, LONG_RUNNING, "")
+        return _has_any_option(args, LONG_RUNNING_OPTIONS, "")
     return False
 
 
@@ -111,7 +111,7 @@ def writes_file(name: str, args: list[str]) -> bool:
     )
 
 
-def is_long(name: str, args: list[str]) -> bool:
+def is_cpu_heavy(name: str, args: list[str]) -> bool:
     """Return whether a call may compute for seconds. Such a call gets its own process, so that it does not block
     others.
     """
@@ -130,11 +130,11 @@ def _is_one_shot(args: list[str]) -> bool:
     )
 
 
-def _has_any_option(args: list[str], longs: tuple[str, ...], shorts: str) -> bool:
+def _has_any_option(args: list[str], long_names: tuple[str, ...], short_names: str) -> bool:
     for arg in args:
         if arg.startswith("--"):
-            if arg[2:].partition("=")[0] in longs:
+            if arg[2:].partition("=")[0] in long_names:
                 return True
-        elif arg.startswith("-") and any(letter in shorts for letter in arg[1:]):
+        elif arg.startswith("-") and any(char in short_names for char in arg[1:]):
             return True
     return False

@@ -13,7 +13,7 @@ from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedAr
 from .output import Output, with_output
 from .times import option_ms
 
-_COMMAND, _MORE = "Command", "Additional Options"
+_COMMAND_GROUP, _ADDITIONAL_GROUP = "Command", "Additional Options"
 TABLE = OptionTable(
     "attrd_updater",
     "query and update Pacemaker node attributes",
@@ -30,33 +30,40 @@ TABLE = OptionTable(
             "U update",
             "Update attribute's value; if it changes, also the cluster configuration's status",
             "VALUE",
-            group=_COMMAND,
+            group=_COMMAND_GROUP,
         ),
         opt(
             "B update-both",
             "Update attribute's value and time to wait (dampening). Requires -d/--delay",
             "VALUE",
-            group=_COMMAND,
+            group=_COMMAND_GROUP,
         ),
-        opt("Y update-delay", "Update attribute's dampening. Requires -d/--delay", group=_COMMAND),
-        opt("Q query", "Query the attribute's value", group=_COMMAND),
-        opt("D delete", "Unset the attribute", group=_COMMAND),
-        opt("R refresh", "(Advanced) Resend all current values to the CIB (nothing to do here)", group=_COMMAND),
-        opt("v", "Old name of -U", "VALUE", group=_COMMAND, hidden=True),
+        opt("Y update-delay", "Update attribute's dampening. Requires -d/--delay", group=_COMMAND_GROUP),
+        opt("Q query", "Query the attribute's value", group=_COMMAND_GROUP),
+        opt("D delete", "Unset the attribute", group=_COMMAND_GROUP),
+        opt("R refresh", "(Advanced) Resend all current values to the CIB (nothing to do here)", group=_COMMAND_GROUP),
+        opt("v", "Old name of -U", "VALUE", group=_COMMAND_GROUP, hidden=True),
         opt(
             "d delay",
             "The time to wait (dampening) in seconds for further changes before sending to the CIB",
             "SECONDS",
-            group=_MORE,
+            group=_ADDITIONAL_GROUP,
         ),
-        opt("s set", "(Advanced) The attribute set in which to place the value", "SET", group=_MORE),
-        opt("N node", "Set the attribute for the named node (instead of the local one)", "NODE", group=_MORE),
-        opt("A all", "Show values of the attribute for all nodes (query only)", group=_MORE),
-        opt("l lifetime", "(Not used) Lifetime of the node attribute", "SECTION", group=_MORE),
-        opt("p private", "If this creates a new attribute, never write the attribute to CIB", group=_MORE),
-        opt("z utilization", "The attribute is a utilization attribute", group=_MORE),
-        opt("W wait", "Wait for some event to occur before returning: no, local or cluster", "VALUE", group=_MORE),
-        opt("S section", "Accepted for compatibility", "VALUE", group=_MORE, hidden=True),
+        opt("s set", "(Advanced) The attribute set in which to place the value", "SET", group=_ADDITIONAL_GROUP),
+        opt(
+            "N node", "Set the attribute for the named node (instead of the local one)", "NODE", group=_ADDITIONAL_GROUP
+        ),
+        opt("A all", "Show values of the attribute for all nodes (query only)", group=_ADDITIONAL_GROUP),
+        opt("l lifetime", "(Not used) Lifetime of the node attribute", "SECTION", group=_ADDITIONAL_GROUP),
+        opt("p private", "If this creates a new attribute, never write the attribute to CIB", group=_ADDITIONAL_GROUP),
+        opt("z utilization", "The attribute is a utilization attribute", group=_ADDITIONAL_GROUP),
+        opt(
+            "W wait",
+            "Wait for some event to occur before returning: no, local or cluster",
+            "VALUE",
+            group=_ADDITIONAL_GROUP,
+        ),
+        opt("S section", "Accepted for compatibility", "VALUE", group=_ADDITIONAL_GROUP, hidden=True),
         opt("q quiet", "Accepted for compatibility", group="Application Options", hidden=True),
         *APPLICATION_OPTIONS,
     ),
@@ -69,28 +76,28 @@ def main(call: Invocation, parsed: ParsedArgs, output: Output) -> int:
     if command is None:
         raise CommandFailed(Exit.USAGE, "Must specify a command: one of -U, -B, -Y, -Q, -D or -R")
     name, pattern = parsed.get("name"), parsed.get("pattern")
-    kind, value = command
-    if not name and not pattern and kind != "refresh":
+    action, value = command
+    if not name and not pattern and action != "refresh":
         raise CommandFailed(Exit.USAGE, "Command requires --name or --pattern argument")
     delay_ms = _delay_ms(parsed)
-    if kind in ("update-both", "update-delay") and delay_ms is None:
-        raise CommandFailed(Exit.USAGE, f"--{kind} requires --delay")
-    node = parsed.get("node") or call.node_of_attributes
+    if action in ("update-both", "update-delay") and delay_ms is None:
+        raise CommandFailed(Exit.USAGE, f"--{action} requires --delay")
+    node = parsed.get("node") or call.default_attribute_node
     with closing(open_backend(call)) as backend:
-        if kind == "query":
+        if action == "query":
             return _query(parsed, output, str(name), "" if "all" in parsed else node, backend)
-        if kind == "refresh" or kind == "update-delay":
+        if action == "refresh" or action == "update-delay":
             if not backend.live:
                 raise CommandFailed(Exit.DISCONNECT, "This needs a running cluster; CIB_file or CIB_shadow is set")
             # nothing to flush, since values live only in the replicated log; just require a cluster
             backend.status(cib=False)
             return 0
-        if not name and kind != "delete":
+        if not name and action != "delete":
             attributes.set_value(backend, Selection(section="status", node=node, pattern=pattern), value)
             return 0
         backend.set_attribute(
             str(name or pattern),
-            None if kind == "delete" else value,
+            None if action == "delete" else value,
             node=node,
             set_type="utilization" if "utilization" in parsed else "instance_attributes",
             set_id=parsed.get("set"),
@@ -110,8 +117,8 @@ def _query(parsed: ParsedArgs, output: Output, name: str, node: str | None, back
     if not values:
         raise CommandFailed(Exit.CONFIG, f"Could not query value of {name}: attribute does not exist")
     for entry in values:
-        if output.xml:
-            output.element("attribute", name=entry.name, value=entry.value, host=entry.node)
+        if output.is_xml:
+            output.add_element("attribute", name=entry.name, value=entry.value, host=entry.node)
         else:
-            output.line(f'name="{entry.name}" host="{entry.node}" value="{entry.value}"')
+            output.print_line(f'name="{entry.name}" host="{entry.node}" value="{entry.value}"')
     return 0

@@ -10,10 +10,10 @@ from contextlib import closing
 from lxml import etree
 
 from quorate.model.cib import CibError, parse_fragment
-from quorate.model.cib.acl import UNRESTRICTED, Access, Permissions, permissions_of
+from quorate.model.cib.acl import UNRESTRICTED_USERS, Access, Permissions, permissions_of
 from quorate.model.cib.document import attributes_of
 from quorate.model.cib.operations import xpath_elements
-from quorate.model.cib.patchset import for_any_version
+from quorate.model.cib.patchset import strip_root_versions
 from quorate.model.cib.paths import is_quick
 from quorate.model.escaping import invisible_names
 
@@ -29,8 +29,8 @@ from .times import check_times
 # annotation appears where the access changes; the content of an element inherits the element's access.
 
 
-FORMS = ("auto", "color", "text", "namespace")
-_NAMES = {Access.READ: "readable", Access.WRITE: "writable"}
+ACCESS_FORMATS = ("auto", "color", "text", "namespace")
+_ACCESS_NAMES = {Access.READ: "readable", Access.WRITE: "writable"}
 _HEADINGS = {"readable": "READABLE", "writable": "WRITABLE", "denied": "~DENIED~"}
 _COLORS = {"readable": "\033[34m", "writable": "\033[32m", "denied": "\033[31m"}
 _RESET_COLOR = "\033[0m"
@@ -42,8 +42,8 @@ def _format_access(top: etree._Element, permissions: Permissions, form: str) -> 
     namespace.
     """
     if form == "namespace":
-        marked = _copy_with_namespaces(top, permissions, "")
-        text: str = etree.tostring(marked, encoding="unicode", pretty_print=True)
+        annotated_copy = _copy_with_namespaces(top, permissions, "")
+        text: str = etree.tostring(annotated_copy, encoding="unicode", pretty_print=True)
         return text
     lines = (
         _lines_with_colors(top, permissions, "") if form == "color" else _lines_with_headings(top, permissions, "", "")
@@ -52,10 +52,10 @@ def _format_access(top: etree._Element, permissions: Permissions, form: str) -> 
 
 
 def _access(element: etree._Element, permissions: Permissions) -> str:
-    return _NAMES.get(permissions.access(element), "denied")
+    return _ACCESS_NAMES.get(permissions.access(element), "denied")
 
 
-def _tags(element: etree._Element) -> tuple[str, str]:
+def _format_tags(element: etree._Element) -> tuple[str, str]:
     """Return the opening and closing line of an element. The closing line is empty for a comment or an element without
     children.
     """
@@ -69,25 +69,25 @@ def _tags(element: etree._Element) -> tuple[str, str]:
 def _lines_with_headings(
     element: etree._Element, permissions: Permissions, indent: str, parent_access: str
 ) -> Iterator[str]:
-    first, last = _tags(element)
+    opening_tag, closing_tag = _format_tags(element)
     access = _access(element, permissions) if isinstance(element.tag, str) else parent_access
     if access != parent_access:
         yield f"{indent}vvv---[ {_HEADINGS[access]} ]---vvv"
-    yield indent + first
+    yield indent + opening_tag
     for child in element:
         yield from _lines_with_headings(child, permissions, indent + "  ", access)
-    if last:
-        yield indent + last
+    if closing_tag:
+        yield indent + closing_tag
 
 
 def _lines_with_colors(element: etree._Element, permissions: Permissions, indent: str) -> Iterator[str]:
-    first, last = _tags(element)
+    opening_tag, closing_tag = _format_tags(element)
     color = _COLORS[_access(element, permissions)]
-    yield f"{indent}{color}{first}" + ("" if last else _RESET_COLOR)
+    yield f"{indent}{color}{opening_tag}" + ("" if closing_tag else _RESET_COLOR)
     for child in element:
         yield from _lines_with_colors(child, permissions, indent + "  ")
-    if last:
-        yield f"{indent}{color}{last}{_RESET_COLOR}"
+    if closing_tag:
+        yield f"{indent}{color}{closing_tag}{_RESET_COLOR}"
 
 
 def _copy_with_namespaces(element: etree._Element, permissions: Permissions, parent_access: str) -> etree._Element:
@@ -101,81 +101,99 @@ def _copy_with_namespaces(element: etree._Element, permissions: Permissions, par
     return annotated
 
 
-_COMMAND, _DATA, _MORE = "Commands", "Data", "Additional Options"
+_COMMAND_GROUP, _DATA_GROUP, _ADDITIONAL_GROUP = "Commands", "Data", "Additional Options"
 TABLE = OptionTable(
     "cibadmin",
     "cibadmin - query and edit the Pacemaker configuration",
     (
-        opt("u upgrade", "Upgrade the configuration to the latest syntax", group=_COMMAND),
-        opt("Q query cib_query", "Query the contents of the CIB", group=_COMMAND),
-        opt("E erase cib_erase", "Erase the contents of the whole CIB", group=_COMMAND),
-        opt("B bump cib_bump", "Increase the CIB's epoch value by 1", group=_COMMAND),
-        opt("C create cib_create", "Create an object in the CIB (will fail if object already exists)", group=_COMMAND),
+        opt("u upgrade", "Upgrade the configuration to the latest syntax", group=_COMMAND_GROUP),
+        opt("Q query cib_query", "Query the contents of the CIB", group=_COMMAND_GROUP),
+        opt("E erase cib_erase", "Erase the contents of the whole CIB", group=_COMMAND_GROUP),
+        opt("B bump cib_bump", "Increase the CIB's epoch value by 1", group=_COMMAND_GROUP),
+        opt(
+            "C create cib_create",
+            "Create an object in the CIB (will fail if object already exists)",
+            group=_COMMAND_GROUP,
+        ),
         opt(
             "M modify cib_modify",
             "Find object somewhere in CIB's XML tree and update it (fails if object does not exist "
             "unless -c is also specified)",
-            group=_COMMAND,
+            group=_COMMAND_GROUP,
         ),
-        opt("P patch cib_patch", "Supply an update in the form of an XML diff (see crm_diff)", group=_COMMAND),
-        opt("R replace cib_replace", "Recursively replace an object in the CIB", group=_COMMAND),
+        opt("P patch cib_patch", "Supply an update in the form of an XML diff (see crm_diff)", group=_COMMAND_GROUP),
+        opt("R replace cib_replace", "Recursively replace an object in the CIB", group=_COMMAND_GROUP),
         opt(
             "D delete cib_delete",
             "Delete first object matching supplied criteria; the XML element name and all attributes must match",
-            group=_COMMAND,
+            group=_COMMAND_GROUP,
         ),
         opt(
             "d delete-all delete_all",
             "When used with --xpath, remove all matching objects in the configuration instead of just the first one",
-            group=_COMMAND,
+            group=_COMMAND_GROUP,
         ),
-        opt("a empty", "Output an empty CIB", "SCHEMA", optional=True, group=_COMMAND),
-        opt("5 md5-sum", "Calculate the on-disk CIB digest", group=_COMMAND),
-        opt("6 md5-sum-versioned", "Calculate an on-the-wire versioned CIB digest", group=_COMMAND),
+        opt("a empty", "Output an empty CIB", "SCHEMA", optional=True, group=_COMMAND_GROUP),
+        opt("5 md5-sum", "Calculate the on-disk CIB digest", group=_COMMAND_GROUP),
+        opt("6 md5-sum-versioned", "Calculate an on-the-wire versioned CIB digest", group=_COMMAND_GROUP),
         opt(
             "S show-access",
             "Show what the user given with --user may read and write (with --query), in the form color, text, "
             "namespace or auto (default)",
             "VALUE",
             optional=True,
-            group=_COMMAND,
+            group=_COMMAND_GROUP,
         ),
-        opt("f force", "Run even if the command is dangerous or there is no quorum", group=_MORE),
-        opt("t timeout", "Time (in seconds) to wait before declaring the operation failed", "VALUE", group=_MORE),
-        opt("U user", "Run the command with permissions of the named user", "VALUE", group=_MORE),
-        opt("s sync-call", "Wait for call to complete before returning", group=_MORE),
-        opt("l local", "Command takes effect locally (should be used only for queries)", group=_MORE),
-        opt("c allow-create", "Allow target of --modify/-M to be created if it does not exist", group=_MORE),
+        opt("f force", "Run even if the command is dangerous or there is no quorum", group=_ADDITIONAL_GROUP),
+        opt(
+            "t timeout",
+            "Time (in seconds) to wait before declaring the operation failed",
+            "VALUE",
+            group=_ADDITIONAL_GROUP,
+        ),
+        opt("U user", "Run the command with permissions of the named user", "VALUE", group=_ADDITIONAL_GROUP),
+        opt("s sync-call", "Wait for call to complete before returning", group=_ADDITIONAL_GROUP),
+        opt("l local", "Command takes effect locally (should be used only for queries)", group=_ADDITIONAL_GROUP),
+        opt(
+            "c allow-create", "Allow target of --modify/-M to be created if it does not exist", group=_ADDITIONAL_GROUP
+        ),
         opt(
             "score",
             "Accepted for compatibility: values like name++ and name+=N always add (with --modify)",
-            group=_MORE,
+            group=_ADDITIONAL_GROUP,
         ),
-        opt("n no-children", "When querying an object, do not include its children in the result", group=_MORE),
         opt(
-            "N node host", "Send command to the specified host (every node gives the same answer)", "VALUE", group=_MORE
+            "n no-children",
+            "When querying an object, do not include its children in the result",
+            group=_ADDITIONAL_GROUP,
         ),
-        opt("b no-bcast", "Accepted for compatibility", group=_MORE, hidden=True),
-        opt("X xml-text", "Retrieve XML from the supplied string", "VALUE", group=_DATA),
-        opt("x xml-file", "Retrieve XML from the named file", "VALUE", group=_DATA),
-        opt("p xml-pipe", "Retrieve XML from stdin", group=_DATA),
+        opt(
+            "N node host",
+            "Send command to the specified host (every node gives the same answer)",
+            "VALUE",
+            group=_ADDITIONAL_GROUP,
+        ),
+        opt("b no-bcast", "Accepted for compatibility", group=_ADDITIONAL_GROUP, hidden=True),
+        opt("X xml-text", "Retrieve XML from the supplied string", "VALUE", group=_DATA_GROUP),
+        opt("x xml-file", "Retrieve XML from the named file", "VALUE", group=_DATA_GROUP),
+        opt("p xml-pipe", "Retrieve XML from stdin", group=_DATA_GROUP),
         opt(
             "o scope obj_type section",
             "Limit scope of operation to specific section of CIB: configuration, nodes, "
             "resources, constraints, crm_config, rsc_defaults, op_defaults, acls, fencing-topology, tags, alerts, status",
             "VALUE",
-            group=_DATA,
+            group=_DATA_GROUP,
         ),
-        opt("A xpath", "A valid XPath to use instead of --scope/-o", "VALUE", group=_DATA),
-        opt("e node-path", "When performing XPath queries, return path of any matches found", group=_DATA),
-        opt("r dangerous-cmd", "Accepted for compatibility", group=_DATA, hidden=True),
+        opt("A xpath", "A valid XPath to use instead of --scope/-o", "VALUE", group=_DATA_GROUP),
+        opt("e node-path", "When performing XPath queries, return path of any matches found", group=_DATA_GROUP),
+        opt("r dangerous-cmd", "Accepted for compatibility", group=_DATA_GROUP, hidden=True),
         *OUTPUT_OPTIONS,
         *APPLICATION_OPTIONS,
     ),
     usage="[command] [options]",
 )
 
-_KINDS = (
+_COMMAND_OPTIONS = (
     "upgrade",
     "query",
     "erase",
@@ -194,17 +212,17 @@ _KINDS = (
 
 @with_options(TABLE)
 def main(call: Invocation, parsed: ParsedArgs) -> int:
-    if parsed.words:
-        call.err.write(TABLE.help())
+    if parsed.positionals:
+        call.err.write(TABLE.format_help())
         return Exit.USAGE
-    kind, _ = parsed.last_of(*_KINDS) or ("query", "")
+    kind, _ = parsed.last_of(*_COMMAND_OPTIONS) or ("query", "")
     try:
         check_times(parsed, "timeout")
         return run_with_output(call, parsed, lambda output: _run_and_wrap_output(output, parsed, kind))
     except CommandFailed as failure:
         if failure.output:
             call.out.write(failure.output)
-        call.error(failure.message)
+        call.print_error(failure.message)
         return failure.code
 
 
@@ -219,12 +237,12 @@ def has_slow_xpath(args: list[str]) -> bool:
 
 def _run_and_wrap_output(output: Output, parsed: ParsedArgs, kind: str) -> int:
     """Run the command. With `--output-as=xml`, wrap everything it prints in a single <output> element."""
-    if not output.xml:
+    if not output.is_xml:
         return _run(output.call, parsed, kind)
     text = io.StringIO()
     code = _run(output.call.for_command(output.call.name, output.call.args, out=text), parsed, kind)
     if text.getvalue():
-        output.element("output").text = etree.CDATA(text.getvalue())
+        output.add_element("output").text = etree.CDATA(text.getvalue())
     return code
 
 
@@ -238,7 +256,7 @@ def _run(call: Invocation, parsed: ParsedArgs, kind: str) -> int:
     if kind in ("md5-sum", "md5-sum-versioned"):
         return _print_digest(call, kind, xml)
     if "user" in parsed and "show-access" not in parsed:
-        call.environ = {**call.environ, "CIB_user": parsed.text("user")}
+        call.environ = {**call.environ, "CIB_user": parsed.get_text("user")}
     with closing(open_backend(call)) as backend:
         if kind == "query":
             return _query(call, parsed, backend)
@@ -246,7 +264,7 @@ def _run(call: Invocation, parsed: ParsedArgs, kind: str) -> int:
             raise CommandFailed(
                 Exit.SOFTWARE, f"{_error_prefix(backend, kind)}: Invalid argument (give XML with -x, -X or -p)"
             )
-        return _change(parsed, backend, kind, xml)
+        return _apply_change(parsed, backend, kind, xml)
 
 
 def _error_prefix(backend: Backend, kind: str) -> str:
@@ -275,8 +293,8 @@ def _read_input(call: Invocation, parsed: ParsedArgs) -> bytes | None:
         parse_fragment(data)
     except CibError as error:
         names = invisible_names(data.decode(errors="replace"))
-        hidden = f"; nobody can see {', '.join(names)} in it" if names else ""
-        raise CommandFailed(Exit.CONFIG, f"Couldn't parse input from {source}. ({error}{hidden})") from None
+        invisible_hint = f"; nobody can see {', '.join(names)} in it" if names else ""
+        raise CommandFailed(Exit.CONFIG, f"Couldn't parse input from {source}. ({error}{invisible_hint})") from None
     return data
 
 
@@ -314,31 +332,31 @@ def _format_failure(backend: Backend, kind: str, failure: CommandFailed) -> str:
     """Format a failure as the C library's error text, which scripts expect, followed by any details."""
     error_text = errno_text(failure.code)
     detail = failure.message
-    for known in (error_text, "File exists", "No such device or address"):
-        detail = detail.removeprefix(known).removeprefix(": ").strip()
+    for prefix in (error_text, "File exists", "No such device or address"):
+        detail = detail.removeprefix(prefix).removeprefix(": ").strip()
     message = f"{_error_prefix(backend, kind)}: {error_text}"
     return f"{message} ({detail})" if detail else message
 
 
 def _show_access(call: Invocation, parsed: ParsedArgs, backend: Backend) -> int:
     """Print the configuration, annotated with the access that the user named by --user has."""
-    user, form = parsed.text("user"), parsed.text("show-access") or "auto"
-    if form not in FORMS:
-        raise CommandFailed(Exit.USAGE, f"--show-access={form}: choose one of {', '.join(FORMS)}")
+    user, form = parsed.get_text("user"), parsed.get_text("show-access") or "auto"
+    if form not in ACCESS_FORMATS:
+        raise CommandFailed(Exit.USAGE, f"--show-access={form}: choose one of {', '.join(ACCESS_FORMATS)}")
     if form == "auto":
-        form = "color" if call.wants_colours else "text"
-    if user in UNRESTRICTED:
+        form = "color" if call.uses_colour else "text"
+    if user in UNRESTRICTED_USERS:
         raise CommandFailed(Exit.CONFIG, f"Access control lists do not restrict the user {user}")
     document = backend.cib()
     xpath = parsed.get("xpath")
     try:
-        tops = xpath_elements(document, xpath) if xpath is not None else [document.section(parsed.get("scope"))]
+        subtrees = xpath_elements(document, xpath) if xpath is not None else [document.section(parsed.get("scope"))]
     except CibError as error:
         raise CommandFailed(Exit.NOSUCH, str(error)) from None
     except ValueError as error:
         raise CommandFailed(Exit.USAGE, str(error)) from None
     permissions = Permissions(document, permissions_of(document, user, groups_of(user)))
-    texts = [_format_access(top, permissions, form) for top in tops if top is not None]
+    texts = [_format_access(top, permissions, form) for top in subtrees if top is not None]
     if not texts:
         raise CommandFailed(Exit.NOSUCH, errno_text(Exit.NOSUCH))
     call.print(f"<!-- ACLs as evaluated for user {re.sub('-(?=-)', '- ', user)} -->")
@@ -346,14 +364,14 @@ def _show_access(call: Invocation, parsed: ParsedArgs, backend: Backend) -> int:
     return 0
 
 
-def _change(parsed: ParsedArgs, backend: Backend, kind: str, xml: bytes | None) -> int:
+def _apply_change(parsed: ParsedArgs, backend: Backend, kind: str, xml: bytes | None) -> int:
     xpath = parsed.get("xpath")
     if kind == "delete" and xpath is not None and "delete-all" in parsed:
         kind = "delete-all"
     if kind == "delete-all" and "force" not in parsed:
-        raise CommandFailed(Exit.UNSAFE, cib.UNSAFE)
+        raise CommandFailed(Exit.UNSAFE, cib.UNSAFE_MESSAGE)
     if kind == "patch" and xml is not None:
-        xml = for_any_version(xml)
+        xml = strip_root_versions(xml)
     try:
         if kind == "upgrade" and "force" in parsed:
             cib.upgrade(backend)

@@ -20,7 +20,7 @@ from ..commands import parameters, resources
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
 from ..options import APPLICATION_OPTIONS, OptionTable, ParsedArgs, opt, with_options
-from ..peer_requests import ask_peers, keep_secrets
+from ..peer_requests import ask_peers, store_secrets
 
 TABLE = OptionTable(
     "cibsecret",
@@ -38,13 +38,13 @@ _ARGUMENT_COUNTS = {"set": 3, "get": 2, "check": 2, "stash": 2, "unstash": 2, "d
 
 @with_options(TABLE)
 def main(call: Invocation, parsed: ParsedArgs) -> int:
-    verb, *args = parsed.words or [""]
+    verb, *args = parsed.positionals or [""]
     if _ARGUMENT_COUNTS.get(verb) != len(args):
-        known = "set, get, check, stash, unstash, delete, sync"
+        verb_list = "set, get, check, stash, unstash, delete, sync"
         problem = (
             f"{verb} takes {_ARGUMENT_COUNTS[verb]} arguments"
             if verb in _ARGUMENT_COUNTS
-            else f"{verb or 'nothing'} is not one of {known}"
+            else f"{verb or 'nothing'} is not one of {verb_list}"
         )
         raise CommandFailed(Exit.USAGE, f"{problem}; see cibsecret --help")
     without_cib = "C" in parsed
@@ -54,25 +54,25 @@ def main(call: Invocation, parsed: ParsedArgs) -> int:
         )
     if verb == "sync":
         return _sync(call)
-    session = _Session(call, args[0], args[1], without_cib)
+    secret_parameter = _SecretParameter(call, args[0], args[1], without_cib)
     try:
         match verb:
             case "set":
-                return session.set(_decode_secret(call.read_input()) if args[2] == "-" else args[2])
+                return secret_parameter.set(_decode_secret(call.read_input()) if args[2] == "-" else args[2])
             case "get":
-                call.print(session.read_local())
+                call.print(secret_parameter.read_local())
                 return 0
             case "check":
-                session.read_local()
+                secret_parameter.read_local()
                 return 0
             case "stash":
-                return session.stash()
+                return secret_parameter.stash()
             case "unstash":
-                return session.unstash()
+                return secret_parameter.unstash()
             case _:
-                return session.delete()
+                return secret_parameter.delete()
     finally:
-        session.close()
+        secret_parameter.close()
 
 
 def _decode_secret(data: bytes) -> str:
@@ -82,7 +82,7 @@ def _decode_secret(data: bytes) -> str:
         raise CommandFailed(Exit.DATAERR, f"standard input: {error}") from None
 
 
-class _Session:
+class _SecretParameter:
     """The cibsecret operations on one parameter of one resource."""
 
     def __init__(self, call: Invocation, resource: str, parameter: str, without_cib: bool) -> None:
@@ -108,7 +108,7 @@ class _Session:
             "resources//*[self::primitive or self::template][@id=$id]", id=self.resource
         )
         if not isinstance(matches, list) or not matches:
-            raise resources.not_found(self.resource)
+            raise resources.not_found_error(self.resource)
         pairs = matches[0].xpath("instance_attributes/nvpair[@name=$name]/@value", name=self.parameter)  # type: ignore[union-attr]
         return str(pairs[0]) if isinstance(pairs, list) and pairs else None
 
@@ -120,8 +120,8 @@ class _Session:
         """Return the verified value stored on this node. A missing value causes CommandFailed(105), a corrupt one
         CommandFailed(104).
         """
-        node = _this_node(self.call)
-        answer = _ask(
+        node = _local_node_name(self.call)
+        answer = _send_request(
             self.call, peer_requests.ReadSecret(resource=self.resource, parameter=self.parameter), (node,)
         ).answers[node]
         if answer.problem:
@@ -136,29 +136,29 @@ class _Session:
         return _replicate(self.call, [secret])
 
     def set(self, value: str) -> int:
-        current = self._cib_value() if self.backend is not None else MARK
-        if current not in (None, MARK, value):
+        cib_value = self._cib_value() if self.backend is not None else MARK
+        if cib_value not in (None, MARK, value):
             raise CommandFailed(
                 Exit.EXISTS,
                 f"{self.parameter} of {self.resource} has another value in the CIB; "
                 f"take it out first (crm_resource -r {self.resource} -d {self.parameter}), or use stash to keep it",
             )
         code = self.distribute(value)
-        if current != MARK:
+        if cib_value != MARK:
             self._write_to_cib(MARK)
         return code
 
     def stash(self) -> int:
-        current = self._cib_value()
-        if current is None:
+        cib_value = self._cib_value()
+        if cib_value is None:
             raise CommandFailed(
                 Exit.NOSUCH, f"{self.resource} has no parameter {self.parameter} in the CIB: nothing to stash"
             )
-        if current == MARK:
+        if cib_value == MARK:
             raise CommandFailed(
                 Exit.EXISTS, f"{self.parameter} of {self.resource} is a secret already: nothing to stash"
             )
-        code = self.distribute(current)
+        code = self.distribute(cib_value)
         self._write_to_cib(MARK)
         return code
 
@@ -177,8 +177,8 @@ class _Session:
 
 
 def _sync(call: Invocation) -> int:
-    node = _this_node(call)
-    answer = _ask(call, peer_requests.AllSecrets(), (node,)).answers[node]
+    node = _local_node_name(call)
+    answer = _send_request(call, peer_requests.AllSecrets(), (node,)).answers[node]
     if answer.problem:
         raise CommandFailed(Exit.ERROR, answer.problem)
     local_secrets = decode_msgpack(answer.data, list[Secret])
@@ -188,7 +188,9 @@ def _sync(call: Invocation) -> int:
     return _replicate(call, resource_secrets)
 
 
-def _ask(call: Invocation, request: peer_requests.Work, nodes: tuple[str, ...] | None) -> peer_requests.PeerAnswers:
+def _send_request(
+    call: Invocation, request: peer_requests.Work, nodes: tuple[str, ...] | None
+) -> peer_requests.PeerAnswers:
     """Send a request to `nodes`. If no cluster is running, fail with the exit code that Pacemaker's cibsecret uses."""
     try:
         return ask_peers(call.environ, request, nodes)
@@ -198,25 +200,27 @@ def _ask(call: Invocation, request: peer_requests.Work, nodes: tuple[str, ...] |
         raise
 
 
-def _this_node(call: Invocation) -> str:
+def _local_node_name(call: Invocation) -> str:
     """Return the local node's name. A request to no nodes is enough, because the reply names the sender."""
-    return _ask(call, peer_requests.AllSecrets(), ()).node
+    return _send_request(call, peer_requests.AllSecrets(), ()).node
 
 
 def _replicate(call: Invocation, secrets: list[Secret]) -> int:
     """Send secrets to all online nodes, and print a notice for each offline node, which receives them later."""
-    offline: set[str] = set()
-    failed: dict[str, str] = {}
-    for outcome in keep_secrets(call.environ, secrets, lambda _, request, nodes: _ask(call, request, nodes)):
+    offline_nodes: set[str] = set()
+    errors_by_node: dict[str, str] = {}
+    for outcome in store_secrets(call.environ, secrets, lambda _, request, nodes: _send_request(call, request, nodes)):
         if outcome.problem:
             raise CommandFailed(Exit.ERROR, outcome.problem)
         for node, answer in outcome.answers.items():
             if answer.reason == peer_requests.NOT_UP.code:
-                offline.add(node)
+                offline_nodes.add(node)
             elif answer.problem:
-                failed[node] = answer.problem
-    for node in sorted(offline - failed.keys()):
-        call.error(f"cibsecret: {node} is not up: it gets the value when it comes back")
-    if failed:
-        raise CommandFailed(Exit.ERROR, "; ".join(f"{node}: {problem}" for node, problem in sorted(failed.items())))
+                errors_by_node[node] = answer.problem
+    for node in sorted(offline_nodes - errors_by_node.keys()):
+        call.print_error(f"cibsecret: {node} is not up: it gets the value when it comes back")
+    if errors_by_node:
+        raise CommandFailed(
+            Exit.ERROR, "; ".join(f"{node}: {problem}" for node, problem in sorted(errors_by_node.items()))
+        )
     return 0

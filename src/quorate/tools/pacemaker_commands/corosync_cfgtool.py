@@ -33,27 +33,27 @@ def main(call: Invocation) -> int:
     try:
         option_pairs, _ = getopt.gnu_getopt(call.args, "i:snbRLk:a:hH", ["force"])
     except getopt.GetoptError as error:
-        call.error(f"{call.name}: invalid option -- '{error.opt}'")
+        call.print_error(f"{call.name}: invalid option -- '{error.opt}'")
         return 1
     options = dict(option_pairs)
     if not {"-s", "-n", "-a"} & set(options) or "-h" in options:
-        refused = [name for name in options if name[1:] in _UNSUPPORTED_OPTIONS]
-        if refused:
-            call.error(f"{call.name}: {refused[0]} is not supported by the embedded engine: see -h")
+        unsupported_options = [name for name in options if name[1:] in _UNSUPPORTED_OPTIONS]
+        if unsupported_options:
+            call.print_error(f"{call.name}: {unsupported_options[0]} is not supported by the embedded engine: see -h")
             return 1
         call.out.write(USAGE)
         return 0
     if "-a" in options and (not options["-a"].isdecimal() or options["-a"] == "0"):
-        call.error("The nodeid was not valid, try a positive number")
+        call.print_error("The nodeid was not valid, try a positive number")
         return 1
     facts = group_facts.query_facts(call.environ, settings)
     if facts is None:
-        call.error("Could not initialize corosync configuration API error 2")
+        call.print_error("Could not initialize corosync configuration API error 2")
         return 1
     if "-a" in options:
         name = settings.name_of(int(options["-a"]))
         if name is None:
-            call.error(f"Could not get node address for nodeid {options['-a']}")
+            call.print_error(f"Could not get node address for nodeid {options['-a']}")
             return 1
         call.print(" ".join(facts.addresses(name)))
         return 0
@@ -69,17 +69,17 @@ def format_links(facts: GroupFacts, brief: bool) -> str:
     lines = [_format_header(facts)]
     for number, link in enumerate(facts.settings.my_links):
         lines += [f"LINK ID {number} {link.kind}", f"\taddr\t= {group_facts.address(link, facts.settings.node)}"]
-        marks, rows = "", []
+        status_chars, rows = "", []
         for node in facts.settings.nodes:
             if group_facts.address(link, node.name) is None:
                 continue
-            local = node.name == facts.settings.node
-            up = facts.is_connected(node.name, link.name)
-            marks += "n" if local else "3" if up else "1"
+            is_local = node.name == facts.settings.node
+            is_up = facts.is_connected(node.name, link.name)
+            status_chars += "n" if is_local else "3" if is_up else "1"
             rows.append(
-                f"\t\tnodeid: {node.id:>10}:\t{'localhost' if local else 'connected' if up else 'disconnected'}"
+                f"\t\tnodeid: {node.id:>10}:\t{'localhost' if is_local else 'connected' if is_up else 'disconnected'}"
             )
-        lines += [f"\tstatus\t= {marks}"] if brief else ["\tstatus:", *rows]
+        lines += [f"\tstatus\t= {status_chars}"] if brief else ["\tstatus:", *rows]
     return "\n".join(lines) + "\n"
 
 
@@ -93,11 +93,11 @@ def format_nodes(facts: GroupFacts) -> str:
             peer_address = group_facts.address(link, node.name)
             if peer_address is None or node.name == local_node:
                 continue
-            up = facts.is_connected(node.name, link.name)
-            is_reachable |= up
+            is_up = facts.is_connected(node.name, link.name)
+            is_reachable |= is_up
             mtu = group_facts.MTU.get(link.kind, group_facts.MTU_DEFAULT)
             path = f"({group_facts.address(link, local_node)}->{peer_address})"
-            rows.append(f"   LINK: {number} {link.kind} {path} enabled{' connected' if up else ''} mtu: {mtu}\n")
+            rows.append(f"   LINK: {number} {link.kind} {path} enabled{' connected' if is_up else ''} mtu: {mtu}\n")
         if is_reachable:
             text += f"nodeid: {node.id} reachable\n" + "".join(rows) + "\n"
     return text

@@ -37,31 +37,33 @@ def main(call: Invocation) -> int:
     settings = group_facts.embedded_engine_settings(call.environ)
     if settings is None:
         return group_facts.run_real_command(
-            call, watches=any(arg[:1] == "-" and {"t", "T"} & set(arg[1:]) for arg in call.args)
+            call, runs_until_interrupted=any(arg[:1] == "-" and {"t", "T"} & set(arg[1:]) for arg in call.args)
         )
     try:
         option_pairs, key_names = getopt.gnu_getopt(call.args, "hgsdDtTbqm:p:C:")
     except getopt.GetoptError as error:
-        call.error(f"{call.name}: invalid option -- '{error.opt}'")
+        call.print_error(f"{call.name}: invalid option -- '{error.opt}'")
         return 1
     options = dict(option_pairs)
     if "-h" in options:
         call.out.write(USAGE)
         return 0
-    refused = [name for name in options if name[1] in _UNSUPPORTED_OPTIONS]
-    if refused:
-        call.error(f"{call.name}: {refused[0]}: the embedded engine's keys are read-only. Error CS_ERR_ACCESS")
+    unsupported_options = [name for name in options if name[1] in _UNSUPPORTED_OPTIONS]
+    if unsupported_options:
+        call.print_error(
+            f"{call.name}: {unsupported_options[0]}: the embedded engine's keys are read-only. Error CS_ERR_ACCESS"
+        )
         return 1
     if "-g" in options and not key_names:
-        call.error("Expected key after options")
+        call.print_error("Expected key after options")
         return 1
     map_name = options.get("-m", "icmap")
     if map_name not in ("icmap", "stats"):
-        call.error(f"invalid map name '{map_name}'")
+        call.print_error(f"invalid map name '{map_name}'")
         return 1
     facts = group_facts.query_facts(call.environ, settings)
     if facts is None:
-        call.error("Failed to initialize the cmap API. Error CS_ERR_LIBRARY")
+        call.print_error("Failed to initialize the cmap API. Error CS_ERR_LIBRARY")
         return 1
     entries = group_facts.cmap_keys(facts) if map_name == "icmap" else group_facts.statistics(facts)
     return (
@@ -74,7 +76,7 @@ def main(call: Invocation) -> int:
 def _print_keys(call: Invocation, entries: dict[str, tuple[str, str]], names: list[str], quiet: bool) -> int:
     for name in names:
         if name not in entries:
-            call.error(f"Can't get key {name}. Error CS_ERR_NOT_EXIST")
+            call.print_error(f"Can't get key {name}. Error CS_ERR_NOT_EXIST")
             return 1
         if quiet:
             call.print(entries[name][1])

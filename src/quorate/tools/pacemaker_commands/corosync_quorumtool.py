@@ -37,12 +37,14 @@ _UNSUPPORTED_OPTIONS = "-vnefm"
 def main(call: Invocation) -> int:
     settings = group_facts.embedded_engine_settings(call.environ)
     if settings is None:
-        return group_facts.run_real_command(call, watches=any(arg[:1] == "-" and "m" in arg[1:] for arg in call.args))
+        return group_facts.run_real_command(
+            call, runs_until_interrupted=any(arg[:1] == "-" and "m" in arg[1:] for arg in call.args)
+        )
     try:
         option_pairs, _ = getopt.gnu_getopt(call.args, "slapHio:hVmfv:n:e:")
     except getopt.GetoptError as error:
         call.out.write(USAGE)
-        call.error(f"{call.name}: invalid option -- '{error.opt}'")
+        call.print_error(f"{call.name}: invalid option -- '{error.opt}'")
         return 1
     options = dict(option_pairs)
     if "-h" in options or "-V" in options:
@@ -50,22 +52,22 @@ def main(call: Invocation) -> int:
             USAGE if "-h" in options else "corosync-quorumtool version: 3.1.7 (in the shape of; by quorate)\n"
         )
         return 0
-    refused = [name for name in options if name[1] in _UNSUPPORTED_OPTIONS[1:]]
-    if refused:
-        call.error(f"{call.name}: {refused[0]} is not supported by the embedded engine: see -h")
+    unsupported_options = [name for name in options if name[1] in _UNSUPPORTED_OPTIONS[1:]]
+    if unsupported_options:
+        call.print_error(f"{call.name}: {unsupported_options[0]} is not supported by the embedded engine: see -h")
         return 1
     if options.get("-o", "a") not in ("a", "n", "i"):
-        call.error("Invalid ordering option. valid orders are a(address), i(node ID) or n(name)")
+        call.print_error("Invalid ordering option. valid orders are a(address), i(node ID) or n(name)")
         return 1
     facts = group_facts.query_facts(call.environ, settings)
     if facts is None:
-        call.error("Cannot initialize CMAP service")
+        call.print_error("Cannot initialize CMAP service")
         return 1
     if "-l" in options:
         call.out.write("\n" + format_members(facts, options))
         return 0
     call.out.write(
-        format_status(facts, time.ctime(call.wall()), "-H" in options) + "\n" + format_members(facts, options)
+        format_status(facts, time.ctime(call.wall_clock()), "-H" in options) + "\n" + format_members(facts, options)
     )
     return 0 if facts.status.quorate else 2
 
@@ -82,13 +84,13 @@ def format_status(facts: GroupFacts, date: str, hexadecimal: bool) -> str:
         )
         if is_set
     ]
-    present = facts.present
+    members = facts.member_nodes
     lines = [
         "Quorum information",
         "------------------",
         f"Date:             {date}",
         f"Quorum provider:  {group_facts.PROVIDER}",
-        f"Nodes:            {len(present)}",
+        f"Nodes:            {len(members)}",
         f"Node ID:          {_format_node_id(reply.node_id, hexadecimal)}",
         f"Ring ID:          {coordinator:x}.{counter:x}",
         f"Quorate:          {'Yes' if reply.quorate else 'No'}",
@@ -97,7 +99,7 @@ def format_status(facts: GroupFacts, date: str, hexadecimal: bool) -> str:
         "----------------------",
         f"Expected votes:   {reply.expected_votes}",
         f"Highest expected: {reply.expected_votes}",
-        f"Total votes:      {sum(node.votes for node in present)}",
+        f"Total votes:      {sum(node.votes for node in members)}",
         f"Quorum:           {facts.quorum} {' ' if reply.quorate else 'Activity blocked'}",
         "Flags:            " + "".join(f"{flag} " for flag in flags),
     ]
@@ -105,19 +107,19 @@ def format_status(facts: GroupFacts, date: str, hexadecimal: bool) -> str:
 
 
 def format_members(facts: GroupFacts, options: dict[str, str]) -> str:
-    present = facts.present
+    members = facts.member_nodes
     if options.get("-o") == "n":
-        present = sorted(present, key=lambda node: node.name)
+        members = sorted(members, key=lambda node: node.name)
     device = "    Qdevice" if "-p" in options else ""
     lines = ["Membership information", "----------------------", f"    Nodeid      Votes{device} Name"]
-    for node in present:
+    for node in members:
         names = facts.addresses(node.name) if "-i" in options else [node.name]
         label = ", ".join(names) if "-a" in options else names[0]
-        local = " (local)" if node.id == facts.status.node_id else ""
+        local_suffix = " (local)" if node.id == facts.status.node_id else ""
         device = f"{'NR':>11}" if "-p" in options else ""
-        lines.append(f"{_format_node_id(node.id, '-H' in options):>10} {node.votes:>10}{device} {label}{local}")
+        lines.append(f"{_format_node_id(node.id, '-H' in options):>10} {node.votes:>10}{device} {label}{local_suffix}")
     return "\n".join(lines) + "\n"
 
 
-def _format_node_id(node: int, hexadecimal: bool) -> str:
-    return f"0x{node:08x}" if hexadecimal else str(node)
+def _format_node_id(node_id: int, hexadecimal: bool) -> str:
+    return f"0x{node_id:08x}" if hexadecimal else str(node_id)

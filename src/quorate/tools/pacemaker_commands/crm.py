@@ -19,12 +19,14 @@ def main(call: Invocation) -> int:
 def needs_caller(args: list[str]) -> bool:
     """Return whether a call must run in the caller's own process, because it is interactive, prompts or waits."""
     try:
-        line = shell.parse_command_line(args)
+        command_line = shell.parse_command_line(args)
     except shell.UsageError:
         return False
-    if line.help or line.version:
+    if command_line.help or command_line.version:
         return False
-    words = [full_name(word, top_levels()) or word for word in line.words[:1]] + line.words[1:]
-    if line.options.wait or all(is_level(word) for word in words):
-        return line.file is None or line.options.wait
+    words = [
+        full_name(word, top_levels()) or word for word in command_line.command_args[:1]
+    ] + command_line.command_args[1:]
+    if command_line.options.wait or all(is_level(word) for word in words):
+        return command_line.file is None or command_line.options.wait
     return words[0] in _INTERACTIVE_LEVELS or any(word in _INTERACTIVE_COMMANDS for word in words[:2])

@@ -6,13 +6,13 @@ from contextlib import closing
 
 from ..backends import Backend, open_backend
 from ..commands import attributes
-from ..commands.attributes import FoundAttribute, Selection
+from ..commands.attributes import MatchedAttribute, Selection
 from ..failure import CommandFailed, Exit, NoSuchNode, errno_text
 from ..invocation import Invocation
 from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedArgs, opt
 from .output import Output, with_output
 
-_SELECT, _COMMAND, _MORE = "Selecting attributes", "Commands", "Additional options"
+_SELECTION_GROUP, _COMMAND_GROUP, _ADDITIONAL_GROUP = "Selecting attributes", "Commands", "Additional options"
 TABLE = OptionTable(
     "crm_attribute",
     "crm_attribute - query and update Pacemaker cluster options and node attributes",
@@ -22,20 +22,20 @@ TABLE = OptionTable(
             "i id attr-id",
             "(Advanced) Operate on instance of specified attribute with this XML ID",
             "XML_ID",
-            group=_SELECT,
+            group=_SELECTION_GROUP,
         ),
         opt(
             "n name attr-name",
             "Operate on attribute or option with this name. For queries, this is optional, in which "
             "case all matching attributes will be returned.",
             "NAME",
-            group=_SELECT,
+            group=_SELECTION_GROUP,
         ),
         opt(
             "P pattern",
             "Operate on all attributes matching this pattern (with -G, or with -v/-D for node attributes)",
             "PATTERN",
-            group=_SELECT,
+            group=_SELECTION_GROUP,
         ),
         opt(
             "p promotion",
@@ -43,43 +43,53 @@ TABLE = OptionTable(
             "OCF_RESOURCE_INSTANCE environment variable if none is specified; this also defaults -l/--lifetime to reboot",
             "RESOURCE",
             optional=True,
-            group=_SELECT,
+            group=_SELECTION_GROUP,
         ),
         opt(
             "s set-name",
             "(Advanced) Operate on instance of specified attribute that is within set with this XML ID",
             "NAME",
-            group=_SELECT,
+            group=_SELECTION_GROUP,
         ),
-        opt("L list-options", "List the options that can be set. Valid values: cluster", "TYPE", group=_COMMAND),
-        opt("D delete delete-attr", "Delete the attribute/option", group=_COMMAND),
-        opt("G query get-value", "Query the current value of the attribute/option.", group=_COMMAND),
-        opt("v update attr-value", "Update the value of the attribute/option", "VALUE", group=_COMMAND),
-        opt("d default", "(Advanced) Default value to display if none is found in configuration", "VALUE", group=_MORE),
-        opt("l lifetime", "Lifetime of the node attribute. Valid values: reboot, forever", "LIFETIME", group=_MORE),
+        opt("L list-options", "List the options that can be set. Valid values: cluster", "TYPE", group=_COMMAND_GROUP),
+        opt("D delete delete-attr", "Delete the attribute/option", group=_COMMAND_GROUP),
+        opt("G query get-value", "Query the current value of the attribute/option.", group=_COMMAND_GROUP),
+        opt("v update attr-value", "Update the value of the attribute/option", "VALUE", group=_COMMAND_GROUP),
+        opt(
+            "d default",
+            "(Advanced) Default value to display if none is found in configuration",
+            "VALUE",
+            group=_ADDITIONAL_GROUP,
+        ),
+        opt(
+            "l lifetime",
+            "Lifetime of the node attribute. Valid values: reboot, forever",
+            "LIFETIME",
+            group=_ADDITIONAL_GROUP,
+        ),
         opt(
             "N node uname node-uname",
             "Set a node attribute for named node (instead of a cluster option).",
             "NODE",
-            group=_MORE,
+            group=_ADDITIONAL_GROUP,
         ),
-        opt("U", "Old name of -N", "NODE", group=_MORE, hidden=True),
+        opt("U", "Old name of -N", "NODE", group=_ADDITIONAL_GROUP, hidden=True),
         opt(
             "t type",
             "Which part of the configuration to update/delete/query the option in. Valid values: crm_config, "
             "rsc_defaults, op_defaults, tickets, nodes, status",
             "SECTION",
-            group=_MORE,
+            group=_ADDITIONAL_GROUP,
         ),
         opt(
             "score",
             "Accepted for compatibility: a VALUE of 'value++' or 'value+=N' always adds to the old one",
-            group=_MORE,
+            group=_ADDITIONAL_GROUP,
         ),
-        opt("z utilization", "Set an utilization attribute for the node.", group=_MORE),
-        opt("a all", "With --list-options: also list advanced and deprecated options", group=_MORE),
-        opt("Q", "Old name of -q", group=_MORE, hidden=True),
-        opt("u uuid node-uuid", "Old name of -N, by id", "ID", group=_MORE, hidden=True),
+        opt("z utilization", "Set an utilization attribute for the node.", group=_ADDITIONAL_GROUP),
+        opt("a all", "With --list-options: also list advanced and deprecated options", group=_ADDITIONAL_GROUP),
+        opt("Q", "Old name of -q", group=_ADDITIONAL_GROUP, hidden=True),
+        opt("u uuid node-uuid", "Old name of -N, by id", "ID", group=_ADDITIONAL_GROUP, hidden=True),
         opt("q quiet", "Print only the value on stdout", group="Application Options"),
         *APPLICATION_OPTIONS,
     ),
@@ -93,7 +103,7 @@ def main(call: Invocation, parsed: ParsedArgs, output: Output) -> int:
             raise CommandFailed(Exit.USAGE, f"Invalid --list-options value '{option_type}'. Allowed values: cluster")
         from . import option_lists  # imported late, so that calls from agents do not load the option tables
 
-        return option_lists.show(output, option_type, everything="all" in parsed)
+        return option_lists.print_option_list(output, option_type, show_all="all" in parsed)
     selection = _selection(call, parsed)
     command = parsed.last_of("query", "update", "delete")
     if (
@@ -114,8 +124,8 @@ def main(call: Invocation, parsed: ParsedArgs, output: Output) -> int:
             return _update(call, backend, selection, command[1])
         kind = "option" if selection.section in attributes.OPTION_SECTIONS else "attribute"
         for attribute in attributes.delete(backend, selection):
-            if "quiet" not in parsed and "Q" not in parsed and not output.xml:
-                output.line(f"Deleted {selection.section} {kind}: id={attribute.id} name={attribute.name}")
+            if "quiet" not in parsed and "Q" not in parsed and not output.is_xml:
+                output.print_line(f"Deleted {selection.section} {kind}: id={attribute.id} name={attribute.name}")
         return 0
 
 
@@ -125,36 +135,38 @@ def _warn_about_option(call: Invocation, backend: Backend, name: str, value: str
     As with Pacemaker, a script may set any value; the warning says immediately how it will be interpreted. Unknown
     names in other property sets are not checked, because other programs keep their own sets.
     """
-    from quorate.model.cib.nvpairs import BOOTSTRAP
+    from quorate.model.cib.nvpairs import BOOTSTRAP_SET_ID
 
     # imported late: calls from agents do not need it
-    from quorate.model.options import CLUSTER, check_cluster_option
+    from quorate.model.options import CLUSTER_BY_NAME, check_cluster_option
     from quorate.model.options.lookup import overruled_options, truncation_warning
     from quorate.model.reports import Severity
     from quorate.model.words import in_words
 
-    if set_id not in (None, BOOTSTRAP) and name not in CLUSTER:
+    if set_id not in (None, BOOTSTRAP_SET_ID) and name not in CLUSTER_BY_NAME:
         return
     report = check_cluster_option(name, value)
     if report is not None:
-        call.error(
+        call.print_error(
             f"warning: {report.message}" + (f"; {in_words(report.remedy)}" if report.severity is Severity.ERROR else "")
         )
-    if (partial_value_warning := truncation_warning(CLUSTER, name, value)) is not None:
-        call.error(f"warning: {in_words(partial_value_warning)}")
-    if name in CLUSTER and len(CLUSTER[name].names) > 1:
-        for overruled in overruled_options(backend.cib().root):
-            call.error(f"warning: {overruled.message}")
+    if (partial_value_warning := truncation_warning(CLUSTER_BY_NAME, name, value)) is not None:
+        call.print_error(f"warning: {in_words(partial_value_warning)}")
+    if name in CLUSTER_BY_NAME and len(CLUSTER_BY_NAME[name].names) > 1:
+        for overruled_option in overruled_options(backend.cib().root):
+            call.print_error(f"warning: {overruled_option.message}")
 
 
 def _warn_about_default(call: Invocation, name: str, value: str) -> None:
-    from quorate.model.options import OPERATION, RESOURCE
+    from quorate.model.options import OPERATION_BY_NAME, RESOURCE_BY_NAME
     from quorate.model.options.lookup import misspelling_hint, truncation_warning
     from quorate.model.words import in_words
 
-    known = RESOURCE | OPERATION
-    for warning in filter(None, (misspelling_hint(name, known), truncation_warning(known, name, value))):
-        call.error(f"warning: {in_words(warning)}")
+    known_options = RESOURCE_BY_NAME | OPERATION_BY_NAME
+    for warning in filter(
+        None, (misspelling_hint(name, known_options), truncation_warning(known_options, name, value))
+    ):
+        call.print_error(f"warning: {in_words(warning)}")
 
 
 def _update(call: Invocation, backend: Backend, selection: Selection, value: str) -> int:
@@ -162,7 +174,7 @@ def _update(call: Invocation, backend: Backend, selection: Selection, value: str
         attributes.set_value(backend, selection, value)
     except CommandFailed as failure:
         if failure.code == Exit.NOSUCH and not isinstance(failure, NoSuchNode):
-            call.error(f"Error setting {selection.name}={value} (section={selection.section}): {failure.message}")
+            call.print_error(f"Error setting {selection.name}={value} (section={selection.section}): {failure.message}")
             raise CommandFailed(failure.code, f"Error performing operation: {errno_text(failure.code)}") from None
         raise
     if selection.section == "crm_config" and selection.name:
@@ -177,7 +189,7 @@ def _selection(call: Invocation, parsed: ParsedArgs) -> Selection:
     name = parsed.get("name")
     lifetime = parsed.get("lifetime")
     if "promotion" in parsed:
-        resource = parsed.text("promotion") or call.environ.get("OCF_RESOURCE_INSTANCE", "")
+        resource = parsed.get_text("promotion") or call.environ.get("OCF_RESOURCE_INSTANCE", "")
         if not resource:
             raise CommandFailed(
                 Exit.USAGE, "-p/--promotion must be called from an OCF resource agent or with a resource ID specified"
@@ -187,7 +199,7 @@ def _selection(call: Invocation, parsed: ParsedArgs) -> Selection:
     node = parsed.get("node") or parsed.get("U") or parsed.get("uuid")
     section = _section(parsed, node, lifetime, "promotion" in parsed)
     if section in ("nodes", "status") and node is None:
-        node = call.node_of_attributes or call.environ.get("CRM_meta_on_node")
+        node = call.default_attribute_node or call.environ.get("CRM_meta_on_node")
     return Selection(
         section=section,
         node=node,
@@ -229,8 +241,8 @@ def _query(parsed: ParsedArgs, output: Output, backend: Backend, selection: Sele
             parsed,
             output,
             selection,
-            FoundAttribute(name=requested_name, value=default, host=selection.node),
-            host=True,
+            MatchedAttribute(name=requested_name, value=default, host=selection.node),
+            with_host=True,
         )
         return 0
     if not matches:
@@ -241,13 +253,13 @@ def _query(parsed: ParsedArgs, output: Output, backend: Backend, selection: Sele
 
 
 def _print_attribute(
-    parsed: ParsedArgs, output: Output, selection: Selection, attribute: FoundAttribute, *, host: bool = False
+    parsed: ParsedArgs, output: Output, selection: Selection, attribute: MatchedAttribute, *, with_host: bool = False
 ) -> None:
-    if output.xml:
-        element = output.element("attribute", name=attribute.name, value=attribute.value, scope=selection.section)
-        if host and attribute.host:
+    if output.is_xml:
+        element = output.add_element("attribute", name=attribute.name, value=attribute.value, scope=selection.section)
+        if with_host and attribute.host:
             element.set("host", attribute.host)
     elif "quiet" in parsed or "Q" in parsed:
-        output.value(attribute.value)
+        output.print_value(attribute.value)
     else:
-        output.line(f"scope={selection.section}  name={attribute.name} value={attribute.value}")
+        output.print_line(f"scope={selection.section}  name={attribute.name} value={attribute.value}")

@@ -52,15 +52,15 @@ def main(call: Invocation, parsed: ParsedArgs) -> int:
     original = _read_cib(call, parsed, "original", "Could not parse the first XML fragment")
     if "patch" in parsed:
         if "no-version" in parsed:
-            call.error("warning: -u/--no-version ignored with -p/--patch")
+            call.print_error("warning: -u/--no-version ignored with -p/--patch")
         return _patch(call, original, _read_input(call, parsed, "patch"), versioned="cib" in parsed)
-    new = _read_cib(call, parsed, "new", "Could not parse the second XML fragment")
+    new_cib = _read_cib(call, parsed, "new", "Could not parse the second XML fragment")
     omit_version = "no-version" in parsed
     if omit_version:  # make the versions equal, so that they do not count as a difference
         for name in ("admin_epoch", "epoch", "num_updates"):
             if (value := original.root.get(name)) is not None:
-                new.root.set(name, value)
-    patchset = parse_fragment(diff(original, new, with_digest="cib" in parsed, all_moves=True))
+                new_cib.root.set(name, value)
+    patchset = parse_fragment(diff(original, new_cib, with_digest="cib" in parsed, all_moves=True))
     if patchset.find("change") is None:
         return 0
     if omit_version and (version := patchset.find("version")) is not None:
@@ -88,15 +88,15 @@ def _read_input(call: Invocation, parsed: ParsedArgs, option: str) -> bytes:
         ) from None
 
 
-def _read_cib(call: Invocation, parsed: ParsedArgs, option: str, problem: str) -> Cib:
+def _read_cib(call: Invocation, parsed: ParsedArgs, option: str, error_prefix: str) -> Cib:
     try:
         return Cib(parse_fragment(_read_input(call, parsed, option)))
     except CibError as error:
-        raise CommandFailed(Exit.DATAERR, f"{problem} ({error})") from None
+        raise CommandFailed(Exit.DATAERR, f"{error_prefix} ({error})") from None
 
 
 def _patch(call: Invocation, original: Cib, data: bytes, *, versioned: bool) -> int:
-    outcome = patch(original, data, versioned=versioned, takes_version=False)
+    outcome = patch(original, data, check_version=versioned, takes_version=False)
     if outcome.rc:
         raise CommandFailed(outcome.rc, f"Could not apply patch: {outcome.message}")
     call.out.write(original.serialize(pretty=True).decode())

@@ -36,18 +36,18 @@ TABLE = OptionTable(
 @with_output(TABLE)
 def main(call: Invocation, parsed: ParsedArgs, output: Output) -> int:
     kind = parsed.last_of("exit", "rc")
-    meanings, fallback = _KINDS["" if kind is None else kind[0]]
-    listing = "list" in parsed or not parsed.words
-    for code in sorted(meanings) if listing else _parse_codes(parsed.words):
+    meanings, fallback = _MEANINGS_BY_OPTION["" if kind is None else kind[0]]
+    is_listing = "list" in parsed or not parsed.positionals
+    for code in sorted(meanings) if is_listing else _parse_codes(parsed.positionals):
         name, text = meanings.get(code) or fallback(code)
-        if output.xml:
-            element = output.element("result-code", code=str(code), description=text)
+        if output.is_xml:
+            element = output.add_element("result-code", code=str(code), description=text)
             if "name" in parsed:
                 element.set("name", name)
-        elif listing:
-            output.line(f"{code:5d}: {name:<26s}  {text}" if "name" in parsed else f"{code:5d}: {text}")
+        elif is_listing:
+            output.print_line(f"{code:5d}: {name:<26s}  {text}" if "name" in parsed else f"{code:5d}: {text}")
         else:
-            output.line(f"{name} - {text}" if "name" in parsed else text)
+            output.print_line(f"{name} - {text}" if "name" in parsed else text)
     return 0
 
 
@@ -128,7 +128,7 @@ _LEGACY_CODES = {
     217: "unknown_format",
 }
 # The errno values for which Pacemaker has no name, and which it omits from its list.
-_NAMELESS = frozenset(
+_UNNAMED_ERRNOS = frozenset(
     {
         "ELNRNG",
         "ENOCSI",
@@ -153,7 +153,7 @@ _Meanings = dict[int, tuple[str, str]]  # code -> (name, description)
 def _errno_meanings() -> _Meanings:
     names = {**errno.errorcode, errno.EOPNOTSUPP: "EOPNOTSUPP"}
     return {0: ("pcmk_rc_ok", "OK")} | {
-        code: (name, os.strerror(code)) for code, name in names.items() if name not in _NAMELESS
+        code: (name, os.strerror(code)) for code, name in names.items() if name not in _UNNAMED_ERRNOS
     }
 
 
@@ -164,14 +164,14 @@ def _legacy_meanings() -> _Meanings:
     }
 
 
-_EXIT: _Meanings = {code: (exit_name(code), text) for code, text in EXIT_DESCRIPTIONS.items()}
-_RETURN: _Meanings = _errno_meanings() | {
+_EXIT_MEANINGS: _Meanings = {code: (exit_name(code), text) for code, text in EXIT_DESCRIPTIONS.items()}
+_RETURN_MEANINGS: _Meanings = _errno_meanings() | {
     -1001 - index: (f"pcmk_rc_{name}", text) for index, (name, text) in enumerate(_PACEMAKER_CODES)
 }
 # option -> (the known codes, the fallback for other codes); "" stands for legacy codes
-_KINDS: dict[str, tuple[_Meanings, Callable[[int], tuple[str, str]]]] = {
-    "exit": (_EXIT, lambda code: (exit_name(code), exit_description(code))),
-    "rc": (_RETURN, lambda code: ("Unknown", os.strerror(code) if code > 0 else "Error")),
+_MEANINGS_BY_OPTION: dict[str, tuple[_Meanings, Callable[[int], tuple[str, str]]]] = {
+    "exit": (_EXIT_MEANINGS, lambda code: (exit_name(code), exit_description(code))),
+    "rc": (_RETURN_MEANINGS, lambda code: ("Unknown", os.strerror(code) if code > 0 else "Error")),
     "": (
         _errno_meanings() | _legacy_meanings(),
         lambda code: _legacy_meaning(-code) if code < 0 else ("Unknown", os.strerror(code)),
@@ -183,4 +183,4 @@ def _legacy_meaning(code: int) -> tuple[str, str]:
     """Return the name and description of a legacy code, given as a positive number. The legacy functions return it
     negated.
     """
-    return _KINDS[""][0].get(code) or ("Unknown", os.strerror(code))
+    return _MEANINGS_BY_OPTION[""][0].get(code) or ("Unknown", os.strerror(code))

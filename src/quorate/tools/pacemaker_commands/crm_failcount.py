@@ -46,9 +46,9 @@ def main(call: Invocation, parsed: ParsedArgs) -> int:
     resource = parsed.get("resource")
     if not resource:
         raise CommandFailed(Exit.USAGE, "resource name required")
-    interval = parse_interval_ms(parsed.text("interval", "0"))
+    interval = parse_interval_ms(parsed.get_text("interval", "0"))
     if interval is None:
-        raise CommandFailed(Exit.USAGE, f"--interval {parsed.text('interval')!r} is not a time")
+        raise CommandFailed(Exit.USAGE, f"--interval {parsed.get_text('interval')!r} is not a time")
     with closing(open_backend(call)) as backend:
         node = parsed.get("node") or parsed.get("U") or backend.local_node()
         if command[0] == "query":
@@ -71,11 +71,11 @@ def _query(call: Invocation, parsed: ParsedArgs, backend: Backend, node: str, re
             else attribute.name.startswith(f"{base}#") or attribute.name == base
         )
         if is_match:
-            total += INFINITY if attribute.value in ("INFINITY", "+INFINITY") else _number(attribute.value)
+            total += INFINITY if attribute.value in ("INFINITY", "+INFINITY") else _parse_int_or_zero(attribute.value)
     text = "INFINITY" if total >= INFINITY else str(total)
     call.print(text if "quiet" in parsed or "Q" in parsed else f"scope=status  name={attribute_name} value={text}")
     return 0
 
 
-def _number(text: str) -> int:
+def _parse_int_or_zero(text: str) -> int:
     return parse_integer(text) or 0

@@ -36,7 +36,7 @@ def main(call: Invocation, parsed: ParsedArgs) -> int:
     resource = parsed.get("resource") or call.environ.get("OCF_RESOURCE_INSTANCE")
     if not resource:
         raise CommandFailed(Exit.USAGE, "No resource specified: use --resource or set OCF_RESOURCE_INSTANCE")
-    args = ["--name", f"master-{resource}", "--lifetime", parsed.text("lifetime", "forever")]
+    args = ["--name", f"master-{resource}", "--lifetime", parsed.get_text("lifetime", "forever")]
     for key, value in parsed.items:
         if key in ("query", "delete", "quiet", "Q"):
             args.append("--quiet" if key in ("quiet", "Q") else f"--{key}")

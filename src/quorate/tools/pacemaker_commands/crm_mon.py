@@ -19,42 +19,47 @@ from ..backends import is_offline, open_backend
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
 from ..monitor import html, json, options, text, xml
-from ..monitor.options import TEXT_DEFAULT, XML_DEFAULT, ShownParts, apply_section_option
-from ..monitor.status import ClusterStatus, build
-from ..options import APPLICATION_OPTIONS, VERSION, OptionTable, ParsedArgs, opt, with_options
-from ..terminal import ALARM, BOLD, GREEN, RED, YELLOW, paint, rule
-from .output import Redirected, finish_result, new_result, serialize
+from ..monitor.options import TEXT_DEFAULT, XML_DEFAULT, DisplayOptions, apply_section_option
+from ..monitor.status import ClusterStatus, build_status
+from ..options import APPLICATION_OPTIONS, PACEMAKER_VERSION, OptionTable, ParsedArgs, opt, with_options
+from ..terminal import ALARM, BOLD, GREEN, RED, YELLOW, colourize, make_colour_rule
+from .output import FileSink, finish_result, new_result, serialize
 from .times import check_times
 
 # Colours of the status lines: red marks failures; yellow marks what an operator has disabled and what is in progress.
 
 
-_STATE = r"\t\(\S+\):\t "  # precedes the state of a single resource, after its agent
+_STATE_PREFIX = r"\t\(\S+\):\t "  # precedes the state of a single resource, after its agent
 _NODE_LIST = r"(?: \([^)]*\))?: \[.*"  # the nodes that follow a state of a clone
 
 _COLOUR_RULES = (
-    rule(r"^!! .*", ALARM),
-    rule(r"^Failed .*:$", ALARM),
-    rule(r"^\S.*:$", BOLD),
-    rule(r"^ +\*{3} .*", YELLOW),
-    rule(r"partition (WITHOUT quorum)$", ALARM),
-    rule(r"Current DC: (NONE)$", ALARM),
-    rule(r"^ *\* (?:Guest|Remote)?Node [^:]*: ((?:UNCLEAN|OFFLINE).*?):?$", RED),
-    rule(r"^ *\* (?:Guest|Remote)?Node [^:]*: ((?:standby|maintenance|pending).*?):?$", YELLOW),
-    rule(r"^ *\* (?:Guest|Remote)?Node [^:]*: (online.*?):?$", GREEN),
-    rule(r"^ *\* (?:Guest|Remote)?(OFFLINE: \[.*)", RED),
-    rule(r"^ *\* ((?:Guest|Remote)?Online: \[.*)", GREEN),
-    rule(rf"{_STATE}(.*\b(?:FAILED|ORPHANED|UNCLEAN|blocked)\b.*)", RED),
-    rule(rf"{_STATE}(Stopped(?!.*\bdisabled\b).*)", RED),
-    rule(rf"{_STATE}(Stopped.*|\w+ing\b.*|.*\b(?:unmanaged|maintenance)\b.*)", YELLOW),
-    rule(rf"{_STATE}(.*)", GREEN),
-    rule(r"^ *\* (Stopped \([^)]*disabled[^)]*\): \[.*)", YELLOW),
-    rule(rf"^ *\* (Stopped{_NODE_LIST})", RED),
-    rule(rf"^ *\* ((?:Started|Promoted|Unpromoted){_NODE_LIST})", GREEN),
+    make_colour_rule(r"^!! .*", ALARM),
+    make_colour_rule(r"^Failed .*:$", ALARM),
+    make_colour_rule(r"^\S.*:$", BOLD),
+    make_colour_rule(r"^ +\*{3} .*", YELLOW),
+    make_colour_rule(r"partition (WITHOUT quorum)$", ALARM),
+    make_colour_rule(r"Current DC: (NONE)$", ALARM),
+    make_colour_rule(r"^ *\* (?:Guest|Remote)?Node [^:]*: ((?:UNCLEAN|OFFLINE).*?):?$", RED),
+    make_colour_rule(r"^ *\* (?:Guest|Remote)?Node [^:]*: ((?:standby|maintenance|pending).*?):?$", YELLOW),
+    make_colour_rule(r"^ *\* (?:Guest|Remote)?Node [^:]*: (online.*?):?$", GREEN),
+    make_colour_rule(r"^ *\* (?:Guest|Remote)?(OFFLINE: \[.*)", RED),
+    make_colour_rule(r"^ *\* ((?:Guest|Remote)?Online: \[.*)", GREEN),
+    make_colour_rule(rf"{_STATE_PREFIX}(.*\b(?:FAILED|ORPHANED|UNCLEAN|blocked)\b.*)", RED),
+    make_colour_rule(rf"{_STATE_PREFIX}(Stopped(?!.*\bdisabled\b).*)", RED),
+    make_colour_rule(rf"{_STATE_PREFIX}(Stopped.*|\w+ing\b.*|.*\b(?:unmanaged|maintenance)\b.*)", YELLOW),
+    make_colour_rule(rf"{_STATE_PREFIX}(.*)", GREEN),
+    make_colour_rule(r"^ *\* (Stopped \([^)]*disabled[^)]*\): \[.*)", YELLOW),
+    make_colour_rule(rf"^ *\* (Stopped{_NODE_LIST})", RED),
+    make_colour_rule(rf"^ *\* ((?:Started|Promoted|Unpromoted){_NODE_LIST})", GREEN),
 )
 
 
-_OUTPUT, _DISPLAY, _MORE, _OLD = "Output Options", "Display Options", "Additional Options", "Deprecated Options"
+_OUTPUT_GROUP, _DISPLAY_GROUP, _ADDITIONAL_GROUP, _DEPRECATED_GROUP = (
+    "Output Options",
+    "Display Options",
+    "Additional Options",
+    "Deprecated Options",
+)
 TABLE = OptionTable(
     "crm_mon",
     "Provides a summary of cluster's current state.\n\nOutputs varying levels of detail in a number "
@@ -64,70 +69,78 @@ TABLE = OptionTable(
             "output-as",
             "Specify output format as one of: console (default), html, text, xml, json",
             "FORMAT",
-            group=_OUTPUT,
+            group=_OUTPUT_GROUP,
         ),
-        opt("output-to", 'Specify file name for output (or "-" for stdout)', "DEST", group=_OUTPUT),
-        opt("html-cgi", "Add CGI headers (requires --output-as=html)", group=_OUTPUT),
-        opt("html-stylesheet", "Link to an external stylesheet (requires --output-as=html)", "URI", group=_OUTPUT),
-        opt("html-title", "Specify a page title (requires --output-as=html)", "TITLE", group=_OUTPUT),
-        opt("text-fancy", "Use more highly formatted output", group=_OUTPUT, hidden=True),
-        opt("I include", "A list of sections to include in the output", "SECTION(s)", group=_DISPLAY),
-        opt("U exclude", "A list of sections to exclude from the output", "SECTION(s)", group=_DISPLAY),
+        opt("output-to", 'Specify file name for output (or "-" for stdout)', "DEST", group=_OUTPUT_GROUP),
+        opt("html-cgi", "Add CGI headers (requires --output-as=html)", group=_OUTPUT_GROUP),
+        opt(
+            "html-stylesheet", "Link to an external stylesheet (requires --output-as=html)", "URI", group=_OUTPUT_GROUP
+        ),
+        opt("html-title", "Specify a page title (requires --output-as=html)", "TITLE", group=_OUTPUT_GROUP),
+        opt("text-fancy", "Use more highly formatted output", group=_OUTPUT_GROUP, hidden=True),
+        opt("I include", "A list of sections to include in the output", "SECTION(s)", group=_DISPLAY_GROUP),
+        opt("U exclude", "A list of sections to exclude from the output", "SECTION(s)", group=_DISPLAY_GROUP),
         opt(
             "node",
             "Show only what's related to the given node, or to all nodes tagged with the given tag",
             "NODE",
-            group=_DISPLAY,
+            group=_DISPLAY_GROUP,
         ),
         opt(
             "resource",
             "Show only what's related to the given resource, or to all resources tagged with the given tag",
             "RSC",
-            group=_DISPLAY,
+            group=_DISPLAY_GROUP,
         ),
-        opt("n group-by-node", "Group resources by node", group=_DISPLAY),
-        opt("r inactive", "Display inactive resources", group=_DISPLAY),
-        opt("f failcounts", "Display resource fail counts", group=_DISPLAY),
-        opt("o operations", "Display resource operation history", group=_DISPLAY),
-        opt("t timing-details", "Display resource operation history with timing details", group=_DISPLAY),
-        opt("c tickets", "Display cluster tickets", group=_DISPLAY),
+        opt("n group-by-node", "Group resources by node", group=_DISPLAY_GROUP),
+        opt("r inactive", "Display inactive resources", group=_DISPLAY_GROUP),
+        opt("f failcounts", "Display resource fail counts", group=_DISPLAY_GROUP),
+        opt("o operations", "Display resource operation history", group=_DISPLAY_GROUP),
+        opt("t timing-details", "Display resource operation history with timing details", group=_DISPLAY_GROUP),
+        opt("c tickets", "Display cluster tickets", group=_DISPLAY_GROUP),
         opt(
             "m fence-history",
             "Show fence history: 0=off, 1=failures and pending (default without option), 2=add successes "
             "(default without value for option), 3=show full history without reduction to most recent of each flavor",
             "LEVEL",
             optional=True,
-            group=_DISPLAY,
+            group=_DISPLAY_GROUP,
         ),
         opt(
             "L neg-locations",
             "Display negative location constraints [optionally filtered by id prefix]",
             "PREFIX",
             optional=True,
-            group=_DISPLAY,
+            group=_DISPLAY_GROUP,
         ),
-        opt("A show-node-attributes", "Display node attributes", group=_DISPLAY),
-        opt("D hide-headers", "Hide all headers", group=_DISPLAY),
-        opt("R show-detail", "Show more details (node IDs, individual clone instances)", group=_DISPLAY),
-        opt("show-description", "Show resource descriptions", group=_DISPLAY, hidden=True),
-        opt("b brief", "Brief output", group=_DISPLAY),
-        opt("j pending", "Display pending state (always on)", group=_DISPLAY, hidden=True),
+        opt("A show-node-attributes", "Display node attributes", group=_DISPLAY_GROUP),
+        opt("D hide-headers", "Hide all headers", group=_DISPLAY_GROUP),
+        opt("R show-detail", "Show more details (node IDs, individual clone instances)", group=_DISPLAY_GROUP),
+        opt("show-description", "Show resource descriptions", group=_DISPLAY_GROUP, hidden=True),
+        opt("b brief", "Brief output", group=_DISPLAY_GROUP),
+        opt("j pending", "Display pending state (always on)", group=_DISPLAY_GROUP, hidden=True),
         opt(
             "s simple-status",
             "Display the cluster status once as a simple one line output (suitable for nagios)",
-            group=_DISPLAY,
+            group=_DISPLAY_GROUP,
         ),
-        opt("i interval", "Update frequency (default is 5 seconds)", "TIMESPEC", group=_MORE),
-        opt("1 one-shot", "Display the cluster status once and exit", group=_MORE),
-        opt("d daemonize", "Run in the background as a daemon. Requires --output-to.", group=_MORE),
-        opt("p pid-file", "(Advanced) Daemon pid file location", "FILE", group=_MORE),
-        opt("E external-agent", "A program to run when resource operations take place", "FILE", group=_MORE),
-        opt("e external-recipient", "A recipient for your program", "RCPT", group=_MORE),
-        opt("W watch-fencing", "Listen for fencing events", group=_MORE),
-        opt("h as-html", "Write cluster status to the named HTML file", "FILE", group=_OLD),
-        opt("X as-xml", "Write cluster status as XML to stdout. This will enable one-shot mode.", group=_OLD),
-        opt("N disable-ncurses", "Disable the use of ncurses", group=_OLD),
-        opt("w web-cgi", "Web mode with output suitable for CGI", group=_OLD),
+        opt("i interval", "Update frequency (default is 5 seconds)", "TIMESPEC", group=_ADDITIONAL_GROUP),
+        opt("1 one-shot", "Display the cluster status once and exit", group=_ADDITIONAL_GROUP),
+        opt("d daemonize", "Run in the background as a daemon. Requires --output-to.", group=_ADDITIONAL_GROUP),
+        opt("p pid-file", "(Advanced) Daemon pid file location", "FILE", group=_ADDITIONAL_GROUP),
+        opt(
+            "E external-agent", "A program to run when resource operations take place", "FILE", group=_ADDITIONAL_GROUP
+        ),
+        opt("e external-recipient", "A recipient for your program", "RCPT", group=_ADDITIONAL_GROUP),
+        opt("W watch-fencing", "Listen for fencing events", group=_ADDITIONAL_GROUP),
+        opt("h as-html", "Write cluster status to the named HTML file", "FILE", group=_DEPRECATED_GROUP),
+        opt(
+            "X as-xml",
+            "Write cluster status as XML to stdout. This will enable one-shot mode.",
+            group=_DEPRECATED_GROUP,
+        ),
+        opt("N disable-ncurses", "Disable the use of ncurses", group=_DEPRECATED_GROUP),
+        opt("w web-cgi", "Web mode with output suitable for CGI", group=_DEPRECATED_GROUP),
         opt("Q quiet", "Be less descriptive in output.", group="Application Options"),
         *APPLICATION_OPTIONS,
     ),
@@ -140,8 +153,8 @@ TABLE = OptionTable(
 )
 
 _ONE_SHOT_OPTIONS = ("one-shot", "web-cgi", "html-cgi")
-_CLEAR = "\033[2J\033[H"
-_KEY_TEXTS = {option.names[0]: option.text for option in TABLE.options}
+_CLEAR_SCREEN = "\033[2J\033[H"
+_KEY_TEXTS = {option.names[0]: option.help_text for option in TABLE.options}
 REFRESH_MS = 5_000
 
 
@@ -153,29 +166,29 @@ def main(call: Invocation) -> int:
 
 @with_options(TABLE)
 def _run(call: Invocation, parsed: ParsedArgs) -> int:
-    if parsed.words:
-        raise CommandFailed(Exit.USAGE, f"'{parsed.words[0]}' is not an option; see --help")
+    if parsed.positionals:
+        raise CommandFailed(Exit.USAGE, f"'{parsed.positionals[0]}' is not an option; see --help")
     check_times(parsed, "interval")
     output_format = _output_format(parsed)
     try:
-        parts = _selected_parts(parsed, output_format)
+        display_options = _display_options(parsed, output_format)
     except CommandFailed as failure:
         if output_format != "xml":
             raise
         return _report_unreachable(call, output_format, failure)
     can_refresh = call.interactive and not is_offline(call)
-    once = (
+    is_one_shot = (
         not can_refresh
         or output_format in ("xml", "old-xml", "json", "simple")
         or any(option in parsed for option in _ONE_SHOT_OPTIONS)
     )
     if "external-agent" in parsed:
         raise CommandFailed(Exit.UNIMPLEMENT_FEATURE, "--external-agent is not available: configure an <alert> instead")
-    if once:
-        return _show_once(call, parsed, output_format, parts)
+    if is_one_shot:
+        return _show_once(call, parsed, output_format, display_options)
     if "daemonize" in parsed:
         _daemonize(call, parsed)
-    return _refresh_forever(call, parsed, output_format, parts)
+    return _refresh_forever(call, parsed, output_format, display_options)
 
 
 def _output_format(parsed: ParsedArgs) -> str:
@@ -188,19 +201,19 @@ def _output_format(parsed: ParsedArgs) -> str:
         return "old-xml"
     if "as-html" in parsed or "web-cgi" in parsed:
         return "html"
-    requested = parsed.text("output-as", "console")
-    if requested not in ("console", "text", "xml", "json", "html", "none"):
+    format_name = parsed.get_text("output-as", "console")
+    if format_name not in ("console", "text", "xml", "json", "html", "none"):
         raise CommandFailed(
-            Exit.CANTCREAT, f"Error creating output format {requested}: choose console, html, json, text or xml"
+            Exit.CANTCREAT, f"Error creating output format {format_name}: choose console, html, json, text or xml"
         )
-    return requested
+    return format_name
 
 
-def _selected_parts(parsed: ParsedArgs, output_format: str) -> ShownParts:
+def _display_options(parsed: ParsedArgs, output_format: str) -> DisplayOptions:
     """Return the sections and details of the status that the command line selects."""
     is_structured = output_format in ("xml", "old-xml", "json")
     default = XML_DEFAULT if is_structured else TEXT_DEFAULT
-    parts = ShownParts(
+    display_options = DisplayOptions(
         sections=set(default), inactive=is_structured, timing=is_structured, fence_level=3 if is_structured else 1
     )
     section_by_option = {
@@ -213,30 +226,30 @@ def _selected_parts(parsed: ParsedArgs, output_format: str) -> ShownParts:
         if key in ("include", "exclude"):
             if value == "list":
                 raise CommandFailed(Exit.USAGE, "sections: " + ", ".join(sorted(XML_DEFAULT)))
-            apply_section_option(parts.sections, value, include=key == "include", default=default)
+            apply_section_option(display_options.sections, value, include=key == "include", default=default)
         elif key in section_by_option:
-            parts.sections.add(section_by_option[key])
+            display_options.sections.add(section_by_option[key])
         elif key == "timing-details":
-            parts.timing = True
-            parts.sections.add("operations")
+            display_options.timing = True
+            display_options.sections.add("operations")
         elif key == "neg-locations":
-            parts.sections.add("bans")
-            parts.ban_prefix = value
+            display_options.sections.add("bans")
+            display_options.ban_prefix = value
         elif key == "hide-headers":
-            apply_section_option(parts.sections, "summary", include=False, default=default)
+            apply_section_option(display_options.sections, "summary", include=False, default=default)
         elif key == "quiet":
-            apply_section_option(parts.sections, "times", include=False, default=default)
+            apply_section_option(display_options.sections, "times", include=False, default=default)
         elif key == "fence-history":
-            parts.fence_level = _fence_level(value)
-            parts.sections |= {"fencing-failed", "fencing-pending", "fencing-succeeded"}
-    parts.by_node = "group-by-node" in parsed
-    parts.inactive = parts.inactive or "inactive" in parsed
-    parts.detail = "show-detail" in parsed
-    parts.brief = "brief" in parsed
-    parts.description = "show-description" in parsed
-    parts.only_node = parsed.get("node")
-    parts.only_resource = parsed.get("resource")
-    return parts
+            display_options.fence_level = _fence_level(value)
+            display_options.sections |= {"fencing-failed", "fencing-pending", "fencing-succeeded"}
+    display_options.by_node = "group-by-node" in parsed
+    display_options.inactive = display_options.inactive or "inactive" in parsed
+    display_options.detail = "show-detail" in parsed
+    display_options.brief = "brief" in parsed
+    display_options.description = "show-description" in parsed
+    display_options.only_node = parsed.get("node")
+    display_options.only_resource = parsed.get("resource")
+    return display_options
 
 
 def _fence_level(value: str) -> int:
@@ -247,27 +260,27 @@ def _fence_level(value: str) -> int:
     return int(value)
 
 
-def _fetch_status(call: Invocation, parts: ShownParts) -> ClusterStatus:
+def _fetch_status(call: Invocation, display_options: DisplayOptions) -> ClusterStatus:
     """Return a consistent snapshot of the status of the cluster or the offline CIB."""
     with closing(open_backend(call)) as backend:
         if not backend.live:
-            return build(backend.cib().root, call.now(), shown=parts)
+            return build_status(backend.cib().root, call.now(), options=display_options)
         reply = backend.status()
         try:
             root = parse_fragment(reply.cib or b"")
         except CibError as error:
             raise CommandFailed(Exit.PROTOCOL, f"The manager has no usable configuration: {error}") from None
-        return build(root, call.now(), reply=reply, shown=parts)
+        return build_status(root, call.now(), reply=reply, options=display_options)
 
 
 def _render(call: Invocation, parsed: ParsedArgs, output_format: str, status: ClusterStatus) -> str:
     if output_format == "xml":
         root = new_result(call)
-        xml.fill(root, status)
+        xml.add_status_sections(root, status)
         return finish_result(root, 0)
     if output_format == "old-xml":
-        root = etree.Element("crm_mon", version=VERSION)
-        xml.fill(root, status)
+        root = etree.Element("crm_mon", version=PACEMAKER_VERSION)
+        xml.add_status_sections(root, status)
         return serialize(root)
     if output_format == "json":
         return json.render(status)
@@ -275,7 +288,7 @@ def _render(call: Invocation, parsed: ParsedArgs, output_format: str, status: Cl
         refresh = 0 if "one-shot" in parsed else _interval_ms(parsed) // 1000
         return html.render(
             status,
-            title=parsed.text("html-title", "Cluster Status"),
+            title=parsed.get_text("html-title", "Cluster Status"),
             stylesheet=parsed.get("html-stylesheet"),
             cgi="html-cgi" in parsed or "web-cgi" in parsed,
             refresh_s=refresh,
@@ -285,21 +298,21 @@ def _render(call: Invocation, parsed: ParsedArgs, output_format: str, status: Cl
     return text.render(status)
 
 
-def _show_once(call: Invocation, parsed: ParsedArgs, output_format: str, parts: ShownParts) -> int:
+def _show_once(call: Invocation, parsed: ParsedArgs, output_format: str, display_options: DisplayOptions) -> int:
     try:
-        status = _fetch_status(call, parts)
+        status = _fetch_status(call, display_options)
     except CommandFailed as failure:
         return _report_unreachable(call, output_format, failure)
     output = _render(call, parsed, output_format, status)
     destination = parsed.get("output-to") or parsed.get("as-html")
     if destination and destination != "-":
-        sink = Redirected(call.path(destination))
+        sink = FileSink(call.resolve_path(destination))
         sink.write(output)
         sink.close()
     else:
         call.out.write(_colorize(call, output, output_format))
     if output_format == "simple" and output.startswith("CLUSTER WARN"):
-        call.error("Error outputting status info from the fencer or CIB")
+        call.print_error("Error outputting status info from the fencer or CIB")
     return 0
 
 
@@ -314,15 +327,15 @@ def _report_unreachable(call: Invocation, output_format: str, failure: CommandFa
     elif output_format == "simple":
         call.print(f"CLUSTER CRIT: {failure.message}")
     else:
-        call.error(f"{call.name}: {failure.message}")
+        call.print_error(f"{call.name}: {failure.message}")
     return failure.code
 
 
 def _interval_ms(parsed: ParsedArgs) -> int:
-    requested = parsed.get("interval")
-    milliseconds = parse_interval_ms(requested, None) if requested is not None else REFRESH_MS
+    interval_text = parsed.get("interval")
+    milliseconds = parse_interval_ms(interval_text, None) if interval_text is not None else REFRESH_MS
     if milliseconds is None or milliseconds < 100:
-        raise CommandFailed(Exit.USAGE, f"Invalid value for -i: {requested}; give a time such as 5 or 2s")
+        raise CommandFailed(Exit.USAGE, f"Invalid value for -i: {interval_text}; give a time such as 5 or 2s")
     return milliseconds
 
 
@@ -344,49 +357,54 @@ def _daemonize(call: Invocation, parsed: ParsedArgs) -> None:
     for descriptor in (0, 1, 2):
         os.dup2(null_fd, descriptor)
     if (pid_file := parsed.get("pid-file")) is not None:
-        with open(call.path(pid_file), "w", encoding="ascii") as file:
+        with open(call.resolve_path(pid_file), "w", encoding="ascii") as file:
             file.write(f"{os.getpid()}\n")
 
 
 def _colorize(call: Invocation, output: str, output_format: str) -> str:
-    return paint(output, _COLOUR_RULES) if call.wants_colours and output_format in ("console", "text") else output
+    return colourize(output, _COLOUR_RULES) if call.uses_colour and output_format in ("console", "text") else output
 
 
-def _refresh_forever(call: Invocation, parsed: ParsedArgs, output_format: str, parts: ShownParts) -> int:
+def _refresh_forever(call: Invocation, parsed: ParsedArgs, output_format: str, display_options: DisplayOptions) -> int:
     """Refresh the status until the command is interrupted or the user presses q."""
     seconds = _interval_ms(parsed) / 1000
-    to_file = parsed.get("output-to") or parsed.get("as-html")
+    output_path = parsed.get("output-to") or parsed.get("as-html")
 
-    def page() -> str:
+    def render_page() -> str:
         try:
-            return _render(call, parsed, output_format, _fetch_status(call, parts))
+            return _render(call, parsed, output_format, _fetch_status(call, display_options))
         except CommandFailed as failure:
             if failure.code != Exit.DISCONNECT:
                 raise
             return f"{call.name}: {failure.message}\nRetrying every {seconds:g} s\n"
 
-    if call.out_is_tty and call.stdin_is_tty and to_file in (None, "-") and call.environ.get("TERM", "dumb") != "dumb":
-        return _run_interactive(lambda: _colorize(call, page(), output_format), parts, seconds)
+    if (
+        call.out_is_tty
+        and call.stdin_is_tty
+        and output_path in (None, "-")
+        and call.environ.get("TERM", "dumb") != "dumb"
+    ):
+        return _run_interactive(lambda: _colorize(call, render_page(), output_format), display_options, seconds)
     while True:
-        if to_file and to_file != "-":
-            _replace_file(call.path(to_file), page())
+        if output_path and output_path != "-":
+            _replace_file(call.resolve_path(output_path), render_page())
         else:
-            sys.stdout.write(_CLEAR if call.wants_colours else "")
-            call.out.write(_colorize(call, page(), output_format))
+            sys.stdout.write(_CLEAR_SCREEN if call.uses_colour else "")
+            call.out.write(_colorize(call, render_page(), output_format))
             sys.stdout.flush()
         time.sleep(seconds)
 
 
-def _run_interactive(page: Callable[[], str], parts: ShownParts, seconds: float) -> int:
+def _run_interactive(render_page: Callable[[], str], display_options: DisplayOptions, seconds: float) -> int:
     from ..monitor.screen import TERMINAL_CLOSED, Screen  # imported late: no other command needs the terminal modules
 
     is_help_shown = False
     with Screen() as screen:
         while True:
-            screen.show(options.help_page(parts, _KEY_TEXTS) if is_help_shown else page())
-            pressed = screen.read_key(None if is_help_shown else seconds)
-            if pressed in (options.END, TERMINAL_CLOSED):
+            screen.show(options.format_help_page(display_options, _KEY_TEXTS) if is_help_shown else render_page())
+            key = screen.read_key(None if is_help_shown else seconds)
+            if key in (options.QUIT_KEY, TERMINAL_CLOSED):
                 return 0
-            if pressed is not None:
-                has_switched = options.on_key(parts, pressed)
-                is_help_shown = pressed == options.HELP or (is_help_shown and has_switched)
+            if key is not None:
+                has_toggled = options.on_key(display_options, key)
+                is_help_shown = key == options.HELP_KEY or (is_help_shown and has_toggled)

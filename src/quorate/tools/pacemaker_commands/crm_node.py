@@ -14,31 +14,31 @@ from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedAr
 from .output import Output, run_with_output
 
 API_VERSION = "2.32"  # the first version of the XML output schema that covers this command
-_COMMAND, _MORE = "Commands", "Additional Options"
+_COMMAND_GROUP, _ADDITIONAL_GROUP = "Commands", "Additional Options"
 TABLE = OptionTable(
     "crm_node",
     "crm_node - Tool for displaying low-level node information",
     (
         *OUTPUT_OPTIONS,
-        opt("i cluster-id", "Display this node's cluster id", group=_COMMAND),
-        opt("l list", "Display all known members (past and present) of this cluster", group=_COMMAND),
-        opt("n name", "Display the name used by the cluster for this node", group=_COMMAND),
-        opt("p partition", "Display the members of this partition", group=_COMMAND),
-        opt("q quorum", "Display a 1 if our partition has quorum, 0 if not", group=_COMMAND),
+        opt("i cluster-id", "Display this node's cluster id", group=_COMMAND_GROUP),
+        opt("l list", "Display all known members (past and present) of this cluster", group=_COMMAND_GROUP),
+        opt("n name", "Display the name used by the cluster for this node", group=_COMMAND_GROUP),
+        opt("p partition", "Display the members of this partition", group=_COMMAND_GROUP),
+        opt("q quorum", "Display a 1 if our partition has quorum, 0 if not", group=_COMMAND_GROUP),
         opt(
             "N name-for-id",
             "Display the name used by the cluster for the node with the specified ID",
             "ID",
-            group=_COMMAND,
+            group=_COMMAND_GROUP,
         ),
         opt(
             "R remove",
             "(Advanced) Remove the (stopped) node with the specified name from the configuration and status",
             "NAME",
-            group=_COMMAND,
+            group=_COMMAND_GROUP,
         ),
-        opt("C corosync", "Accepted for compatibility", group=_MORE, hidden=True),
-        opt("f force", "Remove the node even if it cannot be known that it is stopped", group=_MORE),
+        opt("C corosync", "Accepted for compatibility", group=_ADDITIONAL_GROUP, hidden=True),
+        opt("f force", "Remove the node even if it cannot be known that it is stopped", group=_ADDITIONAL_GROUP),
         opt("Q quiet", "Be less descriptive in output.", group="Application Options"),
         *APPLICATION_OPTIONS,
     ),
@@ -49,7 +49,7 @@ TABLE = OptionTable(
 def main(call: Invocation, parsed: ParsedArgs) -> int:
     command = parsed.last_of("cluster-id", "list", "name", "partition", "quorum", "name-for-id", "remove")
     if command is None:
-        call.err.write(TABLE.help())
+        call.err.write(TABLE.format_help())
         return Exit.USAGE
     kind, value = command
     return run_with_output(call, parsed, lambda output: _dispatch(call, parsed, output, kind, value))
@@ -69,10 +69,10 @@ def _dispatch(call: Invocation, parsed: ParsedArgs, output: Output, kind: str, v
 
 
 def _report_error(output: Output, text: str, code: int) -> int:
-    if output.xml:
+    if output.is_xml:
         output.note_error(text)
     else:
-        output.call.error(text)
+        output.call.print_error(text)
     return code
 
 
@@ -85,19 +85,19 @@ def _run(call: Invocation, parsed: ParsedArgs, output: Output, backend: Backend,
     if kind == "name":
         return _print_name(output, backend.local_node())
     if kind in ("list", "partition"):
-        return _print_members(output, nodes.members(backend), partition=kind == "partition")
+        return _print_members(output, nodes.members(backend), partition_only=kind == "partition")
     if kind == "quorum":
-        quorate = backend.status(cib=False).quorate
-        if output.xml:
-            output.element("cluster-info", quorum="true" if quorate else "false")
+        has_quorum = backend.status(cib=False).quorate
+        if output.is_xml:
+            output.add_element("cluster-info", quorum="true" if has_quorum else "false")
         else:
-            output.line("1" if quorate else "0")
+            output.print_line("1" if has_quorum else "0")
     elif kind == "cluster-id":
-        number = str(backend.status(cib=False).node_id)
-        if output.xml:
-            output.element("node-info", nodeid=number)
+        node_id = str(backend.status(cib=False).node_id)
+        if output.is_xml:
+            output.add_element("node-info", nodeid=node_id)
         else:
-            output.line(number)
+            output.print_line(node_id)
     elif kind == "name-for-id":
         try:
             return _print_name(output, nodes.name_for_id(backend, value))
@@ -106,28 +106,28 @@ def _run(call: Invocation, parsed: ParsedArgs, output: Output, backend: Backend,
     else:
         nodes.remove(backend, value, forced="force" in parsed)
         if any(member.name == value for member in nodes.members(backend)):  # a remote node is never a member
-            call.error(f"{value} still has its vote; to remove it permanently: quorate node remove {value}")
+            call.print_error(f"{value} still has its vote; to remove it permanently: quorate node remove {value}")
     return 0
 
 
 def _print_name(output: Output, name: str) -> int:
-    if output.xml:
-        output.element("node-info", nodeid="0", uname=name)  # Pacemaker never fills in the id here
+    if output.is_xml:
+        output.add_element("node-info", nodeid="0", uname=name)  # Pacemaker never fills in the id here
     else:
-        output.line(name)
+        output.print_line(name)
     return 0
 
 
-def _print_members(output: Output, members: list[nodes.MemberEntry], *, partition: bool) -> int:
+def _print_members(output: Output, members: list[nodes.MemberEntry], *, partition_only: bool) -> int:
     """Print all known nodes or, with `partition_only`, only the members of this partition."""
-    selected = [member for member in members if member.state == "member" or not partition]
-    if output.xml:
-        parent = output.element("nodes")
-        for member in selected:
+    shown_members = [member for member in members if member.state == "member" or not partition_only]
+    if output.is_xml:
+        parent = output.add_element("nodes")
+        for member in shown_members:
             etree.SubElement(parent, "node", id=str(member.id), name=member.name, state=member.state)
-    elif partition:
-        output.call.out.write("".join(f"{member.name} " for member in selected) + "\n")
+    elif partition_only:
+        output.call.out.write("".join(f"{member.name} " for member in shown_members) + "\n")
     else:
-        for member in selected:
-            output.line(f"{member.id} {member.name} {member.state}")
+        for member in shown_members:
+            output.print_line(f"{member.id} {member.name} {member.state}")
     return 0

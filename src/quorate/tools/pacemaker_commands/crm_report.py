@@ -17,11 +17,11 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 
 from quorate.base.locations import config_file
-from quorate.model.files import is_below
+from quorate.model.files import is_contained_path
 from quorate.model.messages import peer_requests
 from quorate.model.untrusted import decode_msgpack
 from quorate.tools.report import collection
-from quorate.tools.report.collection import MASKED_NAMES, masked_names, timeline
+from quorate.tools.report.collection import MASKED_NAMES_FILE, masked_names, merge_logs
 from quorate.tools.times import parse_time
 
 from ..failure import CommandFailed, Exit
@@ -36,77 +36,83 @@ from . import execute
 
 
 FINDINGS_MAX = 2000  # the most notable log lines that analysis.txt lists
-NAMES_SHOWN = 30
-ANALYSIS_DEFAULT = (r"\bcritical\b", r"\berror\b", "CRIT:", "ERROR:")
+MASKED_NAMES_SHOWN_MAX = 30
+DEFAULT_NOTABLE_PATTERNS = (r"\bcritical\b", r"\berror\b", "CRIT:", "ERROR:")
 Files = dict[str, bytes]
 
 
-def assemble(
-    nodes: Mapping[str, Mapping[str, bytes]],
+def assemble_report(
+    files_by_node: Mapping[str, Mapping[str, bytes]],
     problems: Mapping[str, str],
     *,
     since: int,
     until: int,
-    made_on: str,
+    local_node: str,
     patterns: Sequence[str] = (),
 ) -> Files:
     """Return the files of the whole report, as a mapping from name to content.
 
     `problems` maps each node that sent nothing to the reason.
     """
-    files: Files = {f"{node}/{name}": data for node, parts in nodes.items() for name, data in parts.items()}
+    files: Files = {
+        f"{node}/{name}": data for node, node_files in files_by_node.items() for name, data in node_files.items()
+    }
     for node, problem in problems.items():
         files[f"{node}/MISSING.txt"] = f"{node} sent nothing: {problem}\n".encode()
-    logs = {node: parts.get("log.txt", b"").decode(errors="replace") for node, parts in nodes.items()}
-    lines = timeline(logs)
+    logs = {node: node_files.get("log.txt", b"").decode(errors="replace") for node, node_files in files_by_node.items()}
+    lines = merge_logs(logs)
     files["log.txt"] = "".join(f"{line}\n" for _, _, line in lines).encode()
-    notable_pattern = re.compile("|".join((*ANALYSIS_DEFAULT, *patterns)))
+    notable_pattern = re.compile("|".join((*DEFAULT_NOTABLE_PATTERNS, *patterns)))
     findings = [line for _, _, line in lines if notable_pattern.search(line)]
-    files["analysis.txt"] = _format_analysis(nodes, problems, findings).encode()
+    files["analysis.txt"] = _format_analysis(files_by_node, problems, findings).encode()
     files["report.txt"] = (
-        f"Report of {_format_time(since)} to {_format_time(until)}, made on {made_on}.\n"
-        f"Nodes: {', '.join(sorted(nodes)) or 'none'}\n"
+        f"Report of {_format_time(since)} to {_format_time(until)}, made on {local_node}.\n"
+        f"Nodes: {', '.join(sorted(files_by_node)) or 'none'}\n"
         + "".join(f"Missing: {node} ({problem})\n" for node, problem in sorted(problems.items()))
         + "\nlog.txt       the logs of all nodes in one timeline\nanalysis.txt  what stands out in it, and differences between nodes\n"
         "NODE/         what each node knew: its log, CIB, crm_mon, settings, the scheduler's inputs (pengine/)\n"
         "              and its recording: `quorate replay REPORT --at TIME` shows what it knew at a moment\n\n"
-        f"{format_masked_summary(nodes)}\nValues whose names suggest a password, a pass phrase, a key or a token are replaced by ******. "
+        f"{format_masked_summary(files_by_node)}\nValues whose names suggest a password, a pass phrase, a key or a token are replaced by ******. "
         "Still, review the report before you send it.\n"
     ).encode()
     return files
 
 
-def format_masked_summary(nodes: Mapping[str, Mapping[str, bytes]]) -> str:
+def format_masked_summary(files_by_node: Mapping[str, Mapping[str, bytes]]) -> str:
     """Summarize in one line which names were masked on all nodes, and how often. The values are never included."""
     counts: Counter[str] = Counter()
-    unreported = []
-    for node, parts in sorted(nodes.items()):
-        names = masked_names(parts)
+    unreported_nodes = []
+    for node, node_files in sorted(files_by_node.items()):
+        names = masked_names(node_files)
         if names is None:
-            unreported.append(node)
+            unreported_nodes.append(node)
         else:
             counts.update(names)
-    text = ", ".join(f"{name} ({number})" for name, number in sorted(counts.most_common(NAMES_SHOWN)))
-    if len(counts) > NAMES_SHOWN:
-        text += f", and {len(counts) - NAMES_SHOWN} more names (NODE/{MASKED_NAMES})"
-    return f"Masked values: {text or 'none'}" + (f"; unknown for {', '.join(unreported)}" if unreported else "")
+    text = ", ".join(f"{name} ({number})" for name, number in sorted(counts.most_common(MASKED_NAMES_SHOWN_MAX)))
+    if len(counts) > MASKED_NAMES_SHOWN_MAX:
+        text += f", and {len(counts) - MASKED_NAMES_SHOWN_MAX} more names (NODE/{MASKED_NAMES_FILE})"
+    return f"Masked values: {text or 'none'}" + (
+        f"; unknown for {', '.join(unreported_nodes)}" if unreported_nodes else ""
+    )
 
 
-def _format_analysis(nodes: Mapping[str, Mapping[str, bytes]], problems: Mapping[str, str], findings: list[str]) -> str:
-    text = [f"{node} sent nothing: {problem}" for node, problem in sorted(problems.items())]
-    for part in ("cib.xml", "members.txt", "crm_verify.txt"):
+def _format_analysis(
+    files_by_node: Mapping[str, Mapping[str, bytes]], problems: Mapping[str, str], findings: list[str]
+) -> str:
+    lines = [f"{node} sent nothing: {problem}" for node, problem in sorted(problems.items())]
+    for file_name in ("cib.xml", "members.txt", "crm_verify.txt"):
         versions: dict[bytes, list[str]] = {}
-        for node in sorted(nodes):
-            versions.setdefault(nodes[node].get(part, b""), []).append(node)
+        for node in sorted(files_by_node):
+            versions.setdefault(files_by_node[node].get(file_name, b""), []).append(node)
         if len(versions) > 1:
-            text.append(f"{part} differs: " + " | ".join(", ".join(names) for names in versions.values()))
-        elif nodes:
-            text.append(f"{part} is the same on all nodes")
-    text.append(
+            lines.append(f"{file_name} differs: " + " | ".join(", ".join(names) for names in versions.values()))
+        elif files_by_node:
+            lines.append(f"{file_name} is the same on all nodes")
+    lines.append(
         f"\n{len(findings)} lines of the logs stand out"
         + (f"; the first {FINDINGS_MAX}:" if len(findings) > FINDINGS_MAX else ":")
     )
-    return "\n".join([*text, *findings[:FINDINGS_MAX]]) + "\n"
+    return "\n".join([*lines, *findings[:FINDINGS_MAX]]) + "\n"
 
 
 def _format_time(at: int) -> str:
@@ -125,11 +131,11 @@ def _write_directory(path: str, files: Files) -> None:
 
 def write_archive(path: str, files: Files, at: int) -> None:
     """Write the files to a new archive that only its owner can read. `path` must end in .tar.bz2. Raises OSError."""
-    top = os.path.basename(path).removesuffix(".tar.bz2")
+    top_directory = os.path.basename(path).removesuffix(".tar.bz2")
     descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
     with os.fdopen(descriptor, "wb") as file, tarfile.open(fileobj=file, mode="w:bz2") as archive:
         for name, data in sorted(files.items()):
-            entry = tarfile.TarInfo(f"{top}/{name}")
+            entry = tarfile.TarInfo(f"{top_directory}/{name}")
             entry.size, entry.mtime, entry.mode = len(data), at, 0o600
             archive.addfile(entry, io.BytesIO(data))
 
@@ -169,44 +175,48 @@ TABLE = OptionTable(
 
 @with_options(TABLE)
 def main(call: Invocation, parsed: ParsedArgs) -> int:
-    now = call.wall()
+    now = call.wall_clock()
     from_text = parsed.get("from")
     if from_text is None:
-        raise CommandFailed(Exit.USAGE, "specify the start time (--from '2026-11-21 13:05:00', or 2h for the last two hours)")
+        raise CommandFailed(
+            Exit.USAGE, "specify the start time (--from '2026-11-21 13:05:00', or 2h for the last two hours)"
+        )
     try:
-        since, until = parse_time(from_text, now), parse_time(parsed.text("to", "now"), now)
-        for pattern in parsed.all("L"):
+        since, until = parse_time(from_text, now), parse_time(parsed.get_text("to", "now"), now)
+        for pattern in parsed.get_all("L"):
             re.compile(pattern)
     except ValueError as error:
         raise CommandFailed(Exit.USAGE, str(error)) from None
     except re.error as error:
-        raise CommandFailed(Exit.USAGE, f"-L {parsed.text('L')!r} is not a regular expression: {error}") from None
+        raise CommandFailed(Exit.USAGE, f"-L {parsed.get_text('L')!r} is not a regular expression: {error}") from None
     if since > until:
         raise CommandFailed(Exit.USAGE, "the end time is before the start time")
     path = _destination(call, parsed, now)
     request = peer_requests.Collect(
         since=since,
         until=until,
-        masks=tuple(parsed.all("p")),
-        logs=tuple(parsed.all("logfile")),
-        parts=_WITHOUT_LOGS if "M" in parsed else (),
+        masks=tuple(parsed.get_all("p")),
+        logs=tuple(parsed.get_all("logfile")),
+        parts=_PARTS_WITHOUT_LOGS if "M" in parsed else (),
     )
-    nodes, problems, made_on = _gather(call, parsed, request)
-    files = assemble(nodes, problems, since=since, until=until, made_on=made_on, patterns=parsed.all("L"))
+    files_by_node, problems, local_node = _collect_from_nodes(call, parsed, request)
+    files = assemble_report(
+        files_by_node, problems, since=since, until=until, local_node=local_node, patterns=parsed.get_all("L")
+    )
     if path.endswith(".tar.bz2"):
         write_archive(path, files, int(now))
     else:
         _write_directory(path, files)
     for node, problem in sorted(problems.items()):
-        call.error(f"crm_report: {node} is missing: {problem}")
+        call.print_error(f"crm_report: {node} is missing: {problem}")
     if "quiet" not in parsed:
-        call.error(f"crm_report: {format_masked_summary(nodes)}")
-    call.print(path if "quiet" in parsed else f"The report of {', '.join(sorted(nodes))} is {path}")
+        call.print_error(f"crm_report: {format_masked_summary(files_by_node)}")
+    call.print(path if "quiet" in parsed else f"The report of {', '.join(sorted(files_by_node))} is {path}")
     return 0
 
 
 # The parts of a report that are still collected with -M (no node logs).
-_WITHOUT_LOGS = (
+_PARTS_WITHOUT_LOGS = (
     "changes",
     "cib",
     "quorate",
@@ -227,10 +237,10 @@ def _destination(call: Invocation, parsed: ParsedArgs, now: float) -> str:
     """Return the path of the report, which must not exist yet. This is checked before anything is collected. Raises
     CommandFailed(73).
     """
-    name = parsed.get("dest") or (parsed.words[0] if parsed.words else "")
-    if not name or os.path.isdir(call.path(name)):
+    name = parsed.get("dest") or (parsed.positionals[0] if parsed.positionals else "")
+    if not name or os.path.isdir(call.resolve_path(name)):
         name = os.path.join(name, time.strftime("quorate-%Y-%m-%d-%H%M%S", time.localtime(now)))
-    path = call.path(name)
+    path = call.resolve_path(name)
     if "as-directory" not in parsed and "sos-mode" not in parsed:
         path = path.removesuffix(".tar.bz2") + ".tar.bz2"
     if os.path.lexists(path):
@@ -240,45 +250,45 @@ def _destination(call: Invocation, parsed: ParsedArgs, now: float) -> str:
     return path
 
 
-def _gather(
+def _collect_from_nodes(
     call: Invocation, parsed: ParsedArgs, request: peer_requests.Collect
 ) -> tuple[dict[str, dict[str, bytes]], dict[str, str], str]:
     """Collect the data of the selected nodes.
 
     Return the files of each node, the reason for each missing node, and the name of the local node.
     """
-    selected_nodes = tuple(name for text in parsed.all("nodes") for name in text.split()) or None
+    selected_nodes = tuple(name for text in parsed.get_all("nodes") for name in text.split()) or None
     if "single-node" in parsed or "sos-mode" in parsed:
-        return *_collect_locally(call, request), _own_name(call)
+        return *_collect_locally(call, request), _local_node_name(call)
     try:
-        outcome = ask_peers(call.environ, request, selected_nodes, seconds=COLLECT_TIMEOUT_SECONDS)
+        outcome = ask_peers(call.environ, request, selected_nodes, timeout_seconds=COLLECT_TIMEOUT_SECONDS)
     except CommandFailed as failure:
         if failure.code not in (Exit.DISCONNECT, Exit.UNAVAILABLE) or selected_nodes is not None:
             raise
-        call.error(f"crm_report: {failure.message}; collecting from this node only")
-        return *_collect_locally(call, request), _own_name(call)
-    nodes: dict[str, dict[str, bytes]] = {}
+        call.print_error(f"crm_report: {failure.message}; collecting from this node only")
+        return *_collect_locally(call, request), _local_node_name(call)
+    files_by_node: dict[str, dict[str, bytes]] = {}
     problems: dict[str, str] = {}
     for node, answer in outcome.answers.items():
         if answer.problem:
             problems[node] = answer.problem
             continue
-        parts = decode_msgpack(answer.data, dict[str, bytes])
-        if (unsafe_name := next((name for name in parts if not is_below(name)), None)) is not None:
+        node_files = decode_msgpack(answer.data, dict[str, bytes])
+        if (unsafe_name := next((name for name in node_files if not is_contained_path(name)), None)) is not None:
             problems[node] = f"it sent {unsafe_name!r}, which is a path outside the report"
         else:
-            nodes[node] = parts
-    return nodes, problems, outcome.node
+            files_by_node[node] = node_files
+    return files_by_node, problems, outcome.node
 
 
 def _collect_locally(
     call: Invocation, request: peer_requests.Collect
 ) -> tuple[dict[str, dict[str, bytes]], dict[str, str]]:
     try:
-        return {_own_name(call): collection.collect(config_file(call.environ), request, execute)}, {}
+        return {_local_node_name(call): collection.collect(config_file(call.environ), request, execute)}, {}
     except MaskError as error:
         raise CommandFailed(Exit.USAGE, str(error)) from None
 
 
-def _own_name(call: Invocation) -> str:
-    return collection.name_of(config_file(call.environ)) or platform.node()
+def _local_node_name(call: Invocation) -> str:
+    return collection.local_node_name(config_file(call.environ)) or platform.node()

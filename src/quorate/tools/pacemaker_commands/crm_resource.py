@@ -22,8 +22,8 @@ from ..monitor.resources import bundle_parts, nodes_of
 from ..options import ParsedArgs, with_options
 from . import resource_agents, resource_changes, resource_lists
 from .output import Output, run_with_output
-from .resource_changes import forget_all, forget_failures
-from .resource_request import TABLE, Context
+from .resource_changes import clear_all_history, clear_failures
+from .resource_request import TABLE, OperationContext
 from .times import check_times, option_ms
 
 _OPERATIONS = (
@@ -33,7 +33,7 @@ _OPERATIONS = (
     "move", "ban", "clear", "delete", "fail", "restart", "wait", "digests", "force-demote", "force-stop", "force-start",
     "force-promote", "force-check", "validate", "set-property",
 )  # fmt: skip
-_NO_RESOURCE = frozenset(
+_OPERATIONS_WITHOUT_RESOURCE = frozenset(
     {
         "list",
         "list-raw",
@@ -53,9 +53,9 @@ _NO_RESOURCE = frozenset(
         "validate",
     }
 )
-_TAKES_OVERRIDES = frozenset({"digests", *TASKS})  # operations that accept NAME=VALUE arguments
-_AGENT = ("class", "provider", "agent")  # options that describe a resource on the command line
-WAIT_MS = 3_600_000
+_OPERATIONS_WITH_OVERRIDES = frozenset({"digests", *TASKS})  # operations that accept NAME=VALUE arguments
+_AGENT_OPTIONS = ("class", "provider", "agent")  # options that describe a resource on the command line
+DEFAULT_TIMEOUT_MS = 3_600_000
 # Option spellings from old articles, which current Pacemaker rejects. They work here, with a note that gives the
 # current spelling.
 _OLD_SPELLINGS = {
@@ -71,9 +71,9 @@ _OLD_SPELLINGS = {
 def main(call: Invocation, parsed: ParsedArgs) -> int:
     check_times(parsed, "timeout")
     for arg in call.args:
-        old = arg.partition("=")[0]
-        if old in _OLD_SPELLINGS:
-            call.error(f"NOTE: {old} is an old name for {_OLD_SPELLINGS[old]}")
+        option_name = arg.partition("=")[0]
+        if option_name in _OLD_SPELLINGS:
+            call.print_error(f"NOTE: {option_name} is an old name for {_OLD_SPELLINGS[option_name]}")
     if parsed.get("list-options") not in (None, "primitive", "fencing"):
         option_type = parsed.get("list-options")
         raise CommandFailed(
@@ -85,13 +85,13 @@ def main(call: Invocation, parsed: ParsedArgs) -> int:
 def _run(call: Invocation, parsed: ParsedArgs, output: Output) -> int:
     command = parsed.last_of(*_OPERATIONS) or ("list", "")
     kind, value = command
-    name = parsed.text("resource")
-    if parsed.words and kind not in _TAKES_OVERRIDES:
+    name = parsed.get_text("resource")
+    if parsed.positionals and kind not in _OPERATIONS_WITH_OVERRIDES:
         listing = "".join(
-            f"\n[{position} of {len(parsed.words)}] {arg}" for position, arg in enumerate(parsed.words, 1)
+            f"\n[{position} of {len(parsed.positionals)}] {arg}" for position, arg in enumerate(parsed.positionals, 1)
         )
         raise CommandFailed(Exit.USAGE, f"non-option ARGV-elements:{listing}")
-    if any(option in parsed for option in _AGENT):
+    if any(option in parsed for option in _AGENT_OPTIONS):
         if name:
             raise CommandFailed(Exit.USAGE, "--resource cannot be used with --class, --agent, and --provider")
         if kind not in ("validate", *TASKS):
@@ -100,20 +100,22 @@ def _run(call: Invocation, parsed: ParsedArgs, output: Output) -> int:
             )
     if kind == "clear" and not name and "expired" in parsed:
         return resource_changes.clear_expired(call, output, parsed.get("node"))
-    if not name and kind not in _NO_RESOURCE:
+    if not name and kind not in _OPERATIONS_WITHOUT_RESOURCE:
         raise CommandFailed(Exit.USAGE, "Must supply a resource id with -r")
     if kind in ("list-standards", "list-ocf-providers", "list-agents", "list-ocf-alternatives", "show-metadata"):
-        return resource_agents.show(call, output, kind, value)
+        return resource_agents.show_agent_info(call, output, kind, value)
     if kind == "list-options":
         from . import option_lists
 
-        return option_lists.show(output, value, everything="all" in parsed)
+        return option_lists.print_option_list(output, value, show_all="all" in parsed)
     if kind == "set-property":
         raise CommandFailed(Exit.UNIMPLEMENT_FEATURE, "--set-property is not available: use cibadmin --modify")
     if kind == "validate" and not name:
         return resource_agents.validate_agent(call, parsed, output)
     backend = open_backend(call)
-    context = Context(call=call, parsed=parsed, output=output, backend=backend, value=value, name=name)
+    context = OperationContext(
+        call=call, parsed=parsed, output=output, backend=backend, argument=value, resource_id=name
+    )
     try:
         return _HANDLERS[kind](context)
     except CommandFailed as failure:
@@ -124,7 +126,7 @@ def _run(call: Invocation, parsed: ParsedArgs, output: Output) -> int:
         backend.close()
 
 
-def _interval_ms(context: Context) -> int | None:
+def _interval_ms(context: OperationContext) -> int | None:
     text = context.parsed.get("interval")
     if text is None:
         return None
@@ -134,10 +136,10 @@ def _interval_ms(context: Context) -> int | None:
     return value
 
 
-def _clear_history(context: Context) -> int:
+def _clear_history(context: OperationContext) -> int:
     """Handle --cleanup and --refresh."""
     ws = context.load_working_set()
-    name, node = context.name or None, context.node
+    name, node = context.resource_id or None, context.node
     if name is not None:
         rsc = resources.require(ws, name)
         if "force" not in context.parsed:
@@ -148,7 +150,7 @@ def _clear_history(context: Context) -> int:
     if node is not None:
         node = constraints.require_node(ws, node)
     if not context.backend.live:
-        context.call.error(
+        context.call.print_error(
             f"Dry run: skipping clean-up of {name or 'all resources'} on {node or 'all nodes'} due to CIB_file"
         )
         return 0
@@ -158,9 +160,9 @@ def _clear_history(context: Context) -> int:
     for target in targets:
         selector = (target, node, operation, _interval_ms(context))
         if "refresh" in context.parsed:
-            forget_all(context.backend, *selector)
+            clear_all_history(context.backend, *selector)
         else:
-            forget_failures(context.backend, ws, *selector)
+            clear_failures(context.backend, ws, *selector)
     _report_cleanup(context, ws, targets, node)
     return 0
 
@@ -172,62 +174,62 @@ def _primitives(rsc: Resource) -> list[Resource]:
     return [leaf for part in parts for leaf in _primitives(part)]
 
 
-def _report_cleanup(context: Context, ws: WorkingSet, targets: list[str | None], node: str | None) -> None:
-    if context.output.xml:
+def _report_cleanup(context: OperationContext, ws: WorkingSet, targets: list[str | None], node: str | None) -> None:
+    if context.output.is_xml:
         return
     if targets == [None]:
-        context.output.line(f"Cleaned up all resources on {node or 'all nodes'}")
+        context.output.print_line(f"Cleaned up all resources on {node or 'all nodes'}")
         return
     nodes = [node] if node else [n.name for n in ws.nodes if n.online]
     for target in targets:
         for node_name in nodes:
-            context.output.line(f"Cleaned up {target} on {node_name}")
+            context.output.print_line(f"Cleaned up {target} on {node_name}")
     count = len(targets) * len(nodes)
     if "refresh" in context.parsed and count:
-        context.output.line(f"Waiting for {count} {'reply' if count == 1 else 'replies'} from the controller")
+        context.output.print_line(f"Waiting for {count} {'reply' if count == 1 else 'replies'} from the controller")
         for number in range(count):
-            context.output.line("... got reply (done)" if number == count - 1 else "... got reply")
+            context.output.print_line("... got reply (done)" if number == count - 1 else "... got reply")
 
 
-def _fail(context: Context) -> int:
+def _fail_resource(context: OperationContext) -> int:
     if context.node is None and not context.backend.live:
         raise CommandFailed(Exit.USAGE, "Must supply a node name with -N")
     ws = context.load_with_state()
-    rsc = resources.require(ws, context.name)
+    rsc = resources.require(ws, context.resource_id)
     node = context.node
     if node is None:
         active_nodes = nodes_of(rsc)
         if len(active_nodes) != 1:
             raise CommandFailed(
-                Exit.USAGE, f"{context.name} is active on {len(active_nodes)} nodes: name one with --node"
+                Exit.USAGE, f"{context.resource_id} is active on {len(active_nodes)} nodes: name one with --node"
             )
         node = active_nodes[0].name
     node = constraints.require_node(ws, node)
-    resources.fail(context.backend, context.name, node)
+    resources.fail(context.backend, context.resource_id, node)
     return 0
 
 
-def _timeout_ms(context: Context) -> int:
-    return option_ms(context.parsed, "timeout", WAIT_MS)
+def _timeout_ms(context: OperationContext) -> int:
+    return option_ms(context.parsed, "timeout", DEFAULT_TIMEOUT_MS)
 
 
-def _wait(context: Context) -> int:
+def _wait(context: OperationContext) -> int:
     resources.wait(context.backend, _timeout_ms(context))
     return 0
 
 
-def _restart(context: Context) -> int:
+def _restart(context: OperationContext) -> int:
     """Restart a resource: set its target-role to Stopped, wait until it stops, restore the role, and wait until it runs
     again.
 
     The instance of a clone on one node is restarted with a temporary ban instead.
     """
     ws = context.load_with_state()
-    rsc = resources.require_whole(ws, context.name)
+    rsc = resources.require_whole(ws, context.resource_id)
     active_nodes = [node.name for node in nodes_of(rsc)]
     if not active_nodes or (context.node is not None and context.node not in active_nodes):
         location = f"on {context.node}" if context.node is not None else "anywhere"
-        raise CommandFailed(Exit.NOSUCH, f"{context.name} is not running {location} and so cannot be restarted")
+        raise CommandFailed(Exit.NOSUCH, f"{context.resource_id} is not running {location} and so cannot be restarted")
     if not context.backend.live:  # refuse now, before making a change that would have to be undone
         raise CommandFailed(Exit.DISCONNECT, "A restart needs a running cluster; CIB_file or CIB_shadow is set")
     if context.node is not None and rsc.top.kind is ResourceVariant.CLONE:
@@ -237,19 +239,21 @@ def _restart(context: Context) -> int:
     if not changes:  # perhaps another restart set it; restoring it after that restart would leave it Stopped
         message = f"{name} is being stopped by somebody else (target-role=Stopped); nothing was changed, try again when that is done"
         raise CommandFailed(Exit.UNSAFE, message)
-    if "quiet" not in context.parsed and not context.output.xml:
-        context.output.line(f"Set '{rsc.id}' option: target-role=Stopped until everything is stopped")
+    if "quiet" not in context.parsed and not context.output.is_xml:
+        context.output.print_line(f"Set '{rsc.id}' option: target-role=Stopped until everything is stopped")
     try:
-        _wait_until(context, lambda now, _: not resources.running_nodes(now, name), "stopped")
+        _wait_until(context, lambda current_ws, _: not resources.running_nodes(current_ws, name), "stopped")
     finally:
         parameters.revert_changes(context.backend, changes, META)
     _wait_until(
-        context, lambda now, is_idle: resources.is_running_again(now, ws, name, is_idle=is_idle), "started again"
+        context,
+        lambda current_ws, is_idle: resources.is_running_again(current_ws, ws, name, is_idle=is_idle),
+        "started again",
     )
     return 0
 
 
-def _restart_on_node(context: Context, ws: WorkingSet, clone: Resource, node: str) -> int:
+def _restart_on_node(context: OperationContext, ws: WorkingSet, clone: Resource, node: str) -> int:
     ban = constraints.ban(context.backend, ws, clone, node)
     try:
         _wait_until(
@@ -265,57 +269,61 @@ def _restart_on_node(context: Context, ws: WorkingSet, clone: Resource, node: st
     return 0
 
 
-def _wait_until(context: Context, reached: Callable[[WorkingSet, bool], bool], goal: str) -> None:
-    if not resources.wait_for(context.backend, reached, _timeout_ms(context), context.call.now):
-        message = f"{context.name} has not {goal}; `quorate explain {context.name}` and crm_mon say more"
+def _wait_until(context: OperationContext, is_reached: Callable[[WorkingSet, bool], bool], goal: str) -> None:
+    if not resources.wait_for(context.backend, is_reached, _timeout_ms(context), context.call.now):
+        message = f"{context.resource_id} has not {goal}; `quorate explain {context.resource_id}` and crm_mon say more"
         raise CommandFailed(Exit.TIMEOUT, message)
 
 
-def _agent_handler(kind: str) -> Callable[[Context], int]:
-    def handle(context: Context) -> int:
+def _agent_handler(kind: str) -> Callable[[OperationContext], int]:
+    def handle(context: OperationContext) -> int:
         node = context.node or context.backend.local_node()
         return resource_agents.run_for_resource(
-            context.call, context.parsed, context.output, context.load_working_set(), kind, context.value, node
+            context.call, context.parsed, context.output, context.load_working_set(), kind, context.argument, node
         )
 
     return handle
 
 
-def _digests(context: Context) -> int:
+def _show_digests(context: OperationContext) -> int:
     if context.node is None:
         raise CommandFailed(Exit.USAGE, "Must supply a node name with -N for --digests")
-    overrides = resource_agents.parse_overrides(context.parsed.words)
+    overrides = resource_agents.parse_overrides(context.parsed.positionals)
     return resource_agents.show_digests(
-        context.output, context.load_working_set(), context.name, context.node, overrides
+        context.output, context.load_working_set(), context.resource_id, context.node, overrides
     )
 
 
-_HANDLERS: dict[str, Callable[[Context], int]] = {
+_HANDLERS: dict[str, Callable[[OperationContext], int]] = {
     **{kind: _agent_handler(kind) for kind in TASKS},
-    "digests": _digests,
+    "digests": _show_digests,
     "list": lambda c: resource_lists.show_all(c.output, c.load_with_state()),
     "list-raw": lambda c: resource_lists.show_raw(c.output, c.load_working_set()),
     "list-cts": lambda c: resource_lists.show_cts(c.output, c.load_with_state()),
     "list-operations": lambda c: resource_lists.show_operations(
-        c.output, c.load_with_state(), c.name, c.node, active=True
+        c.output, c.load_with_state(), c.resource_id, c.node, active_only=True
     ),
     "list-all-operations": lambda c: resource_lists.show_operations(
-        c.output, c.load_with_state(), c.name, c.node, active=False
+        c.output, c.load_with_state(), c.resource_id, c.node, active_only=False
     ),
-    "query-xml": lambda c: resource_lists.show_xml(c.output, c.load_working_set(), c.backend, c.name, raw=False),
-    "query-xml-raw": lambda c: resource_lists.show_xml(c.output, c.load_working_set(), c.backend, c.name, raw=True),
-    "get-parameter": lambda c: resource_lists.show_parameter(c.output, c.load_narrowed(), c.name, c.value, c.kind),
-    "get-property": lambda c: resource_lists.show_property(c.output, c.load_narrowed(), c.name, c.value),
+    "query-xml": lambda c: resource_lists.show_xml(c.output, c.load_working_set(), c.backend, c.resource_id, raw=False),
+    "query-xml-raw": lambda c: resource_lists.show_xml(
+        c.output, c.load_working_set(), c.backend, c.resource_id, raw=True
+    ),
+    "get-parameter": lambda c: resource_lists.show_parameter(
+        c.output, c.load_narrowed(), c.resource_id, c.argument, c.parameter_kind
+    ),
+    "get-property": lambda c: resource_lists.show_property(c.output, c.load_narrowed(), c.resource_id, c.argument),
     "locate": lambda c: resource_lists.show_locations(
-        c.output, c.load_narrowed_with_state(), c.name, quiet="quiet" in c.parsed
+        c.output, c.load_narrowed_with_state(), c.resource_id, quiet="quiet" in c.parsed
     ),
     "constraints": lambda c: resource_lists.show_constraints(
-        c.output, c.load_working_set(), c.name, recursive="recursive" in c.parsed, force="force" in c.parsed
+        c.output, c.load_working_set(), c.resource_id, recursive="recursive" in c.parsed, force="force" in c.parsed
     ),
     "stack": lambda c: resource_lists.show_constraints(
-        c.output, c.load_working_set(), c.name, recursive=True, force="force" in c.parsed
+        c.output, c.load_working_set(), c.resource_id, recursive=True, force="force" in c.parsed
     ),
-    "why": lambda c: resource_lists.show_why(c.output, c.load_with_state(), c.name, c.node),
+    "why": lambda c: resource_lists.show_why(c.output, c.load_with_state(), c.resource_id, c.node),
     "cleanup": _clear_history,
     "refresh": _clear_history,
     "set-parameter": resource_changes.set_parameter,
@@ -324,7 +332,7 @@ _HANDLERS: dict[str, Callable[[Context], int]] = {
     "ban": resource_changes.ban,
     "clear": resource_changes.clear,
     "delete": resource_changes.delete,
-    "fail": _fail,
+    "fail": _fail_resource,
     "wait": _wait,
     "restart": _restart,
 }

@@ -38,25 +38,25 @@ TABLE = OptionTable(
 def main(call: Invocation, parsed: ParsedArgs, output: Output) -> int:
     if "check" not in parsed:
         raise CommandFailed(Exit.USAGE, "No mode operation given: use --check")
-    ids = parsed.all("rule")
+    ids = parsed.get_all("rule")
     if not ids:
         raise CommandFailed(Exit.USAGE, "--check requires use of --rule=")
     root = _load_cib(call, parsed, output)
     now = _evaluation_time(call, parsed)
-    last = 0  # the exit code of the last rule that is not in effect
+    exit_code = 0  # the exit code of the last rule that is not in effect
     for id in ids:
-        code, text = check(root, id, now)
-        is_known = code in (0, Exit.EXPIRED, Exit.NOT_YET_IN_EFFECT, Exit.UNSATISFIED)
-        if output.xml:
-            output.element("rule-check", **{"rule-id": id, "rc": str(int(code))})
-            if not is_known:
+        code, text = check_rule(root, id, now)
+        is_conclusive = code in (0, Exit.EXPIRED, Exit.NOT_YET_IN_EFFECT, Exit.UNSATISFIED)
+        if output.is_xml:
+            output.add_element("rule-check", **{"rule-id": id, "rc": str(int(code))})
+            if not is_conclusive:
                 output.note_error(text)
-        elif is_known:
-            output.line(text)
+        elif is_conclusive:
+            output.print_line(text)
         else:
-            call.error(text)
-        last = code or last
-    return last
+            call.print_error(text)
+        exit_code = code or exit_code
+    return exit_code
 
 
 def _load_cib(call: Invocation, parsed: ParsedArgs, output: Output) -> etree._Element:
@@ -69,8 +69,8 @@ def _load_cib(call: Invocation, parsed: ParsedArgs, output: Output) -> etree._El
         return Cib(parse_fragment(data)).root
     except CibError as error:
         source = "from STDIN" if text == "-" else "string"
-        if output.xml:  # the XML has the message that scripts expect; the error's position goes to stderr
-            call.error(f"{call.name}: {error}")
+        if output.is_xml:  # the XML has the message that scripts expect; the error's position goes to stderr
+            call.print_error(f"{call.name}: {error}")
             input_suffix = "" if text == "-" else f": {text}"
             raise CommandFailed(Exit.DATAERR, f"Couldn't parse input {source}{input_suffix}") from None
         raise CommandFailed(Exit.DATAERR, f"Couldn't parse input {source}: {error}") from None
@@ -87,7 +87,7 @@ def _evaluation_time(call: Invocation, parsed: ParsedArgs) -> LocalTime:
         raise CommandFailed(Exit.DATAERR, f"Invalid date {text!r}: {error}") from None
 
 
-def check(root: etree._Element, id: str, now: LocalTime) -> tuple[int, str]:
+def check_rule(root: etree._Element, id: str, now: LocalTime) -> tuple[int, str]:
     """Evaluate one rule and return its exit code and message. Only a rule that consists of exactly one date expression
     is supported.
     """
@@ -103,7 +103,7 @@ def check(root: etree._Element, id: str, now: LocalTime) -> tuple[int, str]:
         return Exit.UNIMPLEMENT_FEATURE, f"Could not determine whether rule {id} is in effect: Rule {reason}"
     date = dates[0]
     operation = date.get("operation") or "in_range"
-    holds = evaluate_rule(rule, RuleInput(now=now))
+    is_in_effect = evaluate_rule(rule, RuleInput(now=now))
     try:
         position = (
             _position_in_spec(date, now)
@@ -112,7 +112,7 @@ def check(root: etree._Element, id: str, now: LocalTime) -> tuple[int, str]:
         )
     except ValueError:  # a rule with an invalid date is never in effect
         position = 0
-    if holds:
+    if is_in_effect:
         return 0, f"Rule {id} satisfies conditions" if operation == "date_spec" else f"Rule {id} is still in effect"
     if position < 0:
         return Exit.NOT_YET_IN_EFFECT, f"Rule {id} has not yet taken effect"

@@ -15,7 +15,7 @@ from typing import NoReturn
 from lxml import etree
 
 from quorate.model.cib import Cib, CibError, diff, parse_fragment
-from quorate.model.escaping import escape_xml, one_line
+from quorate.model.escaping import escape_one_line, escape_xml
 
 from ..backends import Backend, open_backend, shadow_path
 from ..commands import cib as cib_commands
@@ -24,30 +24,37 @@ from ..invocation import Invocation, read_bounded, write_private
 from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedArgs, opt
 from .output import Output, serialize, with_output
 
-_QUERY, _COMMAND, _MORE = "Queries", "Commands", "Additional Options"
+_QUERY_GROUP, _COMMAND_GROUP, _ADDITIONAL_GROUP = "Queries", "Commands", "Additional Options"
 TABLE = OptionTable(
     "crm_shadow",
     "perform Pacemaker configuration changes in a sandbox\n\nThis command sets up an environment in which "
     "configuration tools (cibadmin,\ncrm_resource, etc.) work offline instead of against a live cluster, allowing\n"
     "changes to be previewed and tested for side effects.",
     (
-        opt("w which", "Indicate the active shadow copy", group=_QUERY),
-        opt("p display", "Display the contents of the active shadow copy", group=_QUERY),
-        opt("d diff", "Display the changes in the active shadow copy", group=_QUERY),
-        opt("F file", "Display the location of the active shadow copy file", group=_QUERY),
-        opt("E edit", "Edit the contents of the active shadow copy with your favorite $EDITOR", group=_QUERY),
-        opt("c create", "Create the named shadow copy of the active cluster configuration", "NAME", group=_COMMAND),
+        opt("w which", "Indicate the active shadow copy", group=_QUERY_GROUP),
+        opt("p display", "Display the contents of the active shadow copy", group=_QUERY_GROUP),
+        opt("d diff", "Display the changes in the active shadow copy", group=_QUERY_GROUP),
+        opt("F file", "Display the location of the active shadow copy file", group=_QUERY_GROUP),
+        opt("E edit", "Edit the contents of the active shadow copy with your favorite $EDITOR", group=_QUERY_GROUP),
         opt(
-            "e create-empty", "Create the named shadow copy with an empty cluster configuration", "NAME", group=_COMMAND
+            "c create", "Create the named shadow copy of the active cluster configuration", "NAME", group=_COMMAND_GROUP
         ),
-        opt("C commit", "Upload the contents of the named shadow copy to the cluster", "NAME", group=_COMMAND),
-        opt("D delete", "Delete the contents of the named shadow copy", "NAME", group=_COMMAND),
-        opt("r reset", "Recreate named shadow copy from the active cluster configuration", "NAME", group=_COMMAND),
-        opt("s switch", "(Advanced) Switch to the named shadow copy", "NAME", group=_COMMAND),
-        opt("f force", "(Advanced) Force the action to be performed", group=_MORE),
-        opt("b batch", "(Advanced) Don't spawn a new shell", group=_MORE),
-        opt("a all", "(Advanced) Upload entire CIB, including status, with --commit", group=_MORE),
-        opt("v validate-with", "(Advanced) Create an older configuration version", "SCHEMA", group=_MORE),
+        opt(
+            "e create-empty",
+            "Create the named shadow copy with an empty cluster configuration",
+            "NAME",
+            group=_COMMAND_GROUP,
+        ),
+        opt("C commit", "Upload the contents of the named shadow copy to the cluster", "NAME", group=_COMMAND_GROUP),
+        opt("D delete", "Delete the contents of the named shadow copy", "NAME", group=_COMMAND_GROUP),
+        opt(
+            "r reset", "Recreate named shadow copy from the active cluster configuration", "NAME", group=_COMMAND_GROUP
+        ),
+        opt("s switch", "(Advanced) Switch to the named shadow copy", "NAME", group=_COMMAND_GROUP),
+        opt("f force", "(Advanced) Force the action to be performed", group=_ADDITIONAL_GROUP),
+        opt("b batch", "(Advanced) Don't spawn a new shell", group=_ADDITIONAL_GROUP),
+        opt("a all", "(Advanced) Upload entire CIB, including status, with --commit", group=_ADDITIONAL_GROUP),
+        opt("v validate-with", "(Advanced) Create an older configuration version", "SCHEMA", group=_ADDITIONAL_GROUP),
         *OUTPUT_OPTIONS,
         *APPLICATION_OPTIONS,
     ),
@@ -73,8 +80,8 @@ def main(call: Invocation, parsed: ParsedArgs, output: Output) -> int:
     command = parsed.last_of(*_COMMANDS)
     if command is None:
         raise CommandFailed(Exit.USAGE, "Must specify a query or command option: see --help")
-    if parsed.words:
-        raise CommandFailed(Exit.USAGE, f"Unexpected arguments: {' '.join(parsed.words)}")
+    if parsed.positionals:
+        raise CommandFailed(Exit.USAGE, f"Unexpected arguments: {' '.join(parsed.positionals)}")
     kind, value = command
     if kind in ("which", "display", "diff", "file", "edit"):
         return _run_on_active(call, kind, output)
@@ -101,7 +108,7 @@ def _run_on_active(call: Invocation, kind: str, output: Output) -> int:
         _print_result(output, path, name, file=path)
     elif kind == "display":
         text = _load(path, name).serialize(pretty=True).decode()
-        _print_result(output, text.rstrip("\n"), name, inner=("content", text))
+        _print_result(output, text.rstrip("\n"), name, embedded_xml=("content", text))
     elif kind == "diff":
         return _diff(call, output, name, path)
     else:
@@ -118,32 +125,32 @@ def _diff(call: Invocation, output: Output, name: str, path: str) -> int:
     if patchset.find("change") is None:
         _print_result(output, "", name)
         return 0
-    _print_result(output, "\n".join(_patch_lines(patchset)), name, inner=("xml-patchset", serialize(patchset)))
+    _print_result(output, "\n".join(_patch_lines(patchset)), name, embedded_xml=("xml-patchset", serialize(patchset)))
     return Exit.ERROR  # like diff(1), exit with 1 if there is a difference
 
 
 def _print_result(
-    output: Output, text: str, name: str, *, inner: tuple[str, str] | None = None, **attributes: str
+    output: Output, text: str, name: str, *, embedded_xml: tuple[str, str] | None = None, **attributes: str
 ) -> None:
     """Print `text` or, for XML output, add a <shadow> element. `embedded_xml` is the tag of an optional child and the
     XML to embed in it as text.
     """
-    if not output.xml:
+    if not output.is_xml:
         if text:
-            output.lines(text)
+            output.print_lines(text)
         return
-    shadow = output.element("shadow", instance=name, **attributes)
-    if inner is not None:
-        tag, xml = inner
+    shadow = output.add_element("shadow", instance=name, **attributes)
+    if embedded_xml is not None:
+        tag, xml = embedded_xml
         child = etree.SubElement(shadow, tag)
         child.text = etree.CDATA(xml) if "]]>" not in xml else xml
 
 
-def _instruct(output: Output, text: str) -> None:
-    if output.xml:
-        output.element("instruction").text = text
+def _print_instruction(output: Output, text: str) -> None:
+    if output.is_xml:
+        output.add_element("instruction").text = text
     else:
-        output.lines(text)
+        output.print_lines(text)
 
 
 def _check_exists(path: str, name: str) -> None:
@@ -163,12 +170,12 @@ def _load(path: str, name: str) -> Cib:
 def _open_live_backend(call: Invocation, output: Output) -> Backend:
     """Open the backend for the cluster itself (or CIB_file), ignoring any active shadow copy."""
     file = call.environ.get("CIB_file")
-    if file and file != "-" and not os.path.exists(call.path(file)):
-        detail = "" if output.xml else f" (there is no file {file}, which CIB_file names)"
+    if file and file != "-" and not os.path.exists(call.resolve_path(file)):
+        detail = "" if output.is_xml else f" (there is no file {file}, which CIB_file names)"
         raise CommandFailed(Exit.NOSUCH, f"Could not connect to CIB: {errno_text(Exit.NOSUCH)}{detail}")
-    plain = call.for_command(call.name, call.args)
-    plain.environ = {k: v for k, v in call.environ.items() if k != "CIB_shadow"}
-    return open_backend(plain)
+    call_without_shadow = call.for_command(call.name, call.args)
+    call_without_shadow.environ = {k: v for k, v in call.environ.items() if k != "CIB_shadow"}
+    return open_backend(call_without_shadow)
 
 
 def _live_cib(call: Invocation, output: Output) -> str:
@@ -185,11 +192,11 @@ def _create(call: Invocation, parsed: ParsedArgs, output: Output, path: str) -> 
         if kind == "reset":
             _check_exists(path, name)
         elif os.path.exists(path):
-            _refuse(Exit.CANTCREAT, f"A shadow instance '{name}' already exists", "shadow file")
+            _fail_without_force(Exit.CANTCREAT, f"A shadow instance '{name}' already exists", "shadow file")
     if kind == "create-empty":
         text = cib_commands.empty(parsed.get("validate-with"))
-        if not output.xml:
-            output.line(f"Created new {parse_fragment(text.encode()).get('validate-with')} configuration")
+        if not output.is_xml:
+            output.print_line(f"Created new {parse_fragment(text.encode()).get('validate-with')} configuration")
     else:
         text = _live_cib(call, output)
     os.makedirs(os.path.dirname(path), mode=0o750, exist_ok=True)
@@ -197,18 +204,18 @@ def _create(call: Invocation, parsed: ParsedArgs, output: Output, path: str) -> 
     return _enter_shadow(call, parsed, output, name, "A new shadow instance was created. To begin using it")
 
 
-def _refuse(code: int, reason: str, endangered: str) -> NoReturn:
+def _fail_without_force(code: int, reason: str, endangered_object: str) -> NoReturn:
     raise CommandFailed(
         code,
-        f"{reason}.\nTo prevent accidental destruction of the {endangered}, the --force flag is required in order to proceed.",
+        f"{reason}.\nTo prevent accidental destruction of the {endangered_object}, the --force flag is required in order to proceed.",
     )
 
 
 def _format_mismatch_note(call: Invocation, name: str) -> str:
-    active = call.environ.get("CIB_shadow")
-    if not active or active == name:
+    active_name = call.environ.get("CIB_shadow")
+    if not active_name or active_name == name:
         return ""
-    return f".\nAdditionally, the supplied shadow instance ({name}) is not the same as the active one ({active})"
+    return f".\nAdditionally, the supplied shadow instance ({name}) is not the same as the active one ({active_name})"
 
 
 def _prompt(name: str) -> str:
@@ -219,10 +226,12 @@ def _enter_shadow(call: Invocation, parsed: ParsedArgs, output: Output, name: st
     """Start a shell in which the shadow copy is active or, in batch mode, print how to activate it."""
     if call.environ.get("CIB_shadow") == name and call.environ.get("PS1") == _prompt(name):
         return 0  # the command already runs in that shell
-    if "batch" in parsed or output.xml or not call.interactive or not call.out_is_tty:
-        _instruct(output, f"{intro}, enter the following into your shell:\n\texport CIB_shadow={shlex.quote(name)}")
+    if "batch" in parsed or output.is_xml or not call.interactive or not call.out_is_tty:
+        _print_instruction(
+            output, f"{intro}, enter the following into your shell:\n\texport CIB_shadow={shlex.quote(name)}"
+        )
         return 0
-    output.line(f"Setting up shadow instance '{name}'; press Ctrl+D to leave it")
+    output.print_line(f"Setting up shadow instance '{name}'; press Ctrl+D to leave it")
     shell = call.environ.get("SHELL") or "/bin/sh"
     # keep rc files from changing the prompt
     shell_flags = ["--norc", "--noprofile"] if os.path.basename(shell) == "bash" else []
@@ -233,25 +242,25 @@ def _enter_shadow(call: Invocation, parsed: ParsedArgs, output: Output, name: st
 def _delete(call: Invocation, parsed: ParsedArgs, output: Output, name: str, path: str) -> int:
     if "force" not in parsed:
         reason = f"The delete command removes the specified shadow file{_format_mismatch_note(call, name)}"
-        _refuse(Exit.USAGE, reason, "shadow file")
+        _fail_without_force(Exit.USAGE, reason, "shadow file")
     if os.path.exists(path):
         os.unlink(path)
     if call.environ.get("CIB_shadow") != name:
         return 0
     if call.environ.get("PS1") == _prompt(name):
-        _instruct(output, "Press Ctrl+D to exit the crm_shadow shell")
+        _print_instruction(output, "Press Ctrl+D to exit the crm_shadow shell")
     else:
         line = (
             "Remember to unset the CIB_shadow variable by entering the following into your shell:\n\tunset CIB_shadow"
         )
-        _instruct(output, line)
+        _print_instruction(output, line)
     return 0
 
 
 def _commit(call: Invocation, parsed: ParsedArgs, output: Output, name: str, path: str) -> int:
     if "force" not in parsed:
         reason = f"The commit command overwrites the active cluster configuration{_format_mismatch_note(call, name)}"
-        _refuse(Exit.USAGE, reason, "cluster")
+        _fail_without_force(Exit.USAGE, reason, "cluster")
     shadow = _load(path, name)
     backend = _open_live_backend(call, output)
     try:
@@ -300,24 +309,26 @@ def _version(element: etree._Element | None) -> str:
 
 def _create_lines(path: str, change: etree._Element) -> Iterator[str]:
     """Yield the lines of the created XML. Only the first line is prefixed with the path."""
-    head = f"++ {path}:  "
+    prefix = f"++ {path}:  "
     for node in change:
         for line in escape_xml(
             etree.tostring(node, encoding="unicode", pretty_print=True, with_tail=False)
         ).splitlines():
-            yield head + line
-            head = "++".ljust(len(head))
+            yield prefix + line
+            prefix = "++".ljust(len(prefix))
 
 
 def _modify_lines(path: str, change: etree._Element) -> Iterator[str]:
     attributes = change.findall("change-list/change-attr")
-    new = [
-        f"@{attribute.get('name')}={one_line(attribute.get('value', ''))}"
+    set_attributes = [
+        f"@{attribute.get('name')}={escape_one_line(attribute.get('value', ''))}"
         for attribute in attributes
         if attribute.get("operation") == "set"
     ]
-    removed = [f"@{attribute.get('name')}" for attribute in attributes if attribute.get("operation") == "unset"]
-    if new:
-        yield f"+  {path}:  {', '.join(new)}"
-    if removed:
-        yield f"-- {path}:  {', '.join(removed)}"
+    removed_attributes = [
+        f"@{attribute.get('name')}" for attribute in attributes if attribute.get("operation") == "unset"
+    ]
+    if set_attributes:
+        yield f"+  {path}:  {', '.join(set_attributes)}"
+    if removed_attributes:
+        yield f"-- {path}:  {', '.join(removed_attributes)}"

@@ -14,7 +14,7 @@ from quorate.core.scheduler import schedule, unpack
 from quorate.core.scheduler.pipeline import Schedule
 from quorate.core.scheduler.working_set import WorkingSet
 from quorate.model.cib import Cib, validate
-from quorate.model.graph import to_pieces
+from quorate.model.graph import iter_xml_chunks
 from quorate.model.reports import Severity
 from quorate.model.time import format_utc_moment, parse_rule_time
 from quorate.model.words import in_words
@@ -30,82 +30,96 @@ from ..simulate.execution import Execution
 from ..simulate.injection import inject, parse_failure
 from .output import Output, run_with_output
 
-_RUN, _FORCE, _SHOW, _DATA = "Operations", "Synthetic cluster events", "Artifact options", "Data sources"
+_OPERATION_GROUP, _EVENT_GROUP, _ARTIFACT_GROUP, _DATA_GROUP = (
+    "Operations",
+    "Synthetic cluster events",
+    "Artifact options",
+    "Data sources",
+)
 TABLE = OptionTable(
     "crm_simulate",
     "Simulate a Pacemaker cluster's response to events",
     (
         *OUTPUT_OPTIONS,
-        opt("R run", "Process the supplied input and show what actions the cluster will take in response", group=_RUN),
+        opt(
+            "R run",
+            "Process the supplied input and show what actions the cluster will take in response",
+            group=_OPERATION_GROUP,
+        ),
         opt(
             "S simulate",
             "Like --run, but also simulate taking those actions and show the resulting new status",
-            group=_RUN,
+            group=_OPERATION_GROUP,
         ),
-        opt("X in-place", "Like --simulate, but also store the results back to the input file", group=_RUN),
-        opt("A show-attrs", "Show node attributes", group=_RUN),
-        opt("c show-failcounts", "Show resource fail counts", group=_RUN),
-        opt("s show-scores", "Show assignment scores", group=_RUN),
-        opt("U show-utilization", "Show utilization information", group=_RUN),
+        opt("X in-place", "Like --simulate, but also store the results back to the input file", group=_OPERATION_GROUP),
+        opt("A show-attrs", "Show node attributes", group=_OPERATION_GROUP),
+        opt("c show-failcounts", "Show resource fail counts", group=_OPERATION_GROUP),
+        opt("s show-scores", "Show assignment scores", group=_OPERATION_GROUP),
+        opt("U show-utilization", "Show utilization information", group=_OPERATION_GROUP),
         opt(
-            "P profile", "Process all the XML files in the named directory to create profiling data", "DIR", group=_RUN
+            "P profile",
+            "Process all the XML files in the named directory to create profiling data",
+            "DIR",
+            group=_OPERATION_GROUP,
         ),
-        opt("N repeat", "With --profile, repeat each test N times and print timings", "N", group=_RUN),
-        opt("j pending", "Display pending state if record-pending is enabled", group=_RUN, hidden=True),
-        opt("u node-up", "Simulate bringing a node online", "NODE", group=_FORCE),
-        opt("d node-down", "Simulate taking a node offline", "NODE", group=_FORCE),
-        opt("f node-fail", "Simulate a node failing", "NODE", group=_FORCE),
+        opt("N repeat", "With --profile, repeat each test N times and print timings", "N", group=_OPERATION_GROUP),
+        opt("j pending", "Display pending state if record-pending is enabled", group=_OPERATION_GROUP, hidden=True),
+        opt("u node-up", "Simulate bringing a node online", "NODE", group=_EVENT_GROUP),
+        opt("d node-down", "Simulate taking a node offline", "NODE", group=_EVENT_GROUP),
+        opt("f node-fail", "Simulate a node failing", "NODE", group=_EVENT_GROUP),
         opt(
             "i op-inject",
             "Generate a failure for the cluster to react to in the simulation: RESOURCE_TASK_INTERVALMS@NODE=RC",
             "OPSPEC",
-            group=_FORCE,
+            group=_EVENT_GROUP,
         ),
         opt(
             "F op-fail",
             "If the specified task occurs during the simulation, have it fail with return code RC: "
             "RESOURCE_TASK_INTERVALMS@NODE=RC",
             "OPSPEC",
-            group=_FORCE,
+            group=_EVENT_GROUP,
         ),
-        opt("t set-datetime", "Set date/time (ISO 8601 format)", "DATETIME", group=_FORCE),
-        opt("q quorum", "Set to '1' (or 'true') to indicate cluster has quorum", "QUORUM", group=_FORCE),
+        opt("t set-datetime", "Set date/time (ISO 8601 format)", "DATETIME", group=_EVENT_GROUP),
+        opt("q quorum", "Set to '1' (or 'true') to indicate cluster has quorum", "QUORUM", group=_EVENT_GROUP),
         opt(
             "w watchdog",
             "Set to '1' (or 'true') to indicate cluster has an active watchdog device",
             "DEVICE",
-            group=_FORCE,
+            group=_EVENT_GROUP,
         ),
-        opt("g ticket-grant", "Simulate granting a ticket", "TICKET", group=_FORCE),
-        opt("r ticket-revoke", "Simulate revoking a ticket", "TICKET", group=_FORCE),
-        opt("b ticket-standby", "Simulate making a ticket standby", "TICKET", group=_FORCE),
-        opt("e ticket-activate", "Simulate activating a ticket", "TICKET", group=_FORCE),
-        opt("I save-input", "Save the input configuration to the named file", "FILE", group=_SHOW),
-        opt("O save-output", "Save the output configuration to the named file", "FILE", group=_SHOW),
-        opt("G save-graph", "Save the transition graph (XML format) to the named file", "FILE", group=_SHOW),
-        opt("D save-dotfile", "Save the transition graph (DOT format) to the named file", "FILE", group=_SHOW),
-        opt("a all-actions", "Display all possible actions in DOT graph", group=_SHOW),
-        opt("L live-check", "Connect to CIB manager and use the current CIB contents as input", group=_DATA),
-        opt("x xml-file", "Retrieve XML from the named file", "FILE", group=_DATA),
-        opt("p xml-pipe", "Retrieve XML from stdin", group=_DATA),
-        opt("Q quiet", "Display only essential output", group=_DATA),
-        opt("json", "Display the decisions as JSON", group=_DATA),
+        opt("g ticket-grant", "Simulate granting a ticket", "TICKET", group=_EVENT_GROUP),
+        opt("r ticket-revoke", "Simulate revoking a ticket", "TICKET", group=_EVENT_GROUP),
+        opt("b ticket-standby", "Simulate making a ticket standby", "TICKET", group=_EVENT_GROUP),
+        opt("e ticket-activate", "Simulate activating a ticket", "TICKET", group=_EVENT_GROUP),
+        opt("I save-input", "Save the input configuration to the named file", "FILE", group=_ARTIFACT_GROUP),
+        opt("O save-output", "Save the output configuration to the named file", "FILE", group=_ARTIFACT_GROUP),
+        opt("G save-graph", "Save the transition graph (XML format) to the named file", "FILE", group=_ARTIFACT_GROUP),
+        opt(
+            "D save-dotfile", "Save the transition graph (DOT format) to the named file", "FILE", group=_ARTIFACT_GROUP
+        ),
+        opt("a all-actions", "Display all possible actions in DOT graph", group=_ARTIFACT_GROUP),
+        opt("L live-check", "Connect to CIB manager and use the current CIB contents as input", group=_DATA_GROUP),
+        opt("x xml-file", "Retrieve XML from the named file", "FILE", group=_DATA_GROUP),
+        opt("p xml-pipe", "Retrieve XML from stdin", group=_DATA_GROUP),
+        opt("Q quiet", "Display only essential output", group=_DATA_GROUP),
+        opt("json", "Display the decisions as JSON", group=_DATA_GROUP),
         *APPLICATION_OPTIONS,
     ),
 )
-SHOWN_MAX = 10
+ERRORS_SHOWN_MAX = 10
 # The options that require a scheduler run, besides --simulate and --in-place.
 _SCHEDULER_OPTIONS = ("run", "show-scores", "show-utilization", "save-graph", "save-dotfile", "save-output", "json")
 
 
-class _Session(msgspec.Struct):
+class _Simulation(msgspec.Struct):
     """The input and the output settings of one simulation."""
 
     call: Invocation
     parsed: ParsedArgs
     root: etree._Element
     now: int
-    notice: str | None  # the line that announces the simulated time
+    time_notice: str | None  # the line that announces the simulated time
     quiet: bool
 
     document: etree._Element | None = None  # with --output-as=xml, all output goes here instead of to text
@@ -117,7 +131,7 @@ class _Session(msgspec.Struct):
 
     def print_line(self, text: str = "") -> None:
         if not self.quiet and self.document is None:
-            self.call.line(text)
+            self.call.print_line(text)
 
 
 @with_options(TABLE)
@@ -133,7 +147,7 @@ def main(call: Invocation, parsed: ParsedArgs) -> int:
 def _load_and_run(call: Invocation, parsed: ParsedArgs, output: Output) -> int:
     root = _read_cib(call, parsed)
     now, notice = _simulated_time(call, parsed, root)
-    return _run(_Session(call, parsed, root, now, notice, "quiet" in parsed or "json" in parsed, output.root))
+    return _run(_Simulation(call, parsed, root, now, notice, "quiet" in parsed or "json" in parsed, output.root))
 
 
 def _read_cib(call: Invocation, parsed: ParsedArgs) -> etree._Element:
@@ -146,10 +160,10 @@ def _read_cib(call: Invocation, parsed: ParsedArgs) -> etree._Element:
         from ..backends import open_backend
 
         backend = open_backend(call)
-        answer = backend.query()
-        if answer is None:
+        live_data = backend.query()
+        if live_data is None:
             raise CommandFailed(Exit.NOINPUT, "the cluster has no CIB")
-        data = answer
+        data = live_data
     root = parse_cib_root(data, name or "the input")
     if root.find("configuration") is None:
         raise CommandFailed(Exit.CONFIG, f"{name or 'the input'} has no <configuration>: give a whole CIB")
@@ -170,146 +184,148 @@ def _validate(root: etree._Element, name: str) -> None:
             root.set(version, "0")
     errors = [str(report) for report in validate(Cib(root)) if report.severity is Severity.ERROR]
     if errors:
-        listing = "\n".join(f"  {text}" for text in errors[:SHOWN_MAX])
-        more = (
-            f"\n  and {len(errors) - SHOWN_MAX} more (crm_verify -V -x {name} lists all)"
-            if len(errors) > SHOWN_MAX
+        listing = "\n".join(f"  {text}" for text in errors[:ERRORS_SHOWN_MAX])
+        overflow_text = (
+            f"\n  and {len(errors) - ERRORS_SHOWN_MAX} more (crm_verify -V -x {name} lists all)"
+            if len(errors) > ERRORS_SHOWN_MAX
             else ""
         )
-        raise CommandFailed(Exit.CONFIG, f"{name} does not validate:\n{listing}{more}")
+        raise CommandFailed(Exit.CONFIG, f"{name} does not validate:\n{listing}{overflow_text}")
 
 
 def _simulated_time(call: Invocation, parsed: ParsedArgs, root: etree._Element) -> tuple[LocalTime, str | None]:
     """Return the time to simulate, and a notice to print unless it is the current time."""
     now = call.now()
-    requested = parsed.get("set-datetime")
-    if requested is not None:
+    requested_time = parsed.get("set-datetime")
+    if requested_time is not None:
         try:
-            return parse_rule_time(requested, now), f"Setting effective cluster time: {requested}"
+            return parse_rule_time(requested_time, now), f"Setting effective cluster time: {requested_time}"
         except ValueError as error:
             raise CommandFailed(Exit.USAGE, f"--set-datetime: {error}") from None
-    recorded = root.get("execution-date")
-    if recorded is not None and recorded.isdecimal():
+    execution_date = root.get("execution-date")
+    if execution_date is not None and execution_date.isdecimal():
         return LocalTime(
-            int(recorded), now.zone
-        ), f"Using the original execution date of: {format_utc_moment(int(recorded))}"
+            int(execution_date), now.zone
+        ), f"Using the original execution date of: {format_utc_moment(int(execution_date))}"
     return now, None
 
 
-def _run(session: _Session) -> int:
-    parsed, call, root = session.parsed, session.call, session.root
-    if root.get("validate-with") == "none" and session.is_verbose:
-        call.error(
+def _run(simulation: _Simulation) -> int:
+    parsed, call, root = simulation.parsed, simulation.call, simulation.root
+    if root.get("validate-with") == "none" and simulation.is_verbose:
+        call.print_error(
             'Schema validation of configuration is disabled (support for validate-with set to "none" is deprecated '
             "and will be removed in a future release)"
         )
-    if session.notice:
-        session.print_line(session.notice)
-    if session.is_verbose:
-        _print_status(session, unpack(root, session.now), "Current cluster status")
-    events = inject(parsed.items, root, session.now)
-    if session.document is not None:
-        simulate_xml.add_modifications(session.document, events)
+    if simulation.time_notice:
+        simulation.print_line(simulation.time_notice)
+    if simulation.is_verbose:
+        _print_status(simulation, unpack(root, simulation.now), "Current cluster status")
+    events = inject(parsed.items, root, simulation.now)
+    if simulation.document is not None:
+        simulate_xml.add_modifications(simulation.document, events)
     elif events:
-        session.print_line()
-        session.print_line("Performing Requested Modifications:")
+        simulation.print_line()
+        simulation.print_line("Performing Requested Modifications:")
         for event in events:
-            session.print_line(f"  * {event.text}")
-        if session.notice:
-            session.print_line(session.notice)  # repeated, because the modified CIB is evaluated again
-    simulate = "simulate" in parsed or "in-place" in parsed
-    needs_scheduler = simulate or any(key in parsed for key in _SCHEDULER_OPTIONS)
+            simulation.print_line(f"  * {event.text}")
+        if simulation.time_notice:
+            simulation.print_line(simulation.time_notice)  # repeated, because the modified CIB is evaluated again
+    should_simulate = "simulate" in parsed or "in-place" in parsed
+    needs_scheduler = should_simulate or any(key in parsed for key in _SCHEDULER_OPTIONS)
     if parsed.get("save-input"):
-        _write(call, parsed.text("save-input"), etree.tostring(root))
+        _write_file(call, parsed.get_text("save-input"), etree.tostring(root))
     if not needs_scheduler:
         return Exit.OK
-    scores, utilization = "show-scores" in parsed, "show-utilization" in parsed
-    decisions = schedule(root, session.now, show_scores=scores or "json" in parsed, show_utilization=utilization)
+    show_scores, show_utilization = "show-scores" in parsed, "show-utilization" in parsed
+    decisions = schedule(
+        root, simulation.now, show_scores=show_scores or "json" in parsed, show_utilization=show_utilization
+    )
     ws = decisions.working_set
     assert ws is not None
-    if scores or utilization:
-        _print_scores(session, decisions, scores, utilization)
+    if show_scores or show_utilization:
+        _print_scores(simulation, decisions, show_scores, show_utilization)
     if parsed.get("save-graph"):
-        with open(call.path(parsed.text("save-graph")), "wb") as file:
-            file.writelines(to_pieces(decisions.graph))
+        with open(call.resolve_path(parsed.get_text("save-graph")), "wb") as file:
+            file.writelines(iter_xml_chunks(decisions.graph))
     if parsed.get("save-dotfile"):
         text = (
             simulate_summary.format_full_dot(ws) if "all-actions" in parsed else simulate_summary.format_dot(decisions)
         )
-        _write(call, parsed.text("save-dotfile"), text.encode())
+        _write_file(call, parsed.get_text("save-dotfile"), text.encode())
     if "json" in parsed:
         call.print(msgspec.json.format(msgspec.json.encode(as_json(decisions)), indent=2).decode())
-    if session.document is not None:
-        simulate_xml.add_actions(session.document, ws)
-    elif session.is_verbose:
-        session.print_line()
-        session.print_line("Transition Summary:")
+    if simulation.document is not None:
+        simulate_xml.add_actions(simulation.document, ws)
+    elif simulation.is_verbose:
+        simulation.print_line()
+        simulation.print_line("Transition Summary:")
         for line in simulate_summary.format_summary(ws):
-            session.print_line(f"  * {line}")
-    if not simulate and not parsed.get("save-output"):
+            simulation.print_line(f"  * {line}")
+    if not should_simulate and not parsed.get("save-output"):
         return Exit.OK
-    return _simulate(session, decisions, simulate)
+    return _simulate(simulation, decisions, should_simulate)
 
 
-def _simulate(session: _Session, decisions: Schedule, show_status: bool) -> int:
+def _simulate(simulation: _Simulation, decisions: Schedule, show_status: bool) -> int:
     ws = decisions.working_set
     assert ws is not None
-    result = deepcopy(session.root)
-    session.print_line()
-    session.print_line("Executing Cluster Transition:")
-    failures = tuple(parse_failure(text) for key, text in session.parsed.items if key == "op-fail")
-    execution = Execution(result, ws, session.print_line, failures, session.now)
-    complete = execution.run(decisions.graph)
-    if session.document is not None:
-        simulate_xml.add_transition(session.document, execution.events)
-    if session.parsed.get("save-output"):
-        _write(session.call, session.parsed.text("save-output"), etree.tostring(result))
-    if "in-place" in session.parsed and session.parsed.get("xml-file"):
-        _write(session.call, session.parsed.text("xml-file"), etree.tostring(result))
-    if not complete and not failures:
-        session.print_line("Transition failed: terminated")
-        session.print_line("An invalid transition was produced")
-    if show_status and session.is_verbose:
-        if session.notice:
-            session.print_line(session.notice)
-        session.print_line()
-        after = unpack(result, session.now)
-        for rsc in after.all_resources:
+    result = deepcopy(simulation.root)
+    simulation.print_line()
+    simulation.print_line("Executing Cluster Transition:")
+    failures = tuple(parse_failure(text) for key, text in simulation.parsed.items if key == "op-fail")
+    execution = Execution(result, ws, simulation.print_line, failures, simulation.now)
+    is_complete = execution.run(decisions.graph)
+    if simulation.document is not None:
+        simulate_xml.add_transition(simulation.document, execution.events)
+    if simulation.parsed.get("save-output"):
+        _write_file(simulation.call, simulation.parsed.get_text("save-output"), etree.tostring(result))
+    if "in-place" in simulation.parsed and simulation.parsed.get("xml-file"):
+        _write_file(simulation.call, simulation.parsed.get_text("xml-file"), etree.tostring(result))
+    if not is_complete and not failures:
+        simulation.print_line("Transition failed: terminated")
+        simulation.print_line("An invalid transition was produced")
+    if show_status and simulation.is_verbose:
+        if simulation.time_notice:
+            simulation.print_line(simulation.time_notice)
+        simulation.print_line()
+        revised_ws = unpack(result, simulation.now)
+        for rsc in revised_ws.all_resources:
             rsc.pending_task = None  # no action is pending after the simulation
-        _print_status(session, after, "Revised Cluster Status")
+        _print_status(simulation, revised_ws, "Revised Cluster Status")
     return Exit.OK
 
 
-def _print_status(session: _Session, ws: WorkingSet, title: str) -> None:
+def _print_status(simulation: _Simulation, ws: WorkingSet, title: str) -> None:
     # imported late: with --quiet it would take a fifth of the run time
     from ..simulate import status as simulate_status
 
-    current = title.startswith("Current")
+    is_current = title.startswith("Current")
     option_by_section = {"attributes": "show-attrs", "failcounts": "show-failcounts"}
     sections = {
         "nodes",
         "resources",
-        *(name for name, option in option_by_section.items() if current and option in session.parsed),
+        *(name for name, option in option_by_section.items() if is_current and option in simulation.parsed),
     }
-    if session.document is not None:
-        tag = "cluster_status" if current else "revised_cluster_status"
-        simulate_status.add_elements(session.document, ws, session.now, sections, tag)
+    if simulation.document is not None:
+        tag = "cluster_status" if is_current else "revised_cluster_status"
+        simulate_status.add_elements(simulation.document, ws, simulation.now, sections, tag)
         return
-    for line in simulate_status.format_status(ws, session.now, sections, title, with_notices=current):
-        session.print_line(line)
+    for line in simulate_status.format_status(ws, simulation.now, sections, title, with_notices=is_current):
+        simulation.print_line(line)
 
 
-def _print_scores(session: _Session, decisions: Schedule, scores: bool, utilization: bool) -> None:
-    if session.document is not None:
-        simulate_xml.add_scores(session.document, decisions, scores, utilization)
+def _print_scores(simulation: _Simulation, decisions: Schedule, show_scores: bool, show_utilization: bool) -> None:
+    if simulation.document is not None:
+        simulate_xml.add_scores(simulation.document, decisions, show_scores, show_utilization)
         return
-    if not session.quiet:
-        titles = ["Assignment Scores"] * scores + ["Utilization Information"] * utilization
-        session.call.print()
-        session.call.print(f"{' and '.join(titles)}:")
+    if not simulation.quiet:
+        titles = ["Assignment Scores"] * show_scores + ["Utilization Information"] * show_utilization
+        simulation.call.print()
+        simulation.call.print(f"{' and '.join(titles)}:")
     for line in simulate_xml.scores_and_utilization(decisions):
         text = line if isinstance(line, str) else line.text
-        session.call.line(text if session.quiet else f"  * {text}")
+        simulation.call.print_line(text if simulation.quiet else f"  * {text}")
 
 
 def as_json(decisions: Schedule) -> dict[str, object]:
@@ -341,18 +357,20 @@ def as_json(decisions: Schedule) -> dict[str, object]:
             for change in simulate_summary.resource_changes(ws)
         ],
         "scores": decisions.scores,
-        "messages": [{"level": m.level, "code": m.code, "text": m.text, "place": m.place} for m in decisions.messages],
+        "messages": [
+            {"level": m.level, "code": m.code, "text": m.text, "place": m.object_id} for m in decisions.messages
+        ],
     }
 
 
-def _write(call: Invocation, name: str, data: bytes) -> None:
-    with open(call.path(name), "wb") as file:
+def _write_file(call: Invocation, name: str, data: bytes) -> None:
+    with open(call.resolve_path(name), "wb") as file:
         file.write(data)
 
 
 def _profile(call: Invocation, parsed: ParsedArgs) -> int:
-    directory = call.path(parsed.text("profile"))
-    text = parsed.text("repeat", "1") or "1"
+    directory = call.resolve_path(parsed.get_text("profile"))
+    text = parsed.get_text("repeat", "1") or "1"
     if not text.isdecimal() or not int(text):
         raise CommandFailed(Exit.USAGE, f"--repeat: '{text}' is not a number of times")
     call.print("Timings:")
@@ -362,12 +380,12 @@ def _profile(call: Invocation, parsed: ParsedArgs) -> int:
         try:
             root = parse_cib_root(call.read_file(os.path.join(directory, name)), name)
         except CommandFailed as error:
-            call.error(f"{call.name}: {error}")
+            call.print_error(f"{call.name}: {error}")
             continue
         start_time = time.process_time()
         for _ in range(int(text)):
             schedule(root, call.now())
         call.print(
-            f"  * Testing {os.path.join(parsed.text('profile'), name)} ... {time.process_time() - start_time:.2f} secs"
+            f"  * Testing {os.path.join(parsed.get_text('profile'), name)} ... {time.process_time() - start_time:.2f} secs"
         )
     return Exit.OK

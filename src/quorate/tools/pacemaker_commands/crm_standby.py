@@ -39,9 +39,9 @@ TABLE = OptionTable(
 
 @with_options(TABLE)
 def main(call: Invocation, parsed: ParsedArgs) -> int:
-    if parsed.words:
-        raise CommandFailed(Exit.USAGE, f"unexpected '{parsed.words[0]}'")
-    node = parsed.get("node") or parsed.get("U") or _this_node(call)
+    if parsed.positionals:
+        raise CommandFailed(Exit.USAGE, f"unexpected '{parsed.positionals[0]}'")
+    node = parsed.get("node") or parsed.get("U") or _local_node_name(call)
     options = ["-N", node, "-n", "standby"]
     if "quiet" in parsed or "Q" in parsed:
         options.append("--quiet")
@@ -73,18 +73,18 @@ def _may_be_set_until_reboot(call: Invocation, node: str) -> bool:
         return not backend.live or bool(backend.attributes("standby", node=node))
 
 
-def _confirm_standby(call: Invocation, node: str, value: str, forced: bool) -> bool:
+def _confirm_standby(call: Invocation, node: str, value: str, force: bool) -> bool:
     """Return whether to go ahead with setting standby to `value`. At a terminal, ask first if that would leave a
     service stopped.
     """
     if not is_true(value):
         return True
-    ask = _ask if call.interactive and call.stdin_is_tty and not forced else None
+    ask = _ask_yes_no if call.interactive and call.stdin_is_tty and not force else None
     with closing(open_backend(call)) as backend:
-        return confirm_standby(backend, [node], int(call.wall()), call.error, ask)
+        return confirm_standby(backend, [node], int(call.wall_clock()), call.print_error, ask)
 
 
-def _ask(question: str) -> bool:
+def _ask_yes_no(question: str) -> bool:
     sys.stderr.write(f"{question} (y/n)? ")
     sys.stderr.flush()
     return sys.stdin.readline().strip().lower() in ("y", "yes")
@@ -92,11 +92,11 @@ def _ask(question: str) -> bool:
 
 def _query(call: Invocation, options: list[str]) -> int:
     """Print the permanent value if there is one, else the transient value, else "off"."""
-    trial = call.for_command(
+    probe_call = call.for_command(
         "crm_attribute", [*options, "--query", "-l", "forever"], out=io.StringIO(), err=io.StringIO()
     )
     try:
-        is_permanent = crm_attribute.main(trial) == 0
+        is_permanent = crm_attribute.main(probe_call) == 0
     except CommandFailed as failure:
         if failure.code != Exit.NOSUCH or isinstance(failure, NoSuchNode):
             raise
@@ -109,6 +109,6 @@ def _run_crm_attribute(call: Invocation, args: list[str]) -> int:
     return crm_attribute.main(call.for_command("crm_attribute", args))
 
 
-def _this_node(call: Invocation) -> str:
+def _local_node_name(call: Invocation) -> str:
     with closing(open_backend(call)) as backend:
         return backend.local_node()

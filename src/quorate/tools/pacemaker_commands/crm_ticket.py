@@ -21,43 +21,48 @@ from ..monitor.status import tickets as monitored_tickets
 from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedArgs, opt
 from .output import Output, serialize, with_output
 
-_QUERY, _COMMAND, _ADVANCED, _MORE = "Queries", "Commands", "Advanced Options", "Additional Options"
+_QUERY_GROUP, _COMMAND_GROUP, _ADVANCED_GROUP, _ADDITIONAL_GROUP = (
+    "Queries",
+    "Commands",
+    "Advanced Options",
+    "Additional Options",
+)
 TABLE = OptionTable(
     "crm_ticket",
     "Perform tasks related to cluster tickets\n\nAllows ticket attributes to be queried, modified and deleted.",
     (
         *OUTPUT_OPTIONS,
-        opt("l info", "Display the information of ticket(s)", group=_QUERY),
-        opt("L details", "Display the details of ticket(s)", group=_QUERY),
-        opt("w raw", "Display the IDs of ticket(s)", group=_QUERY),
-        opt("q query-xml", "Query the XML of ticket(s)", group=_QUERY),
-        opt("c constraints", "Display the rsc_ticket constraints that apply to ticket(s)", group=_QUERY),
-        opt("g grant", "Grant a ticket to this cluster site", group=_COMMAND),
-        opt("r revoke", "Revoke a ticket from this cluster site", group=_COMMAND),
-        opt("s standby", "Tell this cluster site this ticket is standby", group=_COMMAND),
-        opt("a activate", "Tell this cluster site this ticket is active", group=_COMMAND),
-        opt("G get-attr", "Display the named attribute for a ticket", "ATTRIBUTE", group=_ADVANCED),
-        opt("S set-attr", "Set the named attribute for a ticket", "ATTRIBUTE", group=_ADVANCED),
-        opt("D delete-attr", "Delete the named attribute for a ticket", "ATTRIBUTE", group=_ADVANCED),
-        opt("C cleanup", "Delete all state of a ticket at this cluster site", group=_ADVANCED),
-        opt("v attr-value", "Attribute value to use with -S", "VALUE", group=_MORE),
+        opt("l info", "Display the information of ticket(s)", group=_QUERY_GROUP),
+        opt("L details", "Display the details of ticket(s)", group=_QUERY_GROUP),
+        opt("w raw", "Display the IDs of ticket(s)", group=_QUERY_GROUP),
+        opt("q query-xml", "Query the XML of ticket(s)", group=_QUERY_GROUP),
+        opt("c constraints", "Display the rsc_ticket constraints that apply to ticket(s)", group=_QUERY_GROUP),
+        opt("g grant", "Grant a ticket to this cluster site", group=_COMMAND_GROUP),
+        opt("r revoke", "Revoke a ticket from this cluster site", group=_COMMAND_GROUP),
+        opt("s standby", "Tell this cluster site this ticket is standby", group=_COMMAND_GROUP),
+        opt("a activate", "Tell this cluster site this ticket is active", group=_COMMAND_GROUP),
+        opt("G get-attr", "Display the named attribute for a ticket", "ATTRIBUTE", group=_ADVANCED_GROUP),
+        opt("S set-attr", "Set the named attribute for a ticket", "ATTRIBUTE", group=_ADVANCED_GROUP),
+        opt("D delete-attr", "Delete the named attribute for a ticket", "ATTRIBUTE", group=_ADVANCED_GROUP),
+        opt("C cleanup", "Delete all state of a ticket at this cluster site", group=_ADVANCED_GROUP),
+        opt("v attr-value", "Attribute value to use with -S", "VALUE", group=_ADDITIONAL_GROUP),
         opt(
             "d default",
             "(Advanced) Default attribute value to display if none is found (for use with -G)",
             "VALUE",
-            group=_MORE,
+            group=_ADDITIONAL_GROUP,
         ),
-        opt("f force", "(Advanced) Force the action to be performed", group=_MORE),
-        opt("t ticket", "Ticket ID", "ID", group=_MORE),
-        opt("Q quiet", "Print only the value on stdout", group=_MORE),
-        opt("n set-name", "Ignored", "ID", group=_MORE, hidden=True),
-        opt("i nvpair", "Ignored", "ID", group=_MORE, hidden=True),
+        opt("f force", "(Advanced) Force the action to be performed", group=_ADDITIONAL_GROUP),
+        opt("t ticket", "Ticket ID", "ID", group=_ADDITIONAL_GROUP),
+        opt("Q quiet", "Print only the value on stdout", group=_ADDITIONAL_GROUP),
+        opt("n set-name", "Ignored", "ID", group=_ADDITIONAL_GROUP, hidden=True),
+        opt("i nvpair", "Ignored", "ID", group=_ADDITIONAL_GROUP, hidden=True),
         *APPLICATION_OPTIONS,
     ),
 )
 # these cannot be combined with a change
-_ONE_OF = ("info", "details", "raw", "query-xml", "constraints", "get-attr", "cleanup")
-_GRANTS = {
+_STANDALONE_COMMANDS = ("info", "details", "raw", "query-xml", "constraints", "get-attr", "cleanup")
+_ATTRIBUTE_BY_OPTION = {
     "grant": ("granted", "true"),
     "revoke": ("granted", "false"),
     "standby": ("standby", "true"),
@@ -67,15 +72,13 @@ _GRANTS = {
 
 @with_output(TABLE)
 def main(call: Invocation, parsed: ParsedArgs, output: Output) -> int:
-    kind, value = parsed.last_of(*_ONE_OF) or ("", "")
+    kind, value = parsed.last_of(*_STANDALONE_COMMANDS) or ("", "")
     update = parse_update(parsed)
-    has_update = bool(update.values or update.deleted)
+    has_update = bool(update.values or update.deleted_names)
     if not kind and not has_update:
         raise CommandFailed(Exit.USAGE, "Must supply a command")
     if kind and has_update:
-        raise CommandFailed(
-            Exit.USAGE, f"--{kind} cannot be combined with other changes; make them in a separate call"
-        )
+        raise CommandFailed(Exit.USAGE, f"--{kind} cannot be combined with other changes; make them in a separate call")
     ticket = parsed.get("ticket")
     with closing(open_backend(call)) as backend:
         if kind in ("info", "details", "raw"):
@@ -98,19 +101,21 @@ def main(call: Invocation, parsed: ParsedArgs, output: Output) -> int:
             raise CommandFailed(Exit.USAGE, "Must supply a ticket ID with -t")
         if kind:
             return _get_attr_or_cleanup(output, parsed, backend, ticket, kind, value)
-        return _change(output, parsed, backend, ticket, update)
+        return _apply_update(output, parsed, backend, ticket, update)
 
 
 def _show(call: Invocation, output: Output, backend: Backend, ticket: str | None, kind: str) -> int:
-    known = {entry.id: entry for entry in monitored_tickets(unpack(backend.cib().root, call.now()))}
-    if ticket is not None and ticket not in known:
+    tickets_by_id = {entry.id: entry for entry in monitored_tickets(unpack(backend.cib().root, call.now()))}
+    if ticket is not None and ticket not in tickets_by_id:
         raise NotFound(f"Ticket '{ticket}' not found")
-    selected = [known[ticket]] if ticket is not None else list(known.values())
-    line: Callable[[Ticket], str] = {"raw": _format_raw, "info": _format_info, "details": _format_details}[kind]
-    parent = output.element("tickets") if output.xml else None
-    for entry in selected:
+    shown_tickets = [tickets_by_id[ticket]] if ticket is not None else list(tickets_by_id.values())
+    format_ticket: Callable[[Ticket], str] = {"raw": _format_raw, "info": _format_info, "details": _format_details}[
+        kind
+    ]
+    parent = output.add_element("tickets") if output.is_xml else None
+    for entry in shown_tickets:
         if parent is None:
-            output.line(line(entry))
+            output.print_line(format_ticket(entry))
             continue
         element = etree.SubElement(parent, "ticket", id=entry.id)
         element.set("status", "granted" if entry.granted else "revoked")
@@ -152,7 +157,7 @@ def _print_states(output: Output, states: list[etree._Element], ticket: str | No
         return _print_element(
             output, "State XML:", states[0] if ticket is not None else _wrap_elements("tickets", states)
         )
-    parent = output.element("tickets")
+    parent = output.add_element("tickets")
     for state in states:
         etree.SubElement(parent, "ticket", {str(name): str(value) for name, value in state.attrib.items()})
     return 0
@@ -169,7 +174,7 @@ def _print_element(output: Output, title: str, element: etree._Element) -> int:
     if output.root is not None:
         output.root.append(element)
     else:
-        output.lines(f"{title}\n")
+        output.print_lines(f"{title}\n")
         output.call.out.write(serialize(element))
     return 0
 
@@ -184,10 +189,10 @@ def _get_attr_or_cleanup(
             attribute_value = parsed.get("default")
         if attribute_value is None:
             raise CommandFailed(Exit.NOSUCH, f"Ticket '{ticket}' has no attribute '{value}'")
-        if output.xml:
-            output.element("attribute", name=value, value=attribute_value)
+        if output.is_xml:
+            output.add_element("attribute", name=value, value=attribute_value)
         else:
-            output.line(attribute_value)
+            output.print_line(attribute_value)
         return 0
     if ticket not in _ticket_names(backend):
         raise CommandFailed(Exit.NOSUCH, f"No such ticket '{ticket}'")
@@ -196,8 +201,8 @@ def _get_attr_or_cleanup(
         raise CommandFailed(Exit.INSUFFICIENT_PRIV, _format_revoke_warning(ticket))
     if state is not None:
         _delete_ticket_state(backend, ticket)
-    if not output.xml:
-        output.line(f"Cleaned up {ticket}")
+    if not output.is_xml:
+        output.print_line(f"Cleaned up {ticket}")
     return 0
 
 
@@ -207,7 +212,7 @@ class TicketUpdate(msgspec.Struct):
     """
 
     values: dict[str, str] = msgspec.field(default_factory=dict)
-    deleted: list[str] = msgspec.field(default_factory=list)
+    deleted_names: list[str] = msgspec.field(default_factory=list)
     has_grant_or_revoke: bool = False  # --grant or --revoke was given
 
 
@@ -219,12 +224,12 @@ def parse_update(parsed: ParsedArgs) -> TicketUpdate:
     update = TicketUpdate()
     name = value = None
     for key, argument in parsed.items:
-        if key in _GRANTS:
-            attribute, new_value = _GRANTS[key]
+        if key in _ATTRIBUTE_BY_OPTION:
+            attribute, new_value = _ATTRIBUTE_BY_OPTION[key]
             update.values[attribute] = new_value
             update.has_grant_or_revoke |= attribute == "granted"
         elif key == "delete-attr":
-            update.deleted.append(argument)
+            update.deleted_names.append(argument)
         elif key == "set-attr":
             if name is not None:
                 raise CommandFailed(Exit.USAGE, f"Must supply attribute value with -v for set -S {name}")
@@ -243,7 +248,7 @@ def parse_update(parsed: ParsedArgs) -> TicketUpdate:
     return update
 
 
-def _change(output: Output, parsed: ParsedArgs, backend: Backend, ticket: str, update: TicketUpdate) -> int:
+def _apply_update(output: Output, parsed: ParsedArgs, backend: Backend, ticket: str, update: TicketUpdate) -> int:
     if "force" not in parsed and update.has_grant_or_revoke:
         raise CommandFailed(
             Exit.INSUFFICIENT_PRIV,
@@ -254,9 +259,9 @@ def _change(output: Output, parsed: ParsedArgs, backend: Backend, ticket: str, u
         raise CommandFailed(
             Exit.INSUFFICIENT_PRIV, "Ticket modification not allowed: granting and revoking need --force"
         )
-    if "force" not in parsed and "granted" in update.deleted:
+    if "force" not in parsed and "granted" in update.deleted_names:
         raise CommandFailed(Exit.INSUFFICIENT_PRIV, _format_revoke_warning(ticket))
-    _change_ticket(backend, ticket, update.values, update.deleted, output.call.wall())
+    _change_ticket(backend, ticket, update.values, update.deleted_names, output.call.wall_clock())
     return 0
 
 
@@ -294,22 +299,22 @@ def _ticket_constraints(backend: Backend, ticket: str | None) -> list[etree._Ele
 
 
 def _change_ticket(
-    backend: Backend, ticket: str, values: Mapping[str, str], deleted: Sequence[str], now: float
+    backend: Backend, ticket: str, values: Mapping[str, str], deleted_names: Sequence[str], now: float
 ) -> None:
     """Apply all changes in one CIB update, so that a ticket is never granted with the term of the previous grant.
 
     A new grant also sets `last-granted`.
     """
-    before = _ticket_state(backend, ticket)
-    if before is None and not values:
+    old_state = _ticket_state(backend, ticket)
+    if old_state is None and not values:
         return
     new_values = dict(values)
-    if is_true(values.get("granted")) and (before is None or not is_true(before.get("granted"))):
+    if is_true(values.get("granted")) and (old_state is None or not is_true(old_state.get("granted"))):
         new_values["last-granted"] = str(int(now))
     element = etree.Element("ticket_state", new_values | {"id": ticket})
-    if before is not None and deleted:
-        for key, value in before.attrib.items():
-            if key not in deleted and key not in new_values:
+    if old_state is not None and deleted_names:
+        for key, value in old_state.attrib.items():
+            if key not in deleted_names and key not in new_values:
                 element.set(key, value)
         backend.change(
             "replace",

@@ -10,7 +10,7 @@ from lxml import etree
 from quorate.core.scheduler import schedule
 from quorate.model.cib import Cib, CibError, validate
 from quorate.model.cib.acl import unsupported_xpaths
-from quorate.model.escaping import invisible_names, one_line
+from quorate.model.escaping import escape_one_line, invisible_names
 from quorate.model.fencing.advice import fencing_findings
 from quorate.model.options.lookup import overruled_options, truncation_warnings
 from quorate.model.reports import Severity
@@ -27,8 +27,8 @@ from .output import Output, with_output
 _RUNTIME_CODES = frozenset(
     ("cannot-fence", "no-integrity", "no-quorum-fencing", "shutdown-blocked", "unplaced-action", "node-state")
 )
-_NOTICES = frozenset(("constraint-node",))  # only a notice, because the node may join later
-_DATA, _MORE = "Data sources", "Additional options"
+_NOTICE_CODES = frozenset(("constraint-node",))  # only a notice, because the node may join later
+_DATA_GROUP, _ADDITIONAL_GROUP = "Data sources", "Additional options"
 TABLE = OptionTable(
     "crm_verify",
     "Check a Pacemaker configuration for errors\n\nCheck the well-formedness of a complete Pacemaker "
@@ -37,12 +37,12 @@ TABLE = OptionTable(
     "left to the administrator to decide\nwhether to fix problems reported as warnings.",
     (
         *OUTPUT_OPTIONS,
-        opt("L live-check", "Check the configuration used by the running cluster", group=_DATA),
-        opt("x xml-file", "Check the configuration in the named file", "FILE", group=_DATA),
-        opt("p xml-pipe", "Check the configuration piped in via stdin", group=_DATA),
-        opt("X xml-text", "Check the configuration in the supplied string", "XML", group=_DATA),
-        opt("S save-xml", "Save verified XML to named file (most useful with -L)", "FILE", group=_MORE),
-        opt("Q quiet", "Print nothing; only set the exit code", group=_MORE),
+        opt("L live-check", "Check the configuration used by the running cluster", group=_DATA_GROUP),
+        opt("x xml-file", "Check the configuration in the named file", "FILE", group=_DATA_GROUP),
+        opt("p xml-pipe", "Check the configuration piped in via stdin", group=_DATA_GROUP),
+        opt("X xml-text", "Check the configuration in the supplied string", "XML", group=_DATA_GROUP),
+        opt("S save-xml", "Save verified XML to named file (most useful with -L)", "FILE", group=_ADDITIONAL_GROUP),
+        opt("Q quiet", "Print nothing; only set the exit code", group=_ADDITIONAL_GROUP),
         *APPLICATION_OPTIONS,
     ),
 )
@@ -52,18 +52,18 @@ TABLE = OptionTable(
 def main(call: Invocation, parsed: ParsedArgs, output: Output) -> int:
     data = _read_source(call, parsed)
     if (name := parsed.get("save-xml")) is not None:
-        with open(call.path(name), "wb") as file:
+        with open(call.resolve_path(name), "wb") as file:
             file.write(data)
-    errors, warnings, notices = findings(data, call.wall())
+    errors, warnings, notices = verify_cib(data, call.wall_clock())
     is_quiet, is_verbose = "quiet" in parsed, "verbose" in parsed
     show_findings = is_verbose and not is_quiet
     for level, texts in (
-        ("error", errors if show_findings or output.xml else []),
-        ("warning", warnings if show_findings or output.xml else []),
+        ("error", errors if show_findings or output.is_xml else []),
+        ("warning", warnings if show_findings or output.is_xml else []),
         ("notice", notices if show_findings else []),
     ):
         for text in texts:
-            output.note_error(f"{level}: {text}") if output.xml else call.error(f"{level}: {text}")
+            output.note_error(f"{level}: {text}") if output.is_xml else call.print_error(f"{level}: {text}")
     if not errors and not warnings:
         return 0
     summary = (
@@ -71,7 +71,7 @@ def main(call: Invocation, parsed: ParsedArgs, output: Output) -> int:
         if errors
         else "Warnings found during check: config may not be valid"
     )
-    hint = "" if is_verbose or output.xml else " (-V may provide more detail)"
+    hint = "" if is_verbose or output.is_xml else " (-V may provide more detail)"
     raise CommandFailed(Exit.CONFIG, "" if is_quiet else summary + hint)
 
 
@@ -94,7 +94,7 @@ def _read_source(call: Invocation, parsed: ParsedArgs) -> bytes:
         return backend.cib().serialize()
 
 
-def findings(data: bytes, now: float) -> tuple[list[str], list[str], list[str]]:
+def verify_cib(data: bytes, now: float) -> tuple[list[str], list[str], list[str]]:
     """Return the errors, warnings and notices for a CIB.
 
     The document is validated first. If it has no errors, the scheduler is run on it and its messages are added.
@@ -111,7 +111,7 @@ def findings(data: bytes, now: float) -> tuple[list[str], list[str], list[str]]:
     for finding in find_obsolete_settings(cib.root):
         (errors if finding.is_error else warnings).append(finding.text)
     warnings += map(str, overruled_options(cib.root))
-    warnings += [f"{id}: {in_words(what)}" for id, what in unsupported_xpaths(cib.configuration)]
+    warnings += [f"{id}: {in_words(problem)}" for id, problem in unsupported_xpaths(cib.configuration)]
     if not errors:
         decisions = schedule(cib.root, int(now))
         ws = decisions.working_set
@@ -119,8 +119,8 @@ def findings(data: bytes, now: float) -> tuple[list[str], list[str], list[str]]:
         for message in decisions.messages:
             if message.code in _RUNTIME_CODES or message.level == "info":
                 continue
-            prefix = f"{message.place}: " if message.place and message.place not in message.text else ""
-            bucket = errors if message.level == "error" else notices if message.code in _NOTICES else warnings
+            prefix = f"{message.object_id}: " if message.object_id and message.object_id not in message.text else ""
+            bucket = errors if message.level == "error" else notices if message.code in _NOTICE_CODES else warnings
             if (text := f"{prefix}{message.text}") not in bucket:
                 bucket.append(text)
         notices += dict.fromkeys(in_words(notice) for notice in truncation_warnings(cib.configuration))
@@ -143,4 +143,6 @@ def _invisible_character_notices(cib: Cib) -> Iterator[str]:
     """
     for pair in cib.configuration.iter("nvpair"):
         if names := invisible_names(pair.get("value") or ""):
-            yield one_line(f"{pair.get('id')}: nobody can see {', '.join(names)} in the value of {pair.get('name')}")
+            yield escape_one_line(
+                f"{pair.get('id')}: nobody can see {', '.join(names)} in the value of {pair.get('name')}"
+            )

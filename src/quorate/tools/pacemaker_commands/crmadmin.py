@@ -17,7 +17,7 @@ from .output import Output, run_with_output
 from .times import check_times
 
 IDLE_PROBE_MS = 300  # an idle DC confirms that it is idle within this time
-_COMMAND, _MORE = "Command Options", "Additional Options"
+_COMMAND_GROUP, _ADDITIONAL_GROUP = "Command Options", "Additional Options"
 TABLE = OptionTable(
     "crmadmin",
     "query and manage the Pacemaker controller",
@@ -28,27 +28,32 @@ TABLE = OptionTable(
             "Display the status of the specified node. Result is state of node's internal finite state machine, "
             "which can be useful for debugging",
             "NODE",
-            group=_COMMAND,
+            group=_COMMAND_GROUP,
         ),
-        opt("P pacemakerd", "Display the status of local pacemakerd", group=_COMMAND),
-        opt("D dc_lookup dc-lookup", "Display the uname of the node co-ordinating the cluster", group=_COMMAND),
+        opt("P pacemakerd", "Display the status of local pacemakerd", group=_COMMAND_GROUP),
+        opt("D dc_lookup dc-lookup", "Display the uname of the node co-ordinating the cluster", group=_COMMAND_GROUP),
         opt(
             "N nodes",
             "Display the uname of all member nodes [optionally filtered by type (comma-separated)]: all (default), "
             "cluster, guest, remote",
             "TYPE",
             optional=True,
-            group=_COMMAND,
+            group=_COMMAND_GROUP,
         ),
-        opt("K kill", "(Advanced) Stop the cluster on the named node: move its resources away, then leave", "NODE", group=_COMMAND),
-        opt("t timeout", "Time to wait before declaring the operation failed", "TIMESPEC", group=_MORE),
+        opt(
+            "K kill",
+            "(Advanced) Stop the cluster on the named node: move its resources away, then leave",
+            "NODE",
+            group=_COMMAND_GROUP,
+        ),
+        opt("t timeout", "Time to wait before declaring the operation failed", "TIMESPEC", group=_ADDITIONAL_GROUP),
         opt(
             "B bash-export",
             "Display nodes as shell commands of the form 'export uname=uuid' (valid with -N/--nodes)",
-            group=_MORE,
+            group=_ADDITIONAL_GROUP,
         ),
-        opt("i ipc-name", "Accepted for compatibility", "NAME", group=_MORE, hidden=True),
-        opt("H health", "Old name of -P", group=_MORE, hidden=True),
+        opt("i ipc-name", "Accepted for compatibility", "NAME", group=_ADDITIONAL_GROUP, hidden=True),
+        opt("H health", "Old name of -P", group=_ADDITIONAL_GROUP, hidden=True),
         opt("q quiet", "Display only the essential query information", group="Application Options"),
         *APPLICATION_OPTIONS,
     ),
@@ -83,16 +88,16 @@ def _run(call: Invocation, parsed: ParsedArgs, output: Output) -> int:
 
 def _print_dc(parsed: ParsedArgs, output: Output, backend: Backend) -> int:
     dc = backend.status(cib=False).dc
-    if output.xml:
-        element = output.element("dc")
+    if output.is_xml:
+        element = output.add_element("dc")
         if dc:
             element.set("node_name", dc)
     elif dc and ("quiet" in parsed):
-        output.line(dc)
+        output.print_line(dc)
     elif dc:
-        output.line(f"Designated Controller is: {dc}")
+        output.print_line(f"Designated Controller is: {dc}")
     else:
-        output.line("Designated Controller is: not yet elected")
+        output.print_line("Designated Controller is: not yet elected")
     return 0
 
 
@@ -109,12 +114,12 @@ def _print_controller_state(parsed: ParsedArgs, output: Output, backend: Backend
         state = _remote_dc_state(backend)
     else:
         state = "S_NOT_DC"
-    if output.xml:
-        output.element("crmd", node_name=node, state=state, result="ok")
+    if output.is_xml:
+        output.add_element("crmd", node_name=node, state=state, result="ok")
     elif "quiet" in parsed:
-        output.line(state)
+        output.print_line(state)
     else:
-        output.line(f"Controller on {node} in state {state}: ok")
+        output.print_line(f"Controller on {node} in state {state}: ok")
     return 0
 
 
@@ -134,32 +139,34 @@ def _remote_dc_state(backend: Backend) -> str:
 
 def _print_daemon_status(call: Invocation, output: Output, backend: Backend) -> int:
     backend.status(cib=False)
-    timestamp = format_iso_time(call.wall())
-    if output.xml:
-        output.element("pacemakerd", sys_from="pacemakerd", state="running", last_updated=timestamp)
+    timestamp = format_iso_time(call.wall_clock())
+    if output.is_xml:
+        output.add_element("pacemakerd", sys_from="pacemakerd", state="running", last_updated=timestamp)
     else:
-        output.line(f"Status of pacemakerd: 'Pacemaker is running' (last updated {timestamp})")
+        output.print_line(f"Status of pacemakerd: 'Pacemaker is running' (last updated {timestamp})")
     return 0
 
 
 def _print_nodes(parsed: ParsedArgs, output: Output, backend: Backend, kinds: str) -> int:
     selected_kinds = set(kinds.split(",")) if kinds and kinds != "all" else {"cluster", "guest", "remote"}
-    unknown = selected_kinds - {"cluster", "guest", "remote", "all"}
-    if unknown:
-        raise CommandFailed(Exit.USAGE, f"'{sorted(unknown)[0]}' is not a type of node: all, cluster, guest, remote")
+    unknown_kinds = selected_kinds - {"cluster", "guest", "remote", "all"}
+    if unknown_kinds:
+        raise CommandFailed(
+            Exit.USAGE, f"'{sorted(unknown_kinds)[0]}' is not a type of node: all, cluster, guest, remote"
+        )
     entries = sorted(
         (n for n in nodes.list_nodes(backend) if n.kind in selected_kinds), key=lambda n: n.kind
     )  # cluster, guest, remote
-    parent = output.element("nodes") if output.xml else None
+    parent = output.add_element("nodes") if output.is_xml else None
     if not entries and parent is None:
-        output.line("No nodes configured")
+        output.print_line("No nodes configured")
     for entry in entries:
         if parent is not None:
             etree.SubElement(parent, "node", type=entry.kind, name=entry.name, id=entry.id)
         elif "bash-export" in parsed:
-            output.line(f"export {entry.name}={entry.id}")
+            output.print_line(f"export {entry.name}={entry.id}")
         elif "quiet" in parsed:
-            output.line(entry.name)
+            output.print_line(entry.name)
         else:
-            output.line(f"{entry.kind} node: {entry.name} ({entry.id})")
+            output.print_line(f"{entry.kind} node: {entry.name} ({entry.id})")
     return 0

@@ -17,8 +17,8 @@ from ..invocation import Invocation
 from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedArgs, opt
 from .output import Output, with_output
 
-YEAR_ZERO = 62_135_596_800  # seconds from the first day of year 1 to 1970, as Pacemaker counts them
-ERROR_INVALID = 2
+SECONDS_BEFORE_EPOCH = 62_135_596_800  # seconds from the first day of year 1 to 1970, as Pacemaker counts them
+EXIT_INVALID_INPUT = 2
 
 TABLE = OptionTable(
     "iso8601",
@@ -64,19 +64,19 @@ def main(call: Invocation, parsed: ParsedArgs, output: Output) -> int:
         _print_result(output, "date", "Current date/time" if "now" in parsed else "Date", result_text)
     if (text := parsed.get("duration")) is not None:
         span = _duration(text)
-        _print_result(output, "duration", "Duration", duration_text(span))
+        _print_result(output, "duration", "Duration", format_duration(span))
         if start is not None:
             end = time_after(*start, span)
             result_text = format_time(call, end, parsed)
             _print_result(output, "duration_ends", "Duration ends at", format_time(call, end, parsed, start[1]))
     if (text := parsed.get("period")) is not None:
-        first, last = (format_time(call, moment, parsed) for moment in parse_period(call, text))
+        period_start, period_end = (format_time(call, moment, parsed) for moment in parse_period(call, text))
         if output.root is None:
-            output.line(f"Period: {first} to {last}")
+            output.print_line(f"Period: {period_start} to {period_end}")
         else:
-            period_element = output.element("period")
-            etree.SubElement(period_element, "start").text = first
-            etree.SubElement(period_element, "end").text = last
+            period_element = output.add_element("period")
+            etree.SubElement(period_element, "start").text = period_start
+            etree.SubElement(period_element, "end").text = period_end
     expected = parsed.get("expected")
     if expected is not None and start is None:
         raise CommandFailed(Exit.USAGE, "--expected needs --now or --date")
@@ -85,15 +85,15 @@ def main(call: Invocation, parsed: ParsedArgs, output: Output) -> int:
 
 def _print_result(output: Output, tag: str, title: str, text: str) -> None:
     if output.root is None:
-        output.line(f"{title}: {text}")
+        output.print_line(f"{title}: {text}")
     else:
-        output.element(tag).text = text
+        output.add_element(tag).text = text
 
 
 def _requested_time(call: Invocation, parsed: ParsedArgs) -> tuple[int, Zone] | None:
     """Return the timestamp and time zone that --now or --date specifies, or None if neither is given."""
     if "now" in parsed:
-        return int(call.wall()), call.zone()
+        return int(call.wall_clock()), call.zone()
     text = parsed.get("date")
     return None if text is None else parse_date(call, text)
 
@@ -102,7 +102,7 @@ def parse_date(call: Invocation, text: str) -> tuple[int, Zone]:
     try:
         return parse_zoned(text, call.now())
     except ValueError as error:
-        raise CommandFailed(ERROR_INVALID, f"Invalid date/time specified: {text} ({error})") from None
+        raise CommandFailed(EXIT_INVALID_INPUT, f"Invalid date/time specified: {text} ({error})") from None
 
 
 def time_after(moment: int, zone: Zone, span: Duration) -> int:
@@ -111,32 +111,34 @@ def time_after(moment: int, zone: Zone, span: Duration) -> int:
         end = add_duration(moment + zone.offset(moment), span)
         calendar_moment(end)  # raises if the date is out of range
     except (ValueError, OverflowError):
-        raise CommandFailed(ERROR_INVALID, "That duration leaves the calendar: years are 1 to 9999") from None
+        raise CommandFailed(EXIT_INVALID_INPUT, "That duration leaves the calendar: years are 1 to 9999") from None
     return zone.moment(end)
 
 
 def parse_period(call: Invocation, text: str) -> tuple[int, int]:
     """Return the start and end timestamps of a period, START/END, of which one part may be a duration."""
-    first, slash, second = text.partition("/")
-    if not slash or not first or not second or first[0] == second[0] == "P":
+    start_text, slash, end_text = text.partition("/")
+    if not slash or not start_text or not end_text or start_text[0] == end_text[0] == "P":
         raise CommandFailed(
-            ERROR_INVALID, f"Invalid interval specified: {text} (it is START/END, with one duration at most)"
+            EXIT_INVALID_INPUT, f"Invalid interval specified: {text} (it is START/END, with one duration at most)"
         )
-    if first.startswith("P"):
-        end = parse_date(call, second)
-        return time_after(*end, Duration(*(-part for part in _duration(first)))), end[0]
-    start = parse_date(call, first)
-    return start[0], time_after(*start, _duration(second)) if second.startswith("P") else parse_date(call, second)[0]
+    if start_text.startswith("P"):
+        end = parse_date(call, end_text)
+        return time_after(*end, Duration(*(-part for part in _duration(start_text)))), end[0]
+    start = parse_date(call, start_text)
+    return start[0], time_after(*start, _duration(end_text)) if end_text.startswith("P") else parse_date(
+        call, end_text
+    )[0]
 
 
 def _duration(text: str) -> Duration:
     try:
         return parse_duration(text)
     except ValueError as error:
-        raise CommandFailed(ERROR_INVALID, f"Invalid duration specified: {text} ({error})") from None
+        raise CommandFailed(EXIT_INVALID_INPUT, f"Invalid duration specified: {text} ({error})") from None
 
 
-def duration_text(span: Duration) -> str:
+def format_duration(span: Duration) -> str:
     """Format a duration as Pacemaker does: years, months and days, then the time in seconds and spelled out."""
     days = span.weeks * 7 + span.days
     text = ""
@@ -150,16 +152,16 @@ def duration_text(span: Duration) -> str:
     if seconds:
         length = abs(seconds)
         parts = (("hour", length // 3600), ("minute", length // 60 % 60), ("second", length % 60))
-        words = " ".join(f"{count} {name}{'s' if count != 1 else ''}" for name, count in parts if count)
+        spelled_out = " ".join(f"{count} {name}{'s' if count != 1 else ''}" for name, count in parts if count)
         text += f"{seconds} second{'s' if seconds != 1 else ''}"
-        text += f" ({words})" if length >= 60 else ""
+        text += f" ({spelled_out})" if length >= 60 else ""
     return text
 
 
 def format_time(call: Invocation, moment: int, parsed: ParsedArgs, input_zone: Zone = UTC) -> str:
     """Format a timestamp according to the output options: in `input_zone` or, with --local, in the caller's zone."""
     if "seconds" in parsed:
-        return str(moment + YEAR_ZERO)
+        return str(moment + SECONDS_BEFORE_EPOCH)
     if "epoch" in parsed:
         return str(moment)
     offset = (call.zone() if "local" in parsed else input_zone).offset(moment)

@@ -15,7 +15,7 @@ from lxml import etree
 from quorate.model.options import CLUSTER_OPTIONS, FENCING_OPTIONS, PRIMITIVE_OPTIONS, Option, ValueKind
 from quorate.model.options.cluster import no_effect_options
 
-from ..options import VERSION
+from ..options import PACEMAKER_VERSION
 from .output import Output
 
 
@@ -24,7 +24,7 @@ class _OptionList(msgspec.Struct, frozen=True, kw_only=True):
 
     agent: str  # the resource-agent name in the XML, which other tools rely on
     title: str
-    about: str
+    description: str
     options: tuple[Option, ...]
 
 
@@ -35,7 +35,13 @@ def with_newer_names(options: Iterable[Option]) -> tuple[Option, ...]:
     return tuple(
         row
         for option in options
-        for row in (*(msgspec.structs.replace(option, name=name, newer=(), older=()) for name in option.newer), option)
+        for row in (
+            *(
+                msgspec.structs.replace(option, name=name, newer_names=(), older_names=())
+                for name in option.newer_names
+            ),
+            option,
+        )
     )
 
 
@@ -43,40 +49,40 @@ _LISTS = {
     "cluster": _OptionList(
         agent="cluster-options",
         title="Cluster options",
-        about="They apply to the whole cluster and are stored in crm_config, in a cluster_property_set. They are also called properties.",
+        description="They apply to the whole cluster and are stored in crm_config, in a cluster_property_set. They are also called properties.",
         options=with_newer_names((*CLUSTER_OPTIONS, *no_effect_options())),
     ),
     "primitive": _OptionList(
         agent="primitive-meta",
         title="Meta attributes of primitive resources",
-        about="They say what the cluster does with a resource. The agent does not need them.",
+        description="They say what the cluster does with a resource. The agent does not need them.",
         options=with_newer_names(PRIMITIVE_OPTIONS),
     ),
     "fencing": _OptionList(
         agent="fence-attributes",
         title="Parameters of every fence device",
-        about="Fence devices take them in addition to the parameters of their agents.",
+        description="Fence devices take them in addition to the parameters of their agents.",
         options=with_newer_names(FENCING_OPTIONS),
     ),
 }
 _TYPES = {ValueKind.TIME: "duration"}
 
 
-def show(output: Output, kind: str, *, everything: bool) -> int:
+def print_option_list(output: Output, kind: str, *, show_all: bool) -> int:
     """Print a list of options. `kind` is a key of `_LISTS`."""
     option_list = _LISTS[kind]
-    if output.xml:
+    if output.is_xml:
         _show_xml(output, option_list)
         return 0
-    plain = [option for option in option_list.options if not option.advanced and not option.deprecated]
-    parts = [option_list.title, option_list.about, *(_format_option(option, "  ") for option in plain)]
-    if everything:
+    basic_options = [option for option in option_list.options if not option.advanced and not option.deprecated]
+    parts = [option_list.title, option_list.description, *(_format_option(option, "  ") for option in basic_options)]
+    if show_all:
         for heading, group in (
             ("ADVANCED", [option for option in option_list.options if option.advanced and not option.deprecated]),
             ("DEPRECATED", [option for option in option_list.options if option.deprecated]),
         ):
             parts += [f"  * {heading} OPTIONS:", *(_format_option(option, "    ") for option in group)] if group else []
-    output.lines("\n\n".join(parts))
+    output.print_lines("\n\n".join(parts))
     return 0
 
 
@@ -94,7 +100,7 @@ def takes_time_or_keyword(option: Option) -> bool:
 
 def allowed_values(option: Option) -> list[str]:
     """Return all keywords that the option accepts, including legacy synonyms."""
-    return [*option.values, *(word for word, _ in option.synonyms)]
+    return [*option.values, *(keyword_value for keyword_value, _ in option.synonyms)]
 
 
 def _format_option(option: Option, indent: str) -> str:
@@ -109,17 +115,17 @@ def _format_option(option: Option, indent: str) -> str:
         values = f"{_type_name(option)} ({default})"
     generated_note = " (written by the cluster)" if option.generated else ""
     lines = [
-        f"* {option.name}: {option.short}",
-        *([f"  * {option.long}"] if option.long else []),
+        f"* {option.name}: {option.summary}",
+        *([f"  * {option.description}"] if option.description else []),
         f"  * Possible values{generated_note}: {values}",
     ]
     return "\n".join(indent + line for line in lines)
 
 
 def _show_xml(output: Output, option_list: _OptionList) -> None:
-    agent = output.element("resource-agent", name=option_list.agent, version=VERSION)
+    agent = output.add_element("resource-agent", name=option_list.agent, version=PACEMAKER_VERSION)
     etree.SubElement(agent, "version").text = "1.1"
-    add_descriptions(agent, option_list.title, option_list.about)
+    add_descriptions(agent, option_list.title, option_list.description)
     parameters = etree.SubElement(agent, "parameters")
     for option in option_list.options:
         element = etree.SubElement(parameters, "parameter", name=option.name)
@@ -127,7 +133,7 @@ def _show_xml(output: Output, option_list: _OptionList) -> None:
         element.set("generated", str(int(option.generated)))
         if option.deprecated:
             etree.SubElement(element, "deprecated")
-        add_descriptions(element, option.short, option.long)
+        add_descriptions(element, option.summary, option.description)
         content = etree.SubElement(element, "content", type=_type_name(option))
         if option.default is not None:
             content.set("default", option.default)

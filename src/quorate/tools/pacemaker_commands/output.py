@@ -24,39 +24,39 @@ class Output:
 
     def __init__(self, call: Invocation, parsed: ParsedArgs, *, formats: tuple[str, ...] = ("text", "xml")) -> None:
         self.call = call
-        self.format = parsed.text("output-as", "text") or "text"
+        self.format = parsed.get_text("output-as", "text") or "text"
         if self.format not in formats and not (self.format == "none"):
             raise CommandFailed(
                 Exit.CANTCREAT, f"Error creating output format {self.format}: choose one of {', '.join(formats)}"
             )
         self.destination = parsed.get("output-to")
         self.root: etree._Element | None = None
-        self.notes: list[str] = []
+        self.errors: list[str] = []
         if self.format == "xml":
             self.root = new_result(call)
 
     @property
-    def xml(self) -> bool:
+    def is_xml(self) -> bool:
         return self.root is not None
 
-    def element(self, tag: str, **attributes: str) -> etree._Element:
+    def add_element(self, tag: str, **attributes: str) -> etree._Element:
         assert self.root is not None
         return etree.SubElement(self.root, tag, attributes)
 
     def note_error(self, text: str) -> None:
         """Record an error message for the XML result, without making the command fail."""
-        self.notes.append(text)
+        self.errors.append(text)
 
-    def line(self, text: str = "") -> None:
-        self.call.line(text)
+    def print_line(self, text: str = "") -> None:
+        self.call.print_line(text)
 
-    def lines(self, text: str) -> None:
+    def print_lines(self, text: str) -> None:
         """Print text that may span several lines, such as an agent's output."""
         self.call.print(text)
 
-    def value(self, text: str) -> None:
+    def print_value(self, text: str) -> None:
         """Print a bare value, for scripts to read."""
-        self.call.value(text)
+        self.call.print_value(text)
 
 
 def new_result(call: Invocation) -> etree._Element:
@@ -82,7 +82,7 @@ def serialize(element: etree._Element) -> str:
     return text
 
 
-class Redirected:
+class FileSink:
     """A sink that writes to the file of --output-to."""
 
     def __init__(self, path: str) -> None:
@@ -100,27 +100,27 @@ def run_with_output(
 ) -> int:
     """Run `body`; with XML, failures become part of the document. With --output-to, text goes to that file."""
     output = Output(call, parsed, formats=formats)
-    redirected: Redirected | None = None
+    file_sink: FileSink | None = None
     if output.destination and output.destination != "-":
         try:
-            redirected = Redirected(call.path(output.destination))
+            file_sink = FileSink(call.resolve_path(output.destination))
         except OSError as error:
             raise CommandFailed(Exit.CANTCREAT, f"Cannot write {output.destination}: {error.strerror}") from None
-        call.out = redirected
+        call.out = file_sink
     try:
         if output.root is None:
             return body(output)
         try:
             code = body(output)
-            call.out.write(finish_result(output.root, code, tuple(output.notes)))
+            call.out.write(finish_result(output.root, code, tuple(output.errors)))
             return code
         except CommandFailed as failure:
-            texts = (*output.notes, f"{call.name}: {failure.message}") if failure.message else tuple(output.notes)
+            texts = (*output.errors, f"{call.name}: {failure.message}") if failure.message else tuple(output.errors)
             call.out.write(finish_result(output.root, failure.code, texts))
             return failure.code
     finally:
-        if redirected is not None:
-            redirected.close()
+        if file_sink is not None:
+            file_sink.close()
 
 
 def with_output(

@@ -21,12 +21,12 @@ from quorate.model.options.cluster import no_effect_options
 
 from ..failure import Exit
 from ..invocation import Invocation
-from ..options import VERSION
+from ..options import PACEMAKER_VERSION
 from .option_lists import add_descriptions, allowed_values, takes_time_or_keyword, with_newer_names
 
-_ADVANCED = "*** Advanced Use Only *** "
-_BASED = frozenset({"enable-acl", "cluster-ipc-limit"})
-_CONTROLD = frozenset(
+_ADVANCED_PREFIX = "*** Advanced Use Only *** "
+_BASED_OPTIONS = frozenset({"enable-acl", "cluster-ipc-limit"})
+_CONTROLD_OPTIONS = frozenset(
     {
         "dc-version",
         "cluster-infrastructure",
@@ -64,12 +64,12 @@ _DAEMONS = {
     "pacemaker-based": _Daemon(
         short="Options of the configuration",
         long="Cluster options for access to the configuration",
-        options=lambda: _cluster_options(lambda name: name in _BASED),
+        options=lambda: _cluster_options(lambda name: name in _BASED_OPTIONS),
     ),
     "pacemaker-controld": _Daemon(
         short="Options of the controller",
         long="Cluster options for how nodes join and execute decisions",
-        options=lambda: _cluster_options(lambda name: name in _CONTROLD),
+        options=lambda: _cluster_options(lambda name: name in _CONTROLD_OPTIONS),
     ),
     "pacemaker-fenced": _Daemon(
         short="Parameters of every fence device",
@@ -79,7 +79,7 @@ _DAEMONS = {
     "pacemaker-schedulerd": _Daemon(
         short="Options of the scheduler",
         long="Cluster options for what runs where",
-        options=lambda: _cluster_options(lambda name: name not in _BASED | _CONTROLD),
+        options=lambda: _cluster_options(lambda name: name not in _BASED_OPTIONS | _CONTROLD_OPTIONS),
     ),
 }
 
@@ -90,13 +90,13 @@ def main(call: Invocation) -> int:
         case ["metadata"]:
             call.out.write(_format_metadata(name))
         case ["version" | "--version"]:
-            call.print(f"CRM Version: {VERSION}")
+            call.print(f"CRM Version: {PACEMAKER_VERSION}")
         case ["-?" | "-h" | "--help"]:
             call.print(
                 f"Usage: {name} metadata|version\n\nLists the options that the cluster knows. `quorate run` runs a node."
             )
         case _:
-            call.error(
+            call.print_error(
                 f"{name}: this program only answers `metadata` and `version`. To run a node, start quorate: systemctl start quorate"
             )
             return Exit.USAGE
@@ -105,7 +105,7 @@ def main(call: Invocation) -> int:
 
 def _format_metadata(name: str) -> str:
     daemon = _DAEMONS[name]
-    agent = etree.Element("resource-agent", name=name, version=VERSION)
+    agent = etree.Element("resource-agent", name=name, version=PACEMAKER_VERSION)
     etree.SubElement(agent, "version").text = "1.1"
     add_descriptions(agent, daemon.short, daemon.long)
     parameters = etree.SubElement(agent, "parameters")
@@ -113,8 +113,8 @@ def _format_metadata(name: str) -> str:
         element = etree.SubElement(parameters, "parameter", name=option.name)
         if option.deprecated:
             etree.SubElement(element, "deprecated")
-        prefix = _ADVANCED if option.advanced else ""
-        add_descriptions(element, prefix + option.short, prefix + (option.long or option.short))
+        prefix = _ADVANCED_PREFIX if option.advanced else ""
+        add_descriptions(element, prefix + option.summary, prefix + (option.description or option.summary))
         kind = "string" if takes_time_or_keyword(option) else _TYPES.get(option.kind, option.kind.value)
         content = etree.SubElement(element, "content", type=kind)
         if option.default is not None:

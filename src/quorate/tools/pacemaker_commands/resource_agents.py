@@ -24,48 +24,50 @@ from ..options import ParsedArgs
 from .output import Output
 from .times import option_ms
 
-TIMEOUT_MS = 20_000
+DEFAULT_TIMEOUT_MS = 20_000
 
 
-def show(call: Invocation, output: Output, kind: str, value: str) -> int:
+def show_agent_info(call: Invocation, output: Output, kind: str, value: str) -> int:
     """Print the result of --show-metadata or of one of the --list-* options for agents."""
     if kind == "show-metadata":
         text = agents.metadata(call.environ, value)
-        if output.xml:
-            output.element("metadata").text = etree.CDATA(text)
+        if output.is_xml:
+            output.add_element("metadata").text = etree.CDATA(text)
         else:
             call.out.write(text if text.endswith("\n") else text + "\n")
         return 0
     standard, _, provider = value.partition(":")
     if kind == "list-standards":
-        names, title, missing = agents.standards(), "standards", "No standards found"
+        names, title, not_found_text = agents.standards(), "standards", "No standards found"
     elif kind == "list-ocf-providers":
-        names, title, missing = agents.providers(call.environ), "providers", "No OCF providers found"
+        names, title, not_found_text = agents.providers(call.environ), "providers", "No OCF providers found"
     elif kind == "list-ocf-alternatives":
         names, title = agents.providers(call.environ, value), "providers"
-        missing = f"No OCF providers found for {value}"
+        not_found_text = f"No OCF providers found for {value}"
     else:
         names, title = agents.agents(call.environ, standard, provider or None), "agents"
-        missing = f"No agents found for standard '{standard}'" + (f" and provider '{provider}'" if provider else "")
+        not_found_text = f"No agents found for standard '{standard}'" + (
+            f" and provider '{provider}'" if provider else ""
+        )
     if not names:
         code = Exit.NOSUCH if kind == "list-ocf-alternatives" else Exit.ERROR
-        raise CommandFailed(code, f"{missing}\nError performing operation: {exit_description(code)}")
-    if output.xml and kind == "list-standards":
-        parent = output.element("list", name=title, count=str(len(names)))
+        raise CommandFailed(code, f"{not_found_text}\nError performing operation: {exit_description(code)}")
+    if output.is_xml and kind == "list-standards":
+        parent = output.add_element("list", name=title, count=str(len(names)))
         for name in names:
             etree.SubElement(parent, "item").text = name
-    elif output.xml:
+    elif output.is_xml:
         attributes = {
             "list-agents": {"standard": standard, "provider": provider},
             "list-ocf-providers": {"standard": "ocf"},
             "list-ocf-alternatives": {"for": value},
         }[kind]
-        parent = output.element(title, **{key: text for key, text in attributes.items() if text})
+        parent = output.add_element(title, **{key: text for key, text in attributes.items() if text})
         for name in names:
             etree.SubElement(parent, title.rstrip("s")).text = name
     else:
         for name in names:
-            output.line(name)
+            output.print_line(name)
     return 0
 
 
@@ -93,17 +95,17 @@ def validate_agent(call: Invocation, parsed: ParsedArgs, output: Output) -> int:
         provider=parsed.get("provider"),
         agent=agent,
         resource=None,
-        parameters=parse_overrides(parsed.all("option")),
+        parameters=parse_overrides(parsed.get_all("option")),
     )
-    return _run(call, parsed, output, agent_call, parsed.text("validate"))
+    return _run(call, parsed, output, agent_call, parsed.get_text("validate"))
 
 
 def run_for_resource(
     call: Invocation, parsed: ParsedArgs, output: Output, ws: WorkingSet, kind: str, level: str, node: str
 ) -> int:
     """Run an agent action by hand for a configured resource (--force-* and --validate). `level` is the check level."""
-    rsc = resources.require(ws, parsed.text("resource"))
-    agent_call = agent_actions.call_for(ws, rsc, kind, parse_overrides(parsed.words), node)
+    rsc = resources.require(ws, parsed.get_text("resource"))
+    agent_call = agent_actions.build_agent_call(ws, rsc, kind, parse_overrides(parsed.positionals), node)
     if (
         kind in ("force-start", "force-promote", "force-demote")
         and rsc.enclosing_clone is not None
@@ -117,9 +119,9 @@ def run_for_resource(
 
 
 def _run(call: Invocation, parsed: ParsedArgs, output: Output, agent_call: AgentCall, level: str) -> int:
-    timeout_ms = option_ms(parsed, "timeout", TIMEOUT_MS)
-    result = agent_actions.run(agent_call, call.environ, timeout_s=timeout_ms / 1000, level=level)
-    if output.xml:
+    timeout_ms = option_ms(parsed, "timeout", DEFAULT_TIMEOUT_MS)
+    result = agent_actions.run_agent(agent_call, call.environ, timeout_s=timeout_ms / 1000, level=level)
+    if output.is_xml:
         _add_xml_result(output, agent_call, result)
     else:
         _print_text_result(output, agent_call, result)
@@ -131,16 +133,16 @@ def _run(call: Invocation, parsed: ParsedArgs, output: Output, agent_call: Agent
 def _print_text_result(output: Output, agent_call: AgentCall, result: AgentResult) -> None:
     target = f" for {agent_call.resource} ({agent_call.spec})" if agent_call.resource else f" ({agent_call.spec})"
     if result.timed_out:
-        output.line(f"Operation {agent_call.action}{target} could not be executed (Timed Out)")
+        output.print_line(f"Operation {agent_call.action}{target} could not be executed (Timed Out)")
     else:
-        output.line(f"Operation {agent_call.action}{target} returned {result.code} ({rc_text(result.code)})")
+        output.print_line(f"Operation {agent_call.action}{target} returned {result.code} ({rc_text(result.code)})")
     for part in (result.output, result.errors):
         if part:
-            output.lines(part)
+            output.print_lines(part)
 
 
 def _add_xml_result(output: Output, agent_call: AgentCall, result: AgentResult) -> None:
-    element = output.element("resource-agent-action", action=agent_call.action)
+    element = output.add_element("resource-agent-action", action=agent_call.action)
     element.set("class", agent_call.standard)
     element.set("type", agent_call.agent)
     if agent_call.resource:
@@ -158,7 +160,7 @@ def _add_xml_result(output: Output, agent_call: AgentCall, result: AgentResult) 
                 etree.SubElement(command, "output", source=source).text = part
 
 
-def show_digests(output: Output, ws: WorkingSet, name: str, node: str, overridden: dict[str, str]) -> int:
+def show_digests(output: Output, ws: WorkingSet, name: str, node: str, overrides: dict[str, str]) -> int:
     """Print the digests by which the cluster detects parameter changes, for a start of the resource on `node`.
 
     `overrides` replaces parameter values. If it sets CRM_meta_interval (in milliseconds), the digests are those of a
@@ -169,38 +171,44 @@ def show_digests(output: Output, ws: WorkingSet, name: str, node: str, overridde
         raise CommandFailed(Exit.UNIMPLEMENT_FEATURE, f"Digests exist for primitive resources only, not for {name}")
     if node not in ws.node_by_name:
         raise NotFound(f"Node '{node}' not found")
-    interval_ms = parse_interval_ms(overridden.get("CRM_meta_interval", "0") + "ms") or 0
-    values = dict(parameters(ws, rsc, ws.node_by_name[node])) | overridden
-    private, restart = _recorded_parameter_sets(ws, rsc.history_id, node)
+    interval_ms = parse_interval_ms(overrides.get("CRM_meta_interval", "0") + "ms") or 0
+    values = dict(parameters(ws, rsc, ws.node_by_name[node])) | overrides
+    private_names, restart_names = _recorded_parameter_sets(ws, rsc.history_id, node)
     if rsc.agent_class == "stonith":
-        private |= {name for name in values if names_a_secret(name)}
+        private_names |= {name for name in values if names_a_secret(name)}
     rows = [
         ("all", "all parameters", operation_digest(values, interval_ms=interval_ms), values),
         (
             "nonprivate",
             "non-private parameters",
-            secure_digest(values, private),
-            {k: v for k, v in values.items() if k not in private},
+            secure_digest(values, private_names),
+            {k: v for k, v in values.items() if k not in private_names},
         ),
     ]
-    if restart is not None:
-        kept = {k: v for k, v in values.items() if k in restart}
-        rows.append(("nonreloadable", "non-reloadable parameters", restart_digest(values, restart), kept))
+    if restart_names is not None:
+        included_values = {k: v for k, v in values.items() if k in restart_names}
+        rows.append(
+            ("nonreloadable", "non-reloadable parameters", restart_digest(values, restart_names), included_values)
+        )
     parent = (
-        output.element("digests", resource=rsc.id, node=node, task="start", interval=f"{interval_ms}ms")
-        if output.xml
+        output.add_element("digests", resource=rsc.id, node=node, task="start", interval=f"{interval_ms}ms")
+        if output.is_xml
         else None
     )
-    for kind, text, digest, kept in rows:
+    for kind, text, digest, included_values in rows:
         if parent is None:
-            output.line(f"{digest} ({text})")
+            output.print_line(f"{digest} ({text})")
             continue
         element = etree.SubElement(parent, "digest", type=kind, hash=digest)
         included_meta = {META_TIMEOUT} if kind == "all" and interval_ms else set()
         etree.SubElement(
             element,
             "parameters",
-            {k: kept[k] for k in sorted(kept) if k in included_meta or not k.startswith(META_PREFIX)},
+            {
+                k: included_values[k]
+                for k in sorted(included_values)
+                if k in included_meta or not k.startswith(META_PREFIX)
+            },
         )
     return 0
 
@@ -211,8 +219,8 @@ def _recorded_parameter_sets(ws: WorkingSet, name: str, node: str) -> tuple[set[
 
     The second set is None if the history does not record it.
     """
-    private: set[str] = set()
-    restart: set[str] | None = None
+    private_names: set[str] = set()
+    restart_names: set[str] | None = None
     for state in ws.cib.iterfind("status/node_state"):
         if state.get("uname") != node:
             continue
@@ -220,7 +228,7 @@ def _recorded_parameter_sets(ws: WorkingSet, name: str, node: str) -> tuple[set[
             if entry.get("id") != name:
                 continue
             for op in entry.iterfind("lrm_rsc_op"):
-                private |= set(op.get("op-secure-params", "").split())
+                private_names |= set(op.get("op-secure-params", "").split())
                 if op.get("op-force-restart") is not None:
-                    restart = set(op.get("op-force-restart", "").split())
-    return private, restart
+                    restart_names = set(op.get("op-force-restart", "").split())
+    return private_names, restart_names

@@ -9,7 +9,7 @@ from lxml import etree
 from quorate.core.scheduler import WorkingSet
 from quorate.model.cib.status import has_failed
 from quorate.model.entries import matches_resource
-from quorate.model.options import RESOURCE, check_resource_option
+from quorate.model.options import RESOURCE_BY_NAME, check_resource_option
 from quorate.model.options.lookup import misspelling_hint, truncation_warning
 from quorate.model.sentences import Said
 from quorate.model.values import parse_integer
@@ -22,76 +22,83 @@ from ..commands.resources import ELEMENT, META, clear_history
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
 from .output import Output
-from .resource_request import Context
+from .resource_request import OperationContext
 
 
-def set_parameter(context: Context) -> int:
+def set_parameter(context: OperationContext) -> int:
     value = context.parsed.get("parameter-value")
     if not value:
         raise CommandFailed(Exit.USAGE, "You need to supply a value with the -v option")
-    if context.kind == ELEMENT:
-        resources.set_element_attribute(context.backend, context.name, context.value, value)
-        context.inform(f"Set attribute: name={context.value} value={value}")
+    if context.parameter_kind == ELEMENT:
+        resources.set_element_attribute(context.backend, context.resource_id, context.argument, value)
+        context.print_info(f"Set attribute: name={context.argument} value={value}")
         return 0
     force = "force" in context.parsed
     changes = parameters.set_parameter(
         context.backend,
-        context.name,
-        context.value,
+        context.resource_id,
+        context.argument,
         value,
-        kind=context.kind,
+        kind=context.parameter_kind,
         set_id=context.parsed.get("set-name"),
         pair_id=context.parsed.get("nvpair"),
         force=force,
         recursive="recursive" in context.parsed,
     )
     _report_changes(context, "Set", changes)
-    if context.output.xml:
-        _add_settings_xml(context.output.element("resource-settings"), changes)
-    if context.kind == META:
-        problem = check_resource_option(context.value, value, context.name)
+    if context.output.is_xml:
+        _add_settings_xml(context.output.add_element("resource-settings"), changes)
+    if context.parameter_kind == META:
+        problem = check_resource_option(context.argument, value, context.resource_id)
         warnings: tuple[Said | None, ...] = (
             problem.what if problem is not None else None,
-            misspelling_hint(context.value, RESOURCE),
-            truncation_warning(RESOURCE, context.value, value),
+            misspelling_hint(context.argument, RESOURCE_BY_NAME),
+            truncation_warning(RESOURCE_BY_NAME, context.argument, value),
         )
         for warning in warnings:
             if warning is not None:
-                context.call.error(f"warning: {in_words(warning)}")
-    if context.kind == META and not force and "set-name" not in context.parsed and "nvpair" not in context.parsed:
-        parameters.require_effective(context.load_working_set(), context.name, context.value, value)
+                context.call.print_error(f"warning: {in_words(warning)}")
+    if (
+        context.parameter_kind == META
+        and not force
+        and "set-name" not in context.parsed
+        and "nvpair" not in context.parsed
+    ):
+        parameters.require_effective(context.load_working_set(), context.resource_id, context.argument, value)
     return 0
 
 
-def _report_changes(context: Context, verb: str, changes: list[parameters.ParameterChange]) -> None:
+def _report_changes(context: OperationContext, verb: str, changes: list[parameters.ParameterChange]) -> None:
     for change in changes:
         if change.note:
-            if not context.output.xml and "quiet" not in context.parsed:
-                context.output.lines(change.note)
-        new = f" set={change.set_id}" if change.set_id else ""
+            if not context.output.is_xml and "quiet" not in context.parsed:
+                context.output.print_lines(change.note)
+        set_text = f" set={change.set_id}" if change.set_id else ""
         value = f" value={change.value}" if change.value is not None else ""
-        context.inform(f"{verb} '{change.owner}' option: id={change.id}{new} name={change.name}{value}")
+        context.print_info(f"{verb} '{change.owner}' option: id={change.id}{set_text} name={change.name}{value}")
 
 
 def _add_settings_xml(parent: etree._Element, changes: list[parameters.ParameterChange]) -> None:
     """Add each changed nvpair to the XML result, nested in its resource and attribute set as in the configuration."""
     for change in changes:
         owner = etree.SubElement(parent, change.tag, id=change.owner)
-        pair = etree.SubElement(etree.SubElement(owner, change.kind, id=change.holder), "nvpair", id=change.id)
+        pair = etree.SubElement(
+            etree.SubElement(owner, change.kind, id=change.containing_set_id), "nvpair", id=change.id
+        )
         pair.set("name", change.name)
         pair.set("value", change.value or "")
 
 
-def delete_parameter(context: Context) -> int:
-    if context.kind == ELEMENT:
-        if resources.set_element_attribute(context.backend, context.name, context.value, None):
-            context.inform(f"Deleted attribute: {context.value}")
+def delete_parameter(context: OperationContext) -> int:
+    if context.parameter_kind == ELEMENT:
+        if resources.set_element_attribute(context.backend, context.resource_id, context.argument, None):
+            context.print_info(f"Deleted attribute: {context.argument}")
         return 0
     changes = parameters.delete_parameter(
         context.backend,
-        context.name,
-        context.value,
-        kind=context.kind,
+        context.resource_id,
+        context.argument,
+        kind=context.parameter_kind,
         set_id=context.parsed.get("set-name"),
         pair_id=context.parsed.get("nvpair"),
         force="force" in context.parsed,
@@ -100,29 +107,29 @@ def delete_parameter(context: Context) -> int:
     return 0
 
 
-def delete(context: Context) -> int:
+def delete(context: OperationContext) -> int:
     tag = context.parsed.get("resource-type")
     if tag is None:
         raise CommandFailed(
             Exit.NOSUCH, "You need to specify a resource type with -t\nError performing operation: No such object"
         )
-    resources.delete_resource(context.backend, context.name, tag)
+    resources.delete_resource(context.backend, context.resource_id, tag)
     return 0
 
 
-def _announce_expiry(context: Context) -> int | None:
+def _announce_expiry(context: OperationContext) -> int | None:
     """Return the time at which --lifetime expires, or None if there is no limit. In text mode, also print it."""
     until = constraints.lifetime_end(context.parsed.get("lifetime"), context.call.now())
-    if until is not None and not context.output.xml:
-        context.output.line(f"Migration will take effect until: {format_iso_time(until)}")
+    if until is not None and not context.output.is_xml:
+        context.output.print_line(f"Migration will take effect until: {format_iso_time(until)}")
     return until
 
 
-def _warn_about_ban(context: Context, ban: constraints.Ban | None) -> None:
-    if ban is None or context.output.xml or "quiet" in context.parsed:
+def _warn_about_ban(context: OperationContext, ban: constraints.Ban | None) -> None:
+    if ban is None or context.output.is_xml or "quiet" in context.parsed:
         return
     verb = "being promoted" if ban.promoted else "running"
-    context.output.lines(
+    context.output.print_lines(
         f"WARNING: Creating rsc_location constraint '{ban.id}' with a score of -INFINITY for resource {ban.resource} on "
         f"{ban.node}.\n\tThis will prevent {ban.resource} from {verb} on {ban.node} until the constraint is removed "
         "using the clear option or by editing the CIB with an appropriate tool.\n\tThis will be the case even if "
@@ -130,13 +137,14 @@ def _warn_about_ban(context: Context, ban: constraints.Ban | None) -> None:
     )
 
 
-def move(context: Context) -> int:
+def move(context: OperationContext) -> int:
     ws = context.load_working_set()
-    rsc = resources.require_whole(ws, context.name)
-    promoted = "promoted" in context.parsed
+    rsc = resources.require_whole(ws, context.resource_id)
+    promoted_only = "promoted" in context.parsed
     if context.node is None:
         _warn_about_ban(
-            context, constraints.move_away(context.backend, ws, rsc, promoted=promoted, until=_announce_expiry(context))
+            context,
+            constraints.move_away(context.backend, ws, rsc, promoted=promoted_only, until=_announce_expiry(context)),
         )
         return 0
     constraints.require_node(ws, context.node)
@@ -147,7 +155,7 @@ def move(context: Context) -> int:
             ws,
             rsc,
             context.node,
-            promoted=promoted,
+            promoted=promoted_only,
             until=_announce_expiry(context),
             force="force" in context.parsed,
         ),
@@ -155,16 +163,18 @@ def move(context: Context) -> int:
     return 0
 
 
-def ban(context: Context) -> int:
+def ban(context: OperationContext) -> int:
     ws = context.load_working_set()
-    rsc = resources.require_whole(ws, context.name)
-    promoted = "promoted" in context.parsed
+    rsc = resources.require_whole(ws, context.resource_id)
+    promoted_only = "promoted" in context.parsed
     if context.node is None:
-        new_ban = constraints.move_away(context.backend, ws, rsc, promoted=promoted, until=_announce_expiry(context))
+        new_ban = constraints.move_away(
+            context.backend, ws, rsc, promoted=promoted_only, until=_announce_expiry(context)
+        )
     else:
         constraints.require_node(ws, context.node)
         new_ban = constraints.ban(
-            context.backend, ws, rsc, context.node, promoted=promoted, until=_announce_expiry(context)
+            context.backend, ws, rsc, context.node, promoted=promoted_only, until=_announce_expiry(context)
         )
     _warn_about_ban(context, new_ban)
     return 0
@@ -178,27 +188,27 @@ def clear_expired(call: Invocation, output: Output, node: str | None) -> int:
             node = constraints.require_node(ws, node)
         for rsc in ws.resources:
             for id in constraints.clear(backend, ws, rsc.id, node=None, force=False, expired=True):
-                if not output.xml:
-                    output.line(f"Removing constraint: {id}")
+                if not output.is_xml:
+                    output.print_line(f"Removing constraint: {id}")
     return 0
 
 
-def clear(context: Context) -> int:
+def clear(context: OperationContext) -> int:
     ws = context.load_working_set()
-    resources.require(ws, context.name, anonymous=True)
+    resources.require(ws, context.resource_id, anonymous=True)
     if context.node is not None:
         constraints.require_node(ws, context.node)
-    removed = constraints.clear(
+    removed_ids = constraints.clear(
         context.backend,
         ws,
-        context.name,
+        context.resource_id,
         node=context.node,
         force="force" in context.parsed,
         expired="expired" in context.parsed,
     )
-    for id in removed:
-        if not context.output.xml:
-            context.output.line(f"Removing constraint: {id}")
+    for id in removed_ids:
+        if not context.output.is_xml:
+            context.output.print_line(f"Removing constraint: {id}")
     return 0
 
 
@@ -208,7 +218,7 @@ def clear(context: Context) -> int:
 # and the cluster decides from its actual state.
 
 
-def forget_all(
+def clear_all_history(
     backend: Backend, resource: str | None, node: str | None, operation: str | None, interval_ms: int | None
 ) -> None:
     """Clear the whole operation history, not only the failures. An argument that is None matches everything."""
@@ -217,7 +227,7 @@ def forget_all(
     )
 
 
-def forget_failures(
+def clear_failures(
     backend: Backend,
     ws: WorkingSet,
     resource: str | None,
@@ -226,8 +236,8 @@ def forget_failures(
     interval_ms: int | None,
 ) -> None:
     """Clear the matching failures, and the whole history of each resource that is still failing."""
-    for failing, failing_node in _failing_resources(ws, resource, node, operation, interval_ms):
-        clear_history(backend, resource=failing, node=failing_node, failures_only=False)
+    for failing_resource, failing_node in _failing_resources(ws, resource, node, operation, interval_ms):
+        clear_history(backend, resource=failing_resource, node=failing_node, failures_only=False)
     clear_history(
         backend, resource=resource, node=node, operation=operation, interval_ms=interval_ms, failures_only=True
     )
@@ -256,13 +266,15 @@ def _is_failing(record: etree._Element, operation: str | None, interval_ms: int 
     if (
         interval == "0"
         or operation not in (None, record.get("operation"))
-        or interval_ms not in (None, _number(interval))
+        or interval_ms not in (None, _parse_int_or_zero(interval))
     ):
         return False
     return has_failed(
-        _number(record.get("rc-code")), _number(record.get("op-status")), record.get("transition-key", "")
+        _parse_int_or_zero(record.get("rc-code")),
+        _parse_int_or_zero(record.get("op-status")),
+        record.get("transition-key", ""),
     )
 
 
-def _number(text: str | None) -> int:
+def _parse_int_or_zero(text: str | None) -> int:
     return parse_integer(text or "") or 0

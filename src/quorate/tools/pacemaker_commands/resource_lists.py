@@ -13,14 +13,14 @@ from quorate.core.scheduler.working_set import Requires, Resource, ResourceVaria
 from quorate.core.scheduler.working_set.parts import replicas_of
 from quorate.model.cib import parse_fragment
 from quorate.model.values import is_true
-from quorate.tools.monitor.formatting import Lines, format_ctime, status_text
+from quorate.tools.monitor.formatting import ListWriter, format_ctime, status_text
 
 from ..backends import Backend
 from ..commands import constraints, resources
-from ..commands.constraints import ColocationLink, Tree
+from ..commands.constraints import ColocationLink, ConstraintTree
 from ..failure import NotFound
-from ..monitor.options import ShownParts
-from ..monitor.resource_text import ResourceText
+from ..monitor.options import DisplayOptions
+from ..monitor.resource_text import ResourceListWriter
 from ..monitor.resources import (
     all_managed,
     current_node,
@@ -32,61 +32,65 @@ from ..monitor.resources import (
     nodes_of,
 )
 from ..monitor.status import ClusterStatus
-from ..monitor.xml import add_resource_element, fill_resources
+from ..monitor.xml import add_resource_element, add_resources
 from .output import Output, serialize
 
 
 def _status(ws: WorkingSet) -> ClusterStatus:
-    return ClusterStatus(ws=ws, now=ws.now, shown=ShownParts(inactive=True))
+    return ClusterStatus(ws=ws, now=ws.now, options=DisplayOptions(inactive=True))
 
 
 def show_all(output: Output, ws: WorkingSet) -> int:
     if output.root is not None:
-        fill_resources(output.root, _status(ws))
+        add_resources(output.root, _status(ws))
         return 0
-    lines = Lines()
-    ResourceText(ws, lines, ShownParts(inactive=True), with_nodes=False).write_list()
+    lines = ListWriter()
+    ResourceListWriter(ws, lines, DisplayOptions(inactive=True), with_nodes=False).write_list()
     output.call.out.write(lines.text)
     return 0
 
 
 def show_raw(output: Output, ws: WorkingSet) -> int:
     names = resources.raw_names(ws)
-    if output.xml:
-        parent = output.element("list", name="resource names", count=str(len(names)))
+    if output.is_xml:
+        parent = output.add_element("list", name="resource names", count=str(len(names)))
         for name in names:
             etree.SubElement(parent, "item", name="resource").text = name
         return 0
     for name in names:
-        output.line(name)
+        output.print_line(name)
     if not names:
-        output.line("No resources")
+        output.print_line("No resources")
     return 0
 
 
 # resource flag bits as Pacemaker's Cluster Test Suite (CTS) knows them; bits that it ignores are omitted
-_FLAGS = (
+_CTS_FLAG_BITS = (
     ("removed", 0x01), ("managed", 0x02), ("blocked", 0x04), ("notify", 0x10), ("is_fencing_device", 0x40),
     ("failed", 0x10000), ("maintenance", 0x4000000),
 )  # fmt: skip
-_ALWAYS = 0x48100
-_REQUIRES = {Requires.QUORUM: 0x10000000, Requires.FENCING: 0x20000000, Requires.UNFENCING: 0x40000000}
+_CTS_CONSTANT_BITS = 0x48100
+_CTS_REQUIRES_BITS = {Requires.QUORUM: 0x10000000, Requires.FENCING: 0x20000000, Requires.UNFENCING: 0x40000000}
 
 
 def show_cts(output: Output, ws: WorkingSet) -> int:
     """Print the resources and colocations for --list-cts, in the format that Pacemaker's Cluster Test Suite reads."""
-    if output.xml:
+    if output.is_xml:
         return 0  # Pacemaker has no XML output for this
     for rsc in ws.resources:
         _print_cts_resource(output, rsc)
-    for link in constraints.all_links(ws):
+    for link in constraints.all_colocations(ws):
         roles = f"{link.dependent_role or 'NA'} {link.primary_role or 'NA'}"
-        output.line(f"Constraint rsc_colocation {link.id} {link.dependent} {link.primary} {link.score} {roles}")
+        output.print_line(f"Constraint rsc_colocation {link.id} {link.dependent} {link.primary} {link.score} {roles}")
     return 0
 
 
 def _print_cts_resource(output: Output, rsc: Resource) -> None:
-    flags = _ALWAYS | sum(bit for name, bit in _FLAGS if getattr(rsc, name)) | _REQUIRES.get(rsc.requires, 0)
+    flags = (
+        _CTS_CONSTANT_BITS
+        | sum(bit for name, bit in _CTS_FLAG_BITS if getattr(rsc, name))
+        | _CTS_REQUIRES_BITS.get(rsc.requires, 0)
+    )
     if rsc.promotable or (rsc.enclosing_clone is not None and rsc.enclosing_clone.promotable):
         flags |= 0x80
     if rsc.is_remote_connection:
@@ -108,7 +112,7 @@ def _print_cts_resource(output: Output, rsc: Resource) -> None:
         ResourceVariant.CLONE: "clone",
         ResourceVariant.BUNDLE: "bundle",
     }[rsc.kind]
-    output.line(
+    output.print_line(
         f"Resource: {kind} {rsc.id} {rsc.history_id or rsc.id} {rsc.parent.id if rsc.parent else 'NA'} "
         f"{rsc.agent_provider or 'NA'} {rsc.agent_class or '(null)'} {rsc.agent_type or '(null)'} "
         f"{node.name if node else 'NA'} {needs_quorum} {flags} 0x{flags:016x}"
@@ -122,19 +126,19 @@ def _print_cts_resource(output: Output, rsc: Resource) -> None:
             _print_cts_resource(output, child)
 
 
-def show_operations(output: Output, ws: WorkingSet, name: str, node: str | None, *, active: bool) -> int:
+def show_operations(output: Output, ws: WorkingSet, name: str, node: str | None, *, active_only: bool) -> int:
     if node is not None and node not in ws.node_by_name:
         raise NotFound(f"Node '{node}' not found")
     parent: etree._Element | None = None
-    for op in resources.operations(ws, resource=name or None, node=node, active=active):
-        if output.xml:
-            parent = output.element("operations") if parent is None else parent
+    for op in resources.operations(ws, resource=name or None, node=node, active=active_only):
+        if output.is_xml:
+            parent = output.add_element("operations") if parent is None else parent
             element = etree.SubElement(
                 parent,
                 "operation",
                 op=op.key,
                 node=op.node,
-                call=op.call,
+                call=op.call_id,
                 rc=op.rc,
                 status=status_text(op.status),
                 rsc=op.resource_id,
@@ -150,10 +154,12 @@ def show_operations(output: Output, ws: WorkingSet, name: str, node: str | None,
         if op.last_change:
             timing = f", last-rc-change='{format_ctime(op.last_change)}', exec={op.exec_ms or 0}ms"
         if op.resource is None:
-            head = f"{op.resource_id}\t({op.agent}):\t ORPHANED"
+            resource_text = f"{op.resource_id}\t({op.agent}):\t ORPHANED"
         else:
-            head = format_primitive(ws, op.resource, display_id(op.resource), None, with_node=False)
-        output.line(f"{head}: {op.key} (node={op.node}, call={op.call}, rc={op.rc}{timing}): {status_text(op.status)}")
+            resource_text = format_primitive(ws, op.resource, display_id(op.resource), None, with_node=False)
+        output.print_line(
+            f"{resource_text}: {op.key} (node={op.node}, call={op.call_id}, rc={op.rc}{timing}): {status_text(op.status)}"
+        )
     return 0
 
 
@@ -162,32 +168,32 @@ def show_xml(output: Output, ws: WorkingSet, backend: Backend, name: str, *, raw
     element = rsc.xml
     if raw and rsc.config_xml is not None:  # the XML as configured, which differs only if there is a template
         element = rsc.config_xml
-    copied = parse_fragment(etree.tostring(element, with_tail=False))
-    if not raw and copied.get("template") is not None:
-        _order_template_attributes(copied, ws)
+    element_copy = parse_fragment(etree.tostring(element, with_tail=False))
+    if not raw and element_copy.get("template") is not None:
+        _order_template_attributes(element_copy, ws)
     if not (raw and rsc.config_xml is not None) and rsc.enclosing_clone is not None:
-        for part in copied.iter("primitive", "group"):
+        for part in element_copy.iter("primitive", "group"):
             part.set("clone", "0" if rsc.number < 0 else str(rsc.number))
-    text = serialize(copied)
+    text = serialize(element_copy)
     if output.root is not None:
-        parent = output.element("resource_config")
+        parent = output.add_element("resource_config")
         add_resource_element(parent, rsc, None)
         if rsc.kind is ResourceVariant.GROUP:  # list only the active members, and omit the group if it has none
             for member, member_element in zip(rsc.children, list(parent[0]), strict=True):
-                if not is_active(member, wholly=False):
+                if not is_active(member, fully=False):
                     parent[0].remove(member_element)
             if not len(parent[0]):
                 parent.remove(parent[0])
         xml = etree.SubElement(parent, "xml")
         xml.text = etree.CDATA(text)
         return 0
-    lines = Lines()
-    writer = ResourceText(ws, lines, ShownParts(inactive=False))
+    lines = ListWriter()
+    writer = ResourceListWriter(ws, lines, DisplayOptions(inactive=False))
     writer.write(rsc, None)
     for line in lines.lines:
         if not line.endswith(":"):  # skip the heading lines of collective resources
-            output.line(line.lstrip().removeprefix("* "))
-    output.line("Resource XML:")
+            output.print_line(line.lstrip().removeprefix("* "))
+    output.print_line("Resource XML:")
     output.call.out.write(text)
     return 0
 
@@ -196,15 +202,16 @@ def _order_template_attributes(element: etree._Element, ws: WorkingSet) -> None:
     """Reorder the attributes of a templated resource, the template's first and then its own, and drop the `template`
     reference.
     """
-    own = dict(element.attrib.items())
+    own_attributes = dict(element.attrib.items())
     template = next(
-        (t for t in ws.cib.iterfind("configuration/resources/template") if t.get("id") == own["template"]), None
+        (t for t in ws.cib.iterfind("configuration/resources/template") if t.get("id") == own_attributes["template"]),
+        None,
     )
-    names = [*(template.attrib if template is not None else ()), *own]
+    names = [*(template.attrib if template is not None else ()), *own_attributes]
     element.attrib.clear()
     for name in dict.fromkeys(names):
-        if name != "template" and name in own:
-            element.set(str(name), own[name])
+        if name != "template" and name in own_attributes:
+            element.set(str(name), own_attributes[name])
 
 
 def show_parameter(output: Output, ws: WorkingSet, name: str, parameter: str, kind: str) -> int:
@@ -212,30 +219,30 @@ def show_parameter(output: Output, ws: WorkingSet, name: str, parameter: str, ki
     value, is_multiply_active = resources.parameter(ws, rsc, parameter, kind)
     if is_multiply_active and kind != resources.UTILIZATION:  # utilization is the same on every node
         text = f"{rsc.id} is active on more than one node, returning the default value for {parameter}"
-        output.note_error(text) if output.xml else output.call.error(text)
+        output.note_error(text) if output.is_xml else output.call.print_error(text)
     if value is None:
         text = f"Attribute '{parameter}' not found for '{rsc.id}'"
-        if output.xml:
+        if output.is_xml:
             output.note_error(text)
         else:
-            output.call.error(text)
+            output.call.print_error(text)
         return 0
-    if output.xml:
-        parent = output.element("list", name="attributes", count="1")
+    if output.is_xml:
+        parent = output.add_element("list", name="attributes", count="1")
         etree.SubElement(parent, "item", name=parameter).text = value
     else:
-        output.value(value)
+        output.print_value(value)
     return 0
 
 
 def show_property(output: Output, ws: WorkingSet, name: str, key: str) -> int:
     rsc = resources.require(ws, name)
     value = rsc.xml.get(key)
-    if value is not None and output.xml:
-        parent = output.element("list", name="properties", count="1")
+    if value is not None and output.is_xml:
+        parent = output.add_element("list", name="properties", count="1")
         etree.SubElement(parent, "item", name=key).text = value
     elif value is not None:
-        output.value(value)
+        output.print_value(value)
     return 0
 
 
@@ -243,20 +250,20 @@ def show_locations(output: Output, ws: WorkingSet, name: str, *, quiet: bool) ->
     """Print where a resource runs. With `quiet`, print only the node names, for scripts."""
     rsc = resources.require(ws, name, anonymous=True)
     locations = resources.locations(rsc, name)
-    if output.xml:
-        parent = output.element("nodes", resource=name)
+    if output.is_xml:
+        parent = output.add_element("nodes", resource=name)
         for location in locations:
             element = etree.SubElement(parent, "node", {"state": "promoted"} if location.promoted else {})
             element.text = location.node
         return 0
     for location in locations:
-        output.line(
+        output.print_line(
             location.node
             if quiet
             else f"resource {name} is running on: {location.node}{' Promoted' if location.promoted else ''}"
         )
     if not locations and not quiet:
-        output.call.error(f"resource {name} is NOT running")
+        output.call.print_error(f"resource {name} is NOT running")
     return 0
 
 
@@ -264,29 +271,29 @@ def show_constraints(output: Output, ws: WorkingSet, name: str, *, recursive: bo
     rsc = resources.require(ws, name)
     if not force:
         rsc = constraints.outermost(rsc)
-    tree = constraints.tree(ws, rsc, recursive=recursive)
-    if output.xml:
-        parent = output.element("constraints")
+    tree = constraints.constraint_tree(ws, rsc, recursive=recursive)
+    if output.is_xml:
+        parent = output.add_element("constraints")
         _add_locations_xml(parent, tree)
-        for link, below in [*tree.dependents, *tree.primaries]:
-            _add_colocation_xml(parent, link, below)
+        for link, subtree in [*tree.dependents, *tree.primaries]:
+            _add_colocation_xml(parent, link, subtree)
         return 0
-    lines = Lines()
-    _write_locations(lines, tree, top=True)
-    _write_colocations(lines, tree, tree.dependents, dependents=True, top=True)
-    _write_colocations(lines, tree, tree.primaries, dependents=False, top=True)
+    lines = ListWriter()
+    _write_locations(lines, tree, is_top_level=True)
+    _write_colocations(lines, tree, tree.dependents, dependents=True, is_top_level=True)
+    _write_colocations(lines, tree, tree.primaries, dependents=False, is_top_level=True)
     output.call.out.write(lines.text)
     return 0
 
 
-def _add_locations_xml(parent: etree._Element, tree: Tree) -> None:
-    for location in tree.places:
+def _add_locations_xml(parent: etree._Element, tree: ConstraintTree) -> None:
+    for location in tree.locations:
         etree.SubElement(
             parent, "rsc_location", node=location.node, rsc=location.resource, id=location.id, score=location.score
         )
 
 
-def _add_colocation_xml(parent: etree._Element, link: ColocationLink, below: Tree) -> None:
+def _add_colocation_xml(parent: etree._Element, link: ColocationLink, subtree: ConstraintTree) -> None:
     element = etree.SubElement(parent, "rsc_colocation", id=link.id, rsc=link.dependent)
     element.set("with-rsc", link.primary)
     element.set("score", link.score)
@@ -297,86 +304,95 @@ def _add_colocation_xml(parent: etree._Element, link: ColocationLink, below: Tre
     ):
         if value is not None:
             element.set(key, value)
-    for inner, deeper in [*below.dependents, *below.primaries]:
-        _add_colocation_xml(parent, inner, deeper)
-    _add_locations_xml(parent, below)
+    for nested_link, nested_tree in [*subtree.dependents, *subtree.primaries]:
+        _add_colocation_xml(parent, nested_link, nested_tree)
+    _add_locations_xml(parent, subtree)
 
 
-def _write_locations(lines: Lines, tree: Tree, *, top: bool) -> None:
-    if not tree.places:
+def _write_locations(lines: ListWriter, tree: ConstraintTree, *, is_top_level: bool) -> None:
+    if not tree.locations:
         return
-    _begin_section(lines, "Locations", top)
-    for location in tree.places:
-        lines.item(f"Node {location.node} (score={location.score}, id={location.id}, rsc={location.resource})")
-    _end_section(lines, top)
+    _begin_section(lines, "Locations", is_top_level)
+    for location in tree.locations:
+        lines.add_item(f"Node {location.node} (score={location.score}, id={location.id}, rsc={location.resource})")
+    _end_section(lines, is_top_level)
 
 
 def _write_colocations(
-    lines: Lines, tree: Tree, links: list[tuple[ColocationLink, Tree]], *, dependents: bool, top: bool
+    lines: ListWriter,
+    tree: ConstraintTree,
+    links: list[tuple[ColocationLink, ConstraintTree]],
+    *,
+    dependents: bool,
+    is_top_level: bool,
 ) -> None:
     if not links:
         return
     title = (
         f"Resources colocated with {tree.resource}" if dependents else f"Resources {tree.resource} is colocated with"
     )
-    _begin_section(lines, title, top)
-    for link, below in links:
-        if below.is_loop:
-            lines.item(f"{below.resource} (id={link.id} - loop)")
+    _begin_section(lines, title, is_top_level)
+    for link, subtree in links:
+        if subtree.is_loop:
+            lines.add_item(f"{subtree.resource} (id={link.id} - loop)")
             continue
         relation = "needs" if dependents else "with"
         role = f", {relation} role={link.primary_role}" if link.primary_role else ""
-        lines.begin(f"{below.resource} (score={link.score}{role}, id={link.id})")
+        lines.begin_list(f"{subtree.resource} (score={link.score}{role}, id={link.id})")
         _write_colocations(
-            lines, below, below.dependents if dependents else below.primaries, dependents=dependents, top=False
+            lines,
+            subtree,
+            subtree.dependents if dependents else subtree.primaries,
+            dependents=dependents,
+            is_top_level=False,
         )
-        _write_locations(lines, below, top=False)
-        lines.end()
-    _end_section(lines, top)
+        _write_locations(lines, subtree, is_top_level=False)
+        lines.end_list()
+    _end_section(lines, is_top_level)
 
 
-def _begin_section(lines: Lines, title: str, top: bool) -> None:
-    if top:
-        lines.heading(title)
+def _begin_section(lines: ListWriter, title: str, is_top_level: bool) -> None:
+    if is_top_level:
+        lines.begin_adjacent_section(title)
     else:
-        lines.begin(f"{title}:")
+        lines.begin_list(f"{title}:")
 
 
-def _end_section(lines: Lines, top: bool) -> None:
-    if top:
+def _end_section(lines: ListWriter, is_top_level: bool) -> None:
+    if is_top_level:
         lines.end_section()
     else:
-        lines.end()
+        lines.end_list()
 
 
 def show_why(output: Output, ws: WorkingSet, name: str, node: str | None) -> int:
     """Print whether each resource runs and, if not, why (--why)."""
     if node is not None and node not in ws.node_by_name:
         raise NotFound(f"Node '{node}' not found")
-    selected = [resources.require(ws, name)] if name else list(ws.resources)
-    refused = refused_resources(ws.cib, int(ws.now)) if ws.undefended else ()
-    parent = output.element("reason") if output.xml else None
-    inner = etree.SubElement(parent, "resources") if parent is not None and not name else parent
-    for rsc in selected:
+    selected_resources = [resources.require(ws, name)] if name else list(ws.resources)
+    refused_ids = refused_resources(ws.cib, int(ws.now)) if ws.undefended else ()
+    parent = output.add_element("reason") if output.is_xml else None
+    container = etree.SubElement(parent, "resources") if parent is not None and not name else parent
+    for rsc in selected_resources:
         active_nodes = nodes_of(rsc)
-        running = any(n.name == node for n in active_nodes) if node is not None else bool(active_nodes)
-        if node is not None and not running and not name:
+        is_running = any(n.name == node for n in active_nodes) if node is not None else bool(active_nodes)
+        if node is not None and not is_running and not name:
             continue
-        if inner is not None:
-            element = inner if name else etree.SubElement(inner, "resource", id=rsc.id)
-            if node is None or running:
-                element.set("running", "true" if running else "false")
-            if node is not None and running:
+        if container is not None:
+            element = container if name else etree.SubElement(container, "resource", id=rsc.id)
+            if node is None or is_running:
+                element.set("running", "true" if is_running else "false")
+            if node is not None and is_running:
                 element.set("host", node)
             reasons = {key: "true" for key, _ in _reasons(ws, rsc, node)}
             etree.SubElement(element, "check", {"id": rsc.top_with_bundle.id} | reasons)
             continue
-        on = f" on host {node}" if node is not None else ""
-        output.line(f"Resource {rsc.id} is {'' if running else 'not '}running{on}")
+        host_text = f" on host {node}" if node is not None else ""
+        output.print_line(f"Resource {rsc.id} is {'' if is_running else 'not '}running{host_text}")
         for _, text in _reasons(ws, rsc, node):
-            output.line(text)
-        if rsc.top_with_bundle.id in refused and not running:
-            output.line(
+            output.print_line(text)
+        if rsc.top_with_bundle.id in refused_ids and not is_running:
+            output.print_line(
                 f"Cluster does not start '{rsc.id}': two nodes without fencing and without an arbiter would both run it "
                 f"({OPTION}={REFUSED}; `quorate explain {rsc.id}` gives details)"
             )
@@ -390,10 +406,10 @@ def _reasons(ws: WorkingSet, rsc: Resource, node: str | None) -> list[tuple[str,
     """
     reasons = []
     if is_disabled(rsc):
-        stopped = rsc.target_role is Role.STOPPED
+        is_stopped = rsc.target_role is Role.STOPPED
         reasons.append(
             ("remain_stopped", f"Configuration specifies '{rsc.id}' should remain stopped")
-            if stopped
+            if is_stopped
             else ("unpromotable", f"Configuration specifies '{rsc.id}' should not be promoted")
         )
     if not all_managed(rsc):

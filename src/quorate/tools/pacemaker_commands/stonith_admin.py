@@ -5,7 +5,7 @@ from __future__ import annotations
 from lxml import etree
 
 from quorate.model.messages import protocol
-from quorate.tools.monitor.formatting import format_iso_time, format_later_resolution, plural
+from quorate.tools.monitor.formatting import format_count, format_iso_time, format_later_resolution
 
 from ..backends import Backend, open_backend
 from ..commands import agents, fencing
@@ -16,7 +16,12 @@ from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedAr
 from .output import Output, run_with_output
 from .times import check_times, option_ms
 
-_DEVICE, _QUERY, _FENCE, _MORE = "Device Definition Commands", "Queries", "Fencing Commands", "Additional Options"
+_DEVICE_GROUP, _QUERY_GROUP, _FENCING_GROUP, _ADDITIONAL_GROUP = (
+    "Device Definition Commands",
+    "Queries",
+    "Fencing Commands",
+    "Additional Options",
+)
 TABLE = OptionTable(
     "stonith_admin",
     "stonith_admin - Access the Pacemaker fencing API",
@@ -26,54 +31,87 @@ TABLE = OptionTable(
             "R register",
             "Register the named stonith device (here: configure it as a resource instead)",
             "DEVICE",
-            group=_DEVICE,
+            group=_DEVICE_GROUP,
         ),
         opt(
-            "D deregister", "De-register the named stonith device (here: remove the resource)", "DEVICE", group=_DEVICE
+            "D deregister",
+            "De-register the named stonith device (here: remove the resource)",
+            "DEVICE",
+            group=_DEVICE_GROUP,
         ),
-        opt("r register-level", "Register a stonith level (here: configure fencing-topology)", "TARGET", group=_DEVICE),
+        opt(
+            "r register-level",
+            "Register a stonith level (here: configure fencing-topology)",
+            "TARGET",
+            group=_DEVICE_GROUP,
+        ),
         opt(
             "d deregister-level",
             "Unregister a stonith level (here: configure fencing-topology)",
             "TARGET",
-            group=_DEVICE,
+            group=_DEVICE_GROUP,
         ),
-        opt("l list", "List devices that can terminate the specified host.", "HOST", group=_QUERY),
-        opt("L list-registered", "List all registered devices.", group=_QUERY),
-        opt("I list-installed", "List all installed devices.", group=_QUERY),
-        opt("s list-targets", "List the targets that can be fenced by the named device.", "DEVICE", group=_QUERY),
-        opt("M metadata", "Show agent metadata. Requires: --agent.", group=_QUERY),
-        opt("Q query", "Check the named device's status.", "DEVICE", group=_QUERY),
+        opt("l list", "List devices that can terminate the specified host.", "HOST", group=_QUERY_GROUP),
+        opt("L list-registered", "List all registered devices.", group=_QUERY_GROUP),
+        opt("I list-installed", "List all installed devices.", group=_QUERY_GROUP),
+        opt("s list-targets", "List the targets that can be fenced by the named device.", "DEVICE", group=_QUERY_GROUP),
+        opt("M metadata", "Show agent metadata. Requires: --agent.", group=_QUERY_GROUP),
+        opt("Q query", "Check the named device's status.", "DEVICE", group=_QUERY_GROUP),
         opt(
             "H history",
             "Show last successful fencing operation for named node (or '*' for all nodes). Optional: --cleanup, "
             "--quiet, --verbose (show all recorded and pending operations), --broadcast",
             "NODE",
-            group=_QUERY,
+            group=_QUERY_GROUP,
         ),
-        opt("h last", "Indicate when the named node was last fenced.", "NODE", group=_QUERY),
-        opt("K validate", "Validate a fence device configuration. Requires: --agent.", group=_QUERY),
-        opt("F fence", "Fence named host. Optional: --timeout, --tolerance, --delay.", "HOST", group=_FENCE),
-        opt("U unfence", "Unfence named host. Optional: --timeout, --tolerance, --delay.", "HOST", group=_FENCE),
-        opt("B reboot", "Reboot named host. Optional: --timeout, --tolerance, --delay.", "HOST", group=_FENCE),
-        opt("C confirm", "Tell cluster that named host is now safely down. Optional: --force.", "HOST", group=_FENCE),
-        opt("force", "With --confirm: even if something shows that the host is alive.", group=_FENCE),
-        opt("c cleanup", "Cleanup wherever appropriate. Requires --history.", group=_MORE),
-        opt("b broadcast", "Broadcast wherever appropriate (the history is the same on all nodes).", group=_MORE),
-        opt("a agent", "The agent to use (for example, fence_xvm; with --metadata, --validate).", "AGENT", group=_MORE),
-        opt("o option", "Specify a device configuration parameter as NAME=VALUE", "PARAM", group=_MORE),
-        opt("e env-option", "Specify a device configuration parameter by environment variable", "PARAM", group=_MORE),
-        opt("T tag", "Identify fencing operations in logs with the specified tag", "TAG", group=_MORE),
-        opt("v device", "Device ID", "DEVICE", group=_MORE),
-        opt("i index", "The stonith level (1-9)", "LEVEL", group=_MORE),
-        opt("t timeout", "Operation timeout in seconds (default 120)", "SECONDS", group=_MORE),
-        opt("y delay", "Apply a fencing delay in seconds.", "SECONDS", group=_MORE),
-        opt("n as-node-id", "(Advanced) The supplied node is the corosync node ID (with --last).", group=_MORE),
+        opt("h last", "Indicate when the named node was last fenced.", "NODE", group=_QUERY_GROUP),
+        opt("K validate", "Validate a fence device configuration. Requires: --agent.", group=_QUERY_GROUP),
+        opt("F fence", "Fence named host. Optional: --timeout, --tolerance, --delay.", "HOST", group=_FENCING_GROUP),
+        opt(
+            "U unfence", "Unfence named host. Optional: --timeout, --tolerance, --delay.", "HOST", group=_FENCING_GROUP
+        ),
+        opt("B reboot", "Reboot named host. Optional: --timeout, --tolerance, --delay.", "HOST", group=_FENCING_GROUP),
+        opt(
+            "C confirm",
+            "Tell cluster that named host is now safely down. Optional: --force.",
+            "HOST",
+            group=_FENCING_GROUP,
+        ),
+        opt("force", "With --confirm: even if something shows that the host is alive.", group=_FENCING_GROUP),
+        opt("c cleanup", "Cleanup wherever appropriate. Requires --history.", group=_ADDITIONAL_GROUP),
+        opt(
+            "b broadcast",
+            "Broadcast wherever appropriate (the history is the same on all nodes).",
+            group=_ADDITIONAL_GROUP,
+        ),
+        opt(
+            "a agent",
+            "The agent to use (for example, fence_xvm; with --metadata, --validate).",
+            "AGENT",
+            group=_ADDITIONAL_GROUP,
+        ),
+        opt("o option", "Specify a device configuration parameter as NAME=VALUE", "PARAM", group=_ADDITIONAL_GROUP),
+        opt(
+            "e env-option",
+            "Specify a device configuration parameter by environment variable",
+            "PARAM",
+            group=_ADDITIONAL_GROUP,
+        ),
+        opt("T tag", "Identify fencing operations in logs with the specified tag", "TAG", group=_ADDITIONAL_GROUP),
+        opt("v device", "Device ID", "DEVICE", group=_ADDITIONAL_GROUP),
+        opt("i index", "The stonith level (1-9)", "LEVEL", group=_ADDITIONAL_GROUP),
+        opt("t timeout", "Operation timeout in seconds (default 120)", "SECONDS", group=_ADDITIONAL_GROUP),
+        opt("y delay", "Apply a fencing delay in seconds.", "SECONDS", group=_ADDITIONAL_GROUP),
+        opt(
+            "n as-node-id",
+            "(Advanced) The supplied node is the corosync node ID (with --last).",
+            group=_ADDITIONAL_GROUP,
+        ),
         opt(
             "tolerance",
             "(Advanced) Do nothing if an equivalent --fence request succeeded less than this many seconds earlier",
             "SECONDS",
-            group=_MORE,
+            group=_ADDITIONAL_GROUP,
         ),
         opt("q quiet", "Be less descriptive in output.", group="Application Options"),
         *APPLICATION_OPTIONS,
@@ -105,7 +143,7 @@ _UNSUPPORTED_HINTS = {
     "deregister-level": "Levels are part of the configuration: change fencing_topology for {} with `crm configure edit` (or cibadmin)",
 }
 _ACTIONS = {"fence": "off", "unfence": "on", "reboot": "reboot"}
-TIMEOUT_MS = 120_000
+DEFAULT_TIMEOUT_MS = 120_000
 NO_DELAYS = -1  # --delay=-1 also disables the delays configured on the devices
 
 
@@ -122,7 +160,7 @@ def _run(call: Invocation, parsed: ParsedArgs, output: Output) -> int:
     _refuse_ambiguous(parsed)
     kind, value = command
     if kind == "list-installed":
-        return _print_names(output, agents.agents(call.environ, "stonith"), "installed fence device", count=False)
+        return _print_names(output, agents.agents(call.environ, "stonith"), "installed fence device", with_count=False)
     if kind == "metadata":
         return _print_metadata(call, parsed, output)
     if kind == "validate":
@@ -134,18 +172,18 @@ def _run(call: Invocation, parsed: ParsedArgs, output: Output) -> int:
         if kind in _ACTIONS:
             return _fence(parsed, backend, kind, value)
         if kind == "confirm":
-            is_quiet = "quiet" in parsed or output.xml
-            cost = "" if is_quiet else fencing.false_confirmation_warning(backend, value)
+            is_quiet = "quiet" in parsed or output.is_xml
+            warning = "" if is_quiet else fencing.false_confirmation_warning(backend, value)
             fencing.confirm(backend, value, forced="force" in parsed)
             if not is_quiet:
-                output.line(f"{value} counts as off now: what it ran may start on the other nodes")
-            if cost:
-                output.line(cost)
+                output.print_line(f"{value} counts as off now: what it ran may start on the other nodes")
+            if warning:
+                output.print_line(warning)
             return 0
         if kind == "history" and not backend.live:
             raise CommandFailed(Exit.DISCONNECT, "This needs a running cluster; CIB_file or CIB_shadow is set")
         if kind == "history":
-            return _history(parsed, output, backend, value)
+            return _run_history_command(parsed, output, backend, value)
         if kind == "last":
             return _print_last_fenced(
                 output, backend, _node_name_for_id(backend, value) if "as-node-id" in parsed else value
@@ -155,9 +193,9 @@ def _run(call: Invocation, parsed: ParsedArgs, output: Output) -> int:
         if kind == "list-targets":
             fencing.require_device(backend, value)
             names = [n.name for n in backend.status(cib=False).nodes if value in fencing.devices(backend, n.name)]
-            return _print_names(output, names, "fence target", count=False)
+            return _print_names(output, names, "fence target", with_count=False)
         return _print_names(
-            output, fencing.devices(backend, value if kind == "list" else None), "fence device", count=True
+            output, fencing.devices(backend, value if kind == "list" else None), "fence device", with_count=True
         )
     except CommandFailed as failure:
         if kind == "query" and failure.code == Exit.NOSUCH:
@@ -173,22 +211,22 @@ def _refuse_ambiguous(parsed: ParsedArgs) -> None:
     No node is fenced or confirmed as down if there is a stray argument or more than one fencing request.
     """
     requests = list(dict.fromkeys(f"--{key} {value}" for key, value in parsed.items if key in (*_ACTIONS, "confirm")))
-    if requests and parsed.words:
-        raise CommandFailed(Exit.USAGE, f"{parsed.words[0]!r} belongs to no option; nothing was done")
+    if requests and parsed.positionals:
+        raise CommandFailed(Exit.USAGE, f"{parsed.positionals[0]!r} belongs to no option; nothing was done")
     if len(requests) > 1:
         raise CommandFailed(Exit.USAGE, f"{' and '.join(requests)}: give one at a time; nothing was done")
 
 
-def _print_names(output: Output, names: list[str], noun: str, *, count: bool) -> int:
-    if output.xml:
-        parent = output.element("list", name=f"{noun}s", count=str(len(names)))
+def _print_names(output: Output, names: list[str], noun: str, *, with_count: bool) -> int:
+    if output.is_xml:
+        parent = output.add_element("list", name=f"{noun}s", count=str(len(names)))
         for name in names:
             etree.SubElement(parent, "item", name=noun.rpartition(" ")[2]).text = name
         return 0
     for name in names:
-        output.line(name)
-    if count:
-        output.line(f"{plural(len(names), noun)} found")
+        output.print_line(name)
+    if with_count:
+        output.print_line(f"{format_count(len(names), noun)} found")
     return 0
 
 
@@ -201,8 +239,8 @@ def _agent_name(parsed: ParsedArgs) -> str:
 
 def _print_metadata(call: Invocation, parsed: ParsedArgs, output: Output) -> int:
     text = agents.metadata(call.environ, f"stonith:{_agent_name(parsed)}")
-    if output.xml:
-        output.element("metadata").text = etree.CDATA(text)
+    if output.is_xml:
+        output.add_element("metadata").text = etree.CDATA(text)
     else:
         call.out.write(text if text.endswith("\n") else text + "\n")
     return 0
@@ -211,35 +249,37 @@ def _print_metadata(call: Invocation, parsed: ParsedArgs, output: Output) -> int
 def _validate(call: Invocation, parsed: ParsedArgs, output: Output) -> int:
     """Have the fence agent validate the parameters. The cluster is neither queried nor changed."""
     agent, parameters = _agent_name(parsed), _parameters(call, parsed)
-    result = fencing.run_agent(agent, "validate-all", parameters, option_ms(parsed, "timeout", TIMEOUT_MS) / 1000)
-    valid = result.rc == 0
-    if output.xml:
-        parent = output.element("validate", agent=agent, valid=str(valid).lower())
+    result = fencing.run_agent(
+        agent, "validate-all", parameters, option_ms(parsed, "timeout", DEFAULT_TIMEOUT_MS) / 1000
+    )
+    is_valid = result.rc == 0
+    if output.is_xml:
+        parent = output.add_element("validate", agent=agent, valid=str(is_valid).lower())
         command = etree.SubElement(parent, "command", code=str(1 if result.rc is None else result.rc))
         for source, text in (("stdout", result.output), ("stderr", result.errors)):
             if text:
                 etree.SubElement(command, "output", source=source).text = text
     elif "quiet" not in parsed:
-        output.line(f"Validation of {agent} {'succeeded' if valid else 'failed'}")
+        output.print_line(f"Validation of {agent} {'succeeded' if is_valid else 'failed'}")
         for text in (result.output, result.errors):
             if text:
-                output.lines(text)
-    return 0 if valid else int(Exit.ERROR)
+                output.print_lines(text)
+    return 0 if is_valid else int(Exit.ERROR)
 
 
 def _parameters(call: Invocation, parsed: ParsedArgs) -> dict[str, str]:
     """Return the device parameters from -o NAME=VALUE, and from -e NAME, whose value is in OCF_RESKEY_NAME."""
     values: dict[str, str] = {}
-    for text in parsed.all("option"):
+    for text in parsed.get_all("option"):
         name, equals, value = text.partition("=")
         if not equals or not name:
             raise CommandFailed(Exit.USAGE, f"--option {text!r} is not NAME=VALUE")
         values[name] = value
-    for name in parsed.all("env-option"):
-        env = call.environ.get(f"OCF_RESKEY_{name}")
-        if env is None:
+    for name in parsed.get_all("env-option"):
+        env_value = call.environ.get(f"OCF_RESKEY_{name}")
+        if env_value is None:
             raise CommandFailed(Exit.USAGE, f"--env-option {name}: OCF_RESKEY_{name} is not set")
-        values[name] = env
+        values[name] = env_value
     return values
 
 
@@ -247,9 +287,11 @@ def _query(parsed: ParsedArgs, backend: Backend, device: str) -> int:
     """Check a device by running its monitor action on this node. If that is not possible, only check that it is
     registered.
     """
-    result = fencing.query(backend, device, option_ms(parsed, "timeout", TIMEOUT_MS) / 1000)
+    result = fencing.monitor_device(backend, device, option_ms(parsed, "timeout", DEFAULT_TIMEOUT_MS) / 1000)
     if result is not None and result.rc != 0:
-        raise CommandFailed(Exit.TIMEOUT if result.rc is None else Exit.ERROR, f"{device} is not healthy: {result.reason}")
+        raise CommandFailed(
+            Exit.TIMEOUT if result.rc is None else Exit.ERROR, f"{device} is not healthy: {result.reason}"
+        )
     return 0
 
 
@@ -267,10 +309,10 @@ def _fence(parsed: ParsedArgs, backend: Backend, kind: str, target: str) -> int:
             backend,
             target,
             _ACTIONS[kind],
-            timeout_ms=option_ms(parsed, "timeout", TIMEOUT_MS),
+            timeout_ms=option_ms(parsed, "timeout", DEFAULT_TIMEOUT_MS),
             tolerance_ms=option_ms(parsed, "tolerance", 0),
             delay_ms=NO_DELAYS if parsed.get("delay") == "-1" else option_ms(parsed, "delay", 0),
-            tag=parsed.text("tag"),
+            tag=parsed.get_text("tag"),
         )
     except CommandFailed as failure:
         if failure.code == Exit.DISCONNECT:
@@ -299,46 +341,46 @@ def _format_event(record: protocol.FenceRecord, *, full: bool) -> str:
     return f"{record.action} of {record.target} {state}: {', '.join(parts)}"
 
 
-def _history(parsed: ParsedArgs, output: Output, backend: Backend, value: str) -> int:
+def _run_history_command(parsed: ParsedArgs, output: Output, backend: Backend, value: str) -> int:
     target = None if value in ("*", "") else value
     if "cleanup" in parsed:
         fencing.clear_history(backend, target)
-        if not output.xml:
-            output.line(f"cleaning up fencing-history for node {target or '*'}")
+        if not output.is_xml:
+            output.print_line(f"cleaning up fencing-history for node {target or '*'}")
         return 0
-    if "broadcast" in parsed and "quiet" not in parsed and not output.xml:
-        output.line("gather fencing-history from all nodes")
+    if "broadcast" in parsed and "quiet" not in parsed and not output.is_xml:
+        output.print_line("gather fencing-history from all nodes")
     records = all_records = fencing.history(backend, target)
-    full = "verbose" in parsed or output.xml
-    if not full:
+    is_verbose = "verbose" in parsed or output.is_xml
+    if not is_verbose:
         latest: dict[str, protocol.FenceRecord] = {}
         for record in records:
             if record.state == "success":
                 latest.setdefault(record.target, record)
         records = list(latest.values())
-    if output.xml:
-        parent = output.element("list", name="fencing history", count=str(len(records)))
+    if output.is_xml:
+        parent = output.add_element("list", name="fencing history", count=str(len(records)))
         for record in records:
             add_fence_element(parent, record)
         return 0
     for record in records:
-        output.line(
+        output.print_line(
             str(record.ended_at)
             if "quiet" in parsed
-            else _format_event(record, full=full) + format_later_resolution(record, all_records)
+            else _format_event(record, full=is_verbose) + format_later_resolution(record, all_records)
         )
     if "quiet" not in parsed:
-        output.line(f"{plural(len(records), 'event')} found")
+        output.print_line(f"{format_count(len(records), 'event')} found")
     return 0
 
 
 def _print_last_fenced(output: Output, backend: Backend, target: str) -> int:
     successes = [r for r in fencing.history(backend, target) if r.state == "success"]
-    if output.xml:
+    if output.is_xml:
         if successes:
-            output.element("last-fenced", target=target, when=format_iso_time(successes[0].ended_at))
+            output.add_element("last-fenced", target=target, when=format_iso_time(successes[0].ended_at))
     elif successes:
-        output.line(f"Node {target} last fenced at: {format_iso_time(successes[0].ended_at)}")
+        output.print_line(f"Node {target} last fenced at: {format_iso_time(successes[0].ended_at)}")
     else:
-        output.line(f"Node {target} has never been fenced")
+        output.print_line(f"Node {target} has never been fenced")
     return 0

@@ -12,13 +12,20 @@ from pathlib import Path
 
 from quorate.model.access.rules import Listener, Role, Rule, Share
 from quorate.model.access.table import LISTENERS, MANAGER
-from quorate.model.messages.permissions import ROWS, format_grants
+from quorate.model.messages.permissions import REQUEST_RIGHTS, format_grants
 
-_HEAD = ("Request", "root, hacluster", "member of haclient, lists off", "reader", "limited operator", "other user")
+_COLUMN_TITLES = (
+    "Request",
+    "root, hacluster",
+    "member of haclient, lists off",
+    "reader",
+    "limited operator",
+    "other user",
+)
 
 
-def format_manager() -> str:
-    return _format_table(_HEAD, ((row.what, *format_grants(row)) for row in ROWS))
+def format_manager_table() -> str:
+    return _format_table(_COLUMN_TITLES, ((row.description, *format_grants(row)) for row in REQUEST_RIGHTS))
 
 
 def format_other_sockets() -> str:
@@ -34,16 +41,16 @@ def format_limits() -> str:
     return _format_table(("Socket", "What", "root", "Each other user", "Other users together"), rows)
 
 
-def page(text: str) -> str:
+def update_page(text: str) -> str:
     """Return the page `text` with its generated tables brought up to date."""
-    for name, part in (
-        ("requests", format_manager()),
+    for name, table in (
+        ("requests", format_manager_table()),
         ("sockets", format_other_sockets()),
         ("limits", format_limits()),
     ):
         begin, end = f"<!-- {name}: written by `make docs` -->\n", f"<!-- end of {name} -->\n"
-        before, _, rest = text.partition(begin)
-        text = f"{before}{begin}{part}{end}{rest.partition(end)[2]}"
+        text_before, _, rest = text.partition(begin)
+        text = f"{text_before}{begin}{table}{end}{rest.partition(end)[2]}"
     return text
 
 
@@ -60,10 +67,10 @@ def _format_roles(rule: Rule) -> str:
     return ", ".join(role.value + (share if role is Role.RESTRICTED else "") for role in Role if role in rule.roles)
 
 
-def _format_table(head: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
-    return "".join(f"| {' | '.join(row)} |\n" for row in (head, ("---",) * len(head), *rows))
+def _format_table(column_titles: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
+    return "".join(f"| {' | '.join(row)} |\n" for row in (column_titles, ("---",) * len(column_titles), *rows))
 
 
 if __name__ == "__main__":
     path = Path(sys.argv[1])
-    path.write_text(page(path.read_text(encoding="utf-8")), encoding="utf-8")
+    path.write_text(update_page(path.read_text(encoding="utf-8")), encoding="utf-8")

@@ -10,9 +10,9 @@ from pathlib import Path
 
 from quorate.model.arbiters import KIND_OPTIONS, NATURES, KindOption, Nature
 from quorate.model.settings import OPTIONS, SettingsKey
-from quorate.model.settings.options import SETTABLE
+from quorate.model.settings.options import SETTABLE_KEY_NAMES
 
-_TITLES = {
+_SECTION_TITLES = {
     "": "Top of the file",
     "quorum": "`[quorum]`",
     "watchdog": "`[watchdog]`",
@@ -25,7 +25,7 @@ _TITLES = {
     "arbiters": "`[[arbiters]]`, one for each third party that helps to decide ([Arbiters](#arbiters))",
 }
 
-_HEAD = """# The configuration file quorate.toml
+_PAGE_INTRO = """# The configuration file quorate.toml
 
 This page describes the file quorate.toml and the cluster's key file, and how to change both. quorate.toml names the cluster, its
 nodes, and the links over which the nodes send heartbeats. Resources and constraints are not in this file. They are in the
@@ -90,7 +90,7 @@ devices = { n1 = "/dev/ttyS0", n2 = "/dev/ttyS0" }
 ## Keys
 """
 
-_TAIL = r"""
+_PAGE_END = r"""
 ## What must be equal on all nodes
 
 These settings must be equal on all nodes:
@@ -277,9 +277,9 @@ network need three cables.
 """
 
 
-def page() -> str:
-    parts = [_HEAD]
-    for table, title in _TITLES.items():
+def format_page() -> str:
+    parts = [_PAGE_INTRO]
+    for table, title in _SECTION_TITLES.items():
         parts.append(f"\n### {title}\n\n| Key | Value | Default | Meaning |\n|---|---|---|---|\n")
         parts.extend(_format_row(option) for option in OPTIONS if option.table == table)
     parts.append(
@@ -287,7 +287,7 @@ def page() -> str:
     )
     for kind, options in KIND_OPTIONS.items():
         parts.extend(_format_arbiter_row(kind, option) for option in options)
-    return "".join([*parts, _TAIL.replace("{settable}", ", ".join(f"`{name}`" for name in SETTABLE))])
+    return "".join([*parts, _PAGE_END.replace("{settable}", ", ".join(f"`{name}`" for name in SETTABLE_KEY_NAMES))])
 
 
 def _format_row(option: SettingsKey) -> str:
@@ -296,7 +296,7 @@ def _format_row(option: SettingsKey) -> str:
         value = ", ".join(f"`{choice}`" for choice in option.values)
     elif option.minimum is not None:
         value += f", {option.minimum} to {option.maximum}"
-    return f"| `{option.name}` | {value} | {_format_default(option)} | {option.text} |\n"
+    return f"| `{option.name}` | {value} | {_format_default(option)} | {option.description} |\n"
 
 
 def _format_arbiter_row(kind: str, option: KindOption) -> str:
@@ -321,4 +321,4 @@ def _format_default(option: SettingsKey) -> str:
 
 
 if __name__ == "__main__":
-    Path(sys.argv[1]).write_text(page())
+    Path(sys.argv[1]).write_text(format_page())

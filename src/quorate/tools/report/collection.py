@@ -25,13 +25,13 @@ import msgspec
 
 from quorate import __version__
 from quorate.model import python
-from quorate.model.files.saved_text import text_of
+from quorate.model.files.saved_text import decode_configuration
 from quorate.model.files.toml import values_of
 from quorate.model.messages import peer_requests
 from quorate.model.patterns import lazy_pattern
 from quorate.model.state.history import DIRECTORY as HISTORY
 from quorate.model.untrusted import decode_msgpack
-from quorate.tools.masks import Masks
+from quorate.tools.masks import SecretMasker
 
 from ..client import CONFIG_BYTES_MAX, RUN_DIR_DEFAULT
 from ..failure import CommandFailed
@@ -40,11 +40,11 @@ from ..invocation import Execute, capturing_invocation
 LOG_BYTES_MAX = 6 * 1024 * 1024  # per log; the newest bytes are kept
 INPUTS_BYTES_MAX = 4 * 1024 * 1024  # total size of the scheduler inputs, compressed
 INPUT_BYTES_MAX = 64 * 1024 * 1024  # size of one scheduler input, uncompressed
-PROGRAM_SECONDS = 15.0
-RECORDINGS_SECONDS = 80.0
-STATE_DEFAULT = "/var/lib/quorate"
+PROGRAM_TIMEOUT_SECONDS = 15.0
+RECORDINGS_TIMEOUT_SECONDS = 80.0
+STATE_DIR_DEFAULT = "/var/lib/quorate"
 UNIT = "quorate.service"
-MASKED_NAMES = "masked.txt"
+MASKED_NAMES_FILE = "masked.txt"
 _TIMESTAMP = lazy_pattern(r"(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d:\d\d)(?:[.,](\d{1,6}))?(Z|[+-]\d\d:?\d\d)?")
 _COMMANDS: Mapping[str, tuple[str, ...]] = {  # file name -> the quorate command whose output it holds
     "crm_mon.txt": ("crm_mon", "-1", "-rnAfot"),
@@ -59,109 +59,115 @@ _PROGRAMS: Mapping[str, tuple[str, ...]] = {  # file name -> the external progra
 }
 
 
-def collect(config: str, request: peer_requests.Collect, execute: Execute) -> dict[str, bytes]:
+def collect(config_path: str, request: peer_requests.Collect, execute: Execute) -> dict[str, bytes]:
     """Return the requested parts of the report as file name -> masked content.
 
     `config_path` is the path of the node's quorate.toml. Raises masks.MaskError.
     """
-    masks = Masks(request.masks)
-    node = _Node(config)
+    masks = SecretMasker(request.masks)
+    node = _LocalNode(config_path)
     files: dict[str, bytes] = {}
     for name, content in _collect_text_parts(node, request, execute):
-        files[name] = masks.xml(content.encode()) if name.endswith(".xml") else masks.text(content).encode()
+        files[name] = masks.mask_xml(content.encode()) if name.endswith(".xml") else masks.mask_text(content).encode()
     if _is_requested("pengine/", request):
         files.update(_collect_scheduler_inputs(node, request, masks))
     if _is_requested("recording/", request):
         files.update(_collect_recordings(node, request, masks))
-    if _is_requested(MASKED_NAMES, request):
-        files[MASKED_NAMES] = "".join(f"{name} {number}\n" for name, number in sorted(masks.counts.items())).encode()
+    if _is_requested(MASKED_NAMES_FILE, request):
+        files[MASKED_NAMES_FILE] = "".join(
+            f"{name} {number}\n" for name, number in sorted(masks.counts.items())
+        ).encode()
     return files
 
 
 def masked_names(parts: Mapping[str, bytes]) -> Counter[str] | None:
     """Return how many values a node masked in the parts that it sent, by name, or None if it did not report that."""
-    if MASKED_NAMES not in parts:
+    if MASKED_NAMES_FILE not in parts:
         return None
-    rows = [line.rpartition(" ") for line in parts[MASKED_NAMES].decode(errors="replace").splitlines()]
+    rows = [line.rpartition(" ") for line in parts[MASKED_NAMES_FILE].decode(errors="replace").splitlines()]
     return Counter({name: int(number) for name, _, number in rows if number.isdecimal()})
 
 
-class _Node:
+class _LocalNode:
     """This node's name, directories and log file, as set in its quorate.toml."""
 
-    def __init__(self, config: str) -> None:
-        self.config = config
-        self.text = ""
+    def __init__(self, config_path: str) -> None:
+        self.config_path = config_path
+        self.config_text = ""
         settings: dict[str, object] = {}
         try:
-            with open(config, "rb") as file:
-                self.text = text_of(file.read(CONFIG_BYTES_MAX))
-            settings = values_of(self.text)
+            with open(config_path, "rb") as file:
+                self.config_text = decode_configuration(file.read(CONFIG_BYTES_MAX))
+            settings = values_of(self.config_text)
         except (OSError, ValueError) as error:  # a report must also work on a broken node
-            self.text = f"{config}: {error}\n"
-        self.state = str(settings.get("state_dir") or STATE_DEFAULT)
-        self.log = str(settings.get("log_file") or "")
-        self.run = os.environ.get("QUORATE_RUN") or str(settings.get("run_dir") or RUN_DIR_DEFAULT)
+            self.config_text = f"{config_path}: {error}\n"
+        self.state_dir = str(settings.get("state_dir") or STATE_DIR_DEFAULT)
+        self.log_file = str(settings.get("log_file") or "")
+        self.run_dir = os.environ.get("QUORATE_RUN") or str(settings.get("run_dir") or RUN_DIR_DEFAULT)
         self.name = str(settings.get("node") or platform.node())
 
 
-def name_of(config: str) -> str:
+def local_node_name(config_path: str) -> str:
     """Return this node's name according to its settings."""
-    return _Node(config).name
+    return _LocalNode(config_path).name
 
 
 def _is_requested(name: str, request: peer_requests.Collect) -> bool:
     return not request.parts or name.startswith(request.parts)
 
 
-def _collect_text_parts(node: _Node, request: peer_requests.Collect, execute: Execute) -> Iterator[tuple[str, str]]:
+def _collect_text_parts(
+    node: _LocalNode, request: peer_requests.Collect, execute: Execute
+) -> Iterator[tuple[str, str]]:
     """Yield the name and text of each requested part, except scheduler inputs and recordings. The caller must mask the
     text.
     """
-    parts: dict[str, Callable[[], str]] = {
-        "log.txt": lambda: read_log(node.log, request.since, request.until),
+    collectors: dict[str, Callable[[], str]] = {
+        "log.txt": lambda: read_log(node.log_file, request.since, request.until),
         **{
             "logs/" + path.strip("/").replace("/", "_"): partial(_read_log_file, path, request.since, request.until)
             for path in request.logs
         },
         "cib.xml": lambda: _query_cib(node, execute),
         "changes.txt": lambda: _format_changes(node, request),
-        "quorate.toml": lambda: node.text,
+        "quorate.toml": lambda: node.config_text,
         "system.txt": lambda: _format_system_info(node),
         **{name: partial(_run_command, node, command, execute) for name, command in _COMMANDS.items()},
         **{name: partial(_run_program, argv) for name, argv in _PROGRAMS.items()},
     }
-    for name, part in parts.items():
+    for name, collect_part in collectors.items():
         if _is_requested(name, request):
-            yield name, part()
+            yield name, collect_part()
 
 
-def _run_command(node: _Node, command: tuple[str, ...], execute: Execute) -> str:
+def _run_command(node: _LocalNode, command: tuple[str, ...], execute: Execute) -> str:
     """Run one of quorate's own commands in this process and return its output."""
     call, out, err = capturing_invocation(
-        *command, environ={"QUORATE_RUN": node.run, "QUORATE_CONFIG": node.config, "LC_ALL": "C"}
+        *command, environ={"QUORATE_RUN": node.run_dir, "QUORATE_CONFIG": node.config_path, "LC_ALL": "C"}
     )
     code = execute(call)
     return out.getvalue() + err.getvalue() + (f"(exit code {code})\n" if code else "")
 
 
-def _query_cib(node: _Node, execute: Execute) -> str:
+def _query_cib(node: _LocalNode, execute: Execute) -> str:
     """Return the CIB as `cibadmin -Q` prints it. If that fails, return an empty CIB with the error in a comment."""
     call, out, err = capturing_invocation(
-        "cibadmin", "-Q", environ={"QUORATE_RUN": node.run, "QUORATE_CONFIG": node.config}
+        "cibadmin", "-Q", environ={"QUORATE_RUN": node.run_dir, "QUORATE_CONFIG": node.config_path}
     )
     if execute(call) == 0:
         return out.getvalue()
     return f"<!-- {err.getvalue().strip().replace('--', '- -')} -->\n<cib/>"
 
 
-def _format_changes(node: _Node, request: peer_requests.Collect) -> str:
+def _format_changes(node: _LocalNode, request: peer_requests.Collect) -> str:
     """Return the configuration changes in the requested period, with their authors."""
     from quorate.tools.history import reader as book
     from quorate.tools.history import text
 
     try:
-        lines = text.format_period(book.ConfigurationHistory(Path(node.state) / HISTORY), request.since, request.until)
+        lines = text.format_period(
+            book.ConfigurationHistory(Path(node.state_dir) / HISTORY), request.since, request.until
+        )
     except CommandFailed as failure:
         return f"{failure.message}\n"
     return "".join(f"{line}\n" for line in lines)
@@ -177,7 +183,7 @@ def _run_program(argv: tuple[str, ...]) -> str:
             capture_output=True,
             text=True,
             errors="replace",
-            timeout=PROGRAM_SECONDS,
+            timeout=PROGRAM_TIMEOUT_SECONDS,
             check=False,
             stdin=subprocess.DEVNULL,
         )
@@ -186,7 +192,7 @@ def _run_program(argv: tuple[str, ...]) -> str:
     return process.stdout + process.stderr
 
 
-def _format_system_info(node: _Node) -> str:
+def _format_system_info(node: _LocalNode) -> str:
     with open("/proc/uptime", encoding="ascii", errors="replace") as file:
         uptime = file.read().split()[0]
     now = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime())
@@ -198,9 +204,11 @@ def _format_system_info(node: _Node) -> str:
     )
 
 
-def _collect_scheduler_inputs(node: _Node, request: peer_requests.Collect, masks: Masks) -> Iterator[tuple[str, bytes]]:
+def _collect_scheduler_inputs(
+    node: _LocalNode, request: peer_requests.Collect, masks: SecretMasker
+) -> Iterator[tuple[str, bytes]]:
     """Yield the masked scheduler inputs of the requested period, newest first, until the size limit is reached."""
-    directory = os.path.join(node.state, "pengine")
+    directory = os.path.join(node.state_dir, "pengine")
     try:
         entries = [entry for entry in os.scandir(directory) if entry.name.startswith("pe-")]
     except FileNotFoundError:
@@ -216,37 +224,43 @@ def _collect_scheduler_inputs(node: _Node, request: peer_requests.Collect, masks
             try:
                 data = bz2.BZ2Decompressor().decompress(data, INPUT_BYTES_MAX)
             except OSError:
-                yield f"pengine/{entry.name}.DAMAGED", b"This file cannot be decompressed; the original is on the node.\n"
+                yield (
+                    f"pengine/{entry.name}.DAMAGED",
+                    b"This file cannot be decompressed; the original is on the node.\n",
+                )
                 continue
-        packed = bz2.compress(masks.xml(data))
-        bytes_left -= len(packed)
+        compressed_input = bz2.compress(masks.mask_xml(data))
+        bytes_left -= len(compressed_input)
         if bytes_left < 0:
-            yield "pengine/LEFT_OUT", b"This period has more scheduler inputs than fit into a report; they are on the node.\n"
+            yield (
+                "pengine/LEFT_OUT",
+                b"This period has more scheduler inputs than fit into a report; they are on the node.\n",
+            )
             return
-        yield "pengine/" + entry.name.removesuffix(".bz2") + ".bz2", packed
+        yield "pengine/" + entry.name.removesuffix(".bz2") + ".bz2", compressed_input
 
 
-def _collect_recordings(node: _Node, request: peer_requests.Collect, masks: Masks) -> dict[str, bytes]:
+def _collect_recordings(node: _LocalNode, request: peer_requests.Collect, masks: SecretMasker) -> dict[str, bytes]:
     """Collect the recordings in a child process, because masking them can take long and this process has other requests
     to serve.
     """
-    encoded_request = msgspec.msgpack.encode((node.state, request.since, request.until, request.masks))
+    encoded_request = msgspec.msgpack.encode((node.state_dir, request.since, request.until, request.masks))
     try:
         process = subprocess.run(
             python.module("quorate.tools.report.recordings"),
             input=encoded_request,
             capture_output=True,
-            timeout=RECORDINGS_SECONDS,
+            timeout=RECORDINGS_TIMEOUT_SECONDS,
             check=True,
         )
         files, counts = decode_msgpack(process.stdout, tuple[dict[str, bytes], dict[str, int]])
     except subprocess.TimeoutExpired:
         return {
-            "recording/LEFT_OUT": f"It took more than {RECORDINGS_SECONDS:g} s; make a report for a shorter period.\n".encode()
+            "recording/LEFT_OUT": f"It took more than {RECORDINGS_TIMEOUT_SECONDS:g} s; make a report for a shorter period.\n".encode()
         }
     except (OSError, subprocess.CalledProcessError, msgspec.MsgspecError) as error:
         error_output = getattr(error, "stderr", b"") or str(error).encode()
-        return {"recording/LEFT_OUT": masks.text(error_output.decode(errors="replace")).encode()}
+        return {"recording/LEFT_OUT": masks.mask_text(error_output.decode(errors="replace")).encode()}
     masks.counts |= Counter(counts)
     return files
 
@@ -295,12 +309,12 @@ def _read_log_file(path: str, since: int, until: int) -> str:
 
 def lines_between(lines: list[str], since: int, until: int) -> Iterator[str]:
     """Yield the lines logged in a period. A line without a timestamp belongs to the line before it."""
-    inside = False
+    is_in_period = False
     for line in lines:
         at = line_timestamp(line)
         if at is not None:
-            inside = since <= at <= until
-        if inside:
+            is_in_period = since <= at <= until
+        if is_in_period:
             yield line
 
 
@@ -317,15 +331,15 @@ def line_timestamp(line: str) -> float | None:
     return at.timestamp() + float(f"0.{match[3] or 0}")
 
 
-def timeline(logs: Mapping[str, str]) -> list[tuple[float, str, str]]:
+def merge_logs(logs: Mapping[str, str]) -> list[tuple[float, str, str]]:
     """Merge the logs of all nodes into one list of (Unix seconds, node, line), sorted by time and then by node.
 
     A line without a timestamp stays after the line before it.
     """
     merged: list[tuple[float, str, int, str]] = []
     for node, text in logs.items():
-        last = 0.0
+        last_timestamp = 0.0
         for number, line in enumerate(text.splitlines()):
-            last = line_timestamp(line) or last
-            merged.append((last, node, number, line))
+            last_timestamp = line_timestamp(line) or last_timestamp
+            merged.append((last_timestamp, node, number, line))
     return [(at, node, line) for at, node, _, line in sorted(merged)]

@@ -26,22 +26,29 @@ from quorate.model.ids import SECOND
 from quorate.model.patterns import lazy_pattern
 from quorate.model.secrets import MARK
 from quorate.model.sentences import say
-from quorate.model.settings.agreed import SET
-from quorate.model.state.recording import DIRECTORY, FILE_NAME, Frames, Opening, RecordingError, decode_recording
+from quorate.model.settings.agreed import SETTINGS_SET_ID
+from quorate.model.state.recording import (
+    DIRECTORY,
+    FILE_NAME,
+    FrameEncoder,
+    RecordingError,
+    RecordingHeader,
+    decode_recording,
+)
 from quorate.model.untrusted import decode_json, decode_msgpack
-from quorate.tools.masks import HIDDEN, Masks
+from quorate.tools.masks import HIDDEN, SecretMasker
 
-BYTES_MAX = 4 * 1024 * 1024  # total size of the recordings in a report, compressed
+RECORDINGS_BYTES_MAX = 4 * 1024 * 1024  # total size of the recordings in a report, compressed
 EVENTS_MAX = 30_000  # total events in files with secrets; masking takes about a millisecond per event
 _TOO_MANY_NOTE = b"This period has more recordings than fit into a report. Choose a shorter period (--from, --to); they are on the node.\n"
-_FRAME_EVENTS = 5_000
-_PROGRAM = lazy_pattern(r"""("(?:command|url)":)("(?:[^"\\]|\\.)*")""")  # a command or URL field in JSON
+_EVENTS_PER_FRAME = 5_000
+_COMMAND_OR_URL_FIELD = lazy_pattern(r"""("(?:command|url)":)("(?:[^"\\]|\\.)*")""")  # a command or URL field in JSON
 # in addition to the characters that XML always escapes
 _ATTRIBUTE_ESCAPES = {'"': "&quot;", "\n": "&#10;", "\r": "&#13;", "\t": "&#9;"}
 _LEAK_CHECK_LENGTH_MIN = 8  # secrets of at least this length are searched for in the output
 
 
-class PlaceholderMasks(Masks):
+class PlaceholderMasker(SecretMasker):
     """A masker that gives each secret value its own placeholder, so that a password change is still visible as a
     change.
 
@@ -51,33 +58,33 @@ class PlaceholderMasks(Masks):
 
     def __init__(self, names: tuple[str, ...] = ()) -> None:
         super().__init__(names)
-        self._marks: dict[str, str] = {}  # secret value -> its placeholder
-        self._issued_marks: set[str] = set()  # used only for membership tests
+        self._placeholders: dict[str, str] = {}  # secret value -> its placeholder
+        self._issued_placeholders: set[str] = set()  # used only for membership tests
 
-    def instead(self, name: str, value: str) -> str:
+    def mask_secret(self, name: str, value: str) -> str:
         """Return the placeholder for the value of the secret `name`."""
         return self._mask_value(name, value)
 
     def _mask_value(self, name: str, value: str) -> str:
-        if not value or value in self._issued_marks or value.startswith((MARK, HIDDEN)):
+        if not value or value in self._issued_placeholders or value.startswith((MARK, HIDDEN)):
             return value
-        if value not in self._marks:
+        if value not in self._placeholders:
             super()._mask_value(name, value)  # counts the masked value
-            mark = f"*{len(self._marks) + 1}".rjust(len(escape(value, _ATTRIBUTE_ESCAPES).encode()), "*")
-            self._marks[value] = mark
-            self._issued_marks.add(mark)
-        return self._marks[value]
+            placeholder = f"*{len(self._placeholders) + 1}".rjust(len(escape(value, _ATTRIBUTE_ESCAPES).encode()), "*")
+            self._placeholders[value] = placeholder
+            self._issued_placeholders.add(placeholder)
+        return self._placeholders[value]
 
-    def xml(self, data: bytes) -> bytes:
+    def mask_xml(self, data: bytes) -> bytes:
         """Return an XML document with its secrets masked. If there is nothing to mask, return `data` unchanged."""
         root = etree.fromstring(
             data, etree.XMLParser(resolve_entities=False, no_network=True, load_dtd=False, huge_tree=True)
         )
-        before = etree.tostring(root)
+        original_xml = etree.tostring(root)
         for element in root.iter():
             self._mask_element(element)
-        after: bytes = etree.tostring(root, encoding="utf-8", xml_declaration=False)
-        return data if etree.tostring(root) == before else after
+        masked_xml: bytes = etree.tostring(root, encoding="utf-8", xml_declaration=False)
+        return data if etree.tostring(root) == original_xml else masked_xml
 
     def _mask_element(self, element: etree._Element) -> None:
         """Mask the secrets in one element.
@@ -86,50 +93,52 @@ class PlaceholderMasks(Masks):
         may contain a password, are masked. In a CIB patch, the name of a changed nvpair is not in the `change-attr`
         element but in the `change-result` next to it.
         """
-        if element.get("name") == SET:
+        if element.get("name") == SETTINGS_SET_ID:
             self._mask_settings(element)
             return
         if element.tag == "change-attr" and element.get("name") == "value":
             change = next(element.iterancestors("change"), None)
             pair = change.find("change-result/nvpair") if change is not None else None
             name, value = "" if pair is None else pair.get("name") or "", element.get("value")
-            if name == SET:
+            if name == SETTINGS_SET_ID:
                 self._mask_settings(element)
             elif value is not None:
-                element.set("value", self.instead(name, value) if self.hides(name) else self.text(value))
+                element.set("value", self.mask_secret(name, value) if self.is_secret(name) else self.mask_text(value))
             return
         super()._mask_element(element)
 
     def _mask_settings(self, element: etree._Element) -> None:
         if (value := element.get("value")) is not None:
-            element.set("value", _PROGRAM.sub(self._mask_program_field, value))
+            element.set("value", _COMMAND_OR_URL_FIELD.sub(self._mask_program_field, value))
 
     def _mask_program_field(self, match: re.Match[str]) -> str:
-        return match[1] + msgspec.json.encode(self.text(decode_json(match[2], str))).decode()
+        return match[1] + msgspec.json.encode(self.mask_text(decode_json(match[2], str))).decode()
 
     def has_leak(self, data: bytes) -> bool:
         """Return whether a secret still appears in `data`. Values that are short or could be an ordinary word are not
         searched for.
         """
         distinctive_values = (
-            value for value in self._marks if len(value) >= _LEAK_CHECK_LENGTH_MIN and not value.isalpha()
+            value for value in self._placeholders if len(value) >= _LEAK_CHECK_LENGTH_MIN and not value.isalpha()
         )
         return any(value.encode() in data for value in distinctive_values)
 
 
-def recordings(state: Path, since: int, until: int, marks: PlaceholderMasks) -> Iterator[tuple[str, bytes]]:
+def masked_recordings(
+    state_dir: Path, since: int, until: int, masker: PlaceholderMasker
+) -> Iterator[tuple[str, bytes]]:
     """Yield the name and content of each recording in the period, newest first.
 
     A recording that cannot be included is replaced by a note that says why.
     """
-    bytes_left, events_left = BYTES_MAX, EVENTS_MAX
-    for path, data, opening in _recordings_in_period(state / DIRECTORY, since, until):
+    bytes_left, events_left = RECORDINGS_BYTES_MAX, EVENTS_MAX
+    for path, data, opening in _recordings_in_period(state_dir / DIRECTORY, since, until):
         name = f"{DIRECTORY}/{path.name}"
         if events_left <= 0:
             yield f"{DIRECTORY}/LEFT_OUT", _TOO_MANY_NOTE
             return
         try:
-            data, event_count = _mask_recording(data, opening, marks)
+            data, event_count = _mask_recording(data, opening, masker)
         except (RecordingError, MomentError, CheckpointError, Unmaskable) as error:
             yield (
                 f"{name}.LEFT_OUT",
@@ -143,12 +152,12 @@ def recordings(state: Path, since: int, until: int, marks: PlaceholderMasks) -> 
         yield name, data
 
 
-def _recordings_in_period(directory: Path, since: int, until: int) -> Iterator[tuple[Path, bytes, Opening]]:
+def _recordings_in_period(directory: Path, since: int, until: int) -> Iterator[tuple[Path, bytes, RecordingHeader]]:
     """Yield the recordings that overlap a period, newest first. Each recording lasts until the next one begins."""
     files = sorted(directory.iterdir(), reverse=True) if directory.is_dir() else []
-    ends = until
+    ends_at = until
     for path in files:
-        if ends < since or not FILE_NAME.fullmatch(path.name):
+        if ends_at < since or not FILE_NAME.fullmatch(path.name):
             continue
         try:
             data = path.read_bytes()
@@ -156,25 +165,29 @@ def _recordings_in_period(directory: Path, since: int, until: int) -> Iterator[t
         # the file was rotated away meanwhile, or has no header and is useless
         except (OSError, RecordingError):
             continue
-        begins = opening.wall_ns // SECOND
-        if begins <= until:
+        starts_at = opening.wall_ns // SECOND
+        if starts_at <= until:
             yield path, data, opening
-        ends = begins
+        ends_at = starts_at
 
 
-def _mask_recording(data: bytes, opening: Opening, marks: PlaceholderMasks) -> tuple[bytes, int]:
+def _mask_recording(data: bytes, opening: RecordingHeader, masker: PlaceholderMasker) -> tuple[bytes, int]:
     """Return the recording with its secrets masked, and the number of events that had to be replayed to do so."""
-    recorded_events, damage = _decode_events(data)
-    masked_recording = mask_recording(opening.checkpoint, recorded_events, marks)
+    recorded_events, trailer = _decode_events(data)
+    masked_recording = mask_recording(opening.checkpoint, recorded_events, masker)
     if masked_recording is None:
         return data, 0
-    start, events = masked_recording
-    frames = Frames()
-    pieces = [msgspec.msgpack.encode(events[at : at + _FRAME_EVENTS]) for at in range(0, len(events), _FRAME_EVENTS)]
-    if marks.has_leak(start) or any(map(marks.has_leak, pieces)):
+    checkpoint, events = masked_recording
+    frames = FrameEncoder()
+    encoded_batches = [
+        msgspec.msgpack.encode(events[at : at + _EVENTS_PER_FRAME]) for at in range(0, len(events), _EVENTS_PER_FRAME)
+    ]
+    if masker.has_leak(checkpoint) or any(map(masker.has_leak, encoded_batches)):
         raise Unmaskable(say("recordings.secret-left"))
-    packed = frames.begin(msgspec.structs.replace(opening, checkpoint=start)) + b"".join(map(frames.frame, pieces))
-    return packed + damage, len(events)
+    masked_data = frames.begin(msgspec.structs.replace(opening, checkpoint=checkpoint)) + b"".join(
+        map(frames.encode_frame, encoded_batches)
+    )
+    return masked_data + trailer, len(events)
 
 
 def _decode_events(data: bytes) -> tuple[list[RecordedEvent], bytes]:
@@ -194,10 +207,10 @@ def _decode_events(data: bytes) -> tuple[list[RecordedEvent], bytes]:
 
 def main() -> None:
     os.nice(19)
-    state, since, until, names = decode_msgpack(sys.stdin.buffer.read(), tuple[str, int, int, tuple[str, ...]])
-    marks = PlaceholderMasks(names)
-    files = dict(recordings(Path(state), since, until, marks))
-    sys.stdout.buffer.write(msgspec.msgpack.encode((files, marks.counts)))
+    state_dir, since, until, names = decode_msgpack(sys.stdin.buffer.read(), tuple[str, int, int, tuple[str, ...]])
+    masker = PlaceholderMasker(names)
+    files = dict(masked_recordings(Path(state_dir), since, until, masker))
+    sys.stdout.buffer.write(msgspec.msgpack.encode((files, masker.counts)))
 
 
 if __name__ == "__main__":

@@ -37,10 +37,10 @@ from quorate.tools.node_files import is_running, read_keys
 from ..installation import accounts
 from . import corosync, networkd
 
-TRIAL_SECONDS = 10.0  # time allowed for testing the arbiters, in addition to their own timeout
+ARBITER_TEST_SECONDS = 10.0  # time allowed for testing the arbiters, in addition to their own timeout
 SOCKET_PATH_MAX = 107  # sun_path, unix(7)
 PORT_IN_USE = "machine.port-in-use"
-IsOwn = Callable[[str, int], bool]  # (address, port) -> whether this node's own stack has bound it
+IsOwnPort = Callable[[str, int], bool]  # (address, port) -> whether this node's own stack has bound it
 
 
 def examine(settings: Settings) -> Iterator[MachineProblem]:
@@ -79,13 +79,13 @@ def _examine_permissions(settings: Settings) -> Iterator[MachineProblem]:
     root.
     """
     source = Path(settings.source).absolute()
-    for path in _with_directories(source):
+    for path in _path_and_ancestors(source):
         if writers := other_writers(path):
             yield MachineProblem(
                 fatal=False,
                 place=str(path),
                 said=say("machine.names-commands", who=writers),
-                lines=_restrict_commands(path),
+                lines=_permission_fix_commands(path),
             )
 
 
@@ -94,22 +94,22 @@ def _examine_accounts(settings: Settings) -> Iterator[MachineProblem]:
 
     Without them, users cannot be granted permissions, and network-facing processes run under a UID that has no name.
     """
-    needed = {accounts.GROUP, accounts.ADMINISTRATOR}
-    needed |= {CONSOLE} if settings.console.is_enabled else set()
-    needed |= {ANSWERS} if settings.alerts.listen else set()
-    needed |= {ETCD} if settings.store.listen else set()
-    if names := tuple(account.name for account in accounts.missing_accounts() if account.name in needed):
+    required_accounts = {accounts.GROUP, accounts.ADMINISTRATOR}
+    required_accounts |= {CONSOLE} if settings.console.is_enabled else set()
+    required_accounts |= {ANSWERS} if settings.alerts.listen else set()
+    required_accounts |= {ETCD} if settings.store.listen else set()
+    if names := tuple(account.name for account in accounts.missing_accounts() if account.name in required_accounts):
         problem = with_remedy(say("machine.no-accounts", names=names), say("machine.make-accounts"))
         yield MachineProblem(fatal=False, place="/etc/passwd, /etc/group", said=problem)
 
 
-def _with_directories(path: Path) -> tuple[Path, ...]:
+def _path_and_ancestors(path: Path) -> tuple[Path, ...]:
     """Return the path's real target and all ancestors of both. Write access to any of them allows replacing the target."""
-    real = Path(os.path.realpath(path))
-    return tuple(dict.fromkeys((real, *real.parents, *path.parents)))
+    real_path = Path(os.path.realpath(path))
+    return tuple(dict.fromkeys((real_path, *real_path.parents, *path.parents)))
 
 
-def _restrict_commands(path: Path) -> tuple[str, ...]:
+def _permission_fix_commands(path: Path) -> tuple[str, ...]:
     """Return the shell commands that make `path` writable only by root."""
     return f"chown root {shlex.quote(str(path))}", f"chmod go-w {shlex.quote(str(path))}"
 
@@ -159,9 +159,9 @@ def _examine_key(settings: Settings) -> Iterator[MachineProblem]:
 
 
 def _examine_links(settings: Settings) -> Iterator[MachineProblem]:
-    running = is_running(settings) or (settings.engine == "corosync" and locations.is_corosync_running())
+    is_stack_running = is_running(settings) or (settings.engine == "corosync" and locations.is_corosync_running())
     for link in settings.my_links:
-        yield from examine_link(settings, link, lambda address, port: running)
+        yield from examine_link(settings, link, lambda address, port: is_stack_running)
 
 
 def relax_for_startup(settings: Settings, problems: Iterable[MachineProblem]) -> list[MachineProblem]:
@@ -186,7 +186,7 @@ def _link_location(settings: Settings, link: Link) -> str:
     return f"{settings.source}: link {link.name}"
 
 
-def examine_link(settings: Settings, link: Link, is_own: IsOwn) -> Iterator[MachineProblem]:
+def examine_link(settings: Settings, link: Link, is_own: IsOwnPort) -> Iterator[MachineProblem]:
     """Check this node's end of a link. `is_own` returns whether a port that is in use is bound by this node's own
     stack.
     """
@@ -201,12 +201,12 @@ def examine_link(settings: Settings, link: Link, is_own: IsOwn) -> Iterator[Mach
         yield from _examine_group(location, link, settings.node)
 
 
-def examine_address(location: str, address: str, port: int, is_own: IsOwn) -> Iterator[MachineProblem]:
+def examine_address(location: str, address: str, port: int, is_own: IsOwnPort) -> Iterator[MachineProblem]:
     family = socket.AF_INET6 if ":" in address else socket.AF_INET
-    for candidate in (0, port):
+    for probe_port in (0, port):
         with socket.socket(family, socket.SOCK_DGRAM) as probe:
             try:
-                probe.bind((address, candidate))
+                probe.bind((address, probe_port))
             except OSError as error:
                 if error.errno == errno.EADDRINUSE and is_own(address, port):
                     return
@@ -279,24 +279,26 @@ def _examine_device(location: str, link: SerialLink, node: str) -> Iterator[Mach
 
 def _examine_directories(settings: Settings) -> Iterator[MachineProblem]:
     for key, name in (("state_dir", settings.state_dir), ("run_dir", settings.run_dir)):
-        nearest = Path(name)
-        while not nearest.exists() and nearest != nearest.parent:
-            nearest = nearest.parent
+        existing_ancestor = Path(name)
+        while not existing_ancestor.exists() and existing_ancestor != existing_ancestor.parent:
+            existing_ancestor = existing_ancestor.parent
         location = f"{settings.source}: {key}"
-        if not nearest.is_dir():
-            problem = with_remedy(say("machine.no-directory", path=str(nearest)), say("machine.name-another"))
+        if not existing_ancestor.is_dir():
+            problem = with_remedy(say("machine.no-directory", path=str(existing_ancestor)), say("machine.name-another"))
             yield MachineProblem(fatal=True, place=location, said=problem)
-        elif not os.access(nearest, os.W_OK | os.X_OK):
-            problem = with_remedy(say("machine.directory-refused", path=str(nearest)), say("machine.be-root"))
+        elif not os.access(existing_ancestor, os.W_OK | os.X_OK):
+            problem = with_remedy(say("machine.directory-refused", path=str(existing_ancestor)), say("machine.be-root"))
             yield MachineProblem(fatal=True, place=location, said=problem, is_refused=True)
         else:
             # root executes the program `keeper` from the run directory
-            for path in _with_directories(Path(name).absolute()):
+            for path in _path_and_ancestors(Path(name).absolute()):
                 if writers := other_writers(path):
                     problem = say("machine.state-open", path=str(path), who=writers)
-                    yield MachineProblem(fatal=False, place=location, said=problem, lines=_restrict_commands(path))
-    longest = os.path.join(settings.run_dir, "scheduler.sock")
-    if len(os.fsencode(longest)) > SOCKET_PATH_MAX:
+                    yield MachineProblem(
+                        fatal=False, place=location, said=problem, lines=_permission_fix_commands(path)
+                    )
+    longest_socket_path = os.path.join(settings.run_dir, "scheduler.sock")
+    if len(os.fsencode(longest_socket_path)) > SOCKET_PATH_MAX:
         problem = with_remedy(say("machine.path-long", most=SOCKET_PATH_MAX), say("machine.shorten-path"))
         yield MachineProblem(fatal=True, place=f"{settings.source}: run_dir", said=problem)
     if settings.log_file and not Path(settings.log_file).parent.is_dir():
@@ -354,7 +356,7 @@ def _examine_watchdog(settings: Settings) -> Iterator[MachineProblem]:
 def examine_driver(settings: Settings, directory: Path) -> Iterator[MachineProblem]:
     """Check the watchdog's driver. `directory` is the watchdog's directory in sysfs."""
     files = {}
-    for name in watchdog_driver.FILES:
+    for name in watchdog_driver.SYSFS_FILES:
         with contextlib.suppress(OSError), open(directory / name, errors="replace") as file:
             files[name] = file.read(watchdog_driver.FILE_BYTES_MAX)
     driver, timeout_ms = watchdog_driver.parse_limits(files), settings.watchdog.timeout_ms
@@ -390,16 +392,18 @@ def faulty_arbiters(settings: Settings) -> dict[str, Said]:
     arbiters = [arbiter for arbiter in settings.arbiters if arbiter.nature is not Nature.POSTPONE]
     if not arbiters:
         return {}
-    command = python.command("arbiters", "--try", "--json", "--config")
-    timeout_s = TRIAL_SECONDS + max(arbiter.timeout_ms for arbiter in arbiters) / 1000
+    command = python.command_argv("arbiters", "--try", "--json", "--config")
+    timeout_s = ARBITER_TEST_SECONDS + max(arbiter.timeout_ms for arbiter in arbiters) / 1000
     try:
         result = run([*command, os.path.abspath(settings.source)], environ=os.environ, seconds=timeout_s)
         if result.code is None:
             raise TimeoutError
         return {str(name): str(problem) for name, problem in decode_json(result.data).items()}
     except (NotChecked, TimeoutError, ValueError) as error:
-        untried = with_remedy(say("machine.arbiter-untried", error=type(error).__name__), say("machine.try-arbiters"))
-        return {arbiter.name: untried for arbiter in arbiters}
+        untested_message = with_remedy(
+            say("machine.arbiter-untried", error=type(error).__name__), say("machine.try-arbiters")
+        )
+        return {arbiter.name: untested_message for arbiter in arbiters}
 
 
 # Checks of the [console] table. A node can run without its web console, so none of these problems is fatal.

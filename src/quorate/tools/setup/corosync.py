@@ -24,13 +24,13 @@ from quorate.tools.node_files import write_atomically
 from ..failure import Exit
 
 
-def write(settings: Settings, conf: Path | None, force: bool) -> int:
+def write_corosync_files(settings: Settings, conf: Path | None, force: bool) -> int:
     """Write corosync.conf from the settings, create a key if there is none, and return the exit code.
 
     An existing file is replaced only with `force`, or if it is the package's example.
     """
     target = conf or locations.corosync_conf_path()
-    key = target.with_name("authkey")
+    key_path = target.with_name("authkey")
     existing_text = target.read_text(errors="replace") if target.exists() and not force else ""
     if is_example(existing_text):
         click.echo(f"{target}: the example of the package, which names no other machine, is replaced.")
@@ -39,22 +39,25 @@ def write(settings: Settings, conf: Path | None, force: bool) -> int:
         if any(problem.severity == "error" for problem in problems):
             for problem in problems:
                 click.echo(f"{problem.severity}: {problem}", err=True)
-            click.echo(f"error: {target} exists and does not match the settings; correct it, or replace it with --force", err=True)
+            click.echo(
+                f"error: {target} exists and does not match the settings; correct it, or replace it with --force",
+                err=True,
+            )
             return Exit.EXISTS
         click.echo(f"{target}: exists and matches the settings; left unchanged.")
         return 0
     try:
         text = corosync_conf.format_conf(
-            settings, key_file="" if str(key) == corosync_conf.KEY_FILE_DEFAULT else os.path.abspath(key)
+            settings, key_file="" if str(key_path) == corosync_conf.KEY_FILE_DEFAULT else os.path.abspath(key_path)
         )
     except ValueError as error:
         click.echo(f"error: {error}", err=True)
         return Exit.CONFIG
     try:
         write_atomically(target, text, 0o644)
-        if not key.exists():
-            atomic_file.create(key, secrets.token_bytes(corosync_conf.KEY_BYTES), 0o400)
-            click.echo(f"{key}: new key for Corosync. Copy it to every node (owner root, mode 0400).")
+        if not key_path.exists():
+            atomic_file.create(key_path, secrets.token_bytes(corosync_conf.KEY_BYTES), 0o400)
+            click.echo(f"{key_path}: new key for Corosync. Copy it to every node (owner root, mode 0400).")
     except OSError as error:
         click.echo(
             f"error: {target} cannot be written ({error.strerror}); run as root or use --corosync-conf", err=True
@@ -70,7 +73,7 @@ def is_example(text: str) -> bool:
     The example has a single node with loopback addresses, so no cluster can be using it.
     """
     try:
-        nodes = corosync_conf.parse(text, "").merged_section("nodelist").all("node")
+        nodes = corosync_conf.parse(text, "").merged_section("nodelist").subsections("node")
         addresses = [value for node in nodes for key, value in node.values.items() if key.endswith("_addr")]
         return len(nodes) == 1 and bool(addresses) and all(ip_address(address).is_loopback for address in addresses)
     except (corosync_conf.ConfError, ValueError):
@@ -80,9 +83,9 @@ def is_example(text: str) -> bool:
 def examine(settings: Settings) -> Iterator[MachineProblem]:
     """Yield the problems with the local Corosync program, configuration file and key, given the settings."""
     if locations.corosync_program() is None:
-        missing = say("machine.no-corosync")
+        message = say("machine.no-corosync")
         yield MachineProblem(
-            fatal=True, place=f"{settings.source}: engine", said=missing, lines=("apt-get install corosync",)
+            fatal=True, place=f"{settings.source}: engine", said=message, lines=("apt-get install corosync",)
         )
     path = locations.corosync_conf_path()
     try:
@@ -99,10 +102,10 @@ def examine(settings: Settings) -> Iterator[MachineProblem]:
     for problem in problems:
         yield MachineProblem(fatal=problem.severity == "error", place=problem.place, said=problem.problem)
     try:
-        key = Path(corosync_conf.key_file(text, str(path)))
+        key_path = Path(corosync_conf.key_file(text, str(path)))
     except corosync_conf.ConfError:
         return  # already reported by the check above
-    yield from _examine_key(key)
+    yield from _examine_key(key_path)
 
 
 def _unreadable_file_problem(path: Path, error: OSError) -> MachineProblem:
@@ -110,19 +113,19 @@ def _unreadable_file_problem(path: Path, error: OSError) -> MachineProblem:
     return MachineProblem(fatal=True, place=str(path), said=problem, is_refused=isinstance(error, PermissionError))
 
 
-def _examine_key(key: Path) -> Iterator[MachineProblem]:
+def _examine_key(key_path: Path) -> Iterator[MachineProblem]:
     try:
-        file_stat = os.stat(key)
+        file_stat = os.stat(key_path)
     except FileNotFoundError:
         yield MachineProblem(
             fatal=True,
-            place=str(key),
+            place=str(key_path),
             said=with_remedy(say("machine.no-corosync-key"), say("machine.make-corosync-key")),
         )
         return
     except OSError as error:
-        yield _unreadable_file_problem(key, error)
+        yield _unreadable_file_problem(key_path, error)
         return
     problem = corosync_conf.key_problem(file_stat.st_size, stat.S_IMODE(file_stat.st_mode), file_stat.st_uid)
     if problem:
-        yield MachineProblem(fatal=True, place=str(key), said=problem)
+        yield MachineProblem(fatal=True, place=str(key_path), said=problem)

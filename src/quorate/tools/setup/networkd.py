@@ -17,9 +17,9 @@ from quorate.model.sentences import say, with_remedy
 from quorate.model.values import is_true
 
 ROOT = Path("/")
-_LINKS = "run/systemd/netif/links"
-_DIRECTORIES = tuple(f"{top}/systemd/network" for top in ("etc", "run", "usr/local/lib", "usr/lib", "lib"))
-_BYTES_MAX = 64 * 1024
+_LINK_STATE_DIR = "run/systemd/netif/links"
+_NETWORK_FILE_DIRS = tuple(f"{top}/systemd/network" for top in ("etc", "run", "usr/local/lib", "usr/lib", "lib"))
+_FILE_BYTES_MAX = 64 * 1024
 
 
 def examine() -> Iterator[MachineProblem]:
@@ -27,7 +27,7 @@ def examine() -> Iterator[MachineProblem]:
     names = sorted(
         {
             name
-            for link in _children(ROOT / _LINKS)
+            for link in _children(ROOT / _LINK_STATE_DIR)
             if (name := _network_file_name(link)) and not _keeps_foreign_addresses(name)
         }
     )
@@ -57,14 +57,14 @@ def _keeps_foreign_addresses(name: str) -> bool:
     The file and its drop-ins are read in order, and the last setting wins. A drop-in masks those with the same name in
     later directories.
     """
-    main = next((path for directory in _DIRECTORIES if (path := ROOT / directory / name).exists()), None)
+    main_file = next((path for directory in _NETWORK_FILE_DIRS if (path := ROOT / directory / name).exists()), None)
     drop_ins: dict[str, Path] = {}
-    for directory in _DIRECTORIES:
+    for directory in _NETWORK_FILE_DIRS:
         for path in _children(ROOT / directory / f"{name}.d"):
             if path.suffix == ".conf":
                 drop_ins.setdefault(path.name, path)
     setting = ""
-    for path in (*((main,) if main else ()), *(drop_ins[key] for key in sorted(drop_ins))):
+    for path in (*((main_file,) if main_file else ()), *(drop_ins[key] for key in sorted(drop_ins))):
         for line in _read_text(path).splitlines():
             key, _, value = line.partition("=")
             if key.strip() == "KeepConfiguration":
@@ -82,6 +82,6 @@ def _children(directory: Path) -> list[Path]:
 def _read_text(path: Path) -> str:
     try:
         with open(path, errors="replace") as file:
-            return file.read(_BYTES_MAX)
+            return file.read(_FILE_BYTES_MAX)
     except OSError:
         return ""

@@ -9,10 +9,10 @@ from __future__ import annotations
 import shlex
 from collections.abc import Collection, Iterator, Sequence
 
-from quorate.model.options import RESOURCE
+from quorate.model.options import RESOURCE_BY_NAME
 from quorate.model.values import boolean
 
-from .language.kinds import Element, Object, members
+from .language.kinds import ConfigObject, Element, members
 
 _ADDRESS_AGENTS = ("IPaddr", "IPaddr2")
 
@@ -21,13 +21,18 @@ def deprecation_notes(tokens: Sequence[str]) -> Iterator[str]:
     """Yield a note for each use of deprecated syntax in a tokenized line, before the line is parsed."""
     command = tokens[0] if tokens else ""
     if command in ("ms", "master"):
-        rest = list(tokens[1:])
-        if "meta" not in rest:  # insert it before the first meta attribute that was written as a parameter
+        arguments = list(tokens[1:])
+        if "meta" not in arguments:  # insert it before the first meta attribute that was written as a parameter
             position = next(
-                (at for at, word in enumerate(rest) if at > 1 and word.partition("=")[0] in RESOURCE), len(rest)
+                (
+                    index
+                    for index, word in enumerate(arguments)
+                    if index > 1 and word.partition("=")[0] in RESOURCE_BY_NAME
+                ),
+                len(arguments),
             )
-            rest.insert(position, "meta")
-        replacement = shlex.join(["clone", *rest, "promotable=true"])
+            arguments.insert(position, "meta")
+        replacement = shlex.join(["clone", *arguments, "promotable=true"])
         yield f"{command} is deprecated; now write: {replacement}"
     if command in ("primitive", "rsc_template") and "op" in tokens:
         if any(word.startswith("requires=") for word in tokens[list(tokens).index("op") :]):
@@ -39,7 +44,7 @@ def deprecation_notes(tokens: Sequence[str]) -> Iterator[str]:
         yield "the roles Master and Slave are called Promoted and Unpromoted today; the old names still work"
 
 
-def risk_notes(obj: Object, tokens: Sequence[str]) -> Iterator[str]:
+def risk_notes(obj: ConfigObject, tokens: Sequence[str]) -> Iterator[str]:
     """Yield notes on the risks of an object that the line `tokens` has just created or changed.
 
     In a property set, only the options that the line sets are considered.
@@ -74,7 +79,7 @@ def _property_notes(element: Element, typed_names: Collection[str]) -> Iterator[
             )
 
 
-def _cloned_address_notes(obj: Object) -> Iterator[str]:
+def _cloned_address_notes(obj: ConfigObject) -> Iterator[str]:
     for member in members(obj.element):
         for primitive in member.iter("primitive"):
             if primitive.get("type") in _ADDRESS_AGENTS:
@@ -84,7 +89,7 @@ def _cloned_address_notes(obj: Object) -> Iterator[str]:
                 )
 
 
-def _trivial_colocation_notes(obj: Object) -> Iterator[str]:
+def _trivial_colocation_notes(obj: ConfigObject) -> Iterator[str]:
     element = obj.element
     if element.get("rsc") is not None and element.get("rsc") == element.get("with-rsc"):
         yield f"{obj.id} places {element.get('rsc')} with itself, so it does nothing"

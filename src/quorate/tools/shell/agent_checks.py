@@ -1,7 +1,7 @@
 """Check resources against their agents' metadata: the agent itself, its parameters and its operations.
 
 The module also defines `ConfigFinding`, the result type of all configuration checks in the shell (see `checks`). An
-`Object` is one configuration object of the crm language, such as a primitive or a constraint.
+`ConfigObject` is one configuration object of the crm language, such as a primitive or a constraint.
 """
 
 from __future__ import annotations
@@ -12,40 +12,40 @@ from collections.abc import Iterable, Iterator, Mapping
 import msgspec
 
 from quorate.model.agents import Metadata
-from quorate.model.options import FENCING
+from quorate.model.options import FENCING_BY_NAME
 from quorate.model.time import format_interval, parse_interval_ms
 from quorate.model.values import is_true
 
 from .agents import AgentRegistry, spec_of
-from .language.kinds import Element, Object
+from .language.kinds import ConfigObject, Element
 from .structure import did_you_mean
 
 
-class Remark(msgspec.Struct, frozen=True, kw_only=True):
+class ConfigFinding(msgspec.Struct, frozen=True, kw_only=True):
     """An error, a warning or a note about the configuration."""
 
-    error: bool
+    is_error: bool
     text: str
-    about: str = ""  # the id that identifies the offending input line, if any (see `checks.responsible_id`)
+    source_id: str = ""  # the id that identifies the offending input line, if any (see `checks.responsible_id`)
     is_note: bool = False  # advice that crmsh does not give
     is_misspelt: bool = False  # a warning about an unknown name that is probably a typo
 
 
-def error(text: str) -> Remark:
-    return Remark(error=True, text=text)
+def error_finding(text: str) -> ConfigFinding:
+    return ConfigFinding(is_error=True, text=text)
 
 
-def warning(text: str) -> Remark:
-    return Remark(error=False, text=text)
+def warning_finding(text: str) -> ConfigFinding:
+    return ConfigFinding(is_error=False, text=text)
 
 
-def unknown_name(text: str, hint: str) -> Remark:
+def unknown_name_warning(text: str, hint: str) -> ConfigFinding:
     """Return the warning about an unknown name.
 
     `hint` is the "did you mean" suffix that names a similar known name. If it is empty, the name may be user-defined
     and does not count as a typo.
     """
-    return Remark(error=False, text=f"{text}{hint}", is_misspelt=bool(hint))
+    return ConfigFinding(is_error=False, text=f"{text}{hint}", is_misspelt=bool(hint))
 
 
 # the cluster passes these to fence agents
@@ -61,8 +61,8 @@ _OPERATION_NAMES = frozenset({"monitor", "start", "stop", "promote", "demote", "
 
 
 def check_against_agent(
-    obj: Object, lookup: dict[str, Object], registry: AgentRegistry, default: str | None
-) -> Iterator[Remark]:
+    obj: ConfigObject, objects_by_id: dict[str, ConfigObject], registry: AgentRegistry, default_op_timeout: str | None
+) -> Iterator[ConfigFinding]:
     """Check a primitive or template against its agent's metadata.
 
     `default_op_timeout` is the default operation timeout, if one is configured.
@@ -70,37 +70,41 @@ def check_against_agent(
     element = obj.element
     template: Element | None = None
     if element.get("template") is not None:
-        holder = lookup.get(element.get("template") or "")
-        if holder is None or holder.element.tag != "template":
-            known_templates = [candidate.id for candidate in lookup.values() if candidate.element.tag == "template"]
+        template_object = objects_by_id.get(element.get("template") or "")
+        if template_object is None or template_object.element.tag != "template":
+            known_templates = [
+                candidate.id for candidate in objects_by_id.values() if candidate.element.tag == "template"
+            ]
             hint = did_you_mean(element.get("template") or "", known_templates)
-            yield error(f"{obj.id}: there is no template {element.get('template')}{hint}")
+            yield error_finding(f"{obj.id}: there is no template {element.get('template')}{hint}")
             return
-        template = holder.element
+        template = template_object.element
     agent = template if template is not None else element
     spec = spec_of(agent)
     metadata = registry.metadata(spec)
-    if registry.is_silent:
+    if registry.never_runs_agents:
         return
     if metadata is None:
         if not registry.is_plugin(agent):
-            yield error(f"{spec}: {registry.explain_missing_metadata(spec)}")
+            yield error_finding(f"{spec}: {registry.explain_missing_metadata(spec)}")
         else:
             text = f"{obj.id}: {spec} is a Heartbeat-style plugin and is not run here: it will not fence any node"
-            yield Remark(error=False, text=f"{text}; use one of `crm ra list stonith`", is_note=True)
+            yield ConfigFinding(is_error=False, text=f"{text}; use one of `crm ra list stonith`", is_note=True)
         return
     yield from _check_parameters(obj, element, template, metadata, is_fence=agent.get("class") == "stonith")
-    yield from _check_operations(obj, element, template, metadata, default, lookup)
+    yield from _check_operations(obj, element, template, metadata, default_op_timeout, objects_by_id)
 
 
 def _check_parameters(
-    obj: Object, element: Element, template: Element | None, metadata: Metadata, *, is_fence: bool
-) -> Iterator[Remark]:
+    obj: ConfigObject, element: Element, template: Element | None, metadata: Metadata, *, is_fence: bool
+) -> Iterator[ConfigFinding]:
     parameters = _configured_parameters(element)
-    inherited = _configured_parameters(template) if template is not None else {}
+    inherited_parameters = _configured_parameters(template) if template is not None else {}
     names = {parameter.name for parameter in metadata.parameters}
-    allowed = (
-        names | _ALWAYS_ALLOWED_PARAMETERS | (set(FENCING) | {"stonith-timeout", "priority"} if is_fence else set())
+    allowed_names = (
+        names
+        | _ALWAYS_ALLOWED_PARAMETERS
+        | (set(FENCING_BY_NAME) | {"stonith-timeout", "priority"} if is_fence else set())
     )
     if obj.keyword == "primitive" and not _has_reference(element):
         for parameter in metadata.parameters:
@@ -111,32 +115,34 @@ def _check_parameters(
             aliases = {
                 p.name for p in metadata.parameters if parameter.obsoletes == p.name or p.obsoletes == parameter.name
             }
-            if not ({parameter.name} | aliases) & (parameters.keys() | inherited.keys()):
-                yield error(f"{obj.id}: the required parameter {parameter.name!r} is missing")
+            if not ({parameter.name} | aliases) & (parameters.keys() | inherited_parameters.keys()):
+                yield error_finding(f"{obj.id}: the required parameter {parameter.name!r} is missing")
     for name in parameters:
-        if name not in allowed:
+        if name not in allowed_names:
             hint = (
                 f"; did you mean '$id={parameters[name]}'?"
                 if name == "id"
-                else did_you_mean(name, sorted(allowed - _ALWAYS_ALLOWED_PARAMETERS))
+                else did_you_mean(name, sorted(allowed_names - _ALWAYS_ALLOWED_PARAMETERS))
             )
-            yield error(f"{obj.id}: parameter {name!r} is not known{hint}")
+            yield error_finding(f"{obj.id}: parameter {name!r} is not known{hint}")
 
 
 def check_unique_parameters(
-    changed: Iterable[Object], lookup: dict[str, Object], registry: AgentRegistry
-) -> Iterator[Remark]:
+    changed_objects: Iterable[ConfigObject], objects_by_id: dict[str, ConfigObject], registry: AgentRegistry
+) -> Iterator[ConfigFinding]:
     """Warn if a changed primitive shares the values of unique parameters, such as an IP address, with another.
 
     Both resources would run and take the address or device from each other.
     """
-    new = {obj.id for obj in changed if obj.keyword == "primitive" and obj.element.get("class") == "ocf"}
+    changed_ids = {
+        obj.id for obj in changed_objects if obj.keyword == "primitive" and obj.element.get("class") == "ocf"
+    }
     groups = {
         spec: _unique_groups(registry.metadata(spec))
-        for spec in {spec_of(lookup[id].element) for id in new if id in lookup}
+        for spec in {spec_of(objects_by_id[id].element) for id in changed_ids if id in objects_by_id}
     }
-    first: dict[tuple[str, str], str] = {}
-    for other in lookup.values() if groups else ():
+    first_owners: dict[tuple[str, str], str] = {}
+    for other in objects_by_id.values() if groups else ():
         if other.keyword != "primitive":
             continue
         spec, parameters = spec_of(other.element), _configured_parameters(other.element)
@@ -144,11 +150,15 @@ def check_unique_parameters(
             if not all(parameters.get(name) for name in names):
                 continue
             pairs = " ".join(f"{name}={parameters[name]}" for name in names)
-            holder = first.setdefault((spec, pairs), other.id)
-            if holder != other.id and {holder, other.id} & new:
-                late, early = (other.id, holder) if other.id in new else (holder, other.id)
-                yield Remark(
-                    error=False, text=f"{late}: {early} has {pairs} too, and loses it when {late} stops", about=late
+            first_owner = first_owners.setdefault((spec, pairs), other.id)
+            if first_owner != other.id and {first_owner, other.id} & changed_ids:
+                changed_id, existing_id = (
+                    (other.id, first_owner) if other.id in changed_ids else (first_owner, other.id)
+                )
+                yield ConfigFinding(
+                    is_error=False,
+                    text=f"{changed_id}: {existing_id} has {pairs} too, and loses it when {changed_id} stops",
+                    source_id=changed_id,
                 )
 
 
@@ -182,70 +192,76 @@ def default_timeout(configuration: Element) -> str | None:
 
 
 def _check_operations(
-    obj: Object,
+    obj: ConfigObject,
     element: Element,
     template: Element | None,
     metadata: Metadata,
-    default: str | None,
-    lookup: dict[str, Object],
-) -> Iterator[Remark]:
+    default_op_timeout: str | None,
+    objects_by_id: dict[str, ConfigObject],
+) -> Iterator[ConfigFinding]:
     own_operations = list(element.iterfind("operations/op"))
-    inherited = list(template.iterfind("operations/op")) if template is not None else []
-    seen: set[tuple[str, str, str]] = set()
+    inherited_operations = list(template.iterfind("operations/op")) if template is not None else []
+    seen_monitors: set[tuple[str, str, str]] = set()
     for op in own_operations:
-        yield from _check_operation(obj, op, metadata, seen)
-    if default is None:
+        yield from _check_operation(obj, op, metadata, seen_monitors)
+    if default_op_timeout is None:
         return
     for name in _ACTIONS_CHECKED:
-        advised = metadata.action(name)
-        if advised is None or advised.timeout_ms is None:
+        advised_action = metadata.action(name)
+        if advised_action is None or advised_action.timeout_ms is None:
             continue
-        if any(op.get("name") == name and _timeout(op) is not None for op in (*own_operations, *inherited)):
+        if any(op.get("name") == name and _timeout(op) is not None for op in (*own_operations, *inherited_operations)):
             continue
-        if (_milliseconds(default) or 0) < advised.timeout_ms:
-            yield warning(
-                f"{obj.id}: default timeout {default} for {name} is smaller than the advised "
-                f"{format_interval(advised.timeout_ms)}"
+        if (_milliseconds(default_op_timeout) or 0) < advised_action.timeout_ms:
+            yield warning_finding(
+                f"{obj.id}: default timeout {default_op_timeout} for {name} is smaller than the advised "
+                f"{format_interval(advised_action.timeout_ms)}"
             )
 
 
-def _check_operation(obj: Object, op: Element, metadata: Metadata, seen: set[tuple[str, str, str]]) -> Iterator[Remark]:
+def _check_operation(
+    obj: ConfigObject, op: Element, metadata: Metadata, seen_monitors: set[tuple[str, str, str]]
+) -> Iterator[ConfigFinding]:
     name, interval = op.get("name") or "", op.get("interval") or "0"
-    for time in ("interval", "timeout", "start-delay"):
-        value = op.get(time)
+    for attribute in ("interval", "timeout", "start-delay"):
+        value = op.get(attribute)
         if value and _milliseconds(value) is None:
-            yield warning(
-                f"{obj.id}: {time}={value} of {name} is not a valid time, so the cluster ignores it; write it like 10s"
+            yield warning_finding(
+                f"{obj.id}: {attribute}={value} of {name} is not a valid time, so the cluster ignores it; write it like 10s"
             )
-    advised = metadata.action(name, op.get("role"))
-    if advised is None and name not in _OPERATION_NAMES and not metadata.has_action(name):
+    advised_action = metadata.action(name, op.get("role"))
+    if advised_action is None and name not in _OPERATION_NAMES and not metadata.has_action(name):
         hint = did_you_mean(name, sorted({*_OPERATION_NAMES, *(action.name for action in metadata.actions)}))
         if name in _STANDARD_ACTIONS:
-            yield warning(f"{obj.id}: action '{name}' not found in Resource Agent meta-data")
+            yield warning_finding(f"{obj.id}: action '{name}' not found in Resource Agent meta-data")
         else:
-            yield error(f"{obj.id}: the agent has no operation {name!r}{hint}")
+            yield error_finding(f"{obj.id}: the agent has no operation {name!r}{hint}")
         return
     for pair in op.iterfind("instance_attributes/nvpair"):
         if hint := did_you_mean(pair.get("name") or "", _OPERATION_TIMES):
-            yield unknown_name(
+            yield unknown_name_warning(
                 f"{obj.id}: {pair.get('name')} of {name} is given to the agent and is not an option of the operation",
                 hint,
             )
     if name == "monitor":
-        length = _milliseconds(interval)
-        advice = format_interval(advised.interval_ms) if advised is not None and advised.interval_ms else "None"
-        if length == 0:
-            yield warning(f"{obj.id}: interval in monitor should be larger than 0, advised is {advice}")
-        key = (name, str(length), "")
-        if key in seen:
-            yield warning(f"{obj.id}: interval in monitor must be unique, advised is {advice}")
-        seen.add(key)
+        interval_ms = _milliseconds(interval)
+        advice = (
+            format_interval(advised_action.interval_ms)
+            if advised_action is not None and advised_action.interval_ms
+            else "None"
+        )
+        if interval_ms == 0:
+            yield warning_finding(f"{obj.id}: interval in monitor should be larger than 0, advised is {advice}")
+        key = (name, str(interval_ms), "")
+        if key in seen_monitors:
+            yield warning_finding(f"{obj.id}: interval in monitor must be unique, advised is {advice}")
+        seen_monitors.add(key)
     timeout = _timeout(op)
-    if timeout is not None and advised is not None and advised.timeout_ms is not None:
-        if (_milliseconds(timeout) or 0) < advised.timeout_ms:
-            yield warning(
+    if timeout is not None and advised_action is not None and advised_action.timeout_ms is not None:
+        if (_milliseconds(timeout) or 0) < advised_action.timeout_ms:
+            yield warning_finding(
                 f"{obj.id}: specified timeout {timeout} for {name} is smaller than the advised "
-                f"{format_interval(advised.timeout_ms)}"
+                f"{format_interval(advised_action.timeout_ms)}"
             )
 
 
@@ -265,16 +281,16 @@ def _milliseconds(text: str) -> int | None:
 # Checks for capabilities that the configuration needs and the agent lacks: promotion and live migration.
 
 
-def lacking_capabilities(
-    obj: Object, promotable: bool, lookup: Mapping[str, Object], registry: AgentRegistry
+def missing_capability_messages(
+    obj: ConfigObject, promotable: bool, objects_by_id: Mapping[str, ConfigObject], registry: AgentRegistry
 ) -> Iterator[str]:
     """Yield a message for each action that the configuration needs from an agent in `obj` and that the agent lacks.
 
     `promotable` says whether `obj` is a promotable clone.
     """
     for primitive in obj.element.iter("primitive"):
-        holder = lookup.get(primitive.get("template") or "")
-        spec = spec_of(primitive if holder is None else holder.element)
+        template_object = objects_by_id.get(primitive.get("template") or "")
+        spec = spec_of(primitive if template_object is None else template_object.element)
         metadata = registry.metadata(spec)
         if metadata is None or not spec.startswith("ocf:"):
             continue

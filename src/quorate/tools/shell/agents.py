@@ -6,8 +6,8 @@ import os
 from collections.abc import Mapping
 
 from quorate.model.agents import AgentError, Metadata, parse_metadata
-from quorate.model.agents.programs import plugin
-from quorate.model.fencing.agents import AGENTS as FENCE_AGENTS
+from quorate.model.agents.programs import plugin_path
+from quorate.model.fencing.agents import KNOWN_AGENTS as FENCE_AGENTS
 from quorate.model.fencing.agents import suggest_agent
 
 from ..commands import agents
@@ -24,12 +24,12 @@ class AgentRegistry:
     `environ` locates the agents (OCF_ROOT). With `never_runs_agents`, no metadata is available.
     """
 
-    def __init__(self, environ: Mapping[str, str], *, is_silent: bool = False) -> None:
-        self.is_silent = is_silent
+    def __init__(self, environ: Mapping[str, str], *, never_runs_agents: bool = False) -> None:
+        self.never_runs_agents = never_runs_agents
         self._environ = environ
         self._metadata_cache: dict[str, Metadata | None] = {}
         self._refusals: dict[str, str] = {}  # agent spec -> why running the agent was refused
-        self.old_spellings: list[str] = []  # notes about outdated agent names that `resolve` has seen
+        self.deprecation_notes: list[str] = []  # notes about outdated agent names that `resolve` has seen
 
     def resolve(self, spec: str) -> tuple[str, str | None, str]:
         """Return (class, provider, type) for a name such as `IPaddr2`, `ocf:IPaddr2`, `lsb:x` or
@@ -40,27 +40,29 @@ class AgentRegistry:
         parts = spec.split(":")
         # ocf::heartbeat:x, as written in early articles
         if len(parts) == 4 and parts[1] == "" and parts[0] == "ocf":
-            self.old_spellings.append(f"{spec} is written ocf:{parts[2]}:{parts[3]} today")
+            self.deprecation_notes.append(f"{spec} is written ocf:{parts[2]}:{parts[3]} today")
             parts = [parts[0], parts[2], parts[3]]
         if len(parts) == 3 and parts[1] == "" and parts[0] != "ocf":  # stonith::x
-            self.old_spellings.append(f"{spec} is written {parts[0]}:{parts[2]} today")
+            self.deprecation_notes.append(f"{spec} is written {parts[0]}:{parts[2]} today")
             parts = [parts[0], parts[2]]
         if len(parts) > 3 or not all(parts):
             raise LanguageError(
-                "this is not an agent name", near=spec, remedy="write [CLASS:[PROVIDER:]]TYPE, as in ocf:heartbeat:IPaddr2"
+                "this is not an agent name",
+                near=spec,
+                remedy="write [CLASS:[PROVIDER:]]TYPE, as in ocf:heartbeat:IPaddr2",
             )
         if len(parts) == 3:
             return parts[0], parts[1], parts[2]
         if len(parts) == 2 and parts[0] != "ocf":
             return parts[0], None, parts[1]
-        kind = parts[-1]
-        providers = agents.providers(self._environ, kind)
+        agent_type = parts[-1]
+        providers = agents.providers(self._environ, agent_type)
         provider = "heartbeat" if "heartbeat" in providers or not providers else providers[0]
-        return "ocf", provider, kind
+        return "ocf", provider, agent_type
 
     def metadata(self, spec: str) -> Metadata | None:
         """Return an agent's metadata, or None if the agent does not exist or its metadata is invalid."""
-        if self.is_silent:
+        if self.never_runs_agents:
             return None
         if spec not in self._metadata_cache:
             try:
@@ -74,7 +76,7 @@ class AgentRegistry:
 
     def is_plugin(self, element: Element) -> bool:
         """Return whether the element uses an installed Heartbeat-style STONITH plugin, such as external/ssh."""
-        path = plugin(element.get("type") or "") if element.get("class") == "stonith" else None
+        path = plugin_path(element.get("type") or "") if element.get("class") == "stonith" else None
         return path is not None and os.path.exists(path)
 
     def explain_missing_metadata(self, spec: str) -> str:
@@ -84,21 +86,21 @@ class AgentRegistry:
         if spec in self._refusals:
             return self._refusals[spec]
         standard, _, rest = spec.partition(":")
-        provider, _, kind = rest.rpartition(":")
+        provider, _, agent_type = rest.rpartition(":")
         if standard == "systemd" and not os.path.isdir(agents.SYSTEMD_RUNTIME_DIR):
             return "systemd does not run on this machine, so it has no units"
-        installed = agents.agents(self._environ, standard, provider or None)
-        if kind in installed:
+        installed_agents = agents.agents(self._environ, standard, provider or None)
+        if agent_type in installed_agents:
             return "the agent provides no usable metadata"
         # all fence agents share a prefix, so a plain comparison would find any of them similar
         if standard == "stonith":
-            if suggestion := suggest_agent(kind, installed):
+            if suggestion := suggest_agent(agent_type, installed_agents):
                 return f"there is no such agent; did you mean {suggestion}?"
-            return f"there is no such agent{f' here; install the package with {kind} on all nodes' if kind in FENCE_AGENTS else ''}"
-        other_providers = agents.providers(self._environ, kind) if provider else []
+            return f"there is no such agent{f' here; install the package with {agent_type} on all nodes' if agent_type in FENCE_AGENTS else ''}"
+        other_providers = agents.providers(self._environ, agent_type) if provider else []
         hint = did_you_mean(
-            spec, [f"{standard}:{other_provider}:{kind}" for other_provider in other_providers]
-        ) or did_you_mean(kind, installed)
+            spec, [f"{standard}:{other_provider}:{agent_type}" for other_provider in other_providers]
+        ) or did_you_mean(agent_type, installed_agents)
         return f"there is no such agent{hint}"
 
 

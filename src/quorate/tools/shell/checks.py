@@ -16,12 +16,18 @@ import msgspec
 
 from quorate.model.agents.programs import is_unsafe_variable
 from quorate.model.cib import Cib, bundles, options_at, unsupported, validate
-from quorate.model.cib.remotes import names_in
+from quorate.model.cib.remotes import remote_and_guest_names
 from quorate.model.fencing.advice import fencing_findings
-from quorate.model.migration.configuration import ambiguous_dates, calls_program
+from quorate.model.migration.configuration import ambiguous_dates, is_clustermon_with_agent
 from quorate.model.migration.old_defaults import NEW_LOCATIONS
-from quorate.model.options import CLUSTER, RESOURCE, check_cluster_options, check_resource_option, no_effect_reason
-from quorate.model.options.cluster import SILENT
+from quorate.model.options import (
+    CLUSTER_BY_NAME,
+    RESOURCE_BY_NAME,
+    check_cluster_options,
+    check_resource_option,
+    no_effect_reason,
+)
+from quorate.model.options.cluster import SILENTLY_IGNORED
 from quorate.model.options.lookup import overruled_options, truncation_warnings
 from quorate.model.posix import PatternError, compile_pattern
 from quorate.model.reports import Diagnostic, Severity
@@ -32,18 +38,18 @@ from quorate.model.words import in_words
 
 from ..commands.retired import find_obsolete_settings, is_promotable
 from .agent_checks import (
-    Remark,
+    ConfigFinding,
     check_against_agent,
     check_unique_parameters,
     default_timeout,
-    error,
-    lacking_capabilities,
-    unknown_name,
-    warning,
+    error_finding,
+    missing_capability_messages,
+    unknown_name_warning,
+    warning_finding,
 )
 from .agents import AgentRegistry
 from .language.constraints import ROLES
-from .language.kinds import CLONES, Element, Object, id_of, kind_of, objects
+from .language.kinds import CLONE_TAGS, ConfigObject, Element, id_of, kind_of, objects
 from .language.others import PROPERTY_SET
 from .language.render import HIDDEN_VALUE
 from .language.resources import OP_ATTRIBUTES
@@ -53,12 +59,20 @@ from .structure import MERGED_KEYWORDS, constraints, did_you_mean
 if TYPE_CHECKING:
     from quorate.core.scheduler import WorkingSet
 
-_META_KNOWN = frozenset(RESOURCE) | {"description", "container", "resource-stickiness", "isolation", "unfencing"}
+_KNOWN_META_ATTRIBUTES = frozenset(RESOURCE_BY_NAME) | {
+    "description",
+    "container",
+    "resource-stickiness",
+    "isolation",
+    "unfencing",
+}
 
 
-def check(cib: Cib, changed: Iterable[Object], registry: AgentRegistry, now: float) -> list[Remark]:
+def check_configuration(
+    cib: Cib, changed_objects: Iterable[ConfigObject], registry: AgentRegistry, now: float
+) -> list[ConfigFinding]:
     """Return all findings about the CIB, including the agent checks for `changed_objects`."""
-    configuration, changed = cib.configuration, tuple(changed)
+    configuration, changed_objects = cib.configuration, tuple(changed_objects)
     findings = [_schema_remark(cib, report) for report in validate(cib)]
     if not findings:
         findings += _check_retired_syntax(cib)
@@ -66,39 +80,45 @@ def check(cib: Cib, changed: Iterable[Object], registry: AgentRegistry, now: flo
     findings += _check_overruled_options(cib)
     if configuration.find("resources//primitive") is None:
         return findings
-    if not any(finding.error for finding in findings):
-        findings += _check_with_scheduler(cib, changed, now)
+    if not any(finding.is_error for finding in findings):
+        findings += _check_with_scheduler(cib, changed_objects, now)
         findings += _check_fence_device_exists(cib, now)
         findings += _check_split_brain_protection(cib, now)
         findings += (
-            Remark(error=False, text=in_words(message), is_note=True) for message in fencing_findings(cib, int(now))
+            ConfigFinding(is_error=False, text=in_words(message), is_note=True)
+            for message in fencing_findings(cib, int(now))
         )
-        findings += _check_unmonitored(cib, changed)
-        findings += _check_database_storage(cib, changed)
-    lookup = {obj.id: obj for obj in objects(configuration) if obj.keyword != "node"}
-    nodes = {obj.id for obj in objects(configuration) if obj.keyword == "node"} | set(names_in(configuration))
+        findings += _check_unmonitored(cib, changed_objects)
+        findings += _check_database_storage(cib, changed_objects)
+    objects_by_id = {obj.id: obj for obj in objects(configuration) if obj.keyword != "node"}
+    nodes = {obj.id for obj in objects(configuration) if obj.keyword == "node"} | set(
+        remote_and_guest_names(configuration)
+    )
     for constraint in constraints(configuration):
-        findings += _attribute_to(_check_constraint(constraint, lookup, nodes), constraint.get("id") or "")
-    findings += check_unique_parameters(changed, lookup, registry)
-    default = default_timeout(configuration)
-    for obj in changed:
-        findings += _attribute_to(_check_object(obj, lookup, nodes, registry, default), obj.id)
+        findings += _attribute_to(_check_constraint(constraint, objects_by_id, nodes), constraint.get("id") or "")
+    findings += check_unique_parameters(changed_objects, objects_by_id, registry)
+    default_op_timeout = default_timeout(configuration)
+    for obj in changed_objects:
+        findings += _attribute_to(_check_object(obj, objects_by_id, nodes, registry, default_op_timeout), obj.id)
         findings += (
-            Remark(error=False, text=f"{obj.id}: {in_words(message)}", about=obj.id)
+            ConfigFinding(is_error=False, text=f"{obj.id}: {in_words(message)}", source_id=obj.id)
             for message in truncation_warnings(obj.element)
         )
         findings += (
-            Remark(error=False, text=f"{obj.id}: {in_words(message)}", about=obj.id)
+            ConfigFinding(is_error=False, text=f"{obj.id}: {in_words(message)}", source_id=obj.id)
             for _, message in ambiguous_dates(obj.element)
         )
         problems = rule_problems(obj.element, int(now))
-        findings += (Remark(error=True, text=f"{obj.id}: {in_words(message)}", about=obj.id) for message in problems)
+        findings += (
+            ConfigFinding(is_error=True, text=f"{obj.id}: {in_words(message)}", source_id=obj.id)
+            for message in problems
+        )
     return list(dict.fromkeys(findings))
 
 
-def _attribute_to(findings: Iterable[Remark], id: str) -> Iterator[Remark]:
+def _attribute_to(findings: Iterable[ConfigFinding], id: str) -> Iterator[ConfigFinding]:
     """Attribute to the object `id` each finding that does not name an object yet."""
-    return (finding if finding.about else msgspec.structs.replace(finding, about=id) for finding in findings)
+    return (finding if finding.source_id else msgspec.structs.replace(finding, source_id=id) for finding in findings)
 
 
 def responsible_id(element: Element) -> str:
@@ -118,25 +138,25 @@ def responsible_id(element: Element) -> str:
     return ""
 
 
-def _schema_remark(cib: Cib, report: Diagnostic) -> Remark:
+def _schema_remark(cib: Cib, report: Diagnostic) -> ConfigFinding:
     element = cib.find_id(report.place.id) if report.place is not None and report.place.id is not None else None
     if element is None:
-        return error(str(report))
-    return Remark(error=True, text=str(report), about=responsible_id(element))
+        return error_finding(str(report))
+    return ConfigFinding(is_error=True, text=str(report), source_id=responsible_id(element))
 
 
-def _check_with_scheduler(cib: Cib, changed: Collection[Object], now: float) -> Iterator[Remark]:
+def _check_with_scheduler(cib: Cib, changed_objects: Collection[ConfigObject], now: float) -> Iterator[ConfigFinding]:
     from quorate.core.scheduler import unpack
 
     ws = unpack(cib.copy().root, int(now))
-    yield from _check_banned_everywhere(ws, {obj.id for obj in changed if obj.element.tag == "rsc_location"})
+    yield from _check_banned_everywhere(ws, {obj.id for obj in changed_objects if obj.element.tag == "rsc_location"})
     for message in ws.messages:
         if message.level == "error" and message.code != "option-value":  # option values are checked separately
-            prefix = f"{message.place}: " if message.place and message.place not in message.text else ""
-            yield error(f"{prefix}{message.text}")
+            prefix = f"{message.object_id}: " if message.object_id and message.object_id not in message.text else ""
+            yield error_finding(f"{prefix}{message.text}")
 
 
-def _check_banned_everywhere(ws: WorkingSet, changed: Collection[str]) -> Iterator[Remark]:
+def _check_banned_everywhere(ws: WorkingSet, changed_ids: Collection[str]) -> Iterator[ConfigFinding]:
     """Warn about a resource that the changed location constraints, together with the others, ban from every node.
 
     Rules that depend on node attributes or on the time are ignored, because their result can change at any moment, as
@@ -145,7 +165,7 @@ def _check_banned_everywhere(ws: WorkingSet, changed: Collection[str]) -> Iterat
     from quorate.core.scheduler.pipeline import unpack_constraints
     from quorate.core.scheduler.working_set import Role
 
-    if not changed or not ws.nodes:
+    if not changed_ids or not ws.nodes:
         return
     transient_ids = {
         constraint.get("id")
@@ -161,55 +181,62 @@ def _check_banned_everywhere(ws: WorkingSet, changed: Collection[str]) -> Iterat
                     node_index for node_index, score in location.scores.items() if score <= -INFINITY
                 )
         bans = {name: nodes for name, nodes in bans.items() if nodes}
-        changed_ban = next((name for name in bans if name in changed), None)
+        changed_ban = next((name for name in bans if name in changed_ids), None)
         if changed_ban is not None and len(set().union(*bans.values())) == len(ws.nodes):
-            yield Remark(
-                error=False, text=f"{rsc.id} may run on no node: {', '.join(bans)} forbid them all", about=changed_ban
+            yield ConfigFinding(
+                is_error=False,
+                text=f"{rsc.id} may run on no node: {', '.join(bans)} forbid them all",
+                source_id=changed_ban,
             )
 
 
 def _is_transient(location: Element) -> bool:
     """Return whether a location constraint depends on the time or on a node attribute that is not built in."""
-    by_attribute = (expression.get("attribute", "") for expression in location.iter("expression"))
+    attribute_names = (expression.get("attribute", "") for expression in location.iter("expression"))
     return next(location.iter("date_expression"), None) is not None or any(
-        not name.startswith("#") for name in by_attribute
+        not name.startswith("#") for name in attribute_names
     )
 
 
-def _check_retired_syntax(cib: Cib) -> Iterator[Remark]:
+def _check_retired_syntax(cib: Cib) -> Iterator[ConfigFinding]:
     for usage in find_obsolete_settings(cib.root):
-        yield Remark(
-            error=usage.is_error, text=usage.text, about=responsible_id(usage.element), is_note=not usage.is_error
+        yield ConfigFinding(
+            is_error=usage.is_error,
+            text=usage.text,
+            source_id=responsible_id(usage.element),
+            is_note=not usage.is_error,
         )
 
 
-def _check_option_values(cib: Cib) -> Iterator[Remark]:
+def _check_option_values(cib: Cib) -> Iterator[ConfigFinding]:
     for report in check_cluster_options(cib.root):
         if report.severity is Severity.ERROR:
-            yield Remark(
-                error=True, text=report.message, about=(report.place.id or "") if report.place is not None else ""
+            yield ConfigFinding(
+                is_error=True,
+                text=report.message,
+                source_id=(report.place.id or "") if report.place is not None else "",
             )
 
 
-def _check_overruled_options(cib: Cib) -> Iterator[Remark]:
+def _check_overruled_options(cib: Cib) -> Iterator[ConfigFinding]:
     for report in overruled_options(cib.root):
-        yield Remark(
-            error=False, text=report.message, about=(report.place.id or "") if report.place is not None else ""
+        yield ConfigFinding(
+            is_error=False, text=report.message, source_id=(report.place.id or "") if report.place is not None else ""
         )
 
 
-def _check_fence_device_exists(cib: Cib, now: float) -> Iterator[Remark]:
+def _check_fence_device_exists(cib: Cib, now: float) -> Iterator[ConfigFinding]:
     options = options_at(cib, int(now))
     if options.stonith_enabled and cib.configuration.find("resources//primitive") is not None:
         devices = [p for p in cib.configuration.iter("primitive", "template") if p.get("class") == "stonith"]
         if not devices and not options.have_watchdog:
-            yield error(
+            yield error_finding(
                 "resources would not be started: fencing is on and there is no fence device; configure one, or "
                 "set stonith-enabled=false where no data can be lost"
             )
 
 
-def _check_split_brain_protection(cib: Cib, now: float) -> Iterator[Remark]:
+def _check_split_brain_protection(cib: Cib, now: float) -> Iterator[ConfigFinding]:
     from quorate.core.scheduler import refused_resources
     from quorate.core.scheduler.constraints.defence import ACCEPTED, OPTION
 
@@ -219,12 +246,12 @@ def _check_split_brain_protection(cib: Cib, now: float) -> Iterator[Remark]:
             f"two nodes without fencing and without an arbiter would both run {', '.join(names)} when they lose contact with each other: "
             f"not started until fencing or an arbiter is configured, or {OPTION}={ACCEPTED} is set"
         )
-        yield Remark(error=False, text=text, is_note=True)
+        yield ConfigFinding(is_error=False, text=text, is_note=True)
 
 
-def _check_unmonitored(cib: Cib, changed: Iterable[Object]) -> Iterator[Remark]:
+def _check_unmonitored(cib: Cib, changed_objects: Iterable[ConfigObject]) -> Iterator[ConfigFinding]:
     """Yield a note if a changed resource has no monitor operation."""
-    primitives = [obj.element for obj in changed if obj.keyword == "primitive"]
+    primitives = [obj.element for obj in changed_objects if obj.keyword == "primitive"]
     if all(element.find("operations/op[@name='monitor']") is not None for element in primitives):
         return
     from quorate.core.doctor import unmonitored_ids
@@ -232,35 +259,39 @@ def _check_unmonitored(cib: Cib, changed: Iterable[Object]) -> Iterator[Remark]:
     names = tuple(unmonitored_ids(cib, primitives))
     if names:
         text = f"{in_words(say('doctor.no-monitor', names=names))} (`crm configure monitor {names[0]} 20s:30s`)"
-        yield Remark(error=False, text=text, is_note=True)
+        yield ConfigFinding(is_error=False, text=text, is_note=True)
 
 
-def _check_database_storage(cib: Cib, changed: Iterable[Object]) -> Iterator[Remark]:
+def _check_database_storage(cib: Cib, changed_objects: Iterable[ConfigObject]) -> Iterator[ConfigFinding]:
     """Yield a note for each database whose data would not move with it.
 
     This is only a note, because the next input line may give a new database its disk.
     """
-    primitives = list(dict.fromkeys(primitive for obj in changed for primitive in obj.element.iter("primitive")))
+    primitives = list(
+        dict.fromkeys(primitive for obj in changed_objects for primitive in obj.element.iter("primitive"))
+    )
     if not primitives:
         return
     from quorate.core.doctor import databases_with_local_data
 
     for name in databases_with_local_data(cib, primitives):
         text = f"{in_words(say('advice.data-stays', service=name))}. {in_words(say('advice.take-data-along'))}"
-        yield Remark(error=False, text=text, is_note=True)
+        yield ConfigFinding(is_error=False, text=text, is_note=True)
 
 
-def _check_constraint(constraint: Element, lookup: dict[str, Object], nodes: set[str]) -> Iterator[Remark]:
+def _check_constraint(
+    constraint: Element, objects_by_id: dict[str, ConfigObject], nodes: set[str]
+) -> Iterator[ConfigFinding]:
     constraint_id = constraint.get("id") or ""
     names = [constraint.get(a) for a in ("rsc", "with-rsc", "first", "then")]
     names += [ref.get("id") for ref in constraint.iter("resource_ref")]
     for name in dict.fromkeys(reference for reference in names if reference):
-        obj = lookup.get(name)
+        obj = objects_by_id.get(name)
         if obj is None:
             continue  # the schema check has already reported this
         parent = obj.element.getparent()
-        if obj.element.tag == "primitive" and parent is not None and parent.tag in CLONES:
-            yield error(
+        if obj.element.tag == "primitive" and parent is not None and parent.tag in CLONE_TAGS:
+            yield error_finding(
                 f"{constraint_id}: {name} is inside {parent.get('id')}; name {parent.get('id')} in the constraint"
             )
     pattern = constraint.get("rsc-pattern")
@@ -268,77 +299,85 @@ def _check_constraint(constraint: Element, lookup: dict[str, Object], nodes: set
         try:
             compile_pattern(pattern.removeprefix("!"))
         except PatternError as pattern_error:
-            yield error(f"{constraint_id}: {pattern!r} is not a regular expression ({pattern_error})")
+            yield error_finding(f"{constraint_id}: {pattern!r} is not a regular expression ({pattern_error})")
     for rule in constraint.iter("rule"):
         role = rule.get("role")
         if role is not None and role.capitalize() not in ROLES:
-            yield error(f"{constraint_id}: {role!r} is not a role; use one of {', '.join(ROLES)}")
+            yield error_finding(f"{constraint_id}: {role!r} is not a role; use one of {', '.join(ROLES)}")
 
 
-def _check_changed_constraint(obj: Object, lookup: dict[str, Object], nodes: set[str]) -> Iterator[Remark]:
+def _check_changed_constraint(
+    obj: ConfigObject, objects_by_id: dict[str, ConfigObject], nodes: set[str]
+) -> Iterator[ConfigFinding]:
     element = obj.element
     node = element.get("node")
     if node is not None and node not in nodes:
-        yield Remark(error=False, text=f"{obj.id}: referenced node {node} does not exist", is_misspelt=True)
+        yield ConfigFinding(is_error=False, text=f"{obj.id}: referenced node {node} does not exist", is_misspelt=True)
     names = [element.get(a) for a in ("rsc", "with-rsc")]
     names += [ref.get("id") for ref in element.iter("resource_ref")]
     if element.tag == "rsc_colocation":
         for name in dict.fromkeys(reference for reference in names if reference):
-            holder = lookup[name].element.getparent() if name in lookup else None
-            if holder is not None and holder.tag == "group":
-                yield warning(f"{obj.id}: resource {name} is grouped, constraints should apply to the group")
+            parent = objects_by_id[name].element.getparent() if name in objects_by_id else None
+            if parent is not None and parent.tag == "group":
+                yield warning_finding(f"{obj.id}: resource {name} is grouped, constraints should apply to the group")
 
 
-def _check_topology(obj: Object, lookup: dict[str, Object], nodes: set[str]) -> Iterator[Remark]:
+def _check_topology(
+    obj: ConfigObject, objects_by_id: dict[str, ConfigObject], nodes: set[str]
+) -> Iterator[ConfigFinding]:
     for level in obj.element.iterchildren("fencing-level"):
         target = level.get("target")
         if target is not None and target not in nodes:
-            yield warning(f"{obj.id}: target {target} not a node")
+            yield warning_finding(f"{obj.id}: target {target} not a node")
         for device in (level.get("devices") or "").split(","):
-            device_object = lookup.get(device)
+            device_object = objects_by_id.get(device)
             if device_object is None:
-                yield warning(f"{obj.id}: resource {device} does not exist")
+                yield warning_finding(f"{obj.id}: resource {device} does not exist")
             elif device_object.element.get("class") != "stonith" and device_object.element.get("template") is None:
-                yield warning(f"{obj.id}: {device} not a stonith resource")
+                yield warning_finding(f"{obj.id}: {device} not a stonith resource")
 
 
 def _check_object(
-    obj: Object, lookup: dict[str, Object], nodes: set[str], registry: AgentRegistry, default: str | None
-) -> Iterator[Remark]:
+    obj: ConfigObject,
+    objects_by_id: dict[str, ConfigObject],
+    nodes: set[str],
+    registry: AgentRegistry,
+    default_op_timeout: str | None,
+) -> Iterator[ConfigFinding]:
     if obj.keyword in ("primitive", "rsc_template", "alert"):
         for pair in obscured_pairs(obj.element):
-            yield warning(
+            yield warning_finding(
                 f"{obj.id}: {pair.get('name')} is {HIDDEN_VALUE}, as `show` writes a secret; give the value itself"
             )
     if obj.keyword in ("primitive", "rsc_template"):
-        yield from check_against_agent(obj, lookup, registry, default)
-        yield from (warning(f"{id}: {in_words(message)}") for id, message in unsupported.dlm_users(obj.element))
-        if calls_program(obj.element):
-            yield warning(f"{obj.id}: {in_words(say('migration.calls-program'))}")
+        yield from check_against_agent(obj, objects_by_id, registry, default_op_timeout)
+        yield from (warning_finding(f"{id}: {in_words(message)}") for id, message in unsupported.dlm_users(obj.element))
+        if is_clustermon_with_agent(obj.element):
+            yield warning_finding(f"{obj.id}: {in_words(say('migration.calls-program'))}")
     if obj.keyword == "bundle":
         yield from _check_control_port(obj.element)
     if obj.keyword in ("primitive", "rsc_template", "group", "clone", "ms", "bundle"):
         yield from _check_meta_attributes(obj)
         yield from _check_misplaced_meta(obj)
         yield from _check_cloned_address(obj)
-        for text in lacking_capabilities(
-            obj, is_promotable(obj.element) and obj.element.tag != "bundle", lookup, registry
+        for text in missing_capability_messages(
+            obj, is_promotable(obj.element) and obj.element.tag != "bundle", objects_by_id, registry
         ):
-            yield Remark(error=False, text=text, is_note=True)
+            yield ConfigFinding(is_error=False, text=text, is_note=True)
     elif obj.kind.section == "constraints":
-        yield from _check_changed_constraint(obj, lookup, nodes)
+        yield from _check_changed_constraint(obj, objects_by_id, nodes)
     elif obj.keyword == "fencing_topology":
-        yield from _check_topology(obj, lookup, nodes)
+        yield from _check_topology(obj, objects_by_id, nodes)
     elif obj.keyword == "alert":
         for pair in obj.element.iterfind(".//instance_attributes/nvpair"):
             if is_unsafe_variable(name := pair.get("name") or ""):
-                yield warning(
+                yield warning_finding(
                     f"{obj.id}: {name} is not given to the agent: it decides which code runs; set it in the agent itself"
                 )
     elif obj.keyword == "property" and _has_cluster_options(obj.element):
-        yield from _check_option_names(obj, set(CLUSTER))
+        yield from _check_option_names(obj, set(CLUSTER_BY_NAME))
     elif obj.keyword in ("rsc_defaults", "op_defaults"):
-        known_names = _META_KNOWN if obj.keyword == "rsc_defaults" else {*OP_ATTRIBUTES, "name"}
+        known_names = _KNOWN_META_ATTRIBUTES if obj.keyword == "rsc_defaults" else {*OP_ATTRIBUTES, "name"}
         yield from _check_option_names(obj, set(known_names))
         role = obj.element.find("nvpair[@name='target-role']")
         if obj.keyword == "rsc_defaults" and role is not None and (role.get("value") or "").capitalize() not in ROLES:
@@ -351,91 +390,93 @@ def _has_cluster_options(options: Element) -> bool:
     Other programs keep their own values in separate sets, such as the site states of SAP HANA.
     """
     return options.get("id") == PROPERTY_SET or any(
-        pair.get("name") in CLUSTER for pair in options.iterchildren("nvpair")
+        pair.get("name") in CLUSTER_BY_NAME for pair in options.iterchildren("nvpair")
     )
 
 
-def _check_option_names(obj: Object, known_names: set[str]) -> Iterator[Remark]:
+def _check_option_names(obj: ConfigObject, known_names: set[str]) -> Iterator[ConfigFinding]:
     for pair in obj.element.iterchildren("nvpair"):
         name = pair.get("name")
         if name is None or name in known_names:
             continue
         explanation = no_effect_reason(name) if obj.keyword == "property" else None
         if (new_location := NEW_LOCATIONS.get(name.replace("_", "-"))) is not None and explanation is not None:
-            yield warning(
+            yield warning_finding(
                 f"{obj.id}: {name} is deprecated and applies only until `crm configure upgrade`; set {new_location[1]} in {new_location[0]}"
             )
             continue
         if explanation is None:
-            yield unknown_name(f"{obj.id}: unknown attribute '{name}'", did_you_mean(name, sorted(known_names)))
-        elif name not in SILENT:
-            yield warning(f"{obj.id}: {name} has no effect here: {explanation}")
+            yield unknown_name_warning(f"{obj.id}: unknown attribute '{name}'", did_you_mean(name, sorted(known_names)))
+        elif name not in SILENTLY_IGNORED:
+            yield warning_finding(f"{obj.id}: {name} has no effect here: {explanation}")
 
 
-def _check_control_port(bundle: Element) -> Iterator[Remark]:
+def _check_control_port(bundle: Element) -> Iterator[ConfigFinding]:
     """Warn if containers share a control port, because the second container on a machine would not start."""
-    port, runtime, id = bundles.port_on_machine(bundle), bundles.runtime_of(bundle), bundle.get("id")
+    port, runtime, id = bundles.host_control_port(bundle), bundles.runtime_of(bundle), bundle.get("id")
     if not port or runtime is None:
         return
     other_bundles = (*bundle.itersiblings("bundle", preceding=True), *bundle.itersiblings("bundle"))
-    for other in [sibling.get("id") for sibling in other_bundles if bundles.port_on_machine(sibling) == port]:
-        yield warning(
+    for other in [sibling.get("id") for sibling in other_bundles if bundles.host_control_port(sibling) == port]:
+        yield warning_finding(
             f"{id}: {other} has control-port={port} too, so they cannot run on the same node; choose another port"
         )
     if runtime.get("replicas-per-host", "1") != "1":
-        yield warning(
+        yield warning_finding(
             f"{id}: replicas on the same node cannot share control-port={port}; give them addresses with ip-range-start"
         )
 
 
-def _check_cloned_address(obj: Object) -> Iterator[Remark]:
+def _check_cloned_address(obj: ConfigObject) -> Iterator[ConfigFinding]:
     """Warn about a globally unique clone of IPaddr2.
 
     The agent shares an address through the iptables target CLUSTERIP, which kernels no longer have, so it would fail to
     start.
     """
-    unique = obj.element.find("meta_attributes/nvpair[@name='globally-unique']")
-    if obj.keyword != "clone" or unique is None or not is_true(unique.get("value")):
+    unique_pair = obj.element.find("meta_attributes/nvpair[@name='globally-unique']")
+    if obj.keyword != "clone" or unique_pair is None or not is_true(unique_pair.get("value")):
         return
     for primitive in obj.element.iter("primitive"):
         if primitive.get("type") == "IPaddr2":
-            yield warning(
+            yield warning_finding(
                 f"{obj.id}: {primitive.get('id')} cannot be shared by several nodes: IPaddr2 needs CLUSTERIP, "
                 "which kernels no longer have; use ocf:quorate:SharedAddress instead"
             )
 
 
-def _check_meta_attributes(obj: Object) -> Iterator[Remark]:
+def _check_meta_attributes(obj: ConfigObject) -> Iterator[ConfigFinding]:
     for pairs in obj.element.iterchildren("meta_attributes"):
         for pair in pairs.iterchildren("nvpair"):
             name, value = pair.get("name"), pair.get("value")
             if name is None:
                 continue
-            if name not in _META_KNOWN:
-                yield unknown_name(f"{obj.id}: unknown attribute '{name}'", did_you_mean(name, sorted(_META_KNOWN)))
+            if name not in _KNOWN_META_ATTRIBUTES:
+                yield unknown_name_warning(
+                    f"{obj.id}: unknown attribute '{name}'", did_you_mean(name, sorted(_KNOWN_META_ATTRIBUTES))
+                )
             elif name == "target-role" and value is not None:
                 yield from _check_target_role(obj, value)
             elif (report := check_resource_option(name, value or "", obj.id)) is not None:
-                yield warning(report.message)
+                yield warning_finding(report.message)
 
 
-def _check_misplaced_meta(obj: Object) -> Iterator[Remark]:
+def _check_misplaced_meta(obj: ConfigObject) -> Iterator[ConfigFinding]:
     """Warn about a meta attribute that was written as a parameter, as in `clone all a clone-max=1` without `meta`."""
     if obj.keyword in ("group", "clone", "ms"):
         for pair in obj.element.iterfind("instance_attributes/nvpair"):
             name = pair.get("name") or ""
-            if name in _META_KNOWN:
-                yield warning(
+            if name in _KNOWN_META_ATTRIBUTES:
+                yield warning_finding(
                     f"{obj.id}: {name} has no effect among the parameters; write: meta {name}={pair.get('value')}"
                 )
 
 
-def _check_target_role(obj: Object, value: str) -> Iterator[Remark]:
+def _check_target_role(obj: ConfigObject, value: str) -> Iterator[ConfigFinding]:
     if value.capitalize() not in ROLES:
-        yield error(f"{obj.id}: target-role={value} is not a role; use one of {', '.join(ROLES)}")
+        yield error_finding(f"{obj.id}: target-role={value} is not a role; use one of {', '.join(ROLES)}")
     elif value.capitalize() in ("Promoted", "Unpromoted", "Master", "Slave") and obj.kind.section == "resources":
-        holders = (obj.element, *obj.element.iterancestors(*CLONES, "bundle"))
-        if not any(is_promotable(holder) for holder in holders):
-            yield error(
+        enclosing_elements = (obj.element, *obj.element.iterancestors(*CLONE_TAGS, "bundle"))
+        if not any(is_promotable(holder) for holder in enclosing_elements):
+            yield error_finding(
                 f"{obj.id}: target-role={value} makes sense for a promotable clone only; use Started or Stopped"
             )

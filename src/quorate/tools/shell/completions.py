@@ -9,20 +9,20 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
 
-from quorate.model.options import CLUSTER, OPERATION_OPTIONS, RESOURCE
+from quorate.model.options import CLUSTER_BY_NAME, OPERATION_OPTIONS, RESOURCE_BY_NAME
 
 from ..commands import agents
 from ..failure import CommandFailed
 from .agents import STANDARDS, spec_of
 from .language.constraints import ORDER_KINDS, ROLES
-from .language.kinds import RESOURCE_TAGS, Object
+from .language.kinds import RESOURCE_TAGS, ConfigObject
 from .language.lexer import LanguageError
 from .session import Session
 
-Source = Callable[[Session, list[str]], Iterable[str]]
+CompletionSource = Callable[[Session, list[str]], Iterable[str]]
 
 
-def _objects(session: Session) -> list[Object]:
+def _objects(session: Session) -> list[ConfigObject]:
     try:
         return session.staged.objects()
     except CommandFailed:
@@ -55,24 +55,24 @@ def free_resources(session: Session, args: list[str]) -> list[str]:
     return [obj.id for obj in candidates if getattr(obj.element.getparent(), "tag", "") == "resources"]
 
 
-def first(source: Source) -> Source:
+def first_argument_only(source: CompletionSource) -> CompletionSource:
     """Return a source that applies `source` only to the first argument."""
     return lambda session, args: source(session, args) if len(args) <= 1 else ()
 
 
-def fixed_choices(*choices: str) -> Source:
+def fixed_choices(*choices: str) -> CompletionSource:
     """Return a source that always offers `choices`."""
     return lambda session, typed: choices
 
 
-def sequence(*sources: Source) -> Source:
+def by_position(*sources: CompletionSource) -> CompletionSource:
     """Return a source that uses one of `sources` for each argument position, and the last one for all further
     arguments.
     """
 
-    def complete(session: Session, typed: list[str]) -> Iterable[str]:
-        position = min(max(len(typed), 1), len(sources)) - 1
-        return sources[position](session, typed)
+    def complete(session: Session, args: list[str]) -> Iterable[str]:
+        position = min(max(len(args), 1), len(sources)) - 1
+        return sources[position](session, args)
 
     return complete
 
@@ -84,17 +84,17 @@ def show_filters(session: Session, args: list[str]) -> list[str]:
     return ["xml", "changed", *kinds, *tags, *ids(session, args)]
 
 
-def modgroup(session: Session, args: list[str]) -> Iterable[str]:
+def complete_modgroup(session: Session, args: list[str]) -> Iterable[str]:
     match len(args):
         case 0 | 1:
             return groups(session, args)
         case 2:
             return ("add", "remove")
         case 3:
-            free = [
+            free_primitives = [
                 resource_id for resource_id in free_resources(session, args) if resource_id not in groups(session, args)
             ]
-            return free if args[1] == "add" else primitives(session, args)
+            return free_primitives if args[1] == "add" else primitives(session, args)
         case 4:
             return ("after", "before")
         case _:
@@ -103,9 +103,9 @@ def modgroup(session: Session, args: list[str]) -> Iterable[str]:
 
 def agent_names(session: Session, args: list[str]) -> list[str]:
     """Complete an agent name one part at a time: the class, then the provider, then the type."""
-    typed = args[-1] if args else ""
+    prefix = args[-1] if args else ""
     environ = session.call.environ
-    parts = typed.split(":")
+    parts = prefix.split(":")
     if len(parts) == 1:
         templates = [f"@{obj.id}" for obj in _objects(session) if obj.keyword == "rsc_template"]
         return [*(f"{standard}:" for standard in STANDARDS), *agents.agents(environ, "ocf", "heartbeat"), *templates]
@@ -124,7 +124,7 @@ def _complete_primitive(session: Session, args: list[str]) -> Iterable[str]:
     )
     sections = ["params", "meta", "utilization", "op", "operations"]
     if section == "meta":
-        return [*_complete_option_values(args, RESOURCE), *(f"{name}=" for name in RESOURCE), *sections]
+        return [*_complete_option_values(args, RESOURCE_BY_NAME), *(f"{name}=" for name in RESOURCE_BY_NAME), *sections]
     if section == "op":
         names = [f"{option.name}=" for option in OPERATION_OPTIONS if option.name != "name"]
         return [*("monitor", "start", "stop", "promote", "demote"), *names, *sections]
@@ -171,7 +171,7 @@ def _complete_constraint(session: Session, args: list[str], scores: Iterable[str
     return resources(session, args)
 
 
-def object_line(keyword: str, session: Session, args: list[str]) -> Iterable[str]:
+def complete_object_line(keyword: str, session: Session, args: list[str]) -> Iterable[str]:
     """Return the candidates for the rest of a line that defines an object of type `keyword`."""
     match keyword:
         case "primitive" | "rsc_template":
@@ -179,7 +179,9 @@ def object_line(keyword: str, session: Session, args: list[str]) -> Iterable[str
         case "group":
             return [*free_resources(session, args), "meta", "description="] if len(args) > 1 else ()
         case "clone" | "ms" | "promotable":
-            return [*free_resources(session, args), "meta", *(f"{n}=" for n in RESOURCE)] if len(args) > 1 else ()
+            return (
+                [*free_resources(session, args), "meta", *(f"{n}=" for n in RESOURCE_BY_NAME)] if len(args) > 1 else ()
+            )
         case "location":
             if len(args) == 2:
                 return resources(session, args)
@@ -197,9 +199,9 @@ def object_line(keyword: str, session: Session, args: list[str]) -> Iterable[str
         case "rsc_ticket":
             return [*resources(session, args), "loss-policy="] if len(args) > 2 else ()
         case "property":
-            return [*_complete_option_values(args, CLUSTER), *(f"{name}=" for name in CLUSTER)]
+            return [*_complete_option_values(args, CLUSTER_BY_NAME), *(f"{name}=" for name in CLUSTER_BY_NAME)]
         case "rsc_defaults":
-            return [*_complete_option_values(args, RESOURCE), *(f"{name}=" for name in RESOURCE)]
+            return [*_complete_option_values(args, RESOURCE_BY_NAME), *(f"{name}=" for name in RESOURCE_BY_NAME)]
         case "op_defaults":
             return [f"{option.name}=" for option in OPERATION_OPTIONS]
         case "fencing_topology":

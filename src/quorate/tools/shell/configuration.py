@@ -18,39 +18,41 @@ import msgspec
 from lxml import etree
 
 from quorate.model.cib import Cib, CibError, diff
-from quorate.model.cib.remotes import names_in
+from quorate.model.cib.remotes import remote_and_guest_names
 from quorate.model.secrets import names_a_secret
 
 from ..backends import Backend
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
-from .agent_checks import Remark
+from .agent_checks import ConfigFinding
 from .agents import AgentRegistry
-from .checks import check
+from .checks import check_configuration
 from .insertion import find_existing, insert, merge, name_mismatch_notes, replace
-from .language.kinds import Element, Object, ObjectKind, in_listing_order, objects
+from .language.kinds import ConfigObject, Element, ObjectKind, in_listing_order, objects
 from .language.parse import keyword_of, kind_for, parse
 from .language.render import is_xml, render
-from .language.render_sets import Rendering, style_for
-from .language.sets import Context
+from .language.render_sets import RenderOptions, style_for
+from .language.sets import ParseContext
 from .obscured import refuse_masked_urls, restore_secrets
 from .structure import MERGED_KEYWORDS
 
 if TYPE_CHECKING:
-    from quorate.model.cib.patch_paths import Finder
+    from quorate.model.cib.patch_paths import PathFinder
 
 CONFLICT_MESSAGE = "the configuration was changed by somebody else since it was read here"
 COMMIT_ATTEMPTS = 50  # an attempt fails if another client commits first
-SECRETS = "<secrets>"  # a special name pattern that matches passwords, keys and tokens
-HIDDEN_DEFAULT = (SECRETS,)
+SECRETS_PATTERN = "<secrets>"  # a special name pattern that matches passwords, keys and tokens
+DEFAULT_HIDDEN_PATTERNS = (SECRETS_PATTERN,)
 
 # applies a parsed line to a CIB, and returns the resulting object with any notes
-Change = Callable[[Cib, Element], tuple[Object, list[str]]]
+LineChange = Callable[[Cib, Element], tuple[ConfigObject, list[str]]]
 
 
 def is_hidden(name: str, patterns: tuple[str, ...]) -> bool:
     """Return whether the value of the attribute `name` is masked in output."""
-    return any(names_a_secret(name) if pattern == SECRETS else fnmatch.fnmatch(name, pattern) for pattern in patterns)
+    return any(
+        names_a_secret(name) if pattern == SECRETS_PATTERN else fnmatch.fnmatch(name, pattern) for pattern in patterns
+    )
 
 
 class ShellOptions(Protocol):
@@ -82,15 +84,15 @@ class StagedCib:
 
     def __init__(self, session: StagingSession) -> None:
         self._session = session
-        self.agent_registry = AgentRegistry(session.call.environ, is_silent=not session.call.asks_agents)
+        self.agent_registry = AgentRegistry(session.call.environ, never_runs_agents=not session.call.may_run_agents)
         self._original: Cib | None = None
         self._working: Cib | None = None
         # id of an object or option -> number of the input line that defined it
-        self.origins: dict[str, int] = {}
+        self.source_lines: dict[str, int] = {}
         # resources that the operator chose to delete although they may be running
-        self.released: set[str] = set()
-        self._series: _Series | None = None
-        self._in_step = False
+        self.force_deleted: set[str] = set()
+        self._rollback_log: _RollbackLog | None = None
+        self._in_transaction = False
 
     @property
     def original(self) -> Cib:
@@ -116,108 +118,110 @@ class StagedCib:
             return False
         if self.original.root.get("validate-with") != self._working.root.get("validate-with"):
             return True
-        return _text(self.original.configuration) != _text(self.configuration)
+        return _serialize(self.original.configuration) != _serialize(self.configuration)
 
     def refresh(self) -> None:
         """Discard the staged changes and the cached CIB."""
         self._session.reopen()
-        self._original = self._working = self._series = None
-        self.origins.clear()
-        self.released.clear()
+        self._original = self._working = self._rollback_log = None
+        self.source_lines.clear()
+        self.force_deleted.clear()
 
-    def objects(self) -> list[Object]:
+    def objects(self) -> list[ConfigObject]:
         """Return the objects in the order in which `show` lists them."""
         return in_listing_order(objects(self.configuration))
 
-    def changed_objects(self) -> list[Object]:
-        before = {(obj.keyword, obj.id): _text(obj.element) for obj in objects(self.original.configuration)}
-        return [obj for obj in self.objects() if before.get((obj.keyword, obj.id)) != _text(obj.element)]
+    def changed_objects(self) -> list[ConfigObject]:
+        original_xml = {(obj.keyword, obj.id): _serialize(obj.element) for obj in objects(self.original.configuration)}
+        return [obj for obj in self.objects() if original_xml.get((obj.keyword, obj.id)) != _serialize(obj.element)]
 
     def removed_resources(self) -> list[str]:
         """Return the ids of the primitives that a commit would delete, except those in `force_deleted`."""
-        before, after = (
+        original_ids, staged_ids = (
             {obj.id for obj in objects(configuration) if obj.keyword == "primitive"}
             for configuration in (self.original.configuration, self.configuration)
         )
-        return sorted(before - after - self.released)
+        return sorted(original_ids - staged_ids - self.force_deleted)
 
     def node_names(self) -> list[str]:
         """Return the names of the cluster nodes, followed by the remote and guest nodes."""
         cluster_nodes = [obj.id for obj in objects(self.configuration) if obj.keyword == "node"]
-        return list(dict.fromkeys((*cluster_nodes, *names_in(self.configuration))))
+        return list(dict.fromkeys((*cluster_nodes, *remote_and_guest_names(self.configuration))))
 
     @contextmanager
-    def step(self) -> Iterator[None]:
+    def transaction(self) -> Iterator[None]:
         """Run one command as a transaction: if it raises, the staged configuration is rolled back.
 
         A nested transaction is rolled back together with the outer one.
         """
-        if self._in_step:
+        if self._in_transaction:
             yield
-            self.cib.touch()
+            self.cib.invalidate_caches()
             return
-        before = copy.deepcopy(self.configuration)
-        self._in_step = True
+        snapshot = copy.deepcopy(self.configuration)
+        self._in_transaction = True
         try:
             yield
             restore_secrets(self.configuration, self.original)
             refuse_masked_urls(self.configuration, self.original)
         except BaseException:
-            self._restore(before)
+            self._restore(snapshot)
             raise
         finally:
-            self._in_step = False
-        self.cib.touch()
+            self._in_transaction = False
+        self.cib.invalidate_caches()
 
-    def _restore(self, before: Element) -> None:
-        self.cib.root.replace(self.configuration, before)
-        self.cib.touch()
+    def _restore(self, snapshot: Element) -> None:
+        self.cib.root.replace(self.configuration, snapshot)
+        self.cib.invalidate_caches()
 
-    def _apply_line(self, change: Change, element: Element) -> tuple[Object, list[str]]:
+    def _apply_line(self, change: LineChange, element: Element) -> tuple[ConfigObject, list[str]]:
         """Apply the change for one input line, and roll it back if it raises.
 
         A script has many lines, so the configuration is copied only before the first of a series of consecutive lines.
         To roll back, that copy is restored and the earlier lines are applied again.
         """
-        if self._in_step:
+        if self._in_transaction:
             return self._apply_change(change, element)
-        if self._series is None or self._series.changes != self.cib.configuration_changes:
-            self._series = _Series(before=copy.deepcopy(self.configuration))
-        series, element_copy = self._series, copy.deepcopy(element)
+        if self._rollback_log is None or self._rollback_log.change_count != self.cib.configuration_changes:
+            self._rollback_log = _RollbackLog(snapshot=copy.deepcopy(self.configuration))
+        rollback_log, element_copy = self._rollback_log, copy.deepcopy(element)
         try:
             obj = self._apply_change(change, element)
         except BaseException:
-            self._series = None
-            self._restore(series.before)
-            for earlier_change, earlier_element in series.lines:
+            self._rollback_log = None
+            self._restore(rollback_log.snapshot)
+            for earlier_change, earlier_element in rollback_log.lines:
                 self._apply_change(earlier_change, earlier_element)
             raise
-        series.lines.append((change, element_copy))
-        series.changes = self.cib.configuration_changes
+        rollback_log.lines.append((change, element_copy))
+        rollback_log.change_count = self.cib.configuration_changes
         return obj
 
-    def _apply_change(self, change: Change, element: Element) -> tuple[Object, list[str]]:
+    def _apply_change(self, change: LineChange, element: Element) -> tuple[ConfigObject, list[str]]:
         obj, notes = change(self.cib, element)
         restore_secrets(obj.element, self.original)
         refuse_masked_urls(obj.element, self.original)
         self.cib.note_configuration_change()
         return obj, notes
 
-    def context(self) -> Context:
+    def parse_context(self) -> ParseContext:
         schema = self.cib.root.get("validate-with") or ""
-        return Context(
-            find=self.cib.find_configured, agent=self.agent_registry.resolve, old_acls=schema.startswith("pacemaker-1.")
+        return ParseContext(
+            find_element=self.cib.find_configured,
+            resolve_agent=self.agent_registry.resolve,
+            has_legacy_acls=schema.startswith("pacemaker-1."),
         )
 
     def _parse_line(self, tokens: list[str], comments: tuple[str, ...]) -> Element:
         names = (
             self.node_names() if tokens and keyword_of(tokens[0]) == "fencing_topology" else ()
         )  # no other statement needs the node names
-        element = parse(tokens, self.context(), nodes=names)
+        element = parse(tokens, self.parse_context(), nodes=names)
         _prepend_comments(element, comments)
         return element
 
-    def create(self, tokens: list[str], comments: tuple[str, ...] = ()) -> tuple[Object, list[str]]:
+    def create(self, tokens: list[str], comments: tuple[str, ...] = ()) -> tuple[ConfigObject, list[str]]:
         """Create an object from a tokenized line, and return it with any notes.
 
         Nodes, properties and defaults are merged into the existing object. Raises LanguageError.
@@ -229,16 +233,16 @@ class StagedCib:
             self.record_origin(obj, names, self._session.line)
         return obj, notes
 
-    def record_origin(self, obj: Object, names: set[str], line: int) -> None:
+    def record_origin(self, obj: ConfigObject, names: set[str], line: int) -> None:
         """Record that input line `line` defined the object and those of its options that are in `names`."""
-        self.origins[obj.id] = line
+        self.source_lines[obj.id] = line
         if obj.keyword in MERGED_KEYWORDS:
             pairs = obj.element.iter("nvpair")
-            self.origins |= {pair.get("id") or "": line for pair in pairs if pair.get("name") in names}
+            self.source_lines |= {pair.get("id") or "": line for pair in pairs if pair.get("name") in names}
 
-    def put(
+    def create_or_replace(
         self, tokens: list[str], comments: tuple[str, ...] = (), *, line: int, whole: bool = False
-    ) -> tuple[Object, list[str]]:
+    ) -> tuple[ConfigObject, list[str]]:
         """Create the object that a tokenized line defines, or replace the existing one. Return it with any notes.
 
         With `whole`, nodes and option sets are also replaced instead of merged. `line` is the line number in the input
@@ -246,31 +250,35 @@ class StagedCib:
         """
         element = self._parse_line(tokens, comments)
         names, kind = _pair_names(element), kind_for(tokens, element)
-        obj, notes = self._apply_line(lambda cib, new_element: _put(cib, kind, new_element, whole=whole), element)
+        obj, notes = self._apply_line(
+            lambda cib, new_element: _insert_or_replace(cib, kind, new_element, whole=whole), element
+        )
         self.record_origin(obj, names, line)
         return obj, notes
 
-    def rendering(self, *, hide: tuple[str, ...] = (), checked: bool = True) -> Rendering:
-        referenced = {e.get("id-ref") or "" for e in self.configuration.iter(etree.Element) if e.get("id-ref")}
-        return Rendering(
+    def rendering(self, *, hidden_patterns: tuple[str, ...] = (), checked: bool = True) -> RenderOptions:
+        referenced_ids = {e.get("id-ref") or "" for e in self.configuration.iter(etree.Element) if e.get("id-ref")}
+        return RenderOptions(
             # the same few names occur in every resource
-            hidden=functools.cache(lambda name: is_hidden(name, hide)),
-            referenced=referenced,
+            is_hidden=functools.cache(lambda name: is_hidden(name, hidden_patterns)),
+            referenced_ids=referenced_ids,
             nodes=self.node_names(),
             style=style_for(self._session.options.display),
-            checked=checked,
-            masks_urls=bool(hide),
+            checks_round_trip=checked,
+            masks_urls=bool(hidden_patterns),
         )
 
-    def text(self, selection: list[Object], *, hide: tuple[str, ...] = (), plain: bool = False) -> str:
+    def format_objects(
+        self, selection: list[ConfigObject], *, hidden_patterns: tuple[str, ...] = (), plain: bool = False
+    ) -> str:
         """Return the objects in the configuration language. The values of names that match `hidden_patterns` are
         masked.
         """
-        rendering = self.rendering(hide=hide)
+        rendering = self.rendering(hidden_patterns=hidden_patterns)
         if plain:
-            rendering = Rendering(
-                hidden=rendering.hidden,
-                referenced=rendering.referenced,
+            rendering = RenderOptions(
+                is_hidden=rendering.is_hidden,
+                referenced_ids=rendering.referenced_ids,
                 nodes=rendering.nodes,
                 masks_urls=rendering.masks_urls,
             )
@@ -280,26 +288,30 @@ class StagedCib:
         }  # the XML includes the nested resources, which must not be defined a second time
         return "\n".join(text for element, text in texts if xml_elements.isdisjoint(element.iterancestors()))
 
-    def findings(self, *, all_objects: bool = False) -> list[Remark]:
-        return check(
+    def findings(self, *, all_objects: bool = False) -> list[ConfigFinding]:
+        return check_configuration(
             self.cib,
             self.objects() if all_objects else self.changed_objects(),
             self.agent_registry,
-            self._session.call.wall(),
+            self._session.call.wall_clock(),
         )
 
-    def new_findings(self) -> list[Remark]:
+    def new_findings(self) -> list[ConfigFinding]:
         """Return the findings, without the notes that already applied before the changes. `verify` repeats those; a
         commit does not.
         """
         all_findings = self.findings()
         if not any(finding.is_note for finding in all_findings):
             return all_findings
-        changed = {(obj.keyword, obj.id) for obj in self.changed_objects()}
-        before = [obj for obj in objects(self.original.configuration) if (obj.keyword, obj.id) in changed]
+        changed_keys = {(obj.keyword, obj.id) for obj in self.changed_objects()}
+        original_objects = [
+            obj for obj in objects(self.original.configuration) if (obj.keyword, obj.id) in changed_keys
+        ]
         old_notes = {
             finding.text
-            for finding in check(self.original, before, self.agent_registry, self._session.call.wall())
+            for finding in check_configuration(
+                self.original, original_objects, self.agent_registry, self._session.call.wall_clock()
+            )
             if finding.is_note
         }
         return [finding for finding in all_findings if not finding.is_note or finding.text not in old_notes]
@@ -314,7 +326,7 @@ class StagedCib:
         backend = self._session.backend
         for attempt in range(COMMIT_ATTEMPTS):
             current = backend.cib()
-            is_stale = _text(current.configuration) != _text(self.original.configuration)
+            is_stale = _serialize(current.configuration) != _serialize(self.original.configuration)
             if is_stale and not forced and (replace_all or self._session.options.interactive):
                 retry_command = "commit force replace" if replace_all else "commit force"
                 raise CommandFailed(
@@ -323,7 +335,9 @@ class StagedCib:
             patch = b"" if replace_all else self._patch(current, is_stale=is_stale)
             try:
                 if replace_all:
-                    backend.change("replace", section="configuration", xml=_xml(self.configuration), forced=forced)
+                    backend.change(
+                        "replace", section="configuration", xml=_serialize_utf8(self.configuration), forced=forced
+                    )
                 else:
                     backend.change("patch", xml=patch)
             except CommandFailed as failure:
@@ -341,31 +355,31 @@ class StagedCib:
         else:
             target.root.replace(target.configuration, copy.deepcopy(self.configuration))
         target.root.set("validate-with", self.cib.root.get("validate-with") or "")
-        target.touch()
+        target.invalidate_caches()
         patch = etree.fromstring(diff(current, target))
         for source in patch.iterfind("version/source"):
             del source.attrib["num_updates"]  # concurrent status updates do not matter
-        return _xml(patch)
+        return _serialize_utf8(patch)
 
 
-class _Series(msgspec.Struct):
+class _RollbackLog(msgspec.Struct):
     """Consecutive input lines that were applied since the configuration was last copied. They are kept for rollback."""
 
-    before: Element  # the configuration before the first line
-    lines: list[tuple[Change, Element]] = []
-    changes: int = 0  # the CIB's `configuration_changes` counter after the last line
+    snapshot: Element  # the configuration before the first line
+    lines: list[tuple[LineChange, Element]] = []
+    change_count: int = 0  # the CIB's `configuration_changes` counter after the last line
 
 
-def _put(cib: Cib, kind: ObjectKind, element: Element, *, whole: bool) -> tuple[Object, list[str]]:
+def _insert_or_replace(cib: Cib, kind: ObjectKind, element: Element, *, whole: bool) -> tuple[ConfigObject, list[str]]:
     """Insert the element, or else replace the existing object. Unless `whole` is set, nodes and option sets are merged."""
-    old = find_existing(cib, kind, element)
-    if old is None:
+    existing_object = find_existing(cib, kind, element)
+    if existing_object is None:
         return insert(cib, kind, element)
-    notes = name_mismatch_notes(old, element)
-    if kind.keyword in MERGED_KEYWORDS and not whole and old.kind == kind:
-        merge(cib, old.element, element)
-        return old, notes
-    return replace(cib, old, element, kind), notes
+    notes = name_mismatch_notes(existing_object, element)
+    if kind.keyword in MERGED_KEYWORDS and not whole and existing_object.kind == kind:
+        merge(cib, existing_object.element, element)
+        return existing_object, notes
+    return replace(cib, existing_object, element, kind), notes
 
 
 class EditConflict(CommandFailed):
@@ -379,35 +393,35 @@ class EditConflict(CommandFailed):
         self.place = place
 
 
-def apply_changes(original: Cib, changed: Cib, current: Cib) -> Element:
+def apply_changes(original: Cib, changed_cib: Cib, current: Cib) -> Element:
     """Apply the changes between `original` and `changed_cib` to `current`, and return the merged configuration.
 
     Raises CommandFailed if another client has changed an element that these changes modify or delete.
     """
     from quorate.model.cib import patch
-    from quorate.model.cib.patch_paths import Finder
+    from quorate.model.cib.patch_paths import PathFinder
 
-    merged = current.copy()
-    merged.version = original.version
+    merged_cib = current.copy()
+    merged_cib.version = original.version
     base = original.copy()
-    base.root.replace(base.status, copy.deepcopy(merged.status))
-    desired = base.copy()
-    desired.root.replace(desired.configuration, copy.deepcopy(changed.configuration))
-    changes = diff(base, desired)
-    finders = [Finder(cib.root) for cib in (original, changed, current)]
+    base.root.replace(base.status, copy.deepcopy(merged_cib.status))
+    desired_cib = base.copy()
+    desired_cib.root.replace(desired_cib.configuration, copy.deepcopy(changed_cib.configuration))
+    changes = diff(base, desired_cib)
+    finders = [PathFinder(cib.root) for cib in (original, changed_cib, current)]
     for change in etree.fromstring(changes).iterchildren("change"):
         if _has_conflict(change, finders):
             raise EditConflict(Exit.OLD, f" ({change.get('path')})", "; `refresh`, or give the command again")
     try:
-        outcome = patch(merged, changes)
+        outcome = patch(merged_cib, changes)
     except CibError as error:
         raise EditConflict(Exit.DIGEST, f": {error}") from None
     if outcome.rc:
         raise EditConflict(outcome.rc, f": {outcome.message}")
-    return copy.deepcopy(merged.configuration)
+    return copy.deepcopy(merged_cib.configuration)
 
 
-def _has_conflict(change: Element, finders: list[Finder]) -> bool:
+def _has_conflict(change: Element, finders: list[PathFinder]) -> bool:
     """Return whether one change of a patch conflicts with a concurrent change.
 
     A deleted element must still be as it was read, because it may be re-created elsewhere (as when a resource joins a
@@ -418,12 +432,14 @@ def _has_conflict(change: Element, finders: list[Finder]) -> bool:
     path, operation = change.get("path") or "", change.get("operation")
     if operation not in ("delete", "modify") or path.endswith("/comment"):
         return False
-    before, desired, now = (finder.find(path) for finder in finders)
-    if before is None or now is None:
-        return before is not now
+    original_element, desired_element, current_element = (finder.find(path) for finder in finders)
+    if original_element is None or current_element is None:
+        return original_element is not current_element
     if operation == "delete":
-        return _text(before) != _text(now)
-    return now.attrib != before.attrib and (desired is None or now.attrib != desired.attrib)
+        return _serialize(original_element) != _serialize(current_element)
+    return current_element.attrib != original_element.attrib and (
+        desired_element is None or current_element.attrib != desired_element.attrib
+    )
 
 
 def _pair_names(element: Element) -> set[str]:
@@ -433,17 +449,17 @@ def _pair_names(element: Element) -> set[str]:
 def _prepend_comments(element: Element, comments: tuple[str, ...]) -> None:
     for text in reversed(comments):
         if "--" not in text:
-            kept = "".join(
+            clean_text = "".join(
                 char if char.isprintable() or char == "\t" else "?" for char in text
             )  # only characters that XML can hold
-            element.insert(0, etree.Comment(kept))
+            element.insert(0, etree.Comment(clean_text))
 
 
-def _text(element: Element) -> bytes:
+def _serialize(element: Element) -> bytes:
     text: bytes = etree.tostring(element, with_tail=False)
     return text
 
 
-def _xml(element: Element) -> bytes:
+def _serialize_utf8(element: Element) -> bytes:
     text: bytes = etree.tostring(element, encoding="utf-8", xml_declaration=False, with_tail=False)
     return text

@@ -19,7 +19,7 @@ from .session import Session
 from .structure import detach
 
 # options that only a cluster writes, so they identify a saved file
-_SAVED_MARKS = frozenset({"dc-version", "cluster-infrastructure"})
+_CLUSTER_WRITTEN_OPTIONS = frozenset({"dc-version", "cluster-infrastructure"})
 
 
 def is_auto(cib: Cib) -> bool:
@@ -28,7 +28,7 @@ def is_auto(cib: Cib) -> bool:
 
 def keep_auto(cib: Cib) -> None:
     """Set `failover-time=auto` again if the option was removed."""
-    cib.touch()
+    cib.invalidate_caches()
     if not option_texts(cib, FAILOVER_TIME):
         apply(cib, set_pair(cib, cluster_options_location(), FAILOVER_TIME, AUTO))
 
@@ -38,7 +38,7 @@ def reconcile_after_load(session: Session, named_options: Collection[str], *, is
     cib = session.staged.cib
     if FAILOVER_TIME in named_options:
         return
-    if _SAVED_MARKS.isdisjoint(named_options):
+    if _CLUSTER_WRITTEN_OPTIONS.isdisjoint(named_options):
         keep_auto(cib)
     elif is_update:
         session.note(
@@ -48,7 +48,7 @@ def reconcile_after_load(session: Session, named_options: Collection[str], *, is
     else:
         for pair in cib.configuration.findall(f"crm_config/cluster_property_set/nvpair[@name='{FAILOVER_TIME}']"):
             detach(pair)
-        cib.touch()
+        cib.invalidate_caches()
         session.note(
             f"the file was saved from a cluster without {FAILOVER_TIME}, so services keep their time for a clean stop; "
             f"for a quicker failover without a fence device: property {FAILOVER_TIME}={AUTO}"

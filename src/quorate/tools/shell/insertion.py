@@ -20,11 +20,11 @@ from quorate.model.node_names import is_same_name
 from .language import kinds
 from .language.kinds import (
     CONSTRAINT_TAGS,
-    CONTAINERS,
+    CONTAINER_TAGS,
     RESOURCE_TAGS,
     TOPOLOGY_ID,
+    ConfigObject,
     Element,
-    Object,
     ObjectKind,
     members,
     object_of,
@@ -37,10 +37,10 @@ from .structure import (
     check_id,
     deduplicate_references,
     detach,
+    ensure_section,
     refers_to,
     rename_references,
     require_joinable,
-    section,
 )
 
 # The ids of these objects are user and group names, which form a separate namespace.
@@ -48,7 +48,7 @@ _ACL_SUBJECT_KEYWORDS = ("acl_target", "user", "acl_group")
 _RESOURCE_AND_TEMPLATE_TAGS = (*RESOURCE_TAGS, "template")
 
 
-def objects_with_id(cib: Cib, name: str) -> list[Object]:
+def objects_with_id(cib: Cib, name: str) -> list[ConfigObject]:
     """Return the objects with the id `name` in document order, excluding nodes."""
     if name == TOPOLOGY_ID:  # The topology's name is not the id of its element, so it is not in the index.
         return [obj for obj in objects(cib.configuration) if obj.keyword != "node" and obj.id == name]
@@ -59,7 +59,7 @@ def objects_with_id(cib: Cib, name: str) -> list[Object]:
     return matches
 
 
-def _object_at(cib: Cib, element: Element) -> Object | None:
+def _object_at(cib: Cib, element: Element) -> ConfigObject | None:
     """Return the object that `element` represents, as `objects` would yield it.
 
     Return None for a node, or if the element is not where objects of its kind belong.
@@ -68,15 +68,15 @@ def _object_at(cib: Cib, element: Element) -> Object | None:
     if obj is None or obj.keyword == "node":
         return None
     configuration = cib.configuration
-    top, ancestor = element, element.getparent()
+    top_element, ancestor = element, element.getparent()
     while ancestor is not None and ancestor.getparent() is not configuration:
-        top, ancestor = ancestor, ancestor.getparent()
+        top_element, ancestor = ancestor, ancestor.getparent()
     if ancestor is None:
         return None
     is_in_own_section = (
         element.tag in _RESOURCE_AND_TEMPLATE_TAGS
         if ancestor.tag == "resources"
-        else top is element and obj.kind.section == ancestor.tag
+        else top_element is element and obj.kind.section == ancestor.tag
     )
     return obj if is_in_own_section else None
 
@@ -90,7 +90,7 @@ def name_for(kind: ObjectKind, element: Element) -> str:
     return (element.get("uname") if kind.keyword == "node" else None) or element.get("id") or ""
 
 
-def find_existing(cib: Cib, kind: ObjectKind, element: Element) -> Object | None:
+def find_existing(cib: Cib, kind: ObjectKind, element: Element) -> ConfigObject | None:
     """Return the existing object that `element` refers to or collides with, or None.
 
     Nodes, ACL users and groups, and all other objects form three separate namespaces.
@@ -108,7 +108,7 @@ def find_existing(cib: Cib, kind: ObjectKind, element: Element) -> Object | None
     )
 
 
-def _find_node(cib: Cib, name: str, id: str) -> Object | None:
+def _find_node(cib: Cib, name: str, id: str) -> ConfigObject | None:
     """Find a node by its name, or else by its id.
 
     A saved configuration may contain the node ids of another cluster. Raises LanguageError if the name and the id
@@ -125,35 +125,36 @@ def _find_node(cib: Cib, name: str, id: str) -> Object | None:
     return by_name or by_id
 
 
-def name_mismatch_notes(old: Object, element: Element) -> list[str]:
+def name_mismatch_notes(existing: ConfigObject, element: Element) -> list[str]:
     """Return a note if `element` matched the node `existing` by its id but gives it a different name."""
     uname = element.get("uname")
-    if old.keyword != "node" or not uname or is_same_name(uname, old.id):
+    if existing.keyword != "node" or not uname or is_same_name(uname, existing.id):
         return []
-    return [f"there is no node {uname}: {element.get('id')} is {old.id}, which was changed"]
+    return [f"there is no node {uname}: {element.get('id')} is {existing.id}, which was changed"]
 
 
-def insert(cib: Cib, kind: ObjectKind, element: Element) -> tuple[Object, list[str]]:
+def insert(cib: Cib, kind: ObjectKind, element: Element) -> tuple[ConfigObject, list[str]]:
     """Add a new object, or merge it into an existing node, property set or defaults set. Return the object and notes.
 
     If this raises LanguageError, nothing has been changed.
     """
     name = name_for(kind, element)
-    old = find_existing(cib, kind, element)
-    if old is not None:
-        if kind.keyword not in MERGED_KEYWORDS or old.kind != kind:
+    existing = find_existing(cib, kind, element)
+    if existing is not None:
+        if kind.keyword not in MERGED_KEYWORDS or existing.kind != kind:
             alternative = (
                 f"add to it with `modgroup {name} add MEMBER`"
-                if old.keyword == "group"
+                if existing.keyword == "group"
                 else f"change it with `edit {name}`"
             )
             raise LanguageError(
-                f"there is a {old.keyword} with the id {name} already", remedy=f"choose another id, or {alternative}"
+                f"there is a {existing.keyword} with the id {name} already",
+                remedy=f"choose another id, or {alternative}",
             )
-        merge(cib, old.element, element)
-        return old, name_mismatch_notes(old, element)
+        merge(cib, existing.element, element)
+        return existing, name_mismatch_notes(existing, element)
     check_id(kind, name)
-    notes = _adopt_members(cib, element, name, renames=True)
+    notes = _adopt_members(cib, element, name, rename_constraints=True)
     kinds.assign_ids(element, kinds.UsedIds(cib.ids(), name))
     _attach(cib, kind, element)
     obj = object_of(element)
@@ -170,11 +171,11 @@ def _attach(cib: Cib, kind: ObjectKind, element: Element) -> None:
             configuration.remove(old)
         configuration.append(element)
     else:
-        section(configuration, kind.section).append(element)
+        ensure_section(configuration, kind.section).append(element)
     cib.index_subtree(element)
 
 
-def replace(cib: Cib, old: Object, element: Element, kind: ObjectKind) -> Object:
+def replace(cib: Cib, old: ConfigObject, element: Element, kind: ObjectKind) -> ConfigObject:
     """Replace `old` with `element`, and return the new object.
 
     Members that are no longer listed become top-level resources, and newly listed ones join the container.
@@ -184,11 +185,11 @@ def replace(cib: Cib, old: Object, element: Element, kind: ObjectKind) -> Object
             f"{old.id} is a {old.keyword} and cannot become a {kind.keyword}", remedy=f"delete {old.id} first"
         )
     resources = cib.configuration.find("resources")
-    old_members = members(old.element) if old.element.tag in CONTAINERS else []
-    _adopt_members(cib, element, old.id, renames=False)
-    kept = set(members(element))
+    old_members = members(old.element) if old.element.tag in CONTAINER_TAGS else []
+    _adopt_members(cib, element, old.id, rename_constraints=False)
+    new_members = set(members(element))
     for member in old_members:
-        if member not in kept and resources is not None:
+        if member not in new_members and resources is not None:
             resources.append(detach(member))
     parent = old.element.getparent()
     assert parent is not None
@@ -244,7 +245,7 @@ def _merge_pairs(old: Element, new: Element) -> None:
         old.append(child)
 
 
-def _adopt_members(cib: Cib, element: Element, name: str, *, renames: bool) -> list[str]:
+def _adopt_members(cib: Cib, element: Element, name: str, *, rename_constraints: bool) -> list[str]:
     """Replace the parser's member placeholders in `element` with the resources themselves, and return notes.
 
     With `rename_constraints`, the members' constraints are changed to refer to the container `name`.
@@ -253,19 +254,19 @@ def _adopt_members(cib: Cib, element: Element, name: str, *, renames: bool) -> l
     resources = [_require_member(cib, element, placeholder.get("id") or "", name) for placeholder in placeholders]
     notes: list[str] = []
     for placeholder, member in zip(placeholders, resources, strict=True):
-        if renames:
+        if rename_constraints:
             for constraint in _referring_constraints(cib, member.id):
                 notes += rename_references([constraint], member.id, name)
         cib.unindex_subtree(member.element)
         element.replace(placeholder, detach(member.element))
-    for constraint in _referring_constraints(cib, name) if renames else ():
+    for constraint in _referring_constraints(cib, name) if rename_constraints else ():
         deduplicate_references(constraint, name)
     return notes
 
 
-def _require_member(cib: Cib, container: Element, name: str, into: str) -> Object:
+def _require_member(cib: Cib, container: Element, name: str, container_id: str) -> ConfigObject:
     resource = next((obj for obj in objects_with_id(cib, name) if obj.element.tag in RESOURCE_TAGS), None)
-    return require_joinable(cib.configuration, container, resource, name, into)
+    return require_joinable(cib.configuration, container, resource, name, container_id)
 
 
 def _referring_constraints(cib: Cib, name: str) -> Iterator[Element]:

@@ -25,17 +25,17 @@ from ..failure import CommandFailed
 from . import levels
 from .language.lexer import LanguageError, normalize_typography, split
 from .levels import Command, Level
-from .navigator import BUILTIN, Navigator, wait_if_requested
+from .navigator import BUILTIN_COMMANDS, Navigator, wait_if_requested
 from .session import Session
 
-STATE_SECONDS = 2.0  # how long the prompt caches the cluster state
+STATE_CACHE_SECONDS = 2.0  # how long the prompt caches the cluster state
 _STYLES = {"good": "ansigreen", "warn": "ansiyellow", "bad": "ansired", "offline": "ansiblue"}
 
 
-class _State(msgspec.Struct):
+class _CachedState(msgspec.Struct):
     """The cached cluster state (a key of `_STYLES`) and the time at which it was read."""
 
-    word: str = "offline"
+    name: str = "offline"
     read_ns: int = 0
 
 
@@ -44,7 +44,7 @@ class Prompt:
 
     def __init__(self, navigator: Navigator) -> None:
         self._navigator = navigator
-        self._state = _State()
+        self._state = _CachedState()
 
     def __call__(self) -> FormattedText:
         session = self._navigator.session
@@ -63,9 +63,9 @@ class Prompt:
 
     def _cached_state(self, session: Session) -> str:
         now = time.clock_gettime_ns(time.CLOCK_BOOTTIME)
-        if not self._state.read_ns or now - self._state.read_ns > STATE_SECONDS * 1e9:
-            self._state = _State(state_of(session), now)
-        return self._state.word
+        if not self._state.read_ns or now - self._state.read_ns > STATE_CACHE_SECONDS * 1e9:
+            self._state = _CachedState(state_of(session), now)
+        return self._state.name
 
 
 def target_name(session: Session) -> str:
@@ -97,9 +97,9 @@ class ShellCompleter(Completer):
 
     def get_completions(self, document: Document, complete_event: CompleteEvent) -> Iterable[Completion]:
         text = document.text_before_cursor
-        for word in complete(self._navigator, text):
-            suffix = "" if word.endswith(("=", ":", "/")) else " "  # no space if the argument continues
-            yield Completion(word + suffix, start_position=-len(_last_word(text)), display=word)
+        for candidate in complete(self._navigator, text):
+            suffix = "" if candidate.endswith(("=", ":", "/")) else " "  # no space if the argument continues
+            yield Completion(candidate + suffix, start_position=-len(_last_word(text)), display=candidate)
 
 
 def _last_word(text: str) -> str:
@@ -111,26 +111,26 @@ def complete(navigator: Navigator, text: str) -> list[str]:
 
     The completer then appends a space to a complete value, but not to a prefix such as `name=`.
     """
-    typed = _last_word(text)
+    prefix = _last_word(text)
     try:
-        tokens = split(normalize_typography(text[: len(text) - len(typed)])[0])
+        tokens = split(normalize_typography(text[: len(text) - len(prefix)])[0])
     except LanguageError:
         return []
-    level, rest, command = _walk(navigator, tokens)
+    level, arguments, command = _resolve_command(navigator, tokens)
     if level is None:
         return []
     if command is None:
-        candidates: Iterable[str] = [*level.names(), *_sublevel_names(navigator, level), *BUILTIN[:8]]
+        candidates: Iterable[str] = [*level.names(), *_sublevel_names(navigator, level), *BUILTIN_COMMANDS[:8]]
     elif command.name == "help":
         candidates = [*level.names(), *levels.top_levels()]
     elif command.complete is None:
         return []
     else:
         try:
-            candidates = command.complete(navigator.session, [*rest, typed])
+            candidates = command.complete(navigator.session, [*arguments, prefix])
         except (CommandFailed, LanguageError, OSError):
             return []
-    return sorted({word for word in candidates if word.startswith(typed) and word})
+    return sorted({word for word in candidates if word.startswith(prefix) and word})
 
 
 def _sublevel_names(navigator: Navigator, level: Level) -> Iterable[str]:
@@ -140,21 +140,21 @@ def _sublevel_names(navigator: Navigator, level: Level) -> Iterable[str]:
 _HELP = Command(name="help", run=lambda session, tokens: 0)
 
 
-def _walk(navigator: Navigator, tokens: list[str]) -> tuple[Level | None, list[str], Command | None]:
+def _resolve_command(navigator: Navigator, tokens: list[str]) -> tuple[Level | None, list[str], Command | None]:
     """Follow the tokens through the levels, and return (level, arguments, command).
 
     The command is None if the tokens name none. The level is None if a token is neither a command nor a level.
     """
     level = navigator.level
-    for number, word in enumerate(tokens):
-        if word in ("help", "?"):
+    for number, token in enumerate(tokens):
+        if token in ("help", "?"):
             return level, tokens[number + 1 :], _HELP
-        command = level.find(word)
+        command = level.find(token)
         if command is not None:
             return level, tokens[number + 1 :], command
-        if word not in _sublevel_names(navigator, level) or not levels.is_level(word):
+        if token not in _sublevel_names(navigator, level) or not levels.is_level(token):
             return None, [], None
-        level = levels.level(word)
+        level = levels.load_level(token)
     return level, [], None
 
 
@@ -170,7 +170,7 @@ def _history() -> History:
 def run(navigator: Navigator) -> int:
     """Run the interactive shell until `quit` or the end of the input. Returns the last exit code."""
     session = navigator.session
-    prompts: PromptSession[str] = PromptSession(
+    command_prompt: PromptSession[str] = PromptSession(
         Prompt(navigator),
         history=_history(),
         completer=ShellCompleter(navigator),
@@ -180,12 +180,12 @@ def run(navigator: Navigator) -> int:
     )
     question_prompt: PromptSession[str] = PromptSession()
     session.ask = lambda question: _ask(question_prompt, question)
-    if session.options.display == "plain" and session.call.wants_colours:
+    if session.options.display == "plain" and session.call.uses_colour:
         session.options.display = "color"
     code = 0
-    while not session.quits:
+    while not session.should_quit:
         try:
-            text = prompts.prompt()
+            text = command_prompt.prompt()
             while text.endswith("\\"):
                 text = (
                     text[:-1].rstrip() + " " + question_prompt.prompt("> ")

@@ -15,7 +15,7 @@ from .language.lexer import LanguageError, check_length, lines_of, normalize_typ
 from .navigator import Navigator, wait_if_requested
 from .session import DISPLAYS, Options, Session, terminal_ask
 
-VERSION = "4.6.0"  # The crmsh version whose commands are implemented here.
+CRMSH_VERSION = "4.6.0"  # The crmsh version whose commands are implemented here.
 USAGE = """\
 usage: crm [OPTION ...] [LEVEL ...] [COMMAND [ARGUMENT ...]]
 
@@ -43,7 +43,7 @@ class CommandLine(msgspec.Struct):
     version: bool = False
     is_plain: bool = False  # True if `--display plain` was given explicitly.
     # The arguments after the options: levels, a command and its arguments.
-    words: list[str] = msgspec.field(default_factory=list)
+    command_args: list[str] = msgspec.field(name="words", default_factory=list)
     options: Options = msgspec.field(default_factory=Options)
 
 
@@ -81,7 +81,7 @@ _FLAGS = {
 
 def parse_command_line(args: list[str]) -> CommandLine:
     """Parse the arguments of `crm`. Options must come before the first level or command. Raises UsageError."""
-    line = CommandLine()
+    command_line = CommandLine()
     index = 0
     while index < len(args) and args[index].startswith("-") and args[index] != "-":
         option, equals, value = args[index].partition("=")
@@ -92,78 +92,78 @@ def parse_command_line(args: list[str]) -> CommandLine:
                     raise UsageError(f"{option} needs a value")
                 value = args[index]
                 index += 1
-            _set_option_value(line, _VALUE_OPTIONS[option], value)
+            _set_option_value(command_line, _VALUE_OPTIONS[option], value)
         elif option in _FLAGS and not equals:
-            _set_flag(line, _FLAGS[option])
+            _set_flag(command_line, _FLAGS[option])
         elif not option.startswith("--") and len(option) > 2 and f"{option[:2]}" in _FLAGS:
             args = [*args[:index], f"-{option[2:]}", *args[index:]]
-            _set_flag(line, _FLAGS[option[:2]])
+            _set_flag(command_line, _FLAGS[option[:2]])
         else:
             raise UsageError(f"{option} is not an option; crm --help lists them")
-    line.words = args[index:]
-    return line
+    command_line.command_args = args[index:]
+    return command_line
 
 
-def _set_flag(line: CommandLine, name: str) -> None:
+def _set_flag(command_line: CommandLine, name: str) -> None:
     if name in ("help", "version"):
-        setattr(line, name, True)
+        setattr(command_line, name, True)
     elif name != "regression":
-        setattr(line.options, name, True)
+        setattr(command_line.options, name, True)
 
 
-def _set_option_value(line: CommandLine, name: str, value: str) -> None:
+def _set_option_value(command_line: CommandLine, name: str, value: str) -> None:
     if name == "display":
         if value not in (*DISPLAYS, "color-always"):
             raise UsageError(f"{value} is not a display mode; use one of {', '.join(DISPLAYS)}")
-        line.options.display = value
-        line.is_plain = value == "plain"
+        command_line.options.display = value
+        command_line.is_plain = value == "plain"
     elif name in ("file", "cib"):
-        setattr(line, name, value)
+        setattr(command_line, name, value)
 
 
 def main(call: Invocation, execute: Execute) -> int:
     try:
-        line = parse_command_line(call.args)
+        command_line = parse_command_line(call.args)
     except UsageError as error:
-        call.error(f"crm: {error}")
+        call.print_error(f"crm: {error}")
         return 2
-    if line.help:
+    if command_line.help:
         call.out.write(USAGE)
         return 0
-    if line.version:
-        call.print(f"crm {VERSION} (quorate)")
+    if command_line.version:
+        call.print(f"crm {CRMSH_VERSION} (quorate)")
         return 0
-    if line.options.display in ("color", "color,uppercase") and not call.out_is_tty:
-        line.options.display = line.options.display.removeprefix("color").lstrip(",") or "plain"
-    if line.is_plain:
+    if command_line.options.display in ("color", "color,uppercase") and not call.out_is_tty:
+        command_line.options.display = command_line.options.display.removeprefix("color").lstrip(",") or "plain"
+    if command_line.is_plain:
         call.environ = {**call.environ, "NO_COLOR": "1"}  # for the commands that the shell runs, too
-    session = Session(call, line.options, execute)
+    session = Session(call, command_line.options, execute)
     if call.interactive and call.stdin_is_tty:
         session.ask = terminal_ask
     try:
-        return _run(session, line)
+        return _run(session, command_line)
     finally:
         session.close()
 
 
-def _run(session: Session, line: CommandLine) -> int:
+def _run(session: Session, command_line: CommandLine) -> int:
     navigator = Navigator(session)
-    if line.cib is not None and not _use_cib(session, line.cib):
+    if command_line.cib is not None and not _use_cib(session, command_line.cib):
         return 1
-    if line.file is not None:
+    if command_line.file is not None:
         try:
-            text = session.read_text(line.file)
+            text = session.read_text(command_line.file)
         except OSError as error:
-            session.call.error(f"crm: cannot read {line.file}: {error.strerror or error}")
+            session.call.print_error(f"crm: cannot read {command_line.file}: {error.strerror or error}")
             return 2
         except CommandFailed as failure:
-            session.call.error(f"crm: {failure.message}")
+            session.call.print_error(f"crm: {failure.message}")
             return 2
-        code = _run_arguments(navigator, line.words) if line.words else 0
+        code = _run_arguments(navigator, command_line.command_args) if command_line.command_args else 0
         return run_text(navigator, text) or code
-    if line.words:
-        code = _run_arguments(navigator, line.words)
-        if not navigator.path or session.quits or code != 0:
+    if command_line.command_args:
+        code = _run_arguments(navigator, command_line.command_args)
+        if not navigator.path or session.should_quit or code != 0:
             return navigator.finish() or code
     return _run_stdin(navigator)
 
@@ -175,10 +175,10 @@ def _run_arguments(navigator: Navigator, arguments: list[str]) -> int:
         if note:
             session.warn_stderr(note)
     try:
-        words = tokenize_arguments(arguments)
+        tokens = tokenize_arguments(arguments)
     except LanguageError as error:
         return session.error(str(error))
-    code = navigator.run(words)
+    code = navigator.run(tokens)
     return code or wait_if_requested(session)
 
 
@@ -209,7 +209,7 @@ def run_text(navigator: Navigator, text: str) -> int:
     for line in lines_of(text):
         session.line = line.number
         exit_code = navigator.run_line(line.text) or exit_code
-        if session.quits:
+        if session.should_quit:
             break
         exit_code = wait_if_requested(session) or exit_code
     session.line = 0
@@ -225,7 +225,7 @@ def _use_cib(session: Session, name: str) -> bool:
         if "/" in name or name.endswith(".xml"):
             session.call.environ = {**session.call.environ, "CIB_file": name, "CIB_shadow": ""}
         else:
-            cib.use(session, name)
+            cib.switch_shadow(session, name)
     except CommandFailed as failure:
         session.error(failure.message)
         return False

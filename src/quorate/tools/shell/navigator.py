@@ -34,8 +34,8 @@ def format_command_help(level: Level, command: Command) -> str:
     lines = [f"{command.name}: {command.summary}", "", f"Usage: {command.name} {command.usage}".rstrip()]
     if command.aliases:
         lines.append(f"Also called: {', '.join(command.aliases)}")
-    if command.older:
-        lines.append(f"Called in former versions: {', '.join(command.older)}")
+    if command.deprecated_names:
+        lines.append(f"Called in former versions: {', '.join(command.deprecated_names)}")
     if command.details:
         lines += ["", *wrap_paragraph(command.details, 78)]
     if command.example:
@@ -58,7 +58,7 @@ def format_overview(level: Level) -> str:
     lines = ["The shell of the cluster", "", "Levels:"]
     names = list(levels.top_levels())
     width = max((len(name) for name in names), default=0)
-    lines += [f"  {name:<{width}}  {levels.level(name).summary}" for name in names]
+    lines += [f"  {name:<{width}}  {levels.load_level(name).summary}" for name in names]
     lines += ["", "Commands:"]
     lines += [f"  {command.name:<{width}}  {command.summary}" for command in level.commands if not command.hidden]
     lines += ["", *_format_builtin_help()]
@@ -112,8 +112,8 @@ def replacement_hint(qualified_name: str) -> str | None:
     )
 
 
-BUILTIN = ("help", "?", "ls", "up", "back", "..", "cd", "quit", "bye", "exit", "end")
-WAIT_MS = 3_600_000  # The longest time that `-w` waits for the cluster to become idle.
+BUILTIN_COMMANDS = ("help", "?", "ls", "up", "back", "..", "cd", "quit", "bye", "exit", "end")
+WAIT_TIMEOUT_MS = 3_600_000  # The longest time that `-w` waits for the cluster to become idle.
 
 
 class Navigator:
@@ -129,31 +129,31 @@ class Navigator:
 
     @property
     def level(self) -> Level:
-        return levels.level(self.path[-1] if self.path else levels.ROOT)
+        return levels.load_level(self.path[-1] if self.path else levels.ROOT)
 
     def run_line(self, text: str) -> int:
         """Run one line of input and print any error. Return 0 or 1, or the exit code given to `quit`."""
-        plain, note = normalize_typography(text.strip())
-        if not plain or plain.startswith("#"):
+        line, note = normalize_typography(text.strip())
+        if not line or line.startswith("#"):
             return 0
         if note:
             self.session.warn_stderr(note)
         try:
-            if plain.startswith("xml ") and self.path and self.path[-1] == "configure":
-                return self.run(["xml", plain[4:].strip()])
-            return self.run(split(plain))
+            if line.startswith("xml ") and self.path and self.path[-1] == "configure":
+                return self.run(["xml", line[4:].strip()])
+            return self.run(split(line))
         except LanguageError as error:
             return self.session.error(str(error))
 
-    def run(self, words: list[str]) -> int:
+    def run(self, tokens: list[str]) -> int:
         """Run a line that is already split into tokens, starting from the current level."""
-        start = list(self.path)
+        original_path = list(self.path)
         try:
-            code, stays = self._run(words)
+            code, keeps_level = self._run(tokens)
         except (LanguageError, CommandFailed, OSError) as error:
-            code, stays = self._report_error(error), False
-        if not stays and not self.session.quits:
-            code = self._return_to(start) or code
+            code, keeps_level = self._report_error(error), False
+        if not keeps_level and not self.session.should_quit:
+            code = self._return_to(original_path) or code
         return code
 
     def _report_error(self, error: Exception) -> int:
@@ -166,33 +166,33 @@ class Navigator:
             return self.session.error(f"{prefix}{error.strerror or error}")
         return self.session.error(str(error))
 
-    def _run(self, words: list[str]) -> tuple[int, bool]:
+    def _run(self, tokens: list[str]) -> tuple[int, bool]:
         """Run a line. Return the exit code, and whether the shell stays in the levels that the line entered."""
-        if words and words[0].startswith("/") and len(words[0]) > 1:
+        if tokens and tokens[0].startswith("/") and len(tokens[0]) > 1:
             self._return_to([])
-            words = [*(part for part in words[0].split("/") if part), *words[1:]]
-        while words:
-            word, rest = words[0], words[1:]
-            if word in BUILTIN:
-                return self._run_builtin(word, rest)
-            command = self.level.find(word)
+            tokens = [*(part for part in tokens[0].split("/") if part), *tokens[1:]]
+        while tokens:
+            token, args = tokens[0], tokens[1:]
+            if token in BUILTIN_COMMANDS:
+                return self._run_builtin(token, args)
+            command = self.level.find(token)
             if command is not None:
-                return self._run_command(command, word, rest), False
-            if self._enter(word):
-                words = rest
+                return self._run_command(command, token, args), False
+            if self._enter(token):
+                tokens = args
                 continue
-            command = self._find_by_prefix(word)
+            command = self._find_by_prefix(token)
             if command is None:
-                name = levels.full_name(word, self._sublevels())
+                name = levels.full_name(token, self._sublevels())
                 if name is not None and self._enter(name):
-                    words = rest
+                    tokens = args
                     continue
                 hint = (
-                    replacement_hint(self._qualified_name(word))
-                    or f"there is no such command{self._format_suggestion(word)}"
+                    replacement_hint(self._qualified_name(token))
+                    or f"there is no such command{self._format_suggestion(token)}"
                 )
-                raise LanguageError(f"{self._qualified_name(word)}: {hint}")
-            return self._run_command(command, word, rest), False
+                raise LanguageError(f"{self._qualified_name(token)}: {hint}")
+            return self._run_command(command, token, args), False
         return 0, True
 
     def _qualified_name(self, word: str) -> str:
@@ -215,7 +215,7 @@ class Navigator:
             return False
         self.path.append(name)
         level = self.level
-        if level.enter is not None and level.enter(self.session) != 0:
+        if level.on_enter is not None and level.on_enter(self.session) != 0:
             self.path.pop()
             raise CommandFailed(1, "")
         return True
@@ -236,7 +236,7 @@ class Navigator:
         if args and args[0] in ("--help", "-h") and len(args) == 1:
             self.session.print_text(format_command_help(self.level, command))
             return 0
-        if word in command.older and word.replace("_", "-") != command.name.replace("_", "-"):
+        if word in command.deprecated_names and word.replace("_", "-") != command.name.replace("_", "-"):
             self.session.note(f"{word} is an old name for {command.name}")
         return command.run(self.session, args)
 
@@ -252,9 +252,9 @@ class Navigator:
     def _leave(self) -> int:
         level = self.level
         code = 0
-        if level.leave is not None and level.name not in self.path[:-1]:
+        if level.on_leave is not None and level.name not in self.path[:-1]:
             try:
-                code = level.leave(self.session)
+                code = level.on_leave(self.session)
             except (LanguageError, CommandFailed, OSError) as error:
                 code = self._report_error(error)
                 self.session.drop_staged()
@@ -265,10 +265,10 @@ class Navigator:
         """Leave all levels at the end of the input, and return the exit code."""
         return self._return_to([])
 
-    def _run_builtin(self, word: str, rest: list[str]) -> tuple[int, bool]:
-        match word:
+    def _run_builtin(self, name_typed: str, args: list[str]) -> tuple[int, bool]:
+        match name_typed:
             case "help" | "?":
-                return self._help(rest), False
+                return self._help(args), False
             case "ls":
                 names = [*dict.fromkeys([*self.level.names(), *self._sublevels()])]
                 self.session.print_text("\n".join(_format_columns(sorted(names))))
@@ -287,11 +287,11 @@ class Navigator:
                     self._enter(name)
                 return code, True
             case "cd":
-                return self._cd(rest[0] if rest else "/"), True
+                return self._cd(args[0] if args else "/"), True
             case _:
                 code = self.finish()
-                self.session.quits = True
-                return (int(rest[0]) if rest and rest[0].isdecimal() else code), True
+                self.session.should_quit = True
+                return (int(args[0]) if args and args[0].isdecimal() else code), True
 
     def _cd(self, target: str) -> int:
         self._previous_path = list(self.path)
@@ -303,58 +303,58 @@ class Navigator:
                 raise LanguageError(f"there is no level {part}{did_you_mean(part, self._sublevels())}")
         return code
 
-    def _help(self, words: list[str]) -> int:
+    def _help(self, topics: list[str]) -> int:
         level = self.level
-        if not words:
+        if not topics:
             self.session.print_text(format_overview(level) if not self.path else format_level_help(level))
             return 0
-        for index, word in enumerate(words):
-            command = level.find(word)
+        for index, topic in enumerate(topics):
+            command = level.find(topic)
             if command is not None:
                 self.session.print_text(format_command_help(level, command))
                 return 0
-            if not levels.is_level(word):
+            if not levels.is_level(topic):
                 raise LanguageError(
-                    f"there is no help for {word}{did_you_mean(word, [*level.names(), *levels.top_levels()])}"
+                    f"there is no help for {topic}{did_you_mean(topic, [*level.names(), *levels.top_levels()])}"
                 )
-            level = levels.level(word)
-            if index == len(words) - 1:
+            level = levels.load_level(topic)
+            if index == len(topics) - 1:
                 self.session.print_text(format_level_help(level))
         return 0
 
 
 def _common_prefix(first: list[str], second: list[str]) -> list[str]:
-    shared = []
+    prefix = []
     for left, right in zip(first, second, strict=False):
         if left != right:
             break
-        shared.append(left)
-    return shared
+        prefix.append(left)
+    return prefix
 
 
 def _format_columns(names: list[str], width: int = 78) -> list[str]:
     """Lay out `names` in as many columns as fit into `width`, filled column by column."""
     if not names:
         return []
-    size = max(len(name) for name in names) + 2
-    count = max(1, width // size)
-    rows = -(-len(names) // count)
-    return ["".join(name.ljust(size) for name in names[row::rows]).rstrip() for row in range(rows)]
+    column_width = max(len(name) for name in names) + 2
+    column_count = max(1, width // column_width)
+    rows = -(-len(names) // column_count)
+    return ["".join(name.ljust(column_width) for name in names[row::rows]).rstrip() for row in range(rows)]
 
 
 def wait_if_requested(session: Session) -> int:
     """If `-w` was given and a change was made, wait until the cluster is idle."""
-    if not (session.options.wait and session.wants_wait):
+    if not (session.options.wait and session.has_pending_change):
         return 0
-    session.wants_wait = False
-    if not session.live:
+    session.has_pending_change = False
+    if not session.is_live:
         return 0
     from ..commands import resources
 
     if session.call.out_is_tty:
         session.call.err.write("waiting for the cluster to finish ...\r")
     try:
-        resources.wait(session.backend, WAIT_MS)
+        resources.wait(session.backend, WAIT_TIMEOUT_MS)
     except CommandFailed as failure:
         return session.error(f"waiting: {failure.message}")
     if session.call.out_is_tty:

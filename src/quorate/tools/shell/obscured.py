@@ -55,7 +55,7 @@ def refuse_masked_urls(configuration: Element, original: Cib) -> None:
     """
     for element in _with_masked_urls(configuration):
         value = element.get("value") or ""
-        if all(stored.get("value") != value for stored in _with_masked_urls(original.configuration)):
+        if all(stored_element.get("value") != value for stored_element in _with_masked_urls(original.configuration)):
             problem = f"{mask_urls(value)} has {HIDDEN_VALUE} in place of a secret that is not known for this URL"
             raise CommandFailed(Exit.DATAERR, f"{problem}; give the whole URL")
 

@@ -59,8 +59,8 @@ class Session:
         self._execute = execute
         self.options = options or Options()
         self.line = 0  # The current input line number, for messages, or 0 if there is none.
-        self.wants_wait = False  # A command made a change that the cluster still has to apply.
-        self.quits = False
+        self.has_pending_change = False  # A command made a change that the cluster still has to apply.
+        self.should_quit = False
         # Asks the user a question. It is set only if there is a terminal.
         self.ask: Callable[[str], str] | None = None
         self._base_environ = dict(call.environ)  # The environment at startup, before the session selected a shadow CIB.
@@ -74,7 +74,7 @@ class Session:
         return self._backend
 
     @property
-    def live(self) -> bool:
+    def is_live(self) -> bool:
         return self.backend.live
 
     def cib(self) -> Cib:
@@ -123,7 +123,7 @@ class Session:
         """Record that a command changed the cluster directly: `-w` must wait for it, and the working copy is out of
         date.
         """
-        self.wants_wait = True
+        self.has_pending_change = True
         self.drop_staged()
 
     @property
@@ -139,7 +139,7 @@ class Session:
 
     def print_line(self, text: str) -> None:
         """Print exactly one result line, escaping any line breaks in the untrusted names or values that it contains."""
-        self.call.line(text)
+        self.call.print_line(text)
 
     def print_verbatim(self, text: str) -> None:
         """Print text unchanged, because it may be saved and loaded again."""
@@ -147,22 +147,22 @@ class Session:
 
     def info(self, text: str) -> None:
         """Report what else a command did. As in crmsh, this goes to standard output as part of the result."""
-        self.call.line(f"INFO: {text}")
+        self.call.print_line(f"INFO: {text}")
 
     def warn(self, text: str) -> None:
         """Warn about something unwise in the configuration. As in crmsh, this goes to standard output."""
-        self.call.line(f"WARNING: {text}")
+        self.call.print_line(f"WARNING: {text}")
 
     def note(self, text: str) -> None:
         """Print a hint, such as the current spelling of an old name or the risk of a setting.
 
         It goes to standard error so that it does not disturb scripts that parse the output.
         """
-        self.call.error(f"NOTE: {text}")
+        self.call.print_error(f"NOTE: {text}")
 
     def warn_stderr(self, text: str) -> None:
         """Print a warning that is not part of the result on standard error."""
-        self.call.error(f"WARNING: {text}")
+        self.call.print_error(f"WARNING: {text}")
 
     def error(self, text: str, *, line: int | None = None) -> int:
         """Print an error with its input line number, and return 1 for use as the exit code.
@@ -171,7 +171,7 @@ class Session:
         """
         number = self.line if line is None else line
         prefix = f"line {number}: " if number and (self.options.batch or line is not None) else ""
-        self.call.error(f"ERROR: {prefix}{text}")
+        self.call.print_error(f"ERROR: {prefix}{text}")
         return 1
 
     def confirm(self, question: str, *, default: bool = False) -> bool:
@@ -192,11 +192,11 @@ class Session:
                 f"{answer!r} is neither yes nor no"
             )  # The answer may be a command typed by mistake, which must not discard staged changes.
 
-    def usage(self, text: str) -> CommandFailed:
+    def usage_error(self, text: str) -> CommandFailed:
         """Return the exception to raise when a command's arguments are invalid."""
         return CommandFailed(Exit.USAGE, f"usage: {text}")
 
-    def command(self, name: str, *args: str, stdin: bytes = b"") -> int:
+    def run_command(self, name: str, *args: str, stdin: bytes = b"") -> int:
         """Run a cluster command (`crm_mon`, ...) with this session's streams, and return its exit code."""
         call = self.call.for_command(name, list(args))
         call.read_input = lambda: stdin
@@ -206,9 +206,11 @@ class Session:
 
     def run(self, name: str, *args: str) -> int:
         """Run a cluster command like `run_command`, but return the shell's exit code: 0, or 1 on any failure."""
-        return 0 if self.command(name, *args) == 0 else 1
+        return 0 if self.run_command(name, *args) == 0 else 1
 
-    def output_of(self, name: str, *args: str, stdin: bytes = b"", on_base_cib: bool = False) -> tuple[int, str, str]:
+    def run_captured(
+        self, name: str, *args: str, stdin: bytes = b"", on_base_cib: bool = False
+    ) -> tuple[int, str, str]:
         """Run a cluster command like `run_command`, and return its exit code, standard output and standard error.
 
         With `on_base_cib`, it gets the session's original environment, and so the cluster or file behind the shadow

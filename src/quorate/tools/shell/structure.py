@@ -15,12 +15,12 @@ from lxml import etree
 
 from .language import kinds
 from .language.kinds import (
-    CLONES,
+    CLONE_TAGS,
     CONSTRAINT_TAGS,
-    CONTAINERS,
+    CONTAINER_TAGS,
     RESOURCE_TAGS,
+    ConfigObject,
     Element,
-    Object,
     ObjectKind,
     kind_of,
     members,
@@ -35,7 +35,7 @@ _REFERENCE_ATTRIBUTES = ("rsc", "with-rsc", "first", "then")
 MERGED_KEYWORDS = ("node", "property", "rsc_defaults", "op_defaults")
 
 
-def find(configuration: Element, name: str) -> Object | None:
+def find_object(configuration: Element, name: str) -> ConfigObject | None:
     """Return the object with the id `name`, or None.
 
     A node matches by its name or its id. A resource takes precedence over a node of the same name.
@@ -50,22 +50,22 @@ def find(configuration: Element, name: str) -> Object | None:
     return node
 
 
-def suggestion(configuration: Element, name: str, tags: Iterable[str] = ()) -> str:
+def format_suggestion(configuration: Element, name: str, tags: Iterable[str] = ()) -> str:
     """Return `; did you mean x?` for a misspelled id, or "". `tags` limits the candidates to those element types."""
     allowed_tags = tuple(tags)
     candidates = [obj.id for obj in objects(configuration) if not allowed_tags or obj.element.tag in allowed_tags]
     return did_you_mean(name, candidates)
 
 
-def require(configuration: Element, name: str, tags: Iterable[str] = ()) -> Object:
+def require_object(configuration: Element, name: str, tags: Iterable[str] = ()) -> ConfigObject:
     """Return the object with the id `name`. Raises LanguageError if there is none."""
-    obj = find(configuration, name)
+    obj = find_object(configuration, name)
     if obj is None:
-        raise LanguageError(f"there is no object {name}{suggestion(configuration, name, tags)}")
+        raise LanguageError(f"there is no object {name}{format_suggestion(configuration, name, tags)}")
     return obj
 
 
-def section(configuration: Element, name: str) -> Element:
+def ensure_section(configuration: Element, name: str) -> Element:
     """Return the named section of the configuration, creating it if it is missing."""
     element = configuration.find(name)
     return element if element is not None else etree.SubElement(configuration, name)
@@ -74,8 +74,8 @@ def section(configuration: Element, name: str) -> Element:
 def check_id(kind: ObjectKind, name: str) -> None:
     if kind.keyword in ("node", "acl_target", "fencing_topology"):
         return
-    first = name[:1]
-    if not (first.isalpha() or first == "_") or not all(c.isalnum() or c in "_.-" for c in name):
+    first_char = name[:1]
+    if not (first_char.isalpha() or first_char == "_") or not all(c.isalnum() or c in "_.-" for c in name):
         raise LanguageError(
             f"{name!r} cannot be an id", remedy="begin with a letter or _, continue with letters, digits, . _ -"
         )
@@ -90,20 +90,20 @@ def detach(element: Element) -> Element:
 
 
 def require_joinable(
-    configuration: Element, container: Element, member: Object | None, name: str, container_id: str
-) -> Object:
+    configuration: Element, container: Element, member: ConfigObject | None, name: str, container_id: str
+) -> ConfigObject:
     """Return `member`, the result of looking up `name`, if it can join the container. Raises LanguageError otherwise."""
-    allowed = ("primitive",) if container.tag in ("group", "bundle") else ("primitive", "group")
+    allowed_tags = ("primitive",) if container.tag in ("group", "bundle") else ("primitive", "group")
     if member is None:
         raise LanguageError(
-            f"{container_id}: there is no resource {name}{suggestion(configuration, name, RESOURCE_TAGS)}"
+            f"{container_id}: there is no resource {name}{format_suggestion(configuration, name, RESOURCE_TAGS)}"
         )
-    if member.element.tag not in allowed:
+    if member.element.tag not in allowed_tags:
         raise LanguageError(
-            f"{container_id}: {name} is a {member.keyword}; a {container.tag} takes {' or '.join(allowed)}"
+            f"{container_id}: {name} is a {member.keyword}; a {container.tag} takes {' or '.join(allowed_tags)}"
         )
     parent = member.element.getparent()
-    current_container = object_of(parent) if parent is not None and parent.tag in CONTAINERS else None
+    current_container = object_of(parent) if parent is not None and parent.tag in CONTAINER_TAGS else None
     if current_container is not None and current_container.id != container_id:
         raise LanguageError(
             f"{container_id}: {name} is in the {current_container.keyword} {current_container.id} already",
@@ -124,21 +124,21 @@ def refers_to(constraint: Element, name: str) -> bool:
     )
 
 
-def rename_references(candidates: Iterable[Element], old: str, new: str, *, sets: bool = True) -> list[str]:
+def rename_references(candidates: Iterable[Element], old_id: str, new_id: str, *, in_sets: bool = True) -> list[str]:
     """Rename a resource in the given constraints, and return notes. With `in_sets`, also rename it in resource sets."""
     notes = []
     for constraint in candidates:
-        modified = False
+        is_modified = False
         for attribute in _REFERENCE_ATTRIBUTES:
-            if constraint.get(attribute) == old:
-                constraint.set(attribute, new)
-                modified = True
-        for reference in constraint.iter("resource_ref") if sets else ():
-            if reference.get("id") == old:
-                reference.set("id", new)
-                modified = True
-        if modified:
-            notes.append(f"modified {_label(constraint)} from {old} to {new}")
+            if constraint.get(attribute) == old_id:
+                constraint.set(attribute, new_id)
+                is_modified = True
+        for reference in constraint.iter("resource_ref") if in_sets else ():
+            if reference.get("id") == old_id:
+                reference.set("id", new_id)
+                is_modified = True
+        if is_modified:
+            notes.append(f"modified {_label(constraint)} from {old_id} to {new_id}")
     return notes
 
 
@@ -186,8 +186,8 @@ def _is_pointless(constraint: Element) -> bool:
     """Return True if a set constraint has no resource left, or is a colocation or order with only one."""
     if any(constraint.get(a) is not None for a in (*_REFERENCE_ATTRIBUTES, "rsc-pattern")):
         return False
-    remaining = len(list(constraint.iter("resource_ref")))
-    return remaining == 0 or (remaining == 1 and constraint.tag in ("rsc_colocation", "rsc_order"))
+    resource_count = len(list(constraint.iter("resource_ref")))
+    return resource_count == 0 or (resource_count == 1 and constraint.tag in ("rsc_colocation", "rsc_order"))
 
 
 def _simplify(constraint: Element) -> None:
@@ -195,66 +195,66 @@ def _simplify(constraint: Element) -> None:
 
     In a colocation set the later resource follows the earlier one, so the two are swapped.
     """
-    names = {"rsc_colocation": ("rsc", "with-rsc", "role"), "rsc_order": ("first", "then", "action")}.get(
+    attribute_names = {"rsc_colocation": ("rsc", "with-rsc", "role"), "rsc_order": ("first", "then", "action")}.get(
         str(constraint.tag)
     )
     sets = constraint.findall("resource_set")
     references = list(constraint.iter("resource_ref"))
     if (
-        names is None
+        attribute_names is None
         or len(references) != 2
         or any(resource_set.get(a) for resource_set in sets for a in ("sequential", "require-all"))
     ):
         return
     if len(sets) == 1 and constraint.tag == "rsc_colocation":
         references.reverse()
-    for attribute, reference in zip(names[:2], references, strict=True):
+    for attribute, reference in zip(attribute_names[:2], references, strict=True):
         parent_set = reference.getparent()
         constraint.set(attribute, reference.get("id") or "")
-        role = parent_set.get(names[2]) if parent_set is not None else None
+        role = parent_set.get(attribute_names[2]) if parent_set is not None else None
         if role is not None:
-            constraint.set(f"{attribute}-{names[2]}", role)
+            constraint.set(f"{attribute}-{attribute_names[2]}", role)
     for resource_set in sets:
         constraint.remove(resource_set)
 
 
-def rename(configuration: Element, old: str, new: str) -> list[str]:
+def rename(configuration: Element, old_id: str, new_id: str) -> list[str]:
     """Give an object a new id, update the references to it, and return notes.
 
     ACL permissions that refer to the object are not updated, and can block the change.
     """
-    obj = require(configuration, old)
+    obj = require_object(configuration, old_id)
     if obj.keyword == "node":
-        raise LanguageError(f"{old} is a node; nodes cannot be renamed here")
-    if find(configuration, new) is not None or new in kinds.taken_ids(configuration):
-        raise LanguageError(f"the id {new} is in use already")
-    check_id(obj.kind, new)
-    obj.element.set("id", new)
-    _rename_derived_ids(configuration, obj.element, old, new)
-    notes = rename_references(constraints(configuration), old, new)
-    _rename_move_constraints(configuration, old, new)
+        raise LanguageError(f"{old_id} is a node; nodes cannot be renamed here")
+    if find_object(configuration, new_id) is not None or new_id in kinds.taken_ids(configuration):
+        raise LanguageError(f"the id {new_id} is in use already")
+    check_id(obj.kind, new_id)
+    obj.element.set("id", new_id)
+    _rename_derived_ids(configuration, obj.element, old_id, new_id)
+    notes = rename_references(constraints(configuration), old_id, new_id)
+    _rename_move_constraints(configuration, old_id, new_id)
     for reference in configuration.iterfind("tags/tag/obj_ref"):
-        if reference.get("id") == old:
-            reference.set("id", new)
+        if reference.get("id") == old_id:
+            reference.set("id", new_id)
     for element in configuration.iterfind("resources//primitive"):
-        if obj.element.tag == "template" and element.get("template") == old:
-            element.set("template", new)
+        if obj.element.tag == "template" and element.get("template") == old_id:
+            element.set("template", new_id)
     for level in configuration.iterfind("fencing-topology/fencing-level"):
         devices = (level.get("devices") or "").split(",")
-        if old in devices:
-            level.set("devices", ",".join(new if device == old else device for device in devices))
-            notes.append(f"modified fencing_topology from {old} to {new}")
+        if old_id in devices:
+            level.set("devices", ",".join(new_id if device == old_id else device for device in devices))
+            notes.append(f"modified fencing_topology from {old_id} to {new_id}")
     return notes
 
 
-def _rename_derived_ids(configuration: Element, element: Element, old: str, new: str) -> None:
+def _rename_derived_ids(configuration: Element, element: Element, old_id: str, new_id: str) -> None:
     """Rename the child ids that were derived from the old id, so that a later object with that name can use them."""
     used_ids = kinds.taken_ids(configuration)
     new_ids: dict[str, str] = {}
-    for part in _parts(element):
+    for part in _own_descendants(element):
         part_id = part.get("id") or ""
-        if part_id.startswith(f"{old}-"):
-            new_ids[part_id] = kinds.unique_id(f"{new}{part_id[len(old) :]}", used_ids)
+        if part_id.startswith(f"{old_id}-"):
+            new_ids[part_id] = kinds.unique_id(f"{new_id}{part_id[len(old_id) :]}", used_ids)
             part.set("id", new_ids[part_id])
             used_ids.add(new_ids[part_id])
     for reference in configuration.iter(etree.Element) if new_ids else ():
@@ -263,33 +263,33 @@ def _rename_derived_ids(configuration: Element, element: Element, old: str, new:
                 reference.set(attribute, new_ids[id])
 
 
-def _parts(element: Element) -> Iterator[Element]:
+def _own_descendants(element: Element) -> Iterator[Element]:
     """Yield the descendants of `element` that belong to it, leaving out member resources and references to other
     objects.
     """
     for child in element.iterchildren(etree.Element):
-        if child.tag not in RESOURCE_TAGS and child.tag not in kinds.REFERENCES:
+        if child.tag not in RESOURCE_TAGS and child.tag not in kinds.REFERENCE_TAGS:
             yield child
-            yield from _parts(child)
+            yield from _own_descendants(child)
 
 
-def _rename_move_constraints(configuration: Element, old: str, new: str) -> None:
+def _rename_move_constraints(configuration: Element, old_id: str, new_id: str) -> None:
     """Rename the `cli-prefer-` and `cli-ban-` constraints of a renamed resource.
 
-    `crm resource move`, `ban` and `clear` find these constraints by ids that are derived from the resource's id.
+    `crm resource move`, `ban_prefix` and `clear` find these constraints by ids that are derived from the resource's id.
     """
     used_ids = kinds.taken_ids(configuration)
     for constraint in constraints(configuration):
         id = constraint.get("id") or ""
-        ban, prefer = f"cli-ban-{old}-on-", f"cli-prefer-{old}"
-        if constraint.get("rsc") != new or not (id == prefer or id.startswith(ban)):
+        ban_prefix, prefer_id = f"cli-ban-{old_id}-on-", f"cli-prefer-{old_id}"
+        if constraint.get("rsc") != new_id or not (id == prefer_id or id.startswith(ban_prefix)):
             continue
         for element in constraint.iter(etree.Element):
             element_id = element.get("id") or ""
-            if element_id.startswith(ban):
-                element_id = f"cli-ban-{new}-on-{element_id[len(ban) :]}"
-            elif element_id.startswith("cli-prefer-") and element_id.endswith(f"-{old}"):
-                element_id = f"{element_id[: -len(old)]}{new}"
+            if element_id.startswith(ban_prefix):
+                element_id = f"cli-ban-{new_id}-on-{element_id[len(ban_prefix) :]}"
+            elif element_id.startswith("cli-prefer-") and element_id.endswith(f"-{old_id}"):
+                element_id = f"{element_id[: -len(old_id)]}{new_id}"
             if element_id and element_id not in used_ids:
                 element.set("id", element_id)
 
@@ -299,11 +299,11 @@ def delete(configuration: Element, names: Iterable[str]) -> list[str]:
 
     Raises LanguageError for an unknown name, in which case nothing is changed.
     """
-    selected = [require(configuration, name) for name in dict.fromkeys(names)]
+    selected_objects = [require_object(configuration, name) for name in dict.fromkeys(names)]
     notes: list[str] = []
-    for obj in selected:
+    for obj in selected_objects:
         if obj.element.getparent() is not None and _is_below(configuration, obj.element):
-            notes += _remove(configuration, obj, {selected_obj.id for selected_obj in selected})
+            notes += _remove(configuration, obj, {selected_obj.id for selected_obj in selected_objects})
     return notes
 
 
@@ -311,15 +311,15 @@ def _is_below(configuration: Element, element: Element) -> bool:
     return any(parent is configuration for parent in element.iterancestors())
 
 
-def _remove(configuration: Element, obj: Object, selected_ids: set[str]) -> list[str]:
+def _remove(configuration: Element, obj: ConfigObject, selected_ids: set[str]) -> list[str]:
     """Remove one object and whatever cannot exist without it, and return notes."""
     element = obj.element
     notes: list[str] = []
     parent = element.getparent()
-    if parent is not None and parent.tag in CLONES:  # A clone cannot exist without its resource.
+    if parent is not None and parent.tag in CLONE_TAGS:  # A clone cannot exist without its resource.
         notes += _dissolve(configuration, parent)
-    if element.tag in CONTAINERS:
-        notes += _dissolve(configuration, element, keep=True)
+    if element.tag in CONTAINER_TAGS:
+        notes += _dissolve(configuration, element, keep_container=True)
     parent = element.getparent()
     assert parent is not None
     parent.remove(element)
@@ -342,7 +342,7 @@ def _remove(configuration: Element, obj: Object, selected_ids: set[str]) -> list
     return notes
 
 
-def _dissolve(configuration: Element, container: Element, *, keep: bool = False) -> list[str]:
+def _dissolve(configuration: Element, container: Element, *, keep_container: bool = False) -> list[str]:
     """Turn the members of a container into top-level resources, remove the container, and return notes.
 
     The first member inherits the container's constraints, while resource sets just lose the container. With
@@ -352,11 +352,11 @@ def _dissolve(configuration: Element, container: Element, *, keep: bool = False)
     name = container.get("id") or ""
     notes: list[str] = []
     if member_elements:
-        notes += rename_references(constraints(configuration), name, member_elements[0].get("id") or "", sets=False)
-    resources_section = section(configuration, "resources")
+        notes += rename_references(constraints(configuration), name, member_elements[0].get("id") or "", in_sets=False)
+    resources_section = ensure_section(configuration, "resources")
     for member in member_elements:
         resources_section.append(detach(member))
-    if not keep:
+    if not keep_container:
         detach(container)
         notes += _remove_dangling_references(configuration, name)
     return notes
@@ -402,24 +402,24 @@ def _untag(configuration: Element, name: str) -> list[str]:
 
 def erase(configuration: Element) -> None:
     """Remove everything except the nodes. The empty sections stay, but the fencing topology is removed."""
-    for part in list(configuration):
-        if part.tag == "fencing-topology":
-            configuration.remove(part)
-        elif part.tag != "nodes":
-            for child in list(part):
-                part.remove(child)
+    for section_element in list(configuration):
+        if section_element.tag == "fencing-topology":
+            configuration.remove(section_element)
+        elif section_element.tag != "nodes":
+            for child in list(section_element):
+                section_element.remove(child)
 
 
 def erase_nodes(configuration: Element) -> None:
     """Remove all nodes, and nothing else."""
-    for child in list(section(configuration, "nodes")):
-        section(configuration, "nodes").remove(child)
+    for child in list(ensure_section(configuration, "nodes")):
+        ensure_section(configuration, "nodes").remove(child)
 
 
 def require_group(configuration: Element, name: str) -> Element:
-    obj = find(configuration, name)
+    obj = find_object(configuration, name)
     if obj is None:
-        raise LanguageError(f"there is no group {name}{suggestion(configuration, name, ('group',))}")
+        raise LanguageError(f"there is no group {name}{format_suggestion(configuration, name, ('group',))}")
     if obj.element.tag != "group":
         raise LanguageError(f"{name} is a {obj.keyword}, not a group")
     return obj.element
@@ -427,14 +427,14 @@ def require_group(configuration: Element, name: str) -> Element:
 
 def group_add(configuration: Element, name: str, member: str, *, before: str | None, after: str | None) -> None:
     group = require_group(configuration, name)
-    present = {member_element.get("id") or "": member_element for member_element in members(group)}
-    if member in present:
+    members_by_id = {member_element.get("id") or "": member_element for member_element in members(group)}
+    if member in members_by_id:
         raise LanguageError(f"{member} is in {name} already")
     neighbor = before or after
-    if neighbor is not None and neighbor not in present:
-        members_text = ", ".join(present)
+    if neighbor is not None and neighbor not in members_by_id:
+        members_text = ", ".join(members_by_id)
         raise LanguageError(
-            f"{neighbor} is not in {name}, whose members are {members_text}{did_you_mean(neighbor, present)}"
+            f"{neighbor} is not in {name}, whose members are {members_text}{did_you_mean(neighbor, members_by_id)}"
         )
     resource = next(
         (
@@ -447,11 +447,11 @@ def group_add(configuration: Element, name: str, member: str, *, before: str | N
     obj = require_joinable(configuration, group, resource, member, name)
     element = detach(obj.element)
     if before is not None:
-        present[before].addprevious(element)
+        members_by_id[before].addprevious(element)
     elif after is not None:
-        present[after].addnext(element)
-    elif present:
-        list(present.values())[-1].addnext(element)
+        members_by_id[after].addnext(element)
+    elif members_by_id:
+        list(members_by_id.values())[-1].addnext(element)
     else:
         group.append(element)
 
@@ -467,4 +467,4 @@ def group_remove(configuration: Element, name: str, member: str) -> None:
         )
     if len(member_elements) == 1:
         raise LanguageError(f"{member} is the only member of {name}", remedy=f"delete the group: `delete {name}`")
-    section(configuration, "resources").append(detach(element))
+    ensure_section(configuration, "resources").append(detach(element))

@@ -90,25 +90,25 @@ class Execution:
         """Execute the synapses in passes until none is ready. Return whether the whole graph completed without a
         failure.
         """
-        completed: set[int] = set()
-        failed = False
-        waiting: list[Synapse] = list(graph.synapses)
-        progress = True
-        while waiting and progress:
-            progress = False
+        completed_ids: set[int] = set()
+        has_failed = False
+        waiting_synapses: list[Synapse] = list(graph.synapses)
+        made_progress = True
+        while waiting_synapses and made_progress:
+            made_progress = False
             still_waiting: list[Synapse] = []
-            for synapse in waiting:
-                if all(action_id in completed for action_id in synapse.inputs):
-                    progress = True
+            for synapse in waiting_synapses:
+                if all(action_id in completed_ids for action_id in synapse.inputs):
+                    made_progress = True
                     for action in synapse.actions:
                         if self._execute_action(action):
-                            completed.add(action.id)
+                            completed_ids.add(action.id)
                         else:
-                            failed = True
+                            has_failed = True
                 else:
                     still_waiting.append(synapse)
-            waiting = still_waiting
-        return not waiting and not failed
+            waiting_synapses = still_waiting
+        return not waiting_synapses and not has_failed
 
     def _execute_action(self, action: Action) -> bool:
         """Simulate one action, and return whether it succeeded."""
@@ -152,7 +152,7 @@ class Execution:
             return True
         rc = int(action.attributes.get("CRM_meta_op_target_rc", "0"))
         target_rc = rc
-        ok = True
+        succeeded = True
         for failure in self.failures:
             if failure.node.lower() == action.node.lower() and failure.key in (
                 action.key,
@@ -160,13 +160,13 @@ class Execution:
                 f"{display_name}_{task}_{interval}",
                 f"{strip_instance(display_name)}_{task}_{interval}",
             ):
-                rc, ok = failure.rc, False
+                rc, succeeded = failure.rc, False
                 self.print_line(f"Pretending action {action.id} failed with rc={rc}")
-        self.record_result(action.node, action, rc, target_rc, ok, "" if ok else "User-injected result")
-        return ok
+        self.record_result(action.node, action, rc, target_rc, succeeded, "" if succeeded else "User-injected result")
+        return succeeded
 
     def _node_state(self, name: str) -> etree._Element:
-        """Return the node's `node_state` element. If there is none, create one, which shows a cluster node as online."""
+        """Return the node's `format_node_state` element. If there is none, create one, which shows a cluster node as online."""
         node = self.ws.node_by_name.get(name)
         for element in self.status.iterfind("node_state"):
             if element.get("uname") == name or node is not None and element.get("id") == node.id:
@@ -202,7 +202,7 @@ class Execution:
         element.set("type", action.resource_type or "")
         return element
 
-    def record_result(self, node: str, action: Action, rc: int, target_rc: int, ok: bool, reason: str) -> None:
+    def record_result(self, node: str, action: Action, rc: int, target_rc: int, succeeded: bool, reason: str) -> None:
         """Record the action's result in the operation history of `node`. A failure also gets a `last_failure` entry and
         raises the fail count.
         """
@@ -214,19 +214,19 @@ class Execution:
         name = str(element.get("id"))
         # recorded as what it proves: the resource runs with its current parameters
         if task in ("reload", "reload-agent"):
-            task = "start" if ok else "monitor"
+            task = "start" if succeeded else "monitor"
         if interval or task in ("migrate_to", "migrate_from"):
             identifiers = [f"{name}_{task}_{interval}"]
         else:
             identifiers = [f"{name}_last_0"]
-        if not ok:
+        if not succeeded:
             identifiers.insert(0, f"{name}_last_failure_0")
         self.call_id = max([self.call_id, *(int(op.get("call-id", "0") or 0) for op in element)]) + 1
         for op in list(element):
-            pending = (
+            is_pending = (
                 op.get("op-status") == "-1" and op.get("operation") == task and op.get("interval", "0") == str(interval)
             )
-            if op.get("id") in identifiers or pending:
+            if op.get("id") in identifiers or is_pending:
                 element.remove(op)
         key = f"{self.call_id}:-1:{target_rc}:{UUID}"
         for identifier in identifiers:
@@ -256,17 +256,19 @@ class Execution:
                 value = action.attributes.get(f"CRM_meta_{source}")
                 if value is not None:
                     op.set(source, value)
-        if not ok:
+        if not succeeded:
             self._count_failure(state, node, name, task, interval)
 
     def _count_failure(self, state: etree._Element, node: str, name: str, task: str, interval: int) -> None:
         """Increment the fail count of an operation, and set the time of its last failure."""
-        transient = state.find("transient_attributes")
-        if transient is None:
-            transient = etree.SubElement(state, "transient_attributes", {"id": state.get("id") or ""})
-        attributes = transient.find("instance_attributes")
+        transient_attributes = state.find("transient_attributes")
+        if transient_attributes is None:
+            transient_attributes = etree.SubElement(state, "transient_attributes", {"id": state.get("id") or ""})
+        attributes = transient_attributes.find("instance_attributes")
         if attributes is None:
-            attributes = etree.SubElement(transient, "instance_attributes", {"id": f"status-{state.get('id')}"})
+            attributes = etree.SubElement(
+                transient_attributes, "instance_attributes", {"id": f"status-{state.get('id')}"}
+            )
         suffix = f"{name if ':' in name else strip_instance(name)}#{task}_{interval}"
         identifier = state.get("id") or node
         for key, is_counter in ((f"fail-count-{suffix}", True), (f"last-failure-{suffix}", False)):

@@ -18,7 +18,7 @@ from quorate.tools.failure import CommandFailed, Exit
 
 from .execution import Execution, FailedAction
 
-_INJECTION = lazy_pattern(r"^(.+)_([a-z_-]{1,64}?)_(\d+)@([^=@]+)=(\d{1,9})$")
+_OPERATION_SPEC = lazy_pattern(r"^(.+)_([a-z_-]{1,64}?)_(\d+)@([^=@]+)=(\d{1,9})$")
 # Option -> (XML action, message template).
 _NODE_EVENTS = {
     "node-up": ("Online", "Bringing node {} online"),
@@ -32,10 +32,10 @@ _TICKET_EVENTS = {
     "ticket-standby": ("standby", "true", "Standby", "Making ticket {} standby"),
     "ticket-activate": ("standby", "false", "Activating", "Activating ticket {}"),
 }
-ORDER = ("quorum", "watchdog", *_NODE_EVENTS, *_TICKET_EVENTS, "op-inject")
+EVENT_ORDER = ("quorum", "watchdog", *_NODE_EVENTS, *_TICKET_EVENTS, "op-inject")
 
 
-class Event(msgspec.Struct, frozen=True):
+class InjectedEvent(msgspec.Struct, frozen=True):
     """One modification that was made to the input.
 
     `tag` and `attributes` describe its XML element. Quorum and watchdog events have an empty tag, and their attributes
@@ -49,7 +49,7 @@ class Event(msgspec.Struct, frozen=True):
 
 def parse_failure(text: str) -> FailedAction:
     """Parse RESOURCE_TASK_INTERVALMS@NODE=RC. Raises CommandFailed(USAGE) if the text has another form."""
-    match = _INJECTION.match(text)
+    match = _OPERATION_SPEC.match(text)
     if match is None:
         raise CommandFailed(
             Exit.USAGE, f"'{text}' is not RESOURCE_TASK_INTERVALMS@NODE=RC, as in web_monitor_10000@node1=7"
@@ -57,28 +57,28 @@ def parse_failure(text: str) -> FailedAction:
     return FailedAction(f"{match[1]}_{match[2]}_{match[3]}", match[4], int(match[5]))
 
 
-def inject(items: Iterable[tuple[str, str]], root: etree._Element, now: int) -> list[Event]:
+def inject(items: Iterable[tuple[str, str]], root: etree._Element, now: int) -> list[InjectedEvent]:
     """Apply all events among the options `items` to `root`, and return them. Raises CommandFailed for an unknown node
     or resource.
     """
-    events: list[Event] = []
+    events: list[InjectedEvent] = []
     for key, value in sorted(
-        ((key, value) for key, value in items if key in ORDER), key=lambda item: ORDER.index(item[0])
+        ((key, value) for key, value in items if key in EVENT_ORDER), key=lambda item: EVENT_ORDER.index(item[0])
     ):
         if key == "quorum":
             root.set("have-quorum", value)
-            events.append(Event("", {"quorum": value}, f"Setting quorum: {value}"))
+            events.append(InjectedEvent("", {"quorum": value}, f"Setting quorum: {value}"))
         elif key == "watchdog":
             _inject_watchdog(root, value)
-            events.append(Event("", {"watchdog": value}, f"Setting watchdog: {value}"))
+            events.append(InjectedEvent("", {"watchdog": value}, f"Setting watchdog: {value}"))
         elif key in _NODE_EVENTS:
             _inject_node_event(root, key, value)
             action, text = _NODE_EVENTS[key]
-            events.append(Event("modify_node", {"action": action, "node": value}, text.format(value)))
+            events.append(InjectedEvent("modify_node", {"action": action, "node": value}, text.format(value)))
         elif key in _TICKET_EVENTS:
             name, new_value, action, text = _TICKET_EVENTS[key]
             _inject_ticket_state(root, value, name, new_value)
-            events.append(Event("modify_ticket", {"action": action, "ticket": value}, text.format(value)))
+            events.append(InjectedEvent("modify_ticket", {"action": action, "ticket": value}, text.format(value)))
         else:
             events += _inject_operation(root, value, now)
     return events
@@ -92,8 +92,12 @@ def _status_section(root: etree._Element) -> etree._Element:
 def _inject_watchdog(root: etree._Element, value: str) -> None:
     config = root.find("configuration/crm_config")
     if config is not None:
-        block = etree.SubElement(config, "cluster_property_set", {"id": "simulated-watchdog", "score": "INFINITY"})
-        etree.SubElement(block, "nvpair", {"id": "simulated-have-watchdog", "name": "have-watchdog", "value": value})
+        property_set = etree.SubElement(
+            config, "cluster_property_set", {"id": "simulated-watchdog", "score": "INFINITY"}
+        )
+        etree.SubElement(
+            property_set, "nvpair", {"id": "simulated-have-watchdog", "name": "have-watchdog", "value": value}
+        )
 
 
 def _inject_node_event(root: etree._Element, key: str, name: str) -> None:
@@ -112,13 +116,13 @@ def _inject_node_event(root: etree._Element, key: str, name: str) -> None:
         state = etree.SubElement(_status_section(root), "node_state", {"id": name, "uname": name})
     if key == "node-up":
         _configure_node(root, state.get("id") or name, name)
-    down = key == "node-down"
+    is_down = key == "node-down"
     state.attrib.update(
         {
             "in_ccm": "true" if key == "node-up" else "false",
-            "crmd": "offline" if down else "online",
-            "join": "down" if down else "member",
-            "expected": "down" if down else "member",
+            "crmd": "offline" if is_down else "online",
+            "join": "down" if is_down else "member",
+            "expected": "down" if is_down else "member",
         }
     )
     if key == "node-down":
@@ -135,7 +139,7 @@ def _configure_node(root: etree._Element, identifier: str, name: str) -> None:
 
 
 def _node_state(root: etree._Element, name: str) -> etree._Element | None:
-    """Return the node's `node_state` element, creating it for a configured node. Return None for an unknown node."""
+    """Return the node's `format_node_state` element, creating it for a configured node. Return None for an unknown node."""
     status = _status_section(root)
     for element in status.iterfind("node_state"):
         if element.get("uname") == name:
@@ -157,10 +161,10 @@ def _inject_ticket_state(root: etree._Element, identifier: str, name: str, value
     state.set(name, value)
 
 
-def _inject_operation(root: etree._Element, text: str, now: int) -> list[Event]:
+def _inject_operation(root: etree._Element, text: str, now: int) -> list[InjectedEvent]:
     """Record the operation result that `--op-inject` specifies in `text`, and return the resulting events."""
     failure = parse_failure(text)
-    match = _INJECTION.match(text)
+    match = _OPERATION_SPEC.match(text)
     assert match is not None
     resource, task, interval = match[1], match[2], int(match[3])
     ws = unpack(root, now)
@@ -181,9 +185,9 @@ def _inject_operation(root: etree._Element, text: str, now: int) -> list[Event]:
         resource_provider=rsc.agent_provider,
         resource_type=rsc.agent_type,
     )
-    expected = 7 if task == "monitor" and not interval else 0
+    expected_rc = 7 if task == "monitor" and not interval else 0
     execution.record_result(
-        failure.node, action, failure.rc, expected, failure.rc == expected, "Simulated action result"
+        failure.node, action, failure.rc, expected_rc, failure.rc == expected_rc, "Simulated action result"
     )
-    spec = Event("inject_spec", {"spec": text}, f"Injecting {text} into the configuration")
-    return [spec, *(Event(tag, attributes, line) for tag, attributes, line in execution.events)]
+    spec = InjectedEvent("inject_spec", {"spec": text}, f"Injecting {text} into the configuration")
+    return [spec, *(InjectedEvent(tag, attributes, line) for tag, attributes, line in execution.events)]

@@ -10,21 +10,21 @@ from lxml import etree
 
 from quorate.core.scheduler.working_set import Resource, ResourceVariant, Role, WorkingSet
 from quorate.tools.monitor import xml as monitor_xml
-from quorate.tools.monitor.formatting import Lines
-from quorate.tools.monitor.options import ShownParts
+from quorate.tools.monitor.formatting import ListWriter
+from quorate.tools.monitor.options import DisplayOptions
 from quorate.tools.monitor.status import ClusterStatus
 from quorate.tools.monitor.text import _resource_writer, _write_attributes, _write_histories, _write_nodes
 
 
-def _display_options(sections: set[str]) -> ShownParts:
-    return ShownParts(sections=sections, inactive=True, fence_level=0)
+def _display_options(sections: set[str]) -> DisplayOptions:
+    return DisplayOptions(sections=sections, inactive=True, fence_level=0)
 
 
 def add_elements(root: etree._Element, ws: WorkingSet, now: int, sections: set[str], tag: str) -> None:
     """Add the cluster status as XML to `root`, under a new element named `tag`."""
-    status = ClusterStatus(ws=ws, now=now, reply=None, shown=_display_options({*sections, "failures"}))
+    status = ClusterStatus(ws=ws, now=now, reply=None, options=_display_options({*sections, "failures"}))
     container = etree.SubElement(root, tag)
-    monitor_xml.fill(container, status)
+    monitor_xml.add_status_sections(container, status)
     # the summary only says that there is no DC, and the schema does not allow it here
     if (summary := container.find("summary")) is not None:
         container.remove(summary)
@@ -38,13 +38,13 @@ def format_status(ws: WorkingSet, now: int, sections: set[str], title: str, *, w
     """
     if with_notices:
         yield from _format_notices(ws)
-    status = ClusterStatus(ws=ws, now=now, reply=None, shown=_display_options(sections))
+    status = ClusterStatus(ws=ws, now=now, reply=None, options=_display_options(sections))
     yield f"{title}:"
     needs_separator = False
     for section in ("nodes", "resources", "attributes", "failcounts"):
         if section not in sections:
             continue
-        output = Lines()
+        output = ListWriter()
         if section == "nodes":
             _write_nodes(status, output)
         elif section == "resources":

@@ -120,28 +120,28 @@ def _add_line(
     if reason_action is None:
         reason_action = action
     role, next_role = rsc.role.text, rsc.next_role.text
-    need_role = rsc.role > Role.STARTED or rsc.next_role > Role.UNPROMOTED
-    same_host = origin is not None and origin is destination
-    same_role = rsc.role is rsc.next_role
+    shows_role = rsc.role > Role.STARTED or rsc.next_role > Role.UNPROMOTED
+    is_same_node = origin is not None and origin is destination
+    is_same_role = rsc.role is rsc.next_role
     origin_name = origin.name if origin is not None else ""
     destination_name = destination.name if destination is not None else ""
-    if need_role and origin is None:
+    if shows_role and origin is None:
         details = f"{role} -> {next_role} {destination_name}"
     elif origin is None:
         details = destination_name
-    elif need_role and destination is None:
+    elif shows_role and destination is None:
         details = f"{role} {origin_name}"
     elif destination is None:
         details = origin_name
-    elif need_role and same_role and same_host:
+    elif shows_role and is_same_role and is_same_node:
         details = f"{role} {origin_name}"
-    elif same_role and same_host:
+    elif is_same_role and is_same_node:
         details = origin_name
-    elif need_role and same_role:
+    elif shows_role and is_same_role:
         details = f"{origin_name} -> {destination_name} {role}"
-    elif same_role:
+    elif is_same_role:
         details = f"{origin_name} -> {destination_name}"
-    elif same_host:
+    elif is_same_node:
         details = f"{role} -> {next_role} {origin_name}"
     else:
         details = f"{role} {origin_name} -> {next_role} {destination_name}"
@@ -164,7 +164,7 @@ def _add_primitive_lines(rsc: Resource, changes: list[SummaryLine]) -> None:
     current_node = active_node(rsc)[0]
     if not rsc.managed or (current_node is None and next_node is None):
         return
-    moving = current_node is not None and next_node is not None and current_node is not next_node
+    is_moving = current_node is not None and next_node is not None and current_node is not next_node
     start = _find_action(rsc, next_node, "start") if next_node is not None else _find_action(rsc, None, "start")
     if start is None or not start.flags & RUNNABLE or rsc.stop_unexpected:
         stop = _find_action(rsc, None, "stop")
@@ -198,7 +198,7 @@ def _add_primitive_lines(rsc: Resource, changes: list[SummaryLine]) -> None:
                 stop,
                 stop if stop is not None and stop.reason is not None else start,
             )
-        elif moving:
+        elif is_moving:
             _add_line(changes, "Recover" if rsc.failed else "Move", rsc, current_node, next_node, stop, None)
         elif rsc.failed:
             _add_line(changes, "Recover", rsc, current_node, next_node, stop, None)
@@ -214,7 +214,7 @@ def _add_primitive_lines(rsc: Resource, changes: list[SummaryLine]) -> None:
                 )
     elif stop is not None and rsc.failed and rsc.stop_on_failure:
         _add_line(changes, "Recover", rsc, current_node, next_node, stop, start)
-    elif moving:
+    elif is_moving:
         _add_line(changes, "Move", rsc, current_node, next_node, stop, None)
     elif rsc.reload:
         _add_line(changes, "Reload", rsc, current_node, next_node, start, None)
@@ -255,7 +255,7 @@ def format_full_dot(ws: WorkingSet) -> str:
     rows = [' digraph "g" {']
     edges: list[str] = []
 
-    def name(action: Action) -> str:
+    def format_vertex(action: Action) -> str:
         if action.pseudo or action.node is None and action.rsc is None:
             return f'"{_escape_label(action.key)}"'
         node = action.node.name if action.node is not None else "<none>"
@@ -265,9 +265,11 @@ def format_full_dot(ws: WorkingSet) -> str:
         in_transition = bool(action.flags & ADDED)
         style, color = ("bold", "green") if in_transition else ("dashed", "red" if not action.optional else "blue")
         rows.append(
-            f'{name(action)} [ style={style} color="{color}" fontcolor="{"orange" if action.pseudo else "black"}"]'
+            f'{format_vertex(action)} [ style={style} color="{color}" fontcolor="{"orange" if action.pseudo else "black"}"]'
         )
         for relation in action.before:
             is_active = in_transition and relation.action.flags & ADDED and relation.flags
-            edges.append(f"{name(relation.action)} -> {name(action)} [ style = {'bold' if is_active else 'dashed'}]")
+            edges.append(
+                f"{format_vertex(relation.action)} -> {format_vertex(action)} [ style = {'bold' if is_active else 'dashed'}]"
+            )
     return "\n".join([*rows, *dict.fromkeys(edges), "}"]) + "\n"

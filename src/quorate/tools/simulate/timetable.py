@@ -12,7 +12,7 @@ from collections.abc import Collection, Mapping
 from quorate.core.scheduler.working_set import WorkingSet
 from quorate.model.graph import Action, ActionKind, Graph
 
-ASSUMED_MS = 1_000
+DEFAULT_ACTION_MS = 1_000
 FENCING_MS = 5_000  # the assumed duration of a fencing
 
 
@@ -26,11 +26,11 @@ class Timetable:
         self._runs: list[tuple[str, str, int, int]] = []  # resource, operation, start time, end time
         durations = _durations(ws)
         end_ms: dict[int, int] = {}
-        waiting = list(graph.synapses)
-        while ready := [
-            synapse for synapse in waiting if all(input_id in end_ms for input_id in synapse.inputs)
+        waiting_synapses = list(graph.synapses)
+        while ready_synapses := [
+            synapse for synapse in waiting_synapses if all(input_id in end_ms for input_id in synapse.inputs)
         ]:  # synapses in a dependency loop never become ready
-            for synapse in ready:
+            for synapse in ready_synapses:
                 start_ms = max((end_ms[input_id] for input_id in synapse.inputs), default=0)
                 for action in synapse.actions:
                     end_ms[action.id] = start_ms + _duration_ms(action, durations)
@@ -38,8 +38,8 @@ class Timetable:
                         action.resource is not None and action.kind is ActionKind.RESOURCE
                     ):  # a group's own actions are only ordering points
                         self._runs.append((action.resource, action.operation, start_ms, end_ms[action.id]))
-            finished_ids = {synapse.id for synapse in ready}
-            waiting = [synapse for synapse in waiting if synapse.id not in finished_ids]
+            finished_ids = {synapse.id for synapse in ready_synapses}
+            waiting_synapses = [synapse for synapse in waiting_synapses if synapse.id not in finished_ids]
 
     def first_start_times(self, operations: Collection[str]) -> dict[str, int]:
         """Return, for each resource, the time at which the first of its `operations` starts."""
@@ -72,5 +72,5 @@ def _durations(ws: WorkingSet) -> dict[tuple[str, str], int]:
 
 def _duration_ms(action: Action, durations: Mapping[tuple[str, str], int]) -> int:
     if action.kind is ActionKind.RESOURCE:
-        return durations.get((action.resource or "", action.operation), ASSUMED_MS)
+        return durations.get((action.resource or "", action.operation), DEFAULT_ACTION_MS)
     return FENCING_MS if action.operation == "stonith" else 0

@@ -17,15 +17,19 @@ from quorate.model.sentences import Sentence
 from quorate.model.words import in_words
 
 from . import summary as simulate_summary
-from .injection import Event
+from .injection import InjectedEvent
 
 Element = etree._Element
-_SCORE = lazy_pattern(r"^(?:(?P<function>\w+): )?(?P<id>.+) allocation score on (?P<node>.+): (?P<score>\S+)$")
-_PROMOTION = lazy_pattern(r"^(?P<id>.+) promotion score (?:on (?P<node>.+)|\(inactive\)|none): (?P<score>\S+)$")
+_ALLOCATION_SCORE_LINE = lazy_pattern(
+    r"^(?:(?P<function>\w+): )?(?P<id>.+) allocation score on (?P<node>.+): (?P<score>\S+)$"
+)
+_PROMOTION_SCORE_LINE = lazy_pattern(
+    r"^(?P<id>.+) promotion score (?:on (?P<node>.+)|\(inactive\)|none): (?P<score>\S+)$"
+)
 _ROLES = ("Promoted", "Unpromoted", "Started", "Stopped")
 
 
-def add_modifications(root: Element, events: Iterable[Event]) -> None:
+def add_modifications(root: Element, events: Iterable[InjectedEvent]) -> None:
     """Add a `modifications` element for the injected events, if there are any."""
     parent: Element | None = None
     for event in events:
@@ -60,7 +64,7 @@ def add_scores(root: Element, result: Schedule, scores: bool, utilization: bool)
 
 def scores_and_utilization(result: Schedule) -> Iterator[str | UtilizationRecord]:
     """Yield the score lines and the utilization entries, merged in the order in which the scheduler produced them."""
-    entries = iter(result.rooms)
+    entries = iter(result.utilization_records)
     entry = next(entries, None)
     for position, line in enumerate([*result.scores, None]):
         while entry is not None and (line is None or entry.position <= position):
@@ -79,7 +83,7 @@ def _add_amounts(element: Element, entry: UtilizationRecord) -> None:
 
 def _add_score(parent: Element, line: str) -> None:
     """Convert a line with an allocation or promotion score to an element. Other lines are ignored."""
-    match = _SCORE.match(line)
+    match = _ALLOCATION_SCORE_LINE.match(line)
     if match is not None:
         etree.SubElement(
             parent,
@@ -87,7 +91,7 @@ def _add_score(parent: Element, line: str) -> None:
             {"function": match["function"] or "", "node": match["node"], "score": match["score"], "id": match["id"]},
         )
         return
-    match = _PROMOTION.match(line)
+    match = _PROMOTION_SCORE_LINE.match(line)
     if match is not None:
         element = etree.SubElement(parent, "promotion_score", {"id": match["id"], "score": match["score"]})
         if match["node"]:
@@ -111,11 +115,11 @@ def add_actions(root: Element, ws: WorkingSet) -> None:
         for name, value in detail_attributes(change.verb.strip().lower(), change.details.strip()):
             element.set(name, value)
         reason = change.reason.strip()
-        blocked = reason.endswith("(blocked)")
+        is_blocked = reason.endswith("(blocked)")
         reason = reason.removesuffix("(blocked)").strip().removeprefix("due to ").strip()
         if reason:
             element.set("reason", reason)
-        if blocked:
+        if is_blocked:
             element.set("blocked", "true")
 
 
@@ -139,8 +143,8 @@ def detail_attributes(action: str, details: str) -> list[tuple[str, str]]:
 
 
 def _role_and_node(text: str) -> tuple[str, str]:
-    word, _, rest = text.strip().partition(" ")
-    return (word, rest.strip()) if word in _ROLES else ("", text.strip())
+    first_word, _, rest = text.strip().partition(" ")
+    return (first_word, rest.strip()) if first_word in _ROLES else ("", text.strip())
 
 
 def add_transition(root: Element, events: Iterable[tuple[str, dict[str, str], str]]) -> None:

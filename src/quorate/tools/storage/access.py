@@ -13,7 +13,7 @@ from collections.abc import Callable, Sequence
 
 import click
 
-from quorate.model.cib.nvpairs import written_parameters
+from quorate.model.cib.nvpairs import literal_parameters
 from quorate.model.files.saved_text import NotText, secret_in
 from quorate.model.messages import peer_requests
 from quorate.model.patterns import lazy_pattern
@@ -22,20 +22,20 @@ from quorate.model.untrusted import decode_msgpack
 from quorate.tools.monitor.storage_sets import SetState
 
 from ..failure import CommandFailed, Exit
-from ..history.difference import difference
+from ..history.difference import format_difference
 from ..history.restore import preview_actions
 from ..invocation import Invocation
-from ..peer_requests import ask_peers, keep_secret
+from ..peer_requests import ask_peers, store_secret
 from ..shell.configuration import StagedCib
 from ..shell.session import Session
 from ..staging import ask_confirmation, echo, show_change
-from .arguments import refusal
+from .arguments import refusal_error
 from .layout import stage_parameter
 
-_INITIATOR = lazy_pattern(r"(iqn|eui|naa)\.[a-z0-9.:-]{1,219}")
-_USER = lazy_pattern(r"[!-~]{1,255}")
-_PASSWORD = lazy_pattern(r"[!-~]{12,255}")  # what the VolumeFront agent accepts
-_HOST = lazy_pattern(r"[@*?A-Za-z0-9][*?A-Za-z0-9_.-]{0,252}")
+_INITIATOR_NAME = lazy_pattern(r"(iqn|eui|naa)\.[a-z0-9.:-]{1,219}")
+_CHAP_USER = lazy_pattern(r"[!-~]{1,255}")
+_CHAP_PASSWORD = lazy_pattern(r"[!-~]{12,255}")  # what the VolumeFront agent accepts
+_HOST_PATTERN = lazy_pattern(r"[@*?A-Za-z0-9][*?A-Za-z0-9_.-]{0,252}")
 
 
 def format_access(state: SetState) -> list[str]:
@@ -55,7 +55,7 @@ def set_allowed_clients(call: Invocation, state: SetState, clients: Sequence[str
     name, shares = state.storage_set.name, state.storage_set.shares
     if shares:
         if len(clients) != 1:
-            raise refusal(
+            raise refusal_error(
                 f"the files of {name} are exported to one network or machine: quorate storage clients {name} 10.0.1.0/24"
             )
         network, old_networks = _parse_clientspec(clients[0]), {share.clients for share in shares}
@@ -68,9 +68,11 @@ def set_allowed_clients(call: Invocation, state: SetState, clients: Sequence[str
             yes=yes,
         )
     _check_has_iscsi_volumes(state)
-    invalid_name = next((client for client in clients if _INITIATOR.fullmatch(client.lower()) is None), None)
+    invalid_name = next((client for client in clients if _INITIATOR_NAME.fullmatch(client.lower()) is None), None)
     if invalid_name is not None:
-        raise refusal(f"{invalid_name!r} is not an iSCSI name; a client has its name in /etc/iscsi/initiatorname.iscsi")
+        raise refusal_error(
+            f"{invalid_name!r} is not an iSCSI name; a client has its name in /etc/iscsi/initiatorname.iscsi"
+        )
     names = " ".join(sorted({client.lower() for client in clients}))
     client_lists = {volume.clients for volume in state.storage_set.volumes}
     old_clients = " ".join(client_lists.pop()) or "--all" if len(client_lists) == 1 else ""
@@ -87,11 +89,11 @@ def set_allowed_clients(call: Invocation, state: SetState, clients: Sequence[str
 def _parameter_setter(resources: Sequence[str], name: str, value: str) -> Callable[[StagedCib], None]:
     """Return a function that sets one parameter on all `resources` in a staged CIB."""
 
-    def change(staged: StagedCib) -> None:
+    def stage_change(staged: StagedCib) -> None:
         for resource in resources:
             stage_parameter(staged, resource, name, value)
 
-    return change
+    return stage_change
 
 
 def _parse_clientspec(text: str) -> str:
@@ -99,8 +101,8 @@ def _parse_clientspec(text: str) -> str:
     try:
         return str(ipaddress.ip_network(text))
     except ValueError:
-        if _HOST.fullmatch(text) is None or text.replace(".", "").isdecimal():
-            raise refusal(f"{text!r} is not a network: write it like 10.0.1.0/24") from None
+        if _HOST_PATTERN.fullmatch(text) is None or text.replace(".", "").isdecimal():
+            raise refusal_error(f"{text!r} is not a network: write it like 10.0.1.0/24") from None
         return text
 
 
@@ -110,7 +112,7 @@ def _format_undo_hint(name: str, old_clients: str) -> list[str]:
 
 def _check_has_iscsi_volumes(state: SetState) -> None:
     if not state.storage_set.volumes:
-        raise refusal(f"{state.storage_set.name} exports nothing by iSCSI or NFS", Exit.CONFIG)
+        raise refusal_error(f"{state.storage_set.name} exports nothing by iSCSI or NFS", Exit.CONFIG)
 
 
 def set_chap_credentials(call: Invocation, state: SetState, user: str, *, dry_run: bool, yes: bool) -> int:
@@ -119,14 +121,14 @@ def set_chap_credentials(call: Invocation, state: SetState, user: str, *, dry_ru
     The password is stored as a secret on the nodes, not in the CIB. It is stored before the CIB refers to it.
     """
     if state.storage_set.shares:
-        raise refusal(f"passwords are for iSCSI; {state.storage_set.name} exports files by NFS")
+        raise refusal_error(f"passwords are for iSCSI; {state.storage_set.name} exports files by NFS")
     _check_has_iscsi_volumes(state)
     exports = [volume.front for volume in state.storage_set.volumes]
-    if user and (_USER.fullmatch(user) is None or user == "NULL"):
-        raise refusal(f"{user!r} cannot be the name for CHAP: letters, digits and punctuation, without spaces")
+    if user and (_CHAP_USER.fullmatch(user) is None or user == "NULL"):
+        raise refusal_error(f"{user!r} cannot be the name for CHAP: letters, digits and punctuation, without spaces")
     password = _read_password(call) if user and not dry_run else ""
 
-    def change(staged: StagedCib) -> None:
+    def stage_change(staged: StagedCib) -> None:
         for export in exports:
             stage_parameter(staged, export, "user", user)
             stage_parameter(staged, export, "password", MARK if user else "")
@@ -140,7 +142,7 @@ def set_chap_credentials(call: Invocation, state: SetState, user: str, *, dry_ru
         "controller after the other. Until then, it cannot connect again if it loses a connection."
     ]
     return _apply_change(
-        call, change, final_notes, dry_run=dry_run, yes=yes, before_commit=store_password if user else None
+        call, stage_change, final_notes, dry_run=dry_run, yes=yes, before_commit=store_password if user else None
     )
 
 
@@ -152,9 +154,11 @@ def _read_password(call: Invocation) -> str:
         try:
             password = secret_in(call.read_input())
         except NotText as error:
-            raise refusal(f"standard input: {error}", Exit.DATAERR) from None
-    if _PASSWORD.fullmatch(password) is None:
-        raise refusal("the password must have 12 to 255 letters, digits and punctuation marks, without spaces", Exit.DATAERR)
+            raise refusal_error(f"standard input: {error}", Exit.DATAERR) from None
+    if _CHAP_PASSWORD.fullmatch(password) is None:
+        raise refusal_error(
+            "the password must have 12 to 255 letters, digits and punctuation marks, without spaces", Exit.DATAERR
+        )
     return password
 
 
@@ -163,18 +167,20 @@ def _store_secret(call: Invocation, secret: Secret) -> None:
 
     Raises CommandFailed if no node stored it, or if a node reports it as superseded.
     """
-    outcome = keep_secret(call.environ, secret)
-    failed = {node: answer.problem for node, answer in outcome.answers.items() if answer.problem}
-    if superseded := [
+    outcome = store_secret(call.environ, secret)
+    errors_by_node = {node: answer.problem for node, answer in outcome.answers.items() if answer.problem}
+    if superseded_errors := [
         f"{node}: {answer.problem}" for node, answer in outcome.answers.items() if answer.reason == SUPERSEDED
     ]:
-        raise CommandFailed(Exit.ERROR, f"the password could not be stored: {'; '.join(superseded)}")
-    if outcome.problem or len(failed) == len(outcome.answers):
+        raise CommandFailed(Exit.ERROR, f"the password could not be stored: {'; '.join(superseded_errors)}")
+    if outcome.problem or len(errors_by_node) == len(outcome.answers):
         raise CommandFailed(
-            Exit.ERROR, f"the password could not be stored: {outcome.problem or next(iter(failed.values()))}"
+            Exit.ERROR, f"the password could not be stored: {outcome.problem or next(iter(errors_by_node.values()))}"
         )
-    for node in sorted(failed):
-        click.echo(f"warning: {node} has no password yet, and gets it when it comes back: {failed[node]}", err=True)
+    for node in sorted(errors_by_node):
+        click.echo(
+            f"warning: {node} has no password yet, and gets it when it comes back: {errors_by_node[node]}", err=True
+        )
 
 
 def copy_password(call: Invocation, staged: StagedCib, source_export: str, target_export: str) -> None:
@@ -182,7 +188,7 @@ def copy_password(call: Invocation, staged: StagedCib, source_export: str, targe
     has no password.
     """
     source = staged.cib.find_id(source_export)
-    if source is None or written_parameters(source).get("password") != MARK:
+    if source is None or literal_parameters(source).get("password") != MARK:
         return
     node = ask_peers(call.environ, peer_requests.AllSecrets(), ()).node
     answer = ask_peers(
@@ -196,7 +202,7 @@ def copy_password(call: Invocation, staged: StagedCib, source_export: str, targe
 
 def _apply_change(
     call: Invocation,
-    change: Callable[[StagedCib], None],
+    stage_change: Callable[[StagedCib], None],
     final_notes: Sequence[str],
     *,
     dry_run: bool,
@@ -211,18 +217,18 @@ def _apply_change(
     session = Session(call)
     try:
         staged = session.staged
-        change(staged)
+        stage_change(staged)
         if not staged.has_changes and before_commit is None:
             click.echo("Nothing to do: it is already configured that way")
             return Exit.OK
-        show_change(difference(staged.original, staged.cib), preview_actions(staged.cib, call.now()))
+        show_change(format_difference(staged.original, staged.cib), preview_actions(staged.cib, call.now()))
         if dry_run:
             return Exit.OK
         if not yes and not ask_confirmation():
             return Exit.ERROR
         if before_commit is not None:
-            if not session.live:
-                raise refusal(
+            if not session.is_live:
+                raise refusal_error(
                     "a password is stored in a running cluster only; CIB_file or CIB_shadow is set", Exit.DISCONNECT
                 )
             before_commit()

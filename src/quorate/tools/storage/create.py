@@ -13,19 +13,19 @@ from collections.abc import Mapping, Sequence
 import click
 from lxml import etree
 
-from quorate.model.cib.nvpairs import written_parameters
-from quorate.model.storage_sets import Storage, storage_of, strict_name
+from quorate.model.cib.nvpairs import literal_parameters
+from quorate.model.storage_sets import Storage, iscsi_name, storage_of
 
 from ..commands import agent_actions
 from ..failure import CommandFailed, Exit
-from ..history.difference import difference
+from ..history.difference import format_difference
 from ..history.restore import preview_actions
 from ..invocation import Invocation
 from ..shell.language.lexer import LanguageError
 from ..shell.session import Session
 from ..staging import ask_confirmation, echo, show_change
 from . import layout
-from .arguments import SERIAL_BYTES, Export, SetRequest, refusal
+from .arguments import SERIAL_BYTES, ExportProtocol, SetRequest, refusal_error
 from .devices import Devices
 
 # Validation of a new storage set. The first problem is reported, in one sentence. Whether the disks are usable (type,
@@ -48,23 +48,26 @@ def check_new_set(request: SetRequest, storage: Storage, nodes: Sequence[str], d
     other machines.
     """
     if len(nodes) != 2:
-        raise refusal(
+        raise refusal_error(
             f"storage sets need a cluster of two controllers, and this one has {len(nodes)} nodes", Exit.CONFIG
         )
     if request.home not in nodes:
-        raise refusal(f"there is no controller {request.home}; there are {' and '.join(nodes)}", Exit.NOSUCH)
+        raise refusal_error(f"there is no controller {request.home}; there are {' and '.join(nodes)}", Exit.NOSUCH)
     if request.portals and set(request.portals) != set(nodes):
-        raise refusal(
+        raise refusal_error(
             f"clients need a path to both controllers: give --portal once for {nodes[0]} and once for {nodes[1]}"
         )
     if storage.find_set(request.name) is not None:
-        raise refusal(f"there is a set {request.name} already; `quorate storage status` shows it", Exit.EXISTS)
+        raise refusal_error(f"there is a set {request.name} already; `quorate storage status` shows it", Exit.EXISTS)
     if request.journal in request.disks:
-        raise refusal(f"{request.journal} cannot be a disk of the set and its write cache")
+        raise refusal_error(f"{request.journal} cannot be a disk of the set and its write cache")
     if request.journal and len(request.disks) < JOURNALED_DISKS_MIN:
-        raise refusal(f"a write cache needs a RAID 5, which has {JOURNALED_DISKS_MIN} disks at least")
+        raise refusal_error(f"a write cache needs a RAID 5, which has {JOURNALED_DISKS_MIN} disks at least")
     check_names(
-        storage, request.name, [volume.name for volume in request.volumes], is_iscsi=request.export is Export.ISCSI
+        storage,
+        request.name,
+        [volume.name for volume in request.volumes],
+        is_iscsi=request.export is ExportProtocol.ISCSI,
     )
     _check_disks_unused(request, storage, devices)
     if devices is not None:
@@ -82,31 +85,31 @@ def check_names(storage: Storage, name: str, volumes: Sequence[str], *, is_iscsi
         target, directory = f"{name}-{volume}", layout.mount_point(name, volume)
         sibling_names = [
             *volumes,
-            *(sibling.name for other in storage.sets if other.name == name for sibling in other.volumes),
+            *(sibling.name for other_set in storage.sets if other_set.name == name for sibling in other_set.volumes),
         ]
         if is_iscsi and (
             clashing_name := next(
                 (
                     sibling
                     for sibling in sibling_names
-                    if sibling != volume and strict_name(sibling) == strict_name(volume)
+                    if sibling != volume and iscsi_name(sibling) == iscsi_name(volume)
                 ),
                 None,
             )
         ):
-            raise refusal(
+            raise refusal_error(
                 f"{volume} and {clashing_name} would have the same iSCSI name; choose another name than {volume}",
                 Exit.EXISTS,
             )
-        for other in storage.sets:
-            existing_name = next((existing.name for existing in other.volumes if existing.known_as == target), None)
+        for other_set in storage.sets:
+            existing_name = next((existing.name for existing in other_set.volumes if existing.known_as == target), None)
             existing_name = existing_name or next(
-                (share.name for share in other.shares if share.directory == directory), None
+                (share.name for share in other_set.shares if share.directory == directory), None
             )
             if existing_name is not None:
-                explanation = f"{target}, because {other.name} was once called {name}"
-                raise refusal(
-                    f"clients know the volume {existing_name} of {other.name} as {explanation}; choose another name than {volume}",
+                explanation = f"{target}, because {other_set.name} was once called {name}"
+                raise refusal_error(
+                    f"clients know the volume {existing_name} of {other_set.name} as {explanation}; choose another name than {volume}",
                     Exit.EXISTS,
                 )
 
@@ -117,34 +120,38 @@ def _check_disks_unused(request: SetRequest, storage: Storage, devices: Devices 
     """
     for device in request.devices:
         kernel_name = devices.kernel_name(device) if devices is not None else ""
-        for other in storage.sets:
-            for used in other.devices:
-                if used == device or (devices is not None and kernel_name and devices.kernel_name(used) == kernel_name):
-                    raise refusal(f"{device} belongs to the set {other.name}", Exit.EXISTS)
+        for other_set in storage.sets:
+            for used_device in other_set.devices:
+                if used_device == device or (
+                    devices is not None and kernel_name and devices.kernel_name(used_device) == kernel_name
+                ):
+                    raise refusal_error(f"{device} belongs to the set {other_set.name}", Exit.EXISTS)
 
 
 def _check_disks(request: SetRequest, devices: Devices) -> None:
     """Check that the disks exist, are distinct, and (for iSCSI) have a supported sector size."""
-    seen: dict[str, str] = {}
+    disk_by_kernel_name: dict[str, str] = {}
     for disk in request.devices:
         name = devices.kernel_name(disk)
         if not name:
-            raise refusal(
+            raise refusal_error(
                 f"there is no disk {disk} on this controller; both controllers must see every disk of a set",
                 Exit.NOSUCH,
             )
-        if name in seen:
-            raise refusal(f"{seen[name]} and {disk} are the same disk, {name}")
-        seen[name] = disk
+        if name in disk_by_kernel_name:
+            raise refusal_error(f"{disk_by_kernel_name[name]} and {disk} are the same disk, {name}")
+        disk_by_kernel_name[name] = disk
         size = devices.sector_size(disk)
-        if request.export is Export.ISCSI and size not in (None, SECTOR_BYTES):
-            raise refusal(f"{disk} has sectors of {size} bytes, and clients by iSCSI can be given {SECTOR_BYTES} only")
+        if request.export is ExportProtocol.ISCSI and size not in (None, SECTOR_BYTES):
+            raise refusal_error(
+                f"{disk} has sectors of {size} bytes, and clients by iSCSI can be given {SECTOR_BYTES} only"
+            )
 
 
 def _check_journal(request: SetRequest, devices: Devices) -> None:
     size = devices.size(request.journal) if request.journal else None
     if size is not None and size < JOURNAL_BYTES_MIN:
-        raise refusal(
+        raise refusal_error(
             f"the write cache {request.journal} is too small: it has {_format_size(size)}, "
             f"and needs {_format_size(JOURNAL_BYTES_MIN)} at least"
         )
@@ -153,7 +160,7 @@ def _check_journal(request: SetRequest, devices: Devices) -> None:
 def _check_ports(request: SetRequest, devices: Devices) -> None:
     interfaces = devices.interfaces()
     if interfaces and (unknown_port := next((port for port in request.ports if port not in interfaces), None)):
-        raise refusal(f"this controller has no port {unknown_port}; it has {', '.join(interfaces)}", Exit.NOSUCH)
+        raise refusal_error(f"this controller has no port {unknown_port}; it has {', '.join(interfaces)}", Exit.NOSUCH)
 
 
 def _format_size(size: int) -> str:
@@ -172,19 +179,23 @@ def validate_with_agent(name: str, disks: Sequence[str], journal: str, environ: 
     call = agent_actions.AgentCall(
         action="validate", standard="ocf", provider="heartbeat", agent="makeRAID", resource=name, parameters=parameters
     )
-    result = agent_actions.run(call, environ, timeout_s=AGENT_TIMEOUT_SECONDS)
+    result = agent_actions.run_agent(call, environ, timeout_s=AGENT_TIMEOUT_SECONDS)
     if result.timed_out:
-        raise refusal(f"the disks do not answer within {AGENT_TIMEOUT_SECONDS:g} s", Exit.TIMEOUT)
+        raise refusal_error(f"the disks do not answer within {AGENT_TIMEOUT_SECONDS:g} s", Exit.TIMEOUT)
     if result.code:
         reasons = [
             line.partition(_EXIT_REASON_PREFIX)[2].strip()
             for line in result.errors.splitlines()
             if _EXIT_REASON_PREFIX in line
         ]
-        raise refusal(reasons[-1] if reasons else f"makeRAID refuses the disks (exit code {result.code})", Exit.CONFIG)
+        raise refusal_error(
+            reasons[-1] if reasons else f"makeRAID refuses the disks (exit code {result.code})", Exit.CONFIG
+        )
 
 
-def create(call: Invocation, request: SetRequest, *, dry_run: bool, yes: bool, devices: Devices | None = None) -> int:
+def create_set(
+    call: Invocation, request: SetRequest, *, dry_run: bool, yes: bool, devices: Devices | None = None
+) -> int:
     """Add a set to the configuration, and return the exit code. Raises CommandFailed, in which case nothing is changed.
 
     `devices` are this controller's devices. They are used only when the running cluster is changed.
@@ -199,13 +210,13 @@ def create(call: Invocation, request: SetRequest, *, dry_run: bool, yes: bool, d
             if node.get("type", "member") == "member"
         ]
         storage = storage_of(root)
-        check_new_set(request, storage, nodes, (devices or Devices()) if session.live else None)
+        check_new_set(request, storage, nodes, (devices or Devices()) if session.is_live else None)
         _stage_set(session, request, storage, nodes)
         _check_findings(session)
-        if session.live:
+        if session.is_live:
             validate_with_agent(request.name, request.disks, request.journal, call.environ)
         echo(format_preparation(request))
-        show_change(difference(staged.original, staged.cib), preview_actions(staged.cib, call.now()))
+        show_change(format_difference(staged.original, staged.cib), preview_actions(staged.cib, call.now()))
         if dry_run:
             return Exit.OK
         if not yes and not ask_confirmation():
@@ -229,7 +240,7 @@ def _stage_set(session: Session, request: SetRequest, storage: Storage, nodes: l
 def free_fsid(configuration: etree._Element) -> int:
     """Return the next free `fsid` for an NFS export. It is never 0, which denotes the root of all exports."""
     fsids = [
-        written_parameters(primitive).get("fsid", "")
+        literal_parameters(primitive).get("fsid", "")
         for primitive in configuration.iter("primitive")
         if primitive.get("type") == "exportfs"
     ]
@@ -240,15 +251,14 @@ def _check_findings(session: Session) -> None:
     """Verify the staged configuration as the shell's `commit` does. Print warnings, and raise CommandFailed on errors."""
     findings = session.staged.new_findings()
     for finding in findings:
-        if not finding.error:
+        if not finding.is_error:
             click.echo(f"warning: {finding.text}", err=True)
-    if errors := [finding.text for finding in findings if finding.error]:
+    if errors := [finding.text for finding in findings if finding.is_error]:
         raise CommandFailed(Exit.CONFIG, "\n".join([*dict.fromkeys(errors), "nothing was changed"]))
 
 
 def format_preparation(request: SetRequest) -> list[str]:
-    """Return instructions for preparing the disks before the set can start. `create_set` itself never writes to a disk.
-    """
+    """Return instructions for preparing the disks before the set can start. `create_set` itself never writes to a disk."""
     name, group = request.name, layout.volume_group_name(request.name)
     level = 1 if len(request.disks) == 2 else 5
     consistency = consistency_option(level, request.journal)
@@ -264,7 +274,7 @@ def format_preparation(request: SetRequest) -> list[str]:
             for volume in request.volumes
         ),
     ]
-    if request.export is Export.NFS:
+    if request.export is ExportProtocol.NFS:
         lines += [
             line for volume in request.volumes for line in file_system_commands(name, volume.name, request.file_system)
         ]

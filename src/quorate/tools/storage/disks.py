@@ -11,7 +11,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from quorate.tools.monitor.storage_sets import SetState
 
 from ..failure import Exit
-from .arguments import parse_device_path, refusal
+from .arguments import parse_device_path, refusal_error
 from .create import validate_with_agent
 from .devices import Devices
 from .steps import Step
@@ -20,43 +20,49 @@ _GROWABLE_LEVELS = ("raid4", "raid5", "raid6")
 
 
 def plan_replacement(
-    state: SetState, old: str, new: str, devices: Devices, environ: Mapping[str, str]
+    state: SetState, old_disk: str, new_disk: str, devices: Devices, environ: Mapping[str, str]
 ) -> tuple[list[Step], list[str]]:
     """Return the steps that replace a disk, and the notes to print afterwards. Raises CommandFailed."""
     array, path = state.storage_set.name, f"/dev/{state.storage_set.name}"
-    if old not in state.storage_set.disks:
-        raise refusal(f"{old} is not a disk of {array}; it has {' '.join(state.storage_set.disks)}", Exit.NOSUCH)
-    old_flags = devices.member_flags(array, old)
+    if old_disk not in state.storage_set.disks:
+        raise refusal_error(
+            f"{old_disk} is not a disk of {array}; it has {' '.join(state.storage_set.disks)}", Exit.NOSUCH
+        )
+    old_flags = devices.member_flags(array, old_disk)
     is_spare = (
         "in_sync" in old_flags
-        and devices.member_flags(array, new) == ["spare"]
+        and devices.member_flags(array, new_disk) == ["spare"]
         and not devices.missing_disk_count(array)
     )
     if not is_spare:
-        _check_new_disks(state, [new], devices, environ)
-    add_steps = [] if is_spare else list(_add_disk_steps(array, new, devices))
+        _check_new_disks(state, [new_disk], devices, environ)
+    add_steps = [] if is_spare else list(_add_disk_steps(array, new_disk, devices))
     if "in_sync" in old_flags:
         final_notes = [
-            f"The data is copied to {new}. Until that is done, {old} stays in use: leave it in its place.",
+            f"The data is copied to {new_disk}. Until that is done, {old_disk} stays in use: leave it in its place.",
             _STATUS_HINT,
         ]
-        return [*add_steps, Step(("mdadm", path, "--replace", old, "--with", new))], final_notes
+        return [*add_steps, Step(("mdadm", path, "--replace", old_disk, "--with", new_disk))], final_notes
     if not devices.missing_disk_count(array):
-        raise refusal(
-            f"{array} is complete without {old}, so there is nothing to replace; add a spare: quorate storage spare {array} {new}"
+        raise refusal_error(
+            f"{array} is complete without {old_disk}, so there is nothing to replace; add a spare: quorate storage spare {array} {new_disk}"
         )
-    remove_steps = [Step(("mdadm", path, "--remove", old), skip_undo=True)] if old_flags and old != new else []
-    return [*remove_steps, *add_steps], [f"{new} is being rebuilt. You can take {old} out.", _STATUS_HINT]
+    remove_steps = (
+        [Step(("mdadm", path, "--remove", old_disk), skip_undo=True)] if old_flags and old_disk != new_disk else []
+    )
+    return [*remove_steps, *add_steps], [f"{new_disk} is being rebuilt. You can take {old_disk} out.", _STATUS_HINT]
 
 
 _STATUS_HINT = "`quorate storage status` shows when it has finished."
 
 
-def plan_spare(state: SetState, new: str, devices: Devices, environ: Mapping[str, str]) -> tuple[list[Step], list[str]]:
+def plan_spare(
+    state: SetState, new_disk: str, devices: Devices, environ: Mapping[str, str]
+) -> tuple[list[Step], list[str]]:
     """Return the steps that add a spare disk, and the notes to print afterwards. Raises CommandFailed."""
-    _check_new_disks(state, [new], devices, environ)
-    note = f"If a disk of {state.storage_set.name} fails, {new} takes its place."
-    return list(_add_disk_steps(state.storage_set.name, new, devices)), [note]
+    _check_new_disks(state, [new_disk], devices, environ)
+    note = f"If a disk of {state.storage_set.name} fails, {new_disk} takes its place."
+    return list(_add_disk_steps(state.storage_set.name, new_disk, devices)), [note]
 
 
 def _add_disk_steps(array: str, disk: str, devices: Devices) -> Iterator[Step]:
@@ -69,7 +75,7 @@ def _add_disk_steps(array: str, disk: str, devices: Devices) -> Iterator[Step]:
 
 
 def plan_growth(
-    state: SetState, new: Sequence[str], devices: Devices, environ: Mapping[str, str]
+    state: SetState, new_disks: Sequence[str], devices: Devices, environ: Mapping[str, str]
 ) -> tuple[list[Step], list[str]]:
     """Return the steps that grow an array, and the notes to print afterwards.
 
@@ -78,31 +84,33 @@ def plan_growth(
     """
     array, path = state.storage_set.name, f"/dev/{state.storage_set.name}"
     if devices.md_attribute(array, "level") not in _GROWABLE_LEVELS:
-        raise refusal(f"{array} is not a RAID 5 or 6, so more disks would not make it larger", Exit.CONFIG)
+        raise refusal_error(f"{array} is not a RAID 5 or 6, so more disks would not make it larger", Exit.CONFIG)
     if state.storage_set.journal:
-        raise refusal(f"{array} has a write cache, and Linux cannot add disks to such an array", Exit.CONFIG)
+        raise refusal_error(f"{array} has a write cache, and Linux cannot add disks to such an array", Exit.CONFIG)
     policy = devices.md_attribute(array, "consistency_policy")
     needs_ppl = (
         policy in ("ppl", "resync") and devices.md_attribute(array, "level") == "raid5"
     )  # the other policy, a bitmap, would take the place of the log
     final_notes = [f"{array} is larger. Give the new space to a volume: quorate storage extend {array} VOLUME +SIZE"]
     is_growing = devices.md_attribute(array, "reshape_position").isdecimal()
-    if is_growing and new:
-        raise refusal(f"{array} is still growing; let that finish first: quorate storage grow {array}", Exit.UNSAFE)
+    if is_growing and new_disks:
+        raise refusal_error(
+            f"{array} is still growing; let that finish first: quorate storage grow {array}", Exit.UNSAFE
+        )
     if not is_growing and (
         devices.missing_disk_count(array) or devices.md_attribute(array, "sync_action") not in ("idle", "check")
     ):
-        raise refusal(
+        raise refusal_error(
             f"{array} lacks a disk, or md repairs it: wait until `cat /proc/mdstat` shows it complete and idle",
             Exit.UNSAFE,
         )
-    if not new:
+    if not new_disks:
         return list(_finish_reshape_steps(path, enable_ppl=needs_ppl and policy != "ppl")), [
             f"{array} has the space of all its disks."
         ]
-    _check_new_disks(state, new, devices, environ)
-    count = int(devices.md_attribute(array, "raid_disks").split()[0]) + len(new)
-    steps = [step for disk in new for step in _add_disk_steps(array, disk, devices)]
+    _check_new_disks(state, new_disks, devices, environ)
+    count = int(devices.md_attribute(array, "raid_disks").split()[0]) + len(new_disks)
+    steps = [step for disk in new_disks for step in _add_disk_steps(array, disk, devices)]
     if policy == "ppl":
         steps.append(Step(_set_policy_command(path, "resync"), _set_policy_command(path, "ppl")))
     steps.append(Step(("mdadm", "--grow", path, f"--raid-devices={count}")))
@@ -129,19 +137,23 @@ def _is_working_member(array: str, disk: str, devices: Devices) -> bool:
     return bool(flags) and "faulty" not in flags
 
 
-def _check_new_disks(state: SetState, new: Sequence[str], devices: Devices, environ: Mapping[str, str]) -> None:
+def _check_new_disks(state: SetState, new_disks: Sequence[str], devices: Devices, environ: Mapping[str, str]) -> None:
     """Check disks that are about to join an array. The resource agent checks that each is suitable and not in use."""
-    for disk in new:
+    for disk in new_disks:
         name = devices.kernel_name(parse_device_path(disk))
         if not name:
-            raise refusal(
+            raise refusal_error(
                 f"there is no disk {disk} on this controller; both controllers must see every disk of a set",
                 Exit.NOSUCH,
             )
-        if new.count(disk) > 1 or _is_working_member(state.storage_set.name, disk, devices):
-            raise refusal(
-                f"{disk} is in {state.storage_set.name} already" if new.count(disk) == 1 else f"{disk} is given twice",
+        if new_disks.count(disk) > 1 or _is_working_member(state.storage_set.name, disk, devices):
+            raise refusal_error(
+                f"{disk} is in {state.storage_set.name} already"
+                if new_disks.count(disk) == 1
+                else f"{disk} is given twice",
                 Exit.EXISTS,
             )
-    present = [disk for disk in state.storage_set.disks if _is_working_member(state.storage_set.name, disk, devices)]
-    validate_with_agent(state.storage_set.name, [*present, *new], state.storage_set.journal, environ)
+    working_disks = [
+        disk for disk in state.storage_set.disks if _is_working_member(state.storage_set.name, disk, devices)
+    ]
+    validate_with_agent(state.storage_set.name, [*working_disks, *new_disks], state.storage_set.journal, environ)

@@ -17,7 +17,7 @@ from lxml import etree
 from quorate.core.scheduler import WorkingSet, schedule
 from quorate.core.scheduler.working_set import Node
 from quorate.model.ids import SECOND
-from quorate.tools.monitor.storage_sets import SetLocation, SetState, states
+from quorate.tools.monitor.storage_sets import SetLocation, SetState, storage_set_states
 
 from ..backends import Backend
 from ..commands import constraints, resources
@@ -38,14 +38,14 @@ def find_problems(ws: WorkingSet, state: SetState) -> list[str]:
     else is checked.
     """
     name, home = state.storage_set.name, state.storage_set.home
-    match state.whereabouts:
-        case SetLocation.HOMELESS:
+    match state.location:
+        case SetLocation.NO_HOME:
             return [
                 f"{name} has no home; give it one: crm configure location {name}-home {state.storage_set.resource} 100: CONTROLLER"
             ]
-        case SetLocation.STOPPED | SetLocation.UNKNOWN | SetLocation.TWICE:
+        case SetLocation.STOPPED | SetLocation.UNKNOWN | SetLocation.MULTIPLE_ACTIVE:
             return [
-                f"{name} cannot be given back: it {'is ' if state.whereabouts is SetLocation.UNKNOWN else ''}{state.location_text}"
+                f"{name} cannot be given back: it {'is ' if state.location is SetLocation.UNKNOWN else ''}{state.location_text}"
             ]
         case _:
             pass
@@ -90,18 +90,18 @@ def _network_problems(state: SetState, home: Node) -> Iterator[str]:
         home_path = next((path for path in paths if path.node == home.name), None)
         if home_path is None:
             yield f"{home.name} does not serve the volume {volume} yet, so its clients would lose their path; see `crm_mon` for its front"
-        elif home_path.worry:
-            yield f"{home.name} does not serve the volume {volume}: {home_path.worry}"
+        elif home_path.degraded_reason:
+            yield f"{home.name} does not serve the volume {volume}: {home_path.degraded_reason}"
 
 
 def _disk_problems(state: SetState) -> Iterator[str]:
     """Yield the problem that the agent's monitor reports, if any. The monitor checks the RAID and the mirror of the
     write cache.
     """
-    if state.worry is None:
+    if state.degraded_reason is None:
         yield f"the RAID {state.storage_set.name} has not been checked since it was started on {state.node}; wait for its monitor"
-    elif state.worry:
-        yield f"{state.worry}; wait until that is over, or fix it"
+    elif state.degraded_reason:
+        yield f"{state.degraded_reason}; wait until that is over, or fix it"
 
 
 def _past_failure_problems(ws: WorkingSet, state: SetState, home: Node) -> Iterator[str]:
@@ -123,8 +123,8 @@ def _scheduler_problems(ws: WorkingSet, state: SetState) -> Iterator[str]:
     """Yield a problem if the scheduler would not move the set for another reason: a ban, maintenance, or fencing that
     must come first.
     """
-    simulated = simulate_give_back(ws, state)
-    resource = simulated.resource_by_id[state.storage_set.resource]
+    simulated_ws = simulate_give_back(ws, state)
+    resource = simulated_ws.resource_by_id[state.storage_set.resource]
     if resource.assigned is None or resource.assigned.name != state.storage_set.home or not resource.managed:
         yield (
             f"the cluster would not move {state.storage_set.name} to {state.storage_set.home}; see why: "
@@ -151,9 +151,9 @@ def simulate_give_back(ws: WorkingSet, state: SetState) -> WorkingSet:
         "score": "INFINITY",
     }
     etree.SubElement(section, "rsc_location", trial_constraint)
-    simulated = schedule(root, ws.now).working_set
-    assert simulated is not None
-    return simulated
+    simulated_ws = schedule(root, ws.now).working_set
+    assert simulated_ws is not None
+    return simulated_ws
 
 
 def expected_pause_ms(ws: WorkingSet, state: SetState) -> int | None:
@@ -162,27 +162,27 @@ def expected_pause_ms(ws: WorkingSet, state: SetState) -> int | None:
 
     If no stop is recorded, it is assumed to take as long as the start, and vice versa.
     """
-    longest: dict[tuple[str, str], int] = {}
+    longest_ms: dict[tuple[str, str], int] = {}
     names = {state.storage_set.resource, *(volume.front for volume in state.storage_set.volumes)}
     for entry in ws.cib.iterfind("status/node_state/lrm/lrm_resources/lrm_resource"):
         name = (entry.get("id") or "").partition(":")[0]
         for record in entry.iterfind("lrm_rsc_op") if name in names else ():
             exec_time, operation = record.get("exec-time") or "", record.get("operation") or ""
             if operation in MOVE_OPERATIONS and exec_time.isdecimal() and record.get("rc-code") == "0":
-                longest[name, operation] = max(longest.get((name, operation), 0), int(exec_time))
+                longest_ms[name, operation] = max(longest_ms.get((name, operation), 0), int(exec_time))
     resource = state.storage_set.resource
-    start, stop = longest.get((resource, "start")), longest.get((resource, "stop"))
-    if start is None and stop is None:
+    start_ms, stop_ms = longest_ms.get((resource, "start")), longest_ms.get((resource, "stop"))
+    if start_ms is None and stop_ms is None:
         return None
     export_times_ms = [
-        longest.get((volume.front, operation), 0)
+        longest_ms.get((volume.front, operation), 0)
         for volume in state.storage_set.volumes
         for operation in ("demote", "promote")
     ]
-    return (start or stop or 0) + (stop or start or 0) + sum(export_times_ms)
+    return (start_ms or stop_ms or 0) + (stop_ms or start_ms or 0) + sum(export_times_ms)
 
 
-WAIT_MS = 600_000
+MOVE_TIMEOUT_MS = 600_000
 CONSTRAINT_LIFETIME_SECONDS = 900  # the move constraint expires after this time, even if the command was killed
 Clock = Callable[[], int]
 
@@ -193,21 +193,23 @@ def give_back(backend: Backend, name: str | None, wall_clock: Clock, *, dry_run:
     Raises CommandFailed; sets that have not been moved by then stay where they are.
     """
     ws = resources.load_working_set(backend, wall_clock())
-    selected = _select_sets(ws, name)
-    if not selected:
+    selected_sets = _select_sets(ws, name)
+    if not selected_sets:
         click.echo(f"Nothing to do: {name or 'every set'} is at home")
         return Exit.OK
-    problems = [text for state in selected for text in find_problems(ws, state)]
+    problems = [text for state in selected_sets for text in find_problems(ws, state)]
     if problems:
         raise CommandFailed(Exit.UNSAFE, "\n".join([*dict.fromkeys(problems), "nothing was changed"]))
     if dry_run:
-        for state in selected:
+        for state in selected_sets:
             _announce(ws, state)
             echo([f"  {line}" for line in simulate_summary.format_summary(simulate_give_back(ws, state))])
         return Exit.OK
     if not backend.live:
-        raise CommandFailed(Exit.DISCONNECT, "A set can be given back only in a running cluster; CIB_file or CIB_shadow is set")
-    for state in selected:
+        raise CommandFailed(
+            Exit.DISCONNECT, "A set can be given back only in a running cluster; CIB_file or CIB_shadow is set"
+        )
+    for state in selected_sets:
         _announce(ws, state)
         _move_home(backend, state, wall_clock)
     return Exit.OK
@@ -215,20 +217,20 @@ def give_back(backend: Backend, name: str | None, wall_clock: Clock, *, dry_run:
 
 def _select_sets(ws: WorkingSet, name: str | None) -> list[SetState]:
     """Return the sets that are not at home: all of them, or only the one called `name`."""
-    set_states = states(ws)
+    set_states = storage_set_states(ws)
     if name is None:
-        return [state for state in set_states if state.whereabouts is not SetLocation.HOME]
+        return [state for state in set_states if state.location is not SetLocation.HOME]
     matches = [state for state in set_states if name in (state.storage_set.name, state.storage_set.resource)]
     if not matches:
         set_names = ", ".join(state.storage_set.name for state in set_states) or "none"
         raise CommandFailed(Exit.NOSUCH, f"there is no storage set {name}; there are: {set_names}")
-    return [state for state in matches if state.whereabouts is not SetLocation.HOME]
+    return [state for state in matches if state.location is not SetLocation.HOME]
 
 
 def _announce(ws: WorkingSet, state: SetState) -> None:
     """Print where a set will move and how long its clients will wait. Warn if open NFS files could get the node fenced."""
     pause_ms = expected_pause_ms(ws, state)
-    if any(not share.keeper for share in state.storage_set.shares):
+    if any(not share.nfs_state_resource for share in state.storage_set.shares):
         detail = f"if a client has a file open, {state.storage_set.name} cannot leave {state.node}, and {state.node} is fenced"
         click.echo(f"warning: {detail}; `quorate doctor` shows what to add", err=True)
     estimate = (
@@ -249,7 +251,9 @@ def _move_home(backend: Backend, state: SetState, wall_clock: Clock) -> None:
         constraints.move(
             backend, ws, resources.require(ws, resource), home, until=wall_clock() + CONSTRAINT_LIFETIME_SECONDS
         )
-        is_home = resources.wait_for(backend, lambda now, _: _has_arrived(now, name), WAIT_MS, wall_clock)
+        is_home = resources.wait_for(
+            backend, lambda current_ws, _: _has_arrived(current_ws, name), MOVE_TIMEOUT_MS, wall_clock
+        )
     finally:
         constraints.clear(backend, ws, resource, node=home)
     elapsed_s = (time.clock_gettime_ns(time.CLOCK_BOOTTIME) - start_ns) / SECOND
@@ -260,14 +264,14 @@ def _move_home(backend: Backend, state: SetState, wall_clock: Clock) -> None:
 
 def _has_arrived(ws: WorkingSet, name: str) -> bool:
     """Return whether a set runs at home and the optimal path of each of its volumes leads there."""
-    state = next((candidate for candidate in states(ws) if candidate.storage_set.name == name), None)
-    if state is None or state.whereabouts is not SetLocation.HOME or state.task:
+    state = next((candidate for candidate in storage_set_states(ws) if candidate.storage_set.name == name), None)
+    if state is None or state.location is not SetLocation.HOME or state.pending_task:
         return False
-    return all(any(path.is_best and path.node == state.node for path in paths) for paths in state.paths.values())
+    return all(any(path.is_direct and path.node == state.node for path in paths) for paths in state.paths.values())
 
 
 def _format_failure(ws: WorkingSet, name: str, home: str) -> str:
-    state = next((candidate for candidate in states(ws) if candidate.storage_set.name == name), None)
+    state = next((candidate for candidate in storage_set_states(ws) if candidate.storage_set.name == name), None)
     if state is None:
         return f"{name} is no longer configured"
     resource_ids = {state.storage_set.resource, *(volume.front for volume in state.storage_set.volumes)}
@@ -277,6 +281,6 @@ def _format_failure(ws: WorkingSet, name: str, home: str) -> str:
         if failure.node.name == home and failure.history_id in resource_ids and failure.exit_reason
     ]
     detail = f": {reasons[-1]}" if reasons else f"; see why: quorate explain {state.storage_set.resource}"
-    if state.whereabouts is SetLocation.HOME:
+    if state.location is SetLocation.HOME:
         return f"{name} is on {home} again, but its volumes are not served from there yet{detail}"
     return f"{name} could not be given back to {home} and is {state.location_text}{detail}"

@@ -16,10 +16,10 @@ from collections.abc import Iterator, Mapping, Sequence
 from lxml import etree
 
 from quorate.model.cib.nvpairs import find_pairs, resource_location, sanitize_id
-from quorate.model.storage_sets import Storage, strict_name
+from quorate.model.storage_sets import Storage, iscsi_name
 
 from ..shell.configuration import StagedCib
-from .arguments import Export, SetRequest, Volume
+from .arguments import ExportProtocol, SetRequest, VolumeRequest
 
 PORT_SCORE, STICKINESS, HOME_SCORE = 1000, 200, 100
 # Delay before a port counts as failed if its clients have another path. They switch paths first, and so do not wait for
@@ -28,7 +28,7 @@ PORT_GRACE_SECONDS = 15
 MONITOR_TIMEOUT_SECONDS = 60  # a monitor that a busy controller delays must not cause a failover
 ACTION_TIMEOUT_SECONDS = 120  # for all other actions: a failed start moves the set, and a failed stop leads to fencing
 SERVER_CHARS_MAX = 64  # the maximum length of a host name
-Line = list[str]  # one crm shell command, split into words
+ShellCommand = list[str]  # one crm shell command, split into words
 
 
 def volume_group_name(name: str) -> str:
@@ -44,14 +44,14 @@ def volume_device(name: str, volume: str) -> str:
 
 def set_definition(
     request: SetRequest, storage: Storage, nodes: Sequence[str], serials: Mapping[str, str], fsid: int
-) -> list[Line]:
+) -> list[ShellCommand]:
     """Return the crm shell commands that define a new set.
 
     `nodes` are the two controllers. `serials` holds a globally unique serial number for each iSCSI volume. `fsid` is
     the first free NFS export id.
     """
     claims = {node: storage.controllers.get(node) or f"c{number}" for number, node in enumerate(nodes, 1)}
-    monitors = {port.interface: port for port in storage.monitored}
+    monitors = {port.interface: port for port in storage.monitored_ports}
     commands = [line for node in nodes if node not in storage.controllers for line in _claim_lines(claims[node], node)]
     commands += [
         line for port in request.ports if port not in monitors for line in _port_monitor_lines(port, request.export)
@@ -59,17 +59,17 @@ def set_definition(
     attributes = [monitors[port].attribute if port in monitors else f"port-{port}" for port in request.ports]
     commands += _array_lines(request, list(claims.values()), attributes)
     match request.export:
-        case Export.ISCSI:
+        case ExportProtocol.ISCSI:
             for index, volume in enumerate(request.volumes):
                 commands += _new_iscsi_export_lines(request, volume, serials[volume.name], index, nodes)
-        case Export.NFS:
+        case ExportProtocol.NFS:
             commands += _nfs_group_lines(request, nodes, fsid)
-        case Export.DRBD:
+        case ExportProtocol.DRBD:
             commands += _drbd_lines(request)
     return commands
 
 
-def _claim_lines(name: str, node: str) -> Iterator[Line]:
+def _claim_lines(name: str, node: str) -> Iterator[ShellCommand]:
     yield [
         "primitive",
         name,
@@ -84,9 +84,9 @@ def _claim_lines(name: str, node: str) -> Iterator[Line]:
     yield ["location", f"{name}-home", name, f"{HOME_SCORE}:", node]
 
 
-def _port_monitor_lines(interface: str, export: Export) -> Iterator[Line]:
+def _port_monitor_lines(interface: str, export: ExportProtocol) -> Iterator[ShellCommand]:
     """Yield the monitor of a network port. It checks only the link, because a port without traffic has not failed."""
-    patience = [f"patience={PORT_GRACE_SECONDS}"] if export is Export.ISCSI else []
+    grace_parameter = [f"patience={PORT_GRACE_SECONDS}"] if export is ExportProtocol.ISCSI else []
     yield [
         "primitive",
         f"enp-{interface}",
@@ -94,14 +94,14 @@ def _port_monitor_lines(interface: str, export: Export) -> Iterator[Line]:
         "params",
         f"interface={interface}",
         f"name=port-{interface}",
-        *patience,
+        *grace_parameter,
         *_recurring_op("monitor", 2, MONITOR_TIMEOUT_SECONDS),
         *_op_timeouts(start=60, stop=60),
     ]
     yield ["clone", f"ports-{interface}", f"enp-{interface}", "meta", "interleave=true"]
 
 
-def _array_lines(request: SetRequest, claims: Sequence[str], attributes: Sequence[str]) -> Iterator[Line]:
+def _array_lines(request: SetRequest, claims: Sequence[str], attributes: Sequence[str]) -> Iterator[ShellCommand]:
     """Yield the array resource and its constraints.
 
     An array with a write cache is monitored more often. The monitor disables a cache that has lost its mirror, and
@@ -128,9 +128,9 @@ def _array_lines(request: SetRequest, claims: Sequence[str], attributes: Sequenc
         # a port that was not checked yet counts as up; otherwise the controller that checks first would get the set
     ):
         rules = [
-            word
+            token
             for attribute in attributes
-            for word in ("rule", f"{PORT_SCORE}:", "not_defined", attribute, "or", attribute, "ne", "0")
+            for token in ("rule", f"{PORT_SCORE}:", "not_defined", attribute, "or", attribute, "ne", "0")
         ]
         yield ["location", f"{name}-port", name, *rules]
     for claim in claims:  # not Mandatory: the set would be restarted whenever the claim fails back
@@ -138,8 +138,8 @@ def _array_lines(request: SetRequest, claims: Sequence[str], attributes: Sequenc
 
 
 def _new_iscsi_export_lines(
-    request: SetRequest, volume: Volume, serial: str, index: int, nodes: Sequence[str]
-) -> Iterator[Line]:
+    request: SetRequest, volume: VolumeRequest, serial: str, index: int, nodes: Sequence[str]
+) -> Iterator[ShellCommand]:
     """Return the iSCSI export of a volume of a new set. The ids of the first volume (`index` 0) contain only the set's
     name.
     """
@@ -159,12 +159,12 @@ def strict_names_parameter(*names: str) -> list[str]:
 
     This is for new exports only. Existing exports keep the target names that their clients know.
     """
-    return [] if all(strict_name(name) == name for name in names) else ["strict_names=true"]
+    return [] if all(iscsi_name(name) == name for name in names) else ["strict_names=true"]
 
 
 def iscsi_export_lines(
     array: str, volume: str, serial: str, id_suffix: str, extra_parameters: Sequence[str]
-) -> Iterator[Line]:
+) -> Iterator[ShellCommand]:
     """Yield the promotable `VolumeFront` clone that exports a volume by iSCSI, and its constraints.
 
     `id_suffix` makes the ids unique. Each action of the agent waits for in-flight I/O from the other controller to
@@ -199,7 +199,7 @@ def iscsi_export_lines(
     yield ["colocation", f"front-where-{id_suffix}", "inf:", f"cache-{id_suffix}:Promoted", array]
 
 
-def _nfs_group_lines(request: SetRequest, nodes: Sequence[str], fsid: int) -> Iterator[Line]:
+def _nfs_group_lines(request: SetRequest, nodes: Sequence[str], fsid: int) -> Iterator[ShellCommand]:
     """Yield the resource group of an NFS set, and its constraints.
 
     The virtual IP starts last and stops first, so no client reaches a server without its files. The resource that holds
@@ -222,7 +222,7 @@ def _nfs_group_lines(request: SetRequest, nodes: Sequence[str], fsid: int) -> It
     yield ["colocation", f"nas-where-{name}", "inf:", f"nas-{name}", name]
 
 
-def filesystem_line(name: str, volume: str, file_system: str) -> Line:
+def filesystem_line(name: str, volume: str, file_system: str) -> ShellCommand:
     return [
         "primitive",
         f"fs-{name}-{volume}",
@@ -236,7 +236,7 @@ def filesystem_line(name: str, volume: str, file_system: str) -> Line:
     ]
 
 
-def nfs_export_line(name: str, volume: str, clients: str, options: str, fsid: int) -> Line:
+def nfs_export_line(name: str, volume: str, clients: str, options: str, fsid: int) -> ShellCommand:
     return [
         "primitive",
         f"export-{name}-{volume}",
@@ -255,7 +255,7 @@ def mount_point(name: str, volume: str) -> str:
     return f"/srv/{name}/{volume}"
 
 
-def nfs_clients_line(name: str, directories: Sequence[str], nodes: Sequence[str]) -> Line:
+def nfs_clients_line(name: str, directories: Sequence[str], nodes: Sequence[str]) -> ShellCommand:
     """Return the resource that holds the state of NFS clients. The servers on both controllers use one name, built from
     the node names.
     """
@@ -272,7 +272,7 @@ def nfs_clients_line(name: str, directories: Sequence[str], nodes: Sequence[str]
     ]
 
 
-def _drbd_lines(request: SetRequest) -> Iterator[Line]:
+def _drbd_lines(request: SetRequest) -> Iterator[ShellCommand]:
     """Yield the resources of a set that is exported by DRBD.
 
     The DRBD peer is another cluster. This cluster runs a single instance on the set's node, behind a virtual IP that
@@ -310,7 +310,7 @@ def _drbd_lines(request: SetRequest) -> Iterator[Line]:
         yield ["colocation", f"{mirror}-where-{address}", "inf:", mirror, address]
 
 
-def _virtual_ip_line(request: SetRequest, name: str) -> Line:
+def _virtual_ip_line(request: SetRequest, name: str) -> ShellCommand:
     assert request.address is not None
     nic = [f"nic={request.ports[0]}"] if len(request.ports) == 1 else []
     address_parameters = [f"ip={request.address.ip}", f"cidr_netmask={request.address.network.prefixlen}"]
@@ -326,11 +326,11 @@ def _virtual_ip_line(request: SetRequest, name: str) -> Line:
     ]
 
 
-def _recurring_op(name: str, seconds: int, timeout: int = 0) -> Line:
+def _recurring_op(name: str, seconds: int, timeout: int = 0) -> ShellCommand:
     return ["op", name, f"interval={seconds}s", *([f"timeout={timeout}s"] if timeout else [])]
 
 
-def _op_timeouts(**timeouts: int) -> Line:
+def _op_timeouts(**timeouts: int) -> ShellCommand:
     return [word for name, seconds in timeouts.items() for word in ("op", name, f"timeout={seconds}s")]
 
 
@@ -362,4 +362,4 @@ def stage_parameter(staged: StagedCib, resource: str, name: str, value: str) -> 
         etree.SubElement(
             attribute_set, "nvpair", id=sanitize_id(f"{attribute_set.get('id')}-{name}"), name=name, value=value
         )
-    cib.touch()
+    cib.invalidate_caches()

@@ -13,11 +13,11 @@ import click
 from quorate.core.scheduler import WorkingSet
 from quorate.core.scheduler.working_set import Resource
 from quorate.model.cib.document import Element
-from quorate.model.values import INFINITY, score
+from quorate.model.values import INFINITY, score_or_zero
 
 from ..commands import parameters, resources
 from ..failure import CommandFailed, Exit
-from ..history.difference import difference
+from ..history.difference import format_difference
 from ..history.restore import preview_actions
 from ..invocation import Invocation
 from ..shell.configuration import StagedCib
@@ -25,7 +25,7 @@ from ..shell.session import Session
 from ..shell.structure import delete
 from ..staging import ask_confirmation, echo, show_change
 
-WAIT_MS = 600_000
+STOP_TIMEOUT_MS = 600_000
 
 
 def with_dependents(root: Element, resource: str) -> list[str]:
@@ -37,7 +37,7 @@ def with_dependents(root: Element, resource: str) -> list[str]:
     colocations = [
         constraint
         for constraint in root.iterfind("configuration/constraints/rsc_colocation")
-        if score(constraint.get("score") or "") == INFINITY
+        if score_or_zero(constraint.get("score") or "") == INFINITY
     ]
     pairs = [(constraint.get("with-rsc") or "", constraint.get("rsc") or "") for constraint in colocations]
     for name in resource_ids:
@@ -70,24 +70,24 @@ def remove_resources(
     edits in the same commit.
     """
 
-    def change(staged: StagedCib) -> None:
+    def stage_removal(staged: StagedCib) -> None:
         delete(staged.configuration, _primitives(staged.cib.root, names))
         if extra_change is not None:
             extra_change(staged)
-        staged.cib.touch()
+        staged.cib.invalidate_caches()
 
     session = Session(call)
     try:
         staged = session.staged
-        change(staged)
-        show_change(difference(staged.original, staged.cib), preview_actions(staged.cib, call.now()))
+        stage_removal(staged)
+        show_change(format_difference(staged.original, staged.cib), preview_actions(staged.cib, call.now()))
         if dry_run:
             return Exit.OK
         if not yes and not ask_confirmation():
             return Exit.ERROR
-        with resources_stopped(session, names, call.now) if session.live else nullcontext():
+        with resources_stopped(session, names, call.now) if session.is_live else nullcontext():
             staged.refresh()
-            change(staged)
+            stage_removal(staged)
             staged.commit()
     finally:
         session.close()
@@ -114,7 +114,7 @@ def resources_stopped(
                 backend, name, "target-role", "Stopped", kind=resources.META, force=True
             )
         click.echo("Waiting until it is stopped")
-        if not resources.wait_for(backend, lambda ws, _: _are_stopped(ws, names), WAIT_MS, wall_clock):
+        if not resources.wait_for(backend, lambda ws, _: _are_stopped(ws, names), STOP_TIMEOUT_MS, wall_clock):
             raise CommandFailed(
                 Exit.ERROR,
                 f"{names[-1]} does not stop, and stays in the configuration; see why: quorate explain {names[-1]}",

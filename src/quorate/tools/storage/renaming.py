@@ -14,13 +14,13 @@ from collections.abc import Sequence
 import click
 
 from quorate.core.scheduler import WorkingSet
-from quorate.model.storage_sets import MOVE, StorageSet, storage_of
-from quorate.tools.monitor.storage_sets import SetLocation, SetState, states
+from quorate.model.storage_sets import MOVE_PREFIX, StorageSet, storage_of
+from quorate.tools.monitor.storage_sets import SetLocation, SetState, storage_set_states
 
 from ..commands import resources
 from ..commands.parameters import ParameterChange
 from ..failure import CommandFailed, Exit
-from ..history.difference import difference
+from ..history.difference import format_difference
 from ..history.restore import preview_actions
 from ..invocation import Invocation
 from ..shell import structure
@@ -29,99 +29,106 @@ from ..shell.language.lexer import LanguageError
 from ..shell.session import Session
 from ..staging import ask_confirmation, echo, show_change
 from . import access, layout, volumes
-from .arguments import parse_set_name, refusal
+from .arguments import parse_set_name, refusal_error
 from .devices import Devices
 from .layout import stage_parameter
-from .removal import WAIT_MS, resources_stopped, with_dependents
+from .removal import STOP_TIMEOUT_MS, resources_stopped, with_dependents
 
 _IDLE_SYNC_ACTIONS = ("", "idle", "check")  # values of md's `sync_action` that mean no repair is in progress
 
 
-def rename(call: Invocation, state: SetState, new: str, devices: Devices, *, dry_run: bool, yes: bool) -> int:
+def rename_set(call: Invocation, state: SetState, new_name: str, devices: Devices, *, dry_run: bool, yes: bool) -> int:
     """Rename a set, and restore the old name if it does not start. The set must run on this controller. Raises
     CommandFailed.
     """
-    old = state.storage_set.name
-    _check_can_rename(state, parse_set_name(new), devices)
+    old_name = state.storage_set.name
+    _check_can_rename(state, parse_set_name(new_name), devices)
     session = Session(call)
     try:
         staged = session.staged
-        if storage_of(staged.cib.root).find_set(new) is not None:
-            raise refusal(f"there is a set {new} already; `quorate storage status` shows it", Exit.EXISTS)
-        _stage_rename(staged, old, new)
-        show_change(difference(staged.original, staged.cib), preview_actions(staged.cib, call.now()))
+        if storage_of(staged.cib.root).find_set(new_name) is not None:
+            raise refusal_error(f"there is a set {new_name} already; `quorate storage status` shows it", Exit.EXISTS)
+        _stage_rename(staged, old_name, new_name)
+        show_change(format_difference(staged.original, staged.cib), preview_actions(staged.cib, call.now()))
         if dry_run:
             return Exit.OK
         if not yes and not ask_confirmation():
             return Exit.ERROR
-        if not _apply_rename(call, session, old, new):
-            reason = _format_failure_reason(resources.load_working_set(session.backend, call.now()), new)
-            is_running = _apply_rename(call, session, new, old)
-            outcome = "and runs" if is_running else f"and does not run either; see why: quorate explain {old}"
-            raise CommandFailed(Exit.ERROR, f"{new} did not start{reason}\nthe set is called {old} again, {outcome}")
+        if not _apply_rename(call, session, old_name, new_name):
+            reason = _format_failure_reason(resources.load_working_set(session.backend, call.now()), new_name)
+            is_running = _apply_rename(call, session, new_name, old_name)
+            outcome = "and runs" if is_running else f"and does not run either; see why: quorate explain {old_name}"
+            raise CommandFailed(
+                Exit.ERROR, f"{new_name} did not start{reason}\nthe set is called {old_name} again, {outcome}"
+            )
     finally:
         session.close()
     unchanged_note = (
         "They mount the same directories" if state.storage_set.shares else "The names of its iSCSI targets are the same"
     )
     echo(
-        ["Done", f"Clients continue as before. {unchanged_note}.", f"To undo this: quorate storage rename {new} {old}"]
+        [
+            "Done",
+            f"Clients continue as before. {unchanged_note}.",
+            f"To undo this: quorate storage rename {new_name} {old_name}",
+        ]
     )
     return Exit.OK
 
 
-def _check_can_rename(state: SetState, new: str, devices: Devices) -> None:
+def _check_can_rename(state: SetState, new_name: str, devices: Devices) -> None:
     name = state.storage_set.name
-    if new == name:
-        raise refusal(f"{name} is its name already")
+    if new_name == name:
+        raise refusal_error(f"{name} is its name already")
     if not state.storage_set.exported_names:
-        raise refusal(f"{name} exports nothing by iSCSI or NFS, and only such sets can be renamed", Exit.CONFIG)
-    if state.whereabouts is SetLocation.AWAY:
-        raise refusal(
+        raise refusal_error(f"{name} exports nothing by iSCSI or NFS, and only such sets can be renamed", Exit.CONFIG)
+    if state.location is SetLocation.AWAY:
+        raise refusal_error(
             f"{name} {state.location_text}: it would move to its home controller now. Do that first: quorate storage give-back {name}",
             Exit.UNSAFE,
         )
     if devices.missing_disk_count(name) or devices.md_attribute(name, "sync_action") not in _IDLE_SYNC_ACTIONS:
-        raise refusal(
-            f"{name} lacks a disk, or md repairs it: wait until `cat /proc/mdstat` shows it complete and idle", Exit.UNSAFE
+        raise refusal_error(
+            f"{name} lacks a disk, or md repairs it: wait until `cat /proc/mdstat` shows it complete and idle",
+            Exit.UNSAFE,
         )
-    if devices.md_attribute(new, "array_state") not in ("", "clear"):
-        raise refusal(f"this controller has another array that is called {new}", Exit.EXISTS)
+    if devices.md_attribute(new_name, "array_state") not in ("", "clear"):
+        raise refusal_error(f"this controller has another array that is called {new_name}", Exit.EXISTS)
     volumes.check_can_stop(state)
 
 
-def _stage_rename(staged: StagedCib, old: str, new: str) -> None:
-    storage_set = storage_of(staged.cib.root).find_set(old)
+def _stage_rename(staged: StagedCib, old_name: str, new_name: str) -> None:
+    storage_set = storage_of(staged.cib.root).find_set(old_name)
     if storage_set is None:
-        raise refusal(f"{old} is not in the configuration any more", Exit.NOSUCH)
-    stage_parameter(staged, storage_set.resource, "set", new)
-    stage_parameter(staged, storage_set.resource, "former", old)
+        raise refusal_error(f"{old_name} is not in the configuration any more", Exit.NOSUCH)
+    stage_parameter(staged, storage_set.resource, "set", new_name)
+    stage_parameter(staged, storage_set.resource, "former", old_name)
     for volume in storage_set.volumes:
-        stage_parameter(staged, volume.front, "set", new)
+        stage_parameter(staged, volume.front, "set", new_name)
         stage_parameter(
-            staged, volume.front, "known_as", "" if volume.known_as == f"{new}-{volume.name}" else volume.known_as
+            staged, volume.front, "known_as", "" if volume.known_as == f"{new_name}-{volume.name}" else volume.known_as
         )
-    _rename_volume_group(staged, layout.volume_group_name(old), layout.volume_group_name(new))
+    _rename_volume_group(staged, layout.volume_group_name(old_name), layout.volume_group_name(new_name))
     try:
-        for id, new_id in _new_ids(staged, storage_set, new).items():
+        for id, new_id in _new_ids(staged, storage_set, new_name).items():
             structure.rename(staged.configuration, id, new_id)
     except LanguageError as error:
-        raise refusal(str(error), Exit.EXISTS) from None
-    staged.cib.touch()
+        raise refusal_error(str(error), Exit.EXISTS) from None
+    staged.cib.invalidate_caches()
 
 
-def _rename_volume_group(staged: StagedCib, old: str, new: str) -> None:
+def _rename_volume_group(staged: StagedCib, old_name: str, new_name: str) -> None:
     """Replace the volume group's name in every parameter that contains it, including those of user-defined resources."""
     for pair in staged.configuration.iterfind("resources//instance_attributes/nvpair"):
         value = pair.get("value") or ""
-        if value == old:
-            pair.set("value", new)
+        if value == old_name:
+            pair.set("value", new_name)
         for prefix in ("/dev/mapper/{}-", "/dev/{}/"):
-            if value.startswith(prefix.format(old)):
-                pair.set("value", prefix.format(new) + value.removeprefix(prefix.format(old)))
+            if value.startswith(prefix.format(old_name)):
+                pair.set("value", prefix.format(new_name) + value.removeprefix(prefix.format(old_name)))
 
 
-def _new_ids(staged: StagedCib, storage_set: StorageSet, new: str) -> dict[str, str]:
+def _new_ids(staged: StagedCib, storage_set: StorageSet, new_name: str) -> dict[str, str]:
     """Return a map from old to new id for those of the set's resources and constraints whose id contains the set's
     name.
     """
@@ -132,23 +139,23 @@ def _new_ids(staged: StagedCib, storage_set: StorageSet, new: str) -> dict[str, 
     resource_ids += [
         id
         for share in storage_set.shares
-        for id in (share.mount, share.export, share.group, share.keeper, *share.addresses)
+        for id in (share.mount, share.export, share.group, share.nfs_state_resource, *share.addresses)
     ]
     constraint_ids = [
         constraint.get("id") or ""
         for constraint in structure.constraints(staged.configuration)
         if any(id and structure.refers_to(constraint, id) for id in resource_ids)
     ]
-    ids = dict.fromkeys(id for id in (*resource_ids, *constraint_ids) if id and not id.startswith(MOVE))
-    return {id: new_id for id in ids if (new_id := _new_id(id, storage_set.name, new)) != id}
+    ids = dict.fromkeys(id for id in (*resource_ids, *constraint_ids) if id and not id.startswith(MOVE_PREFIX))
+    return {id: new_id for id in ids if (new_id := _new_id(id, storage_set.name, new_name)) != id}
 
 
-def _new_id(id: str, old: str, new: str) -> str:
-    if id == f"VIP-{old.removeprefix('md')}":
-        return f"VIP-{new.removeprefix('md')}"
+def _new_id(id: str, old_name: str, new_name: str) -> str:
+    if id == f"VIP-{old_name.removeprefix('md')}":
+        return f"VIP-{new_name.removeprefix('md')}"
     parts = id.split("-")
-    if old in parts:
-        parts[parts.index(old)] = new
+    if old_name in parts:
+        parts[parts.index(old_name)] = new_name
     return "-".join(parts)
 
 
@@ -159,52 +166,52 @@ def _revert_target_roles(staged: StagedCib, changes: Sequence[ParameterChange]) 
         attribute_set = pair.getparent() if pair is not None else None
         if pair is None or attribute_set is None:
             continue
-        if change.former is not None:
-            pair.set("value", change.former)
+        if change.old_value is not None:
+            pair.set("value", change.old_value)
             continue
         attribute_set.remove(pair)
         if not len(attribute_set) and (parent := attribute_set.getparent()) is not None:
             parent.remove(attribute_set)
-    staged.cib.touch()
+    staged.cib.invalidate_caches()
 
 
-def _apply_rename(call: Invocation, session: Session, old: str, new: str) -> bool:
+def _apply_rename(call: Invocation, session: Session, old_name: str, new_name: str) -> bool:
     """Stop a set and commit its new name. Return whether it serves clients again. Raises CommandFailed if nothing was
     changed.
     """
     staged = session.staged
     staged.refresh()
-    storage_set = storage_of(staged.original.root).find_set(old)
+    storage_set = storage_of(staged.original.root).find_set(old_name)
     names = with_dependents(staged.original.root, storage_set.resource) if storage_set is not None else []
     with resources_stopped(session, names, call.now) as changes:
         staged.refresh()
         for volume in storage_set.volumes if storage_set is not None else ():
-            if (new_export := _new_id(volume.front, old, new)) != volume.front:
+            if (new_export := _new_id(volume.front, old_name, new_name)) != volume.front:
                 access.copy_password(call, staged, volume.front, new_export)
         _revert_target_roles(staged, changes)
-        _stage_rename(staged, old, new)
+        _stage_rename(staged, old_name, new_name)
         staged.commit()
-    click.echo(f"Waiting until {new} runs")
-    return resources.wait_for(session.backend, lambda ws, _: _is_served(ws, new), WAIT_MS, call.now)
+    click.echo(f"Waiting until {new_name} runs")
+    return resources.wait_for(session.backend, lambda ws, _: _is_served(ws, new_name), STOP_TIMEOUT_MS, call.now)
 
 
 def _is_served(ws: WorkingSet, name: str) -> bool:
     """Return whether the set is running and clients can reach all its volumes."""
-    state = next((candidate for candidate in states(ws) if candidate.storage_set.name == name), None)
+    state = next((candidate for candidate in storage_set_states(ws) if candidate.storage_set.name == name), None)
     if (
         state is None
-        or state.whereabouts not in (SetLocation.HOME, SetLocation.AWAY, SetLocation.HOMELESS)
-        or state.task
+        or state.location not in (SetLocation.HOME, SetLocation.AWAY, SetLocation.NO_HOME)
+        or state.pending_task
     ):
         return False
-    return not any(state.unserved.values()) and all(
-        any(path.is_best for path in paths) for paths in state.paths.values()
+    return not any(state.missing_resources.values()) and all(
+        any(path.is_direct for path in paths) for paths in state.paths.values()
     )
 
 
 def _format_failure_reason(ws: WorkingSet, name: str) -> str:
     """Return ": " and the last exit reason of the set's failed resources, or "" if there is none."""
-    state = next((candidate for candidate in states(ws) if candidate.storage_set.name == name), None)
+    state = next((candidate for candidate in storage_set_states(ws) if candidate.storage_set.name == name), None)
     if state is None:
         return ""
     resource_ids = {

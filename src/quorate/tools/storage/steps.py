@@ -13,29 +13,29 @@ from collections.abc import Callable, Sequence
 
 import msgspec
 
-from quorate.tools.monitor.storage_sets import SetLocation, SetState, states
+from quorate.tools.monitor.storage_sets import SetLocation, SetState, storage_set_states
 
 from ..backends import Backend
 from ..commands import resources
 from ..failure import CommandFailed, Exit
 from ..staging import ask_confirmation, echo
-from .arguments import refusal
+from .arguments import refusal_error
 
 OUTPUT_CHARS_MAX = 500  # how much of a failed command's output is quoted
-_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+_COMMAND_SEARCH_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 
 class Step(msgspec.Struct, frozen=True):
     """One command to run on this machine, and how to undo it."""
 
     command: tuple[str, ...]
-    undo: tuple[str, ...] = ()  # the command that undoes it; empty if it cannot be undone
+    undo_command: tuple[str, ...] = ()  # the command that undoes it; empty if it cannot be undone
     skip_undo: bool = False  # the step does not need to be undone in a rollback
 
 
 def execute(command: Sequence[str]) -> None:
     """Run a command without a timeout. Raises CommandFailed with the end of the program's output."""
-    environment = {**os.environ, "LC_ALL": "C", "PATH": _PATH}
+    environment = {**os.environ, "LC_ALL": "C", "PATH": _COMMAND_SEARCH_PATH}
     try:
         result = subprocess.run(
             command,
@@ -75,7 +75,7 @@ def run_steps(
         return Exit.OK
     if not yes and not ask_confirmation():
         return Exit.ERROR
-    completed: list[Step] = []
+    completed_steps: list[Step] = []
     for step in steps:
         try:
             execute(step.command)
@@ -86,45 +86,48 @@ def run_steps(
                 else f"`{shlex.join(step.command)}` was interrupted"
             )
             raise CommandFailed(
-                Exit.ERROR, "\n".join([reason, *_roll_back(completed, steps[len(completed) :], resume_hint)])
+                Exit.ERROR,
+                "\n".join([reason, *_roll_back(completed_steps, steps[len(completed_steps) :], resume_hint)]),
             ) from None
-        completed.append(step)
+        completed_steps.append(step)
     try:
         if commit is not None:
             commit()
     except CommandFailed as failure:
-        raise CommandFailed(failure.code, "\n".join([failure.message, *_roll_back(completed, [])])) from None
+        raise CommandFailed(failure.code, "\n".join([failure.message, *_roll_back(completed_steps, [])])) from None
     echo(["Done", *final_notes])
     return Exit.OK
 
 
-def _roll_back(completed: Sequence[Step], remaining: Sequence[Step], resume_hint: str = "") -> list[str]:
+def _roll_back(completed_steps: Sequence[Step], remaining_steps: Sequence[Step], resume_hint: str = "") -> list[str]:
     """Undo the completed steps, and return lines that report the outcome.
 
     If a completed step cannot be undone, nothing is rolled back, and the lines tell the user what is left to do.
     """
-    completed = [step for step in completed if not step.skip_undo]
-    if any(not step.undo for step in completed):
-        return ["what is left to do: " + (resume_hint or "; ".join(shlex.join(step.command) for step in remaining))]
-    for step in reversed(completed):
+    completed_steps = [step for step in completed_steps if not step.skip_undo]
+    if any(not step.undo_command for step in completed_steps):
+        return [
+            "what is left to do: " + (resume_hint or "; ".join(shlex.join(step.command) for step in remaining_steps))
+        ]
+    for step in reversed(completed_steps):
         try:
-            execute(step.undo)
+            execute(step.undo_command)
         except CommandFailed as failure:
             return [f"and it could not be rolled back: {failure.message}"]
-    return ["nothing was changed" if not completed else "the earlier steps were rolled back"]
+    return ["nothing was changed" if not completed_steps else "the earlier steps were rolled back"]
 
 
 def require_local_set(backend: Backend, name: str, now: int) -> SetState:
     """Return the state of a set, which must be running on this controller. Raises CommandFailed."""
     if not backend.live:
-        raise refusal(
+        raise refusal_error(
             "this works on the disks of a running cluster only; CIB_file or CIB_shadow is set", Exit.DISCONNECT
         )
     state = find_set_state(backend, name, now)
-    if state.whereabouts not in (SetLocation.HOME, SetLocation.AWAY, SetLocation.HOMELESS) or state.task:
-        raise refusal(f"{state.storage_set.name} {state.location_text}, and must run for this", Exit.UNSAFE)
+    if state.location not in (SetLocation.HOME, SetLocation.AWAY, SetLocation.NO_HOME) or state.pending_task:
+        raise refusal_error(f"{state.storage_set.name} {state.location_text}, and must run for this", Exit.UNSAFE)
     if state.node != (local_node := backend.local_node()):
-        raise refusal(
+        raise refusal_error(
             f"{state.storage_set.name} is on {state.node}, and this is {local_node}: type the command there",
             Exit.UNSAFE,
         )
@@ -133,7 +136,7 @@ def require_local_set(backend: Backend, name: str, now: int) -> SetState:
 
 def find_set_state(backend: Backend, name: str, now: int) -> SetState:
     """Return the state of the set with this name or resource id. Raises CommandFailed if there is none."""
-    set_states = states(resources.load_working_set(backend, now))
+    set_states = storage_set_states(resources.load_working_set(backend, now))
     state = next(
         (candidate for candidate in set_states if name in (candidate.storage_set.name, candidate.storage_set.resource)),
         None,

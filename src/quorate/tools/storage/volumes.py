@@ -10,7 +10,7 @@ import secrets
 from collections.abc import Callable, Collection, Mapping, Sequence
 
 from quorate.model.cib.document import Element
-from quorate.model.cib.nvpairs import written_parameters
+from quorate.model.cib.nvpairs import literal_parameters
 from quorate.model.patterns import lazy_pattern
 from quorate.model.storage_sets import Share
 from quorate.tools.monitor.storage_sets import SetState
@@ -19,7 +19,7 @@ from ..failure import Exit
 from ..shell.configuration import StagedCib
 from ..shell.structure import group_add
 from . import layout
-from .arguments import SERIAL_BYTES, Volume, refusal
+from .arguments import SERIAL_BYTES, VolumeRequest, refusal_error
 from .create import free_fsid
 from .devices import Devices
 from .layout import stage_parameter
@@ -43,10 +43,10 @@ _INHERITED_PARAMETERS = (
 def plan_extension(state: SetState, volume: str, size: str, devices: Devices) -> tuple[list[Step], list[str]]:
     """Return the steps that extend a volume, and the notes to print afterwards. Raises CommandFailed."""
     if _SIZE.fullmatch(size) is None:
-        raise refusal(f"{size!r} is not a size: give the new size like 600G, or the increase like +100G")
+        raise refusal_error(f"{size!r} is not a size: give the new size like 600G, or the increase like +100G")
     group = layout.volume_group_name(state.storage_set.name)
     if volume in ("", ".", "..") or "/" in volume or not devices.kernel_name(f"/dev/{group}/{volume}"):
-        raise refusal(f"{state.storage_set.name} has no volume {volume}".rstrip(), Exit.NOSUCH)
+        raise refusal_error(f"{state.storage_set.name} has no volume {volume}".rstrip(), Exit.NOSUCH)
     mount_point = devices.mount_point(f"/dev/{group}/{volume}")
     command = ("lvextend", *(["--resizefs"] if mount_point else []), "--size", size, f"{group}/{volume}")
     final_notes = (
@@ -60,15 +60,15 @@ def plan_extension(state: SetState, volume: str, size: str, devices: Devices) ->
     return [Step(("pvresize", f"/dev/{state.storage_set.name}"), skip_undo=True), Step(command)], final_notes
 
 
-def plan_creation(state: SetState, volume: Volume, devices: Devices) -> list[Step]:
+def plan_creation(state: SetState, volume: VolumeRequest, devices: Devices) -> list[Step]:
     """Return the steps that create a logical volume.
 
     There are none if it already exists: it was removed from the configuration earlier, and comes back with its data.
     """
     if volume.name in state.storage_set.exported_names:
-        raise refusal(f"{state.storage_set.name} exports a volume {volume.name} already", Exit.EXISTS)
+        raise refusal_error(f"{state.storage_set.name} exports a volume {volume.name} already", Exit.EXISTS)
     if not state.storage_set.exported_names:
-        raise refusal(
+        raise refusal_error(
             f"{state.storage_set.name} exports nothing by iSCSI or NFS, and volumes can be added to such sets only",
             Exit.CONFIG,
         )
@@ -76,17 +76,17 @@ def plan_creation(state: SetState, volume: Volume, devices: Devices) -> list[Ste
     if devices.kernel_name(f"/dev/{group}/{volume.name}"):
         return []
     size = ("--size", volume.size) if volume.size else ("--extents", "100%FREE")
-    create = ("lvcreate", "--yes", "--name", volume.name, *size, group)
-    return [Step(create, ("lvremove", "--yes", f"{group}/{volume.name}"))]
+    create_command = ("lvcreate", "--yes", "--name", volume.name, *size, group)
+    return [Step(create_command, ("lvremove", "--yes", f"{group}/{volume.name}"))]
 
 
 def iscsi_export_definition(
-    state: SetState, volume: Volume, sibling_export: Element, nodes: Sequence[str]
-) -> list[layout.Line]:
+    state: SetState, volume: VolumeRequest, sibling_export: Element, nodes: Sequence[str]
+) -> list[layout.ShellCommand]:
     """Return the crm shell commands that export a new volume by iSCSI. `sibling_export` is the export resource of
     another volume of the set.
     """
-    parameters: Mapping[str, str] = written_parameters(sibling_export)
+    parameters: Mapping[str, str] = literal_parameters(sibling_export)
     extra_parameters = [
         f"{name}={parameters[name]}" for name in _INHERITED_PARAMETERS if parameters.get(name)
     ] + layout.strict_names_parameter(volume.name, *nodes)
@@ -109,7 +109,7 @@ def iscsi_export_definition(
 _CHMOD_SCRIPT = 'mount "$0" "$1" && chmod 777 "$1"; code=$?; umount "$1"; exit $code'
 
 
-def plan_file_system(state: SetState, volume: Volume, fstype: str) -> list[Step]:
+def plan_file_system(state: SetState, volume: VolumeRequest, fstype: str) -> list[Step]:
     """Return the steps that create the file system of a new volume. All users of the clients may create files in it."""
     device, mount_point = (
         layout.volume_device(state.storage_set.name, volume.name),
@@ -127,7 +127,7 @@ def file_system_type(staged: StagedCib, share: Share) -> str:
     return _resource_parameters(staged, share.mount).get("fstype") or "ext4"
 
 
-def stage_nfs_volume(staged: StagedCib, state: SetState, volume: Volume) -> None:
+def stage_nfs_volume(staged: StagedCib, state: SetState, volume: VolumeRequest) -> None:
     """Stage the file system and the NFS export of a new volume, with the same settings as the set's last volume."""
     name, sibling = state.storage_set.name, state.storage_set.shares[-1]
     export_parameters, fsid = _resource_parameters(staged, sibling.export), free_fsid(staged.configuration)
@@ -135,10 +135,10 @@ def stage_nfs_volume(staged: StagedCib, state: SetState, volume: Volume) -> None
     export = layout.nfs_export_line(
         name, volume.name, export_parameters.get("clientspec", ""), export_parameters.get("options", ""), fsid
     )
-    for line, after in ((mount, sibling.mount), (export, sibling.export)):
+    for line, predecessor in ((mount, sibling.mount), (export, sibling.export)):
         staged.create(line)
-        group_add(staged.configuration, sibling.group, line[1], before=None, after=after)
-    staged.cib.touch()
+        group_add(staged.configuration, sibling.group, line[1], before=None, after=predecessor)
+    staged.cib.invalidate_caches()
     _update_client_state_directories(
         staged, sibling, lambda directories: [*directories, layout.mount_point(name, volume.name)]
     )
@@ -148,15 +148,15 @@ def plan_nfs_removal(state: SetState, share: Share) -> tuple[list[str], Callable
     """Return the resources to stop and remove for an NFS volume, and a function that stages the rest of the change."""
     if len(state.storage_set.shares) == 1:
         name = state.storage_set.name
-        raise refusal(f"{share.name} is the last volume of {name}: remove the set, quorate storage delete {name}")
+        raise refusal_error(f"{share.name} is the last volume of {name}: remove the set, quorate storage delete {name}")
     check_can_stop(state)
 
-    def change(staged: StagedCib) -> None:
+    def stage_change(staged: StagedCib) -> None:
         _update_client_state_directories(
             staged, share, lambda directories: [directory for directory in directories if directory != share.directory]
         )
 
-    return [share.export, share.mount], change
+    return [share.export, share.mount], stage_change
 
 
 def check_can_stop(state: SetState) -> None:
@@ -165,12 +165,12 @@ def check_can_stop(state: SetState) -> None:
     Without an `NfsClients` resource, a file system that a client is using could not be unmounted, and the controller
     would be fenced.
     """
-    if any(not share.keeper for share in state.storage_set.shares):
+    if any(not share.nfs_state_resource for share in state.storage_set.shares):
         reason = (
             f"while a client has a file open, the files of {state.storage_set.name} cannot be stopped, "
             "and the controller would be fenced"
         )
-        raise refusal(
+        raise refusal_error(
             f"{reason}. `quorate doctor` shows the two commands that change this; type them first", Exit.UNSAFE
         )
 
@@ -181,13 +181,13 @@ def _update_client_state_directories(
     """Apply `change` to the directory list of the `NfsClients` resource, which holds the NFS client state and must know
     all directories.
     """
-    if share.keeper:
-        directories = change(_resource_parameters(staged, share.keeper).get("directories", "").split())
-        stage_parameter(staged, share.keeper, "directories", " ".join(directories))
+    if share.nfs_state_resource:
+        directories = change(_resource_parameters(staged, share.nfs_state_resource).get("directories", "").split())
+        stage_parameter(staged, share.nfs_state_resource, "directories", " ".join(directories))
 
 
 def _resource_parameters(staged: StagedCib, resource: str) -> dict[str, str]:
     element: Element | None = staged.cib.find_id(resource)
     if element is None:
-        raise refusal(f"{resource} is not in the configuration any more", Exit.NOSUCH)
-    return written_parameters(element)
+        raise refusal_error(f"{resource} is not in the configuration any more", Exit.NOSUCH)
+    return literal_parameters(element)

@@ -10,14 +10,14 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 
 from quorate.model.store import backup, requests
-from quorate.model.store.entries import REQUEST_BYTES_MAX, Refill
+from quorate.model.store.entries import REQUEST_BYTES_MAX, RestorePart
 from quorate.model.words import in_words
 
 from ..failure import CommandFailed, Exit
 from ..node_files import write_atomically
 from .client import StoreConnection, reply_error
 
-PART_BYTES = REQUEST_BYTES_MAX - 4096  # the size limit for one part of a restore, which must fit in one request
+PART_BYTES_MAX = REQUEST_BYTES_MAX - 4096  # the size limit for one part of a restore, which must fit in one request
 ROW_OVERHEAD_BYTES = 16  # approximate encoding overhead per key
 RETRY_INTERVAL_SECONDS, RETRY_TIMEOUT_SECONDS = 0.2, 10.0
 
@@ -26,16 +26,16 @@ def create_backup(connection: StoreConnection, wall_time: float) -> tuple[bytes,
     """Return the contents of a backup file and the number of keys in it. `wall_time` is recorded as the time of the
     backup.
     """
-    state = connection.looks()
+    state = connection.query_state()
     reply = connection.ask(requests.Read(b"\0", b"\0"))
-    if not isinstance(reply, requests.Found):
+    if not isinstance(reply, requests.ReadResult):
         raise reply_error(reply)
     values = backup.persistent_values(dict(reply.rows))
     timestamp = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(wall_time))
     return backup.encode(values, node=state.node, taken=timestamp, revision=reply.revision), len(values)
 
 
-def write(file: Path, data: bytes) -> None:
+def write_backup_file(file: Path, data: bytes) -> None:
     """Write a backup file that only its owner can read, because Patroni's configuration may contain passwords."""
     try:
         write_atomically(file, data, 0o600)
@@ -43,7 +43,7 @@ def write(file: Path, data: bytes) -> None:
         raise CommandFailed(Exit.CANTCREAT, f"{file}: {error.strerror}") from None
 
 
-def read(file: Path) -> dict[bytes, bytes]:
+def read_backup_file(file: Path) -> dict[bytes, bytes]:
     """Read and decode a backup file. Raises CommandFailed."""
     try:
         with open(file, "rb") as stream:
@@ -64,10 +64,10 @@ def restore(connection: StoreConnection, values: Mapping[bytes, bytes]) -> None:
     restore_id = secrets.randbits(60)
     parts = list(_split_into_parts(values))
     for index, rows in enumerate(parts):
-        _send_part(connection, Refill(restore_id, rows, index, is_last=index == len(parts) - 1))
+        _send_part(connection, RestorePart(restore_id, rows, index, is_last=index == len(parts) - 1))
 
 
-def _send_part(connection: StoreConnection, part: Refill) -> None:
+def _send_part(connection: StoreConnection, part: RestorePart) -> None:
     """Send one part. Retry for a limited time while the store is unavailable, but only if the part certainly was not
     applied.
     """
@@ -77,7 +77,7 @@ def _send_part(connection: StoreConnection, part: Refill) -> None:
         if isinstance(answer, requests.TransactionDone):
             return
         is_timed_out = time.clock_gettime(time.CLOCK_BOOTTIME) - start_time > RETRY_TIMEOUT_SECONDS
-        if not isinstance(answer, requests.Unavailable) or answer.may_count or is_timed_out:
+        if not isinstance(answer, requests.Unavailable) or answer.may_take_effect or is_timed_out:
             raise reply_error(answer)
         time.sleep(RETRY_INTERVAL_SECONDS)
 
@@ -88,7 +88,7 @@ def _split_into_parts(values: Mapping[bytes, bytes]) -> Iterator[tuple[tuple[byt
     size = 0
     for key, value in values.items():
         row_size = len(key) + len(value) + ROW_OVERHEAD_BYTES
-        if part and size + row_size > PART_BYTES:
+        if part and size + row_size > PART_BYTES_MAX:
             yield tuple(part)
             part, size = [], 0
         part.append((key, value))

@@ -37,7 +37,7 @@ class Order(msgspec.Struct, frozen=True, kw_only=True, tag="Order"):
     run_dir: bytes  # the runtime directory, which contains the store's socket
     holder: str  # a unique token that identifies this holder of the claim
     name: str  # the name of the claim
-    caller: int  # the PID of the calling program
+    caller_pid: int = msgspec.field(name="caller")  # the PID of the calling program
     command: tuple[bytes, ...] = ()
     environment: dict[bytes, bytes] = {}
     # For a block: the read end of a pipe whose write end the program and its forks hold open.
@@ -96,13 +96,13 @@ def receive(channel: socket.socket) -> Message | None:
 
 def socket_pair() -> tuple[socket.socket, socket.socket]:
     """Return two connected, blocking sockets, whatever default timeout the program has set."""
-    first, second = (socket.socket(fileno=above_stdio(end.detach())) for end in socket.socketpair())
+    first, second = (socket.socket(fileno=move_above_stdio(end.detach())) for end in socket.socketpair())
     first.setblocking(True)
     second.setblocking(True)
     return first, second
 
 
-def above_stdio(descriptor: int) -> int:
+def move_above_stdio(descriptor: int) -> int:
     """Move a descriptor to 3 or above. If the caller has closed a standard stream, a new descriptor would otherwise
     take its place.
     """

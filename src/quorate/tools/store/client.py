@@ -53,7 +53,7 @@ class StoreConnection:
             self._socket.close()
             self._socket = None
 
-    def looks(self) -> requests.StoreState:
+    def query_state(self) -> requests.StoreState:
         """Request the current state of the store, and return it."""
         answer = self.ask(requests.AskState())
         if not isinstance(answer, requests.StoreState):
@@ -75,20 +75,20 @@ class StoreConnection:
             was_in_doubt = self.is_claim_in_doubt
             self.is_claim_in_doubt |= isinstance(request, requests.Claim)
             self._socket.sendall(
-                frames.frame(requests.encode(requests.StoreQuestion(self._request_number, request))),
+                frames.frame(requests.encode(requests.NumberedRequest(self._request_number, request))),
                 socket.MSG_NOSIGNAL,
             )
             while True:
                 envelope = requests.decode_answer(frames.receive(self._socket, requests.FRAME_BYTES_MAX))
                 answer = envelope.answer
                 if envelope.number == self._request_number and not isinstance(
-                    answer, requests.Watching | requests.Seen | requests.WatchEnded
+                    answer, requests.Watching | requests.WatchEvents | requests.WatchEnded
                 ):
                     if isinstance(answer, requests.Unavailable) and answer.code == "many-programs":
                         self.close()  # the store closes its end too
                     if isinstance(answer, requests.Claimed):
                         self.is_claim_in_doubt = False
-                    elif not (isinstance(answer, requests.Unavailable) and answer.may_count):
+                    elif not (isinstance(answer, requests.Unavailable) and answer.may_take_effect):
                         self.is_claim_in_doubt = was_in_doubt
                     if isinstance(answer, requests.Refused) and answer.code == "not-permitted":
                         raise CommandFailed(Exit.INSUFFICIENT_PRIV, format_refusal(answer))
@@ -96,7 +96,8 @@ class StoreConnection:
         except PermissionError:
             self.close()
             raise CommandFailed(
-                Exit.INSUFFICIENT_PRIV, f"No permission to connect to {self.path}: run as root, or join the group haclient"
+                Exit.INSUFFICIENT_PRIV,
+                f"No permission to connect to {self.path}: run as root, or join the group haclient",
             ) from None
         except (EOFError, OSError, msgspec.MsgspecError) as error:
             self.close()

@@ -40,9 +40,9 @@ class Guardian:
     """
 
     def __init__(
-        self, channel: socket.socket, order: Order, job: CommandJob | BlockJob, connection: StoreConnection
+        self, channel: socket.socket, job_spec: Order, job: CommandJob | BlockJob, connection: StoreConnection
     ) -> None:
-        self._channel, self._order, self._job, self._connection = channel, order, job, connection
+        self._channel, self._job_spec, self._job, self._connection = channel, job_spec, job, connection
         self._confirmed_at = 0.0  # when the store last answered a renewal
         self._is_terminated = False
         self._is_store_disabled = False
@@ -62,8 +62,8 @@ class Guardian:
         elif start_errno := self._job.start():
             self._job.cancel()
             self._hand_over(Finished(start_errno=start_errno))
-        elif (finished := self._wait_for_job()) is not None:
-            self._hand_over(finished, message.keep_until)
+        elif (job_result := self._wait_for_job()) is not None:
+            self._hand_over(job_result, message.keep_until)
         else:
             self._release(message.keep_until)
 
@@ -71,10 +71,10 @@ class Guardian:
         """Keep the claim until no process of the job is left. Return the report for the caller, or None if it was
         already sent.
         """
-        wakeup = _wake_on_child_exit()
-        sources = select.poll()
-        sources.register(wakeup, select.POLLIN)
-        sources.register(self._channel, select.POLLIN)
+        wakeup_fd = _wake_on_child_exit()
+        poller = select.poll()
+        poller.register(wakeup_fd, select.POLLIN)
+        poller.register(self._channel, select.POLLIN)
         self._confirmed_at = holding.now()
         poll_at = self._confirmed_at + POLL_SECONDS
         has_ended = is_lost = is_stopped = is_reported = False
@@ -95,12 +95,12 @@ class Guardian:
                     is_reported = True
                     send(self._channel, Finished(returncode=self._job.returncode, is_lost=is_lost, has_leftovers=True))
             pause_seconds = GRACE_POLL_SECONDS if has_ended and not is_reported else max(0.0, poll_at - holding.now())
-            readable = dict(sources.poll(1000 * pause_seconds))
-            if wakeup in readable:
-                os.read(wakeup, 4096)
-            if self._channel.fileno() in readable:
+            readable_fds = dict(poller.poll(1000 * pause_seconds))
+            if wakeup_fd in readable_fds:
+                os.read(wakeup_fd, 4096)
+            if self._channel.fileno() in readable_fds:
                 if receive(self._channel) is None:
-                    sources.unregister(self._channel)
+                    poller.unregister(self._channel)
                     poll_at = 0.0  # the store refuses `--release` only while the holder is connected
                 self._job.on_caller_done()
         return None if is_reported else Finished(returncode=self._job.returncode, is_lost=is_lost)
@@ -110,7 +110,7 @@ class Guardian:
         the other node.
         """
         try:
-            answer = self._connection.ask(requests.Claim(self._order.name, 0, self._order.holder))
+            answer = self._connection.ask(requests.Claim(self._job_spec.name, 0, self._job_spec.holder))
         except CommandFailed:
             return holding.now() - self._confirmed_at < STORE_SILENCE_SECONDS
         if isinstance(answer, requests.Unavailable) and answer.code in (
@@ -132,9 +132,9 @@ class Guardian:
         """
         self._is_terminated = True
 
-    def _hand_over(self, finished: Finished, keep_until: float = 0.0) -> None:
+    def _hand_over(self, job_result: Finished, keep_until: float = 0.0) -> None:
         """Let the caller release the claim, and release it here if the caller does not."""
-        send(self._channel, finished)
+        send(self._channel, job_result)
         if not isinstance(receive(self._channel), Dismiss):
             self._release(keep_until)
         elif self._connection.is_claim_in_doubt:
@@ -143,9 +143,13 @@ class Guardian:
             self._release(keep_until)
 
     def _release(self, keep_until: float = 0.0) -> None:
-        order = self._order
+        job_spec = self._job_spec
         release_with_retries(
-            self._connection, order.name, order.holder, keep_until=keep_until, is_terminated=lambda: self._is_terminated
+            self._connection,
+            job_spec.name,
+            job_spec.holder,
+            keep_until=keep_until,
+            is_terminated=lambda: self._is_terminated,
         )
 
 
@@ -166,9 +170,9 @@ def _detach(kept_descriptors: list[int]) -> None:
         signal.signal(signum, signal.SIG_IGN)
     os.setsid()
     os.chdir("/")
-    null = os.open(os.devnull, os.O_RDWR)
+    null_fd = os.open(os.devnull, os.O_RDWR)
     for descriptor in range(3):
-        os.dup2(null, descriptor)
+        os.dup2(null_fd, descriptor)
     for descriptor in map(int, os.listdir("/proc/self/fd")):
         if descriptor > 2 and descriptor not in kept_descriptors:
             # unlike `close`, this tolerates the descriptor that the listing itself used
@@ -180,20 +184,22 @@ def main() -> None:
     there to show in `ps`.
     """
     channel = socket.socket(fileno=int(sys.argv[1]))
-    order = receive(channel)
+    job_spec = receive(channel)
     if (
-        not isinstance(order, Order) or os.fork()
+        not isinstance(job_spec, Order) or os.fork()
     ):  # a program that waits for all its children must not wait for this one
         os._exit(0)
-    job = CommandJob(order, channel) if order.fork_pipe is None else BlockJob(order, order.fork_pipe, channel)
+    job = (
+        CommandJob(job_spec, channel) if job_spec.fork_pipe is None else BlockJob(job_spec, job_spec.fork_pipe, channel)
+    )
     _detach([channel.fileno(), *job.descriptors])
-    with StoreConnection({"QUORATE_RUN": os.fsdecode(order.run_dir)}) as connection:
+    with StoreConnection({"QUORATE_RUN": os.fsdecode(job_spec.run_dir)}) as connection:
         try:
-            Guardian(channel, order, job, connection).run()
+            Guardian(channel, job_spec, job, connection).run()
         except CommandFailed as error:
             syslog.openlog("quorate-claim", syslog.LOG_PID, syslog.LOG_DAEMON)
-            remedy = f"If this node still has it: quorate claim {shlex.quote(order.name)} --release"
-            syslog.syslog(syslog.LOG_WARNING, f"The claim {order.name} was not released: {error.message}. {remedy}")
+            remedy = f"If this node still has it: quorate claim {shlex.quote(job_spec.name)} --release"
+            syslog.syslog(syslog.LOG_WARNING, f"The claim {job_spec.name} was not released: {error.message}. {remedy}")
     os._exit(0)  # the caller waits for this, and Python's own shutdown is slow
 
 

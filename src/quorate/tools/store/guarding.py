@@ -19,7 +19,7 @@ from quorate.model.store import requests
 
 from ..failure import CommandFailed, Exit
 from . import holding
-from .channel import Begin, BlockLeft, Dismiss, Finished, Order, Ready, above_stdio, receive, send, socket_pair
+from .channel import Begin, BlockLeft, Dismiss, Finished, Order, Ready, move_above_stdio, receive, send, socket_pair
 from .client import StoreConnection
 from .jobs import marker_variable
 from .processes import GUARDIAN_MODULE
@@ -44,7 +44,7 @@ class GuardedClaim:
         self._connection, self._name = connection, name
         self._holder = secrets.token_hex(8)  # a unique token, which excludes all other holders on this node
         self._owner_pid = os.getpid()
-        self._may_hold = False
+        self._may_hold_claim = False
         self._keep_until = 0.0
         self._fork_pipe: int | None = None
         try:
@@ -55,14 +55,14 @@ class GuardedClaim:
                 Exit.TEMPFAIL, f"The guardian of the claim {name} cannot be started: {error.strerror or error}"
             ) from None
 
-    def take(self, *, wait_seconds: float, keep_seconds: float = 0.0) -> requests.Claimed:
+    def acquire(self, *, wait_seconds: float, keep_seconds: float = 0.0) -> requests.Claimed:
         """Request the claim, and return its current owner. Once the job has started, the claim is held for at least
         `keep_seconds`.
 
         A job with `keep_seconds` is meant to run once per period, so this waits for a store that cannot decide yet. It
         gives up long before the claim of another node, which may have run the job meanwhile, would expire.
         """
-        self._may_hold = True
+        self._may_hold_claim = True
         try:
             retry_seconds = min(keep_seconds / 2, UNDECIDED_SECONDS_MAX)
             owner = holding.acquire(
@@ -73,9 +73,9 @@ class GuardedClaim:
                 retry_seconds=retry_seconds,
             )
         except CommandFailed:
-            self._may_hold = self._connection.is_claim_in_doubt
+            self._may_hold_claim = self._connection.is_claim_in_doubt
             raise
-        self._may_hold = owner.is_mine
+        self._may_hold_claim = owner.is_mine
         self._keep_until = holding.now() + keep_seconds
         return owner
 
@@ -100,17 +100,17 @@ class GuardedClaim:
             self.release(self.wait())
 
     def release(
-        self, finished: Finished | None, *, on_delay: Callable[[CommandFailed], None] = lambda error: None
+        self, job_result: Finished | None, *, on_delay: Callable[[CommandFailed], None] = lambda error: None
     ) -> None:
         """Release the claim unless processes of the job are left. Raises CommandFailed; the guardian then keeps trying.
 
         `on_delay` is called once if the release takes a while.
         """
-        if finished is not None and finished.has_leftovers:
+        if job_result is not None and job_result.has_leftovers:
             return
-        keep_until = 0.0 if finished is not None and finished.start_errno else self._keep_until
+        keep_until = 0.0 if job_result is not None and job_result.start_errno else self._keep_until
         holding.release(self._connection, self._name, holder=self._holder, keep_until=keep_until, on_delay=on_delay)
-        self._may_hold = False
+        self._may_hold_claim = False
 
     def close(self) -> None:
         """Dismiss the guardian, or leave the release to it if the claim may still be held."""
@@ -118,7 +118,7 @@ class GuardedClaim:
         with self._channel:
             if os.getpid() != self._owner_pid:
                 return
-            if self._may_hold:
+            if self._may_hold_claim:
                 self._channel.shutdown(socket.SHUT_WR)  # a fork may have the channel open
                 return
             send(self._channel, Dismiss())
@@ -138,28 +138,28 @@ class GuardedClaim:
         channel, other_end = socket_pair()
         with contextlib.ExitStack() as on_failure:
             on_failure.enter_context(channel)
-            with other_end, contextlib.ExitStack() as passed:
+            with other_end, contextlib.ExitStack() as passed_descriptors:
                 fork_pipe = None
                 if not command:
-                    fork_pipe, self._fork_pipe = map(above_stdio, os.pipe())
-                    passed.callback(os.close, fork_pipe)
+                    fork_pipe, self._fork_pipe = map(move_above_stdio, os.pipe())
+                    passed_descriptors.callback(os.close, fork_pipe)
                 starter = _spawn(self._name, other_end.fileno(), fork_pipe)
-            order = Order(
+            job_spec = Order(
                 run_dir=os.fsencode(os.path.abspath(os.path.dirname(self._connection.path))),
                 holder=self._holder,
                 name=self._name,
-                caller=self._owner_pid,
+                caller_pid=self._owner_pid,
                 command=tuple(map(os.fsencode, command)),
                 environment=dict(environment),
                 fork_pipe=fork_pipe,
             )
-            send(channel, order)
+            send(channel, job_spec)
             starter.wait()  # it forks the guardian and exits
-            ready = receive(channel)
-            if not isinstance(ready, Ready):
+            ready_message = receive(channel)
+            if not isinstance(ready_message, Ready):
                 raise ChildProcessError("it exited at once")
             on_failure.pop_all()
-        return channel, ready
+        return channel, ready_message
 
 
 def _spawn(name: str, channel: int, fork_pipe: int | None) -> subprocess.Popen[bytes]:

@@ -14,9 +14,9 @@ from ..failure import CommandFailed, Exit
 from .client import StoreConnection, StoreUnreachable, reply_error
 
 # The pause between two attempts.
-AGAIN_SECONDS = 0.5
+RETRY_PAUSE_SECONDS = 0.5
 # How long a brief outage is tolerated: a process of the store is being replaced, or the nodes have just connected.
-BLINK_SECONDS = 3.0
+BRIEF_OUTAGE_SECONDS = 3.0
 # How long the release of a job's claim is retried. This is longer than fencing or a start of quorate takes.
 RELEASE_TIMEOUT_SECONDS = 120.0
 _TRANSIENT_CODES = ("meeting", "starting", "too-many", "many-programs")
@@ -49,7 +49,7 @@ def acquire(
         try:
             answer = connection.ask(requests.Claim(name, ttl_ms, holder))
         except StoreUnreachable:
-            if elapsed >= max(retry_seconds, BLINK_SECONDS):
+            if elapsed >= max(retry_seconds, BRIEF_OUTAGE_SECONDS):
                 raise
         else:
             if isinstance(answer, requests.Claimed):
@@ -58,12 +58,12 @@ def acquire(
             elif not isinstance(answer, requests.Unavailable):
                 raise reply_error(answer)
             elif elapsed >= (
-                max(retry_seconds, BLINK_SECONDS)
-                if answer.may_count or answer.code in _TRANSIENT_CODES
+                max(retry_seconds, BRIEF_OUTAGE_SECONDS)
+                if answer.may_take_effect or answer.code in _TRANSIENT_CODES
                 else retry_seconds
             ):
                 raise reply_error(answer)
-        time.sleep(AGAIN_SECONDS)
+        time.sleep(RETRY_PAUSE_SECONDS)
 
 
 def release(
@@ -98,9 +98,9 @@ def release(
             if not isinstance(answer, requests.Unavailable):
                 raise last_error
         elapsed = now() - start_time
-        if is_single_try or elapsed > (BLINK_SECONDS if holder is None else RELEASE_TIMEOUT_SECONDS):
+        if is_single_try or elapsed > (BRIEF_OUTAGE_SECONDS if holder is None else RELEASE_TIMEOUT_SECONDS):
             raise last_error
-        if elapsed > BLINK_SECONDS and not is_delay_reported:
+        if elapsed > BRIEF_OUTAGE_SECONDS and not is_delay_reported:
             is_delay_reported = True
             on_delay(last_error)
-        time.sleep(AGAIN_SECONDS)
+        time.sleep(RETRY_PAUSE_SECONDS)

@@ -34,7 +34,7 @@ class CommandJob:
     descriptors and working directory, as under flock(1), while the guardian gives all of these up.
     """
 
-    def __init__(self, order: Order, channel: socket.socket) -> None:
+    def __init__(self, job_spec: Order, channel: socket.socket) -> None:
         processes.set_subreaper(True)
         self.returncode = 0
         self.has_ended = False  # whether the main process has exited
@@ -44,7 +44,7 @@ class CommandJob:
         if self.main_pid == 0:
             self._trigger.close()
             channel.close()
-            _exec_when_triggered(order, other_end.fileno())
+            _exec_when_triggered(job_spec, other_end.fileno())
         other_end.close()
         self.descriptors = [self._trigger.fileno()]
 
@@ -84,7 +84,7 @@ class CommandJob:
         processes.terminate(lambda: processes.descendants(os.getpid()))
 
 
-def _exec_when_triggered(order: Order, trigger: int) -> NoReturn:
+def _exec_when_triggered(job_spec: Order, trigger: int) -> NoReturn:
     """In the forked main process, wait for a byte on `trigger`, and then execute the command. On failure, write the
     errno back.
     """
@@ -95,7 +95,7 @@ def _exec_when_triggered(order: Order, trigger: int) -> NoReturn:
             signal.signal(number, signal.SIG_DFL)
         signal.pthread_sigmask(signal.SIG_UNBLOCK, {signal.SIGINT})
         if os.read(trigger, 1):
-            _exec(order.command, order.environment)
+            _exec(job_spec.command, job_spec.environment)
     except OSError as error:
         os.write(trigger, b"%d" % (error.errno or errno.EINVAL))
     finally:
@@ -123,15 +123,15 @@ class BlockJob:
     main_pid = 0
     returncode = 0
 
-    def __init__(self, order: Order, fork_pipe: int, channel: socket.socket) -> None:
+    def __init__(self, job_spec: Order, fork_pipe: int, channel: socket.socket) -> None:
         self.has_ended = False  # whether the block has ended
         self.descriptors = [fork_pipe]
-        self._caller = order.caller
-        self._marker = f"{marker_variable(order.holder)}=".encode()
-        self._forks = select.poll()
-        self._forks.register(fork_pipe, select.POLLIN)
-        self._caller_done = select.poll()  # the program sends nothing before it leaves the block
-        self._caller_done.register(channel, select.POLLIN)
+        self._caller_pid = job_spec.caller_pid
+        self._marker = f"{marker_variable(job_spec.holder)}=".encode()
+        self._fork_pipe_poller = select.poll()
+        self._fork_pipe_poller.register(fork_pipe, select.POLLIN)
+        self._channel_poller = select.poll()  # the program sends nothing before it leaves the block
+        self._channel_poller.register(channel, select.POLLIN)
         self._known_processes: set[tuple[int, int]] = set()
         self._start_ticks = int(time.clock_gettime(time.CLOCK_BOOTTIME) * os.sysconf("SC_CLK_TCK"))
 
@@ -146,7 +146,7 @@ class BlockJob:
             self._scan()
             return True
         # One scan can miss a process whose parent forks and exits meanwhile.
-        return not self._forks.poll(0) or self._scan() or self._scan()
+        return not self._fork_pipe_poller.poll(0) or self._scan() or self._scan()
 
     def on_caller_done(self) -> None:
         if not self.has_ended:
@@ -162,29 +162,31 @@ class BlockJob:
 
     def _find_running(self) -> list[processes.Process]:
         self._scan()
-        is_in_block = not self.has_ended and not self._caller_done.poll(0)
+        is_in_block = not self.has_ended and not self._channel_poller.poll(0)
         return [
             process
             for process in processes.all_processes()
             if process.identity in self._known_processes
-            or (is_in_block and process.pid == self._caller and process.started <= self._start_ticks)
+            or (is_in_block and process.pid == self._caller_pid and process.start_ticks <= self._start_ticks)
         ]
 
     def _scan(self) -> bool:
         """Remember the processes of the job, and return whether there are any."""
-        recent = [process for process in processes.all_processes() if process.started >= self._start_ticks]
-        family = processes.with_descendants(filter(self._is_job_process, recent), recent)
-        self._known_processes = {process.identity for process in family if not self._is_helper(process)}
+        recent_processes = [
+            process for process in processes.all_processes() if process.start_ticks >= self._start_ticks
+        ]
+        job_processes = processes.with_descendants(filter(self._is_job_process, recent_processes), recent_processes)
+        self._known_processes = {process.identity for process in job_processes if not self._is_helper(process)}
         return bool(self._known_processes)
 
     def _is_job_process(self, process: processes.Process) -> bool:
-        if process.identity in self._known_processes or (process.parent == self._caller and not self.has_ended):
+        if process.identity in self._known_processes or (process.parent_pid == self._caller_pid and not self.has_ended):
             return True
         return self._marker in processes.proc_file(process.pid, "environ")
 
     def _is_helper(self, process: processes.Process) -> bool:
         """Return whether this is another guardian, or one of the servers that `multiprocessing` keeps until the program exits."""
-        if process.parent == self._caller:
+        if process.parent_pid == self._caller_pid:
             cmdline = processes.proc_file(process.pid, "cmdline")
             if b"from multiprocessing.resource_tracker " in cmdline or b"from multiprocessing.forkserver " in cmdline:
                 return True

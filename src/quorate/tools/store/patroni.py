@@ -16,7 +16,7 @@ from quorate.base.locations import config_path
 from quorate.model.sentences import say
 from quorate.model.settings import Settings, SettingsError
 from quorate.model.settings.parts import ETCD_PORT
-from quorate.model.store.requests import ETCD_VERSION, Found, Read
+from quorate.model.store.requests import ETCD_VERSION, Read, ReadResult
 from quorate.model.untrusted import decode_json
 from quorate.model.words import in_words
 
@@ -46,10 +46,10 @@ class Database(msgspec.Struct, frozen=True):
     retry_timeout: float = 10.0
 
 
-def databases(connection: StoreConnection) -> dict[str, Database]:
+def patroni_clusters(connection: StoreConnection) -> dict[str, Database]:
     """Return the Patroni clusters in the store by scope, or none while the store cannot be read. Raises CommandFailed."""
     answer = connection.ask(Read(b"/", b"0", is_fresh=False))
-    rows = dict(answer.rows) if isinstance(answer, Found) else {}
+    rows = dict(answer.rows) if isinstance(answer, ReadResult) else {}
     clusters = {}
     for key, row in rows.items():
         prefix, _, basename = key.rpartition(b"/")
@@ -81,7 +81,7 @@ def show_config() -> int:
         contextlib.suppress(CommandFailed),
         StoreConnection(os.environ) as connection,
     ):  # the user may lack permission to read the keys, and this is only a hint
-        for scope in databases(connection):
+        for scope in patroni_clusters(connection):
             click.echo(f"note: {in_words(say('store.scope-in-use', scope=scope))}", err=True)
     return 0
 

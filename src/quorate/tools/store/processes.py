@@ -21,7 +21,7 @@ import msgspec
 from .holding import now
 
 GUARDIAN_MODULE = "quorate.tools.store.guardian"
-TERMINATE_SECONDS = 5.0  # between SIGTERM and SIGKILL
+KILL_DELAY_SECONDS = 5.0  # between SIGTERM and SIGKILL
 _POLL_SECONDS = 0.05
 _PR_SET_CHILD_SUBREAPER = 36
 
@@ -32,13 +32,13 @@ class Process(msgspec.Struct, frozen=True, kw_only=True):
     """
 
     pid: int
-    parent: int
-    group: int
-    started: int
+    parent_pid: int = msgspec.field(name="parent")
+    group_id: int = msgspec.field(name="group")
+    start_ticks: int = msgspec.field(name="started")
 
     @property
     def identity(self) -> tuple[int, int]:
-        return self.pid, self.started
+        return self.pid, self.start_ticks
 
 
 def all_processes() -> list[Process]:
@@ -47,7 +47,9 @@ def all_processes() -> list[Process]:
     for pid in (int(name) for name in os.listdir("/proc") if name.isdecimal()):
         fields = proc_file(pid, "stat").rpartition(b")")[2].split()
         if fields and (fields[0] != b"Z" or int(fields[17]) > 1):  # other threads may outlive the main thread
-            processes.append(Process(pid=pid, parent=int(fields[1]), group=int(fields[2]), started=int(fields[19])))
+            processes.append(
+                Process(pid=pid, parent_pid=int(fields[1]), group_id=int(fields[2]), start_ticks=int(fields[19]))
+            )
     return processes
 
 
@@ -63,20 +65,20 @@ def with_descendants(roots: Iterable[Process], processes: Iterable[Process]) -> 
     """Return the roots and all their descendants, without duplicates."""
     children = defaultdict[int, list[Process]](list)
     for process in processes:
-        children[process.parent].append(process)
-    family = list(roots)
-    for process in family:
-        family += children.pop(process.pid, [])
-    return list(dict.fromkeys(family))
+        children[process.parent_pid].append(process)
+    process_tree = list(roots)
+    for process in process_tree:
+        process_tree += children.pop(process.pid, [])
+    return list(dict.fromkeys(process_tree))
 
 
-def descendants(pid: int, *, without: frozenset[tuple[int, int]] = frozenset()) -> list[Process]:
+def descendants(pid: int, *, excluded: frozenset[tuple[int, int]] = frozenset()) -> list[Process]:
     """Return the descendants of `pid`, except the children whose identity is in `excluded` and their descendants.
 
     The guardians of nested claims are left out, because they must survive to release their claims.
     """
     processes = all_processes()
-    children = [process for process in processes if process.parent == pid and process.identity not in without]
+    children = [process for process in processes if process.parent_pid == pid and process.identity not in excluded]
     return [process for process in with_descendants(children, processes) if not is_guardian(process)]
 
 
@@ -85,7 +87,7 @@ def is_guardian(process: Process) -> bool:
 
     A command that is about to start has the same command line, but it is not a process group leader.
     """
-    return process.group == process.pid and proc_file(process.pid, "cmdline").split(b"\0")[2:4] == [
+    return process.group_id == process.pid and proc_file(process.pid, "cmdline").split(b"\0")[2:4] == [
         b"-m",
         GUARDIAN_MODULE.encode(),
     ]
@@ -107,11 +109,13 @@ def send_signal(processes: Iterable[Process], signum: int) -> None:
             os.kill(process.pid, signal.SIGCONT)
 
 
-def terminate(find: Callable[[], list[Process]]) -> None:
+def terminate(find_processes: Callable[[], list[Process]]) -> None:
     """Send SIGTERM to the processes that `find_processes` returns, later SIGKILL, and return when none is left."""
-    send_signal(find(), signal.SIGTERM)
-    deadline = now() + TERMINATE_SECONDS
-    while processes := find() or find():  # one scan can miss a process whose parent forks and exits meanwhile
+    send_signal(find_processes(), signal.SIGTERM)
+    deadline = now() + KILL_DELAY_SECONDS
+    while (
+        processes := find_processes() or find_processes()
+    ):  # one scan can miss a process whose parent forks and exits meanwhile
         if now() >= deadline:
             send_signal(processes, signal.SIGKILL)
         time.sleep(_POLL_SECONDS)

@@ -16,7 +16,7 @@ from . import holding
 from .client import StoreConnection, StoreUnreachable
 
 RETRY_SECONDS_MAX = 5.0
-ABSENT_SECONDS = 24 * 3600.0  # longer than any restart of quorate, or a day's maintenance
+STORE_ABSENT_SECONDS_MAX = 24 * 3600.0  # longer than any restart of quorate, or a day's maintenance
 
 
 def release_with_retries(
@@ -28,25 +28,25 @@ def release_with_retries(
     respond. Once `is_terminated` returns true, wait only as long as fencing takes in the first case, and as long as
     replacing the store's process takes in the second.
     """
-    answered_at = unterminated_at = holding.now()
-    pause_seconds = holding.AGAIN_SECONDS
+    answered_at = last_unterminated_at = holding.now()
+    pause_seconds = holding.RETRY_PAUSE_SECONDS
     while True:
-        is_release = holding.now() >= keep_until
+        is_release_due = holding.now() >= keep_until
         try:
             holding.release(connection, name, holder=holder, keep_until=keep_until, is_single_try=True)
         except CommandFailed as error:
             if not is_terminated():
-                unterminated_at = holding.now()
+                last_unterminated_at = holding.now()
             if isinstance(error, StoreUnreachable):
                 is_removed = not os.path.isdir(os.path.dirname(connection.path))
                 should_give_up = is_removed or holding.now() - answered_at >= (
-                    holding.BLINK_SECONDS if is_terminated() else ABSENT_SECONDS
+                    holding.BRIEF_OUTAGE_SECONDS if is_terminated() else STORE_ABSENT_SECONDS_MAX
                 )
             else:
                 answered_at = holding.now()
                 # A full store may refuse the lease for an expiry, and still accept the release when that time has come.
-                should_give_up = error.code != Exit.TEMPFAIL and is_release
-            if should_give_up or holding.now() - unterminated_at >= holding.RELEASE_TIMEOUT_SECONDS:
+                should_give_up = error.code != Exit.TEMPFAIL and is_release_due
+            if should_give_up or holding.now() - last_unterminated_at >= holding.RELEASE_TIMEOUT_SECONDS:
                 raise
         else:
             return

@@ -20,7 +20,7 @@ from .client import StoreConnection
 from .guarding import GuardedClaim
 
 _FORWARDED_SIGNALS = (signal.SIGHUP, signal.SIGINT, signal.SIGQUIT, signal.SIGTERM, signal.SIGUSR1, signal.SIGUSR2)
-_WAKE_UP = signal.SIGURG  # has no effect if it is still pending afterwards
+_WAKE_UP_SIGNAL = signal.SIGURG  # has no effect if it is still pending afterwards
 _SI_KERNEL = 0x80  # the `si_code` of a signal from the terminal
 
 
@@ -46,43 +46,43 @@ class GuardedCommand:
 
     def run(self) -> Finished | None:
         """Run the command until its main process exits. Return None if the guardian was killed; the job is then killed too."""
-        forwarded = {
+        forwarded_signals = {
             number for number in _FORWARDED_SIGNALS if signal.getsignal(number) is not signal.SIG_IGN
         }  # ignored signals stay ignored, as under nohup
         interrupts = list[signal.struct_siginfo]()
-        old_mask = signal.pthread_sigmask(signal.SIG_BLOCK, {*forwarded, _WAKE_UP})
+        old_mask = signal.pthread_sigmask(signal.SIG_BLOCK, {*forwarded_signals, _WAKE_UP_SIGNAL})
         try:
             self.claim.begin()
             with ThreadPoolExecutor(1) as pool:
                 main_thread = get_ident()
-                report = pool.submit(self.claim.wait)
-                report.add_done_callback(lambda _: signal.pthread_kill(main_thread, _WAKE_UP))
-                while not report.done() or forwarded & signal.sigpending():
-                    siginfo = signal.sigwaitinfo({*forwarded, _WAKE_UP})
+                report_future = pool.submit(self.claim.wait)
+                report_future.add_done_callback(lambda _: signal.pthread_kill(main_thread, _WAKE_UP_SIGNAL))
+                while not report_future.done() or forwarded_signals & signal.sigpending():
+                    siginfo = signal.sigwaitinfo({*forwarded_signals, _WAKE_UP_SIGNAL})
                     if siginfo.si_signo == signal.SIGINT:
                         interrupts.append(siginfo)
-                    if siginfo.si_signo != _WAKE_UP:
+                    if siginfo.si_signo != _WAKE_UP_SIGNAL:
                         self._forward(siginfo)
-            finished = report.result()
-            if finished is None:
+            job_result = report_future.result()
+            if job_result is None:
                 processes.terminate(self._job_processes)
-            elif interrupts and finished.returncode != 0:
-                self.is_interrupted = finished.returncode == -signal.SIGINT or any(map(_is_from_keyboard, interrupts))
-            return finished
+            elif interrupts and job_result.returncode != 0:
+                self.is_interrupted = job_result.returncode == -signal.SIGINT or any(map(_is_from_keyboard, interrupts))
+            return job_result
         finally:
             signal.pthread_sigmask(signal.SIG_SETMASK, old_mask)
 
     def _job_processes(self) -> list[processes.Process]:
-        return processes.descendants(os.getpid(), without=self._unrelated_processes)
+        return processes.descendants(os.getpid(), excluded=self._unrelated_processes)
 
     def _forward(self, siginfo: signal.struct_siginfo) -> None:
         """Forward a signal to the job's processes in the process group of its main process, unless the terminal has
         already sent it there.
         """
         job = self._job_processes()
-        group = next((process.group for process in job if process.pid == self.claim.guardian.main_pid), os.getpgrp())
+        group = next((process.group_id for process in job if process.pid == self.claim.guardian.main_pid), os.getpgrp())
         if not (_is_from_keyboard(siginfo) and group == os.getpgrp()):
-            processes.send_signal((process for process in job if process.group == group), siginfo.si_signo)
+            processes.send_signal((process for process in job if process.group_id == group), siginfo.si_signo)
 
 
 def exit_by_interrupt() -> NoReturn:

@@ -203,10 +203,10 @@ def third_parties() -> None:
 def all_confined() -> None:
     until(
         "all have entered, or given a reason",
-        lambda: sum(bool(each.is_confined or each.outside) for each in running()) == len(ROLES),
+        lambda: sum(bool(each.is_confined or each.unconfined_reason) for each in running()) == len(ROLES),
     )
     for each in running():
-        say(f"  {each.role}: {each.label} {each.outside or ''}")
+        say(f"  {each.role}: {each.label} {each.unconfined_reason or ''}")
     assert all(each.is_confined and each.is_enforced for each in running())
 
 
@@ -278,16 +278,19 @@ def forbidden() -> None:
 
 def other_place() -> None:
     """The running engine is denied a key that was moved, and goes on. The next engine stays outside, and says why."""
-    (engine,) = (each.id for each in running() if each.role == "engine")
+    (engine,) = (each.pid for each in running() if each.role == "engine")
     shutil.copy(KEY, ELSEWHERE)
     KEY.unlink()
     KEY.symlink_to(ELSEWHERE)
     os.kill(engine, signal.SIGHUP)
     until("the engine is denied its key in /srv", denied)
     tell(denied())
-    assert any(each.id == engine for each in running())
+    assert any(each.pid == engine for each in running())
     os.kill(engine, signal.SIGKILL)
-    until("the next engine runs unconfined", lambda: any(each.role == "engine" and each.outside for each in running()))
+    until(
+        "the next engine runs unconfined",
+        lambda: any(each.role == "engine" and each.unconfined_reason for each in running()),
+    )
     assert str(ELSEWHERE) in tell([])
 
 

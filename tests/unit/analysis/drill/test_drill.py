@@ -22,15 +22,24 @@ from quorate.cli import drill as command
 from quorate.core import readiness
 from quorate.core.readiness import find_problems, follow_up_questions
 from quorate.host.readiness import machine, paths
-from quorate.host.readiness.paths import PathOrigin, Reach
+from quorate.host.readiness.paths import PathFinder, PathOrigin
 from quorate.model.cib import Cib
-from quorate.model.cib.detour import detour
+from quorate.model.cib.detour import build_detour_constraint
 from quorate.model.messages.peer_requests import encode
-from quorate.model.messages.protocol import NodeFacts, StatusReply
+from quorate.model.messages.protocol import NodeInfo, StatusReply
 from quorate.model.readiness import Fact, PrimitiveReport, Readiness
 from quorate.model.rules import RuleInput, evaluate_rule
 from quorate.model.sentences import say
-from quorate.model.state.drills import BYTES_MAX, Drill, DrillRecord, KeepDrills, Lack, ServiceCheck, parse, render
+from quorate.model.state.drills import (
+    BYTES_MAX,
+    Drill,
+    DrillRecord,
+    KeepDrills,
+    ReadinessProblem,
+    ServiceCheck,
+    encode_record,
+    parse,
+)
 from quorate.model.state.fencings import FencingAttempts
 from quorate.model.words import fields_of, table
 from quorate.tools.failure import CommandFailed
@@ -38,16 +47,16 @@ from tests import build
 
 T = 1_800_000_000
 WEB = DrilledService(id="web", parts=("server",), nodes=("n1", "n2"), active=("n1",))
-DRILL = Drill(id="d", service="web", at=T, by="root", is_hard=False, version="0.1.2")
+DRILL = Drill(id="d", service="web", at=T, user="root", is_hard=False, version="0.1.2")
 
 
-def node(name: str, *, is_there: bool = True) -> NodeFacts:
-    return NodeFacts(
+def node(name: str, *, is_there: bool = True) -> NodeInfo:
+    return NodeInfo(
         id=1, name=name, in_view=is_there, manager=is_there, synced=is_there, boot_id="b", feature_set="", votes=1
     )
 
 
-def status(*nodes: NodeFacts, quorate: bool = True) -> StatusReply:
+def status(*nodes: NodeInfo, quorate: bool = True) -> StatusReply:
     return StatusReply(serial=1, quorate=quorate, nodes=nodes)
 
 
@@ -104,12 +113,12 @@ def test_a_sound_cluster_has_no_objection() -> None:
 
 
 def test_power_is_cut_only_by_a_device_that_has_worked_lately() -> None:
-    worked = {"n1": FencingAttempts(worked_at=T - 1000)}
+    worked = {"n1": FencingAttempts(succeeded_at=T - 1000)}
     assert list(power_cut_objections("n1", "n2", worked, T)) == []
     assert "this node" in "".join(power_cut_objections("n1", "n1", worked, T))
     assert "nobody has seen" in "".join(power_cut_objections("n1", "n2", {}, T))
     assert "nobody has seen" in "".join(
-        power_cut_objections("n1", "n2", {"n1": FencingAttempts(worked_at=5, failed_at=6)}, T)
+        power_cut_objections("n1", "n2", {"n1": FencingAttempts(succeeded_at=5, failed_at=6)}, T)
     )
     assert "180 days" in "".join(power_cut_objections("n1", "n2", worked, T + 200 * 86_400))
 
@@ -127,9 +136,9 @@ def wanted(at: int, constraint: bytes) -> list[str]:
 
 
 def test_the_constraint_alone_brings_the_service_home() -> None:
-    way = detour("web", "n1", "n2", turn=T + 60, end=T + 120)
+    way = build_detour_constraint("web", "n1", "n2", return_at=T + 60, end=T + 120)
     assert [wanted(at, way) for at in (T, T + 59, T + 61, T + 119, T + 121)] == [["n2"], ["n2"], ["n1"], ["n1"], []]
-    assert wanted(T, detour("web", "n1", None, turn=T + 60, end=T + 120)) == []
+    assert wanted(T, build_detour_constraint("web", "n1", None, return_at=T + 60, end=T + 120)) == []
 
 
 class Cluster:
@@ -248,7 +257,7 @@ def begun(monkeypatch: pytest.MonkeyPatch, answered: Callable[[], bool]) -> tria
     """It has asked once."""
     asking = trial.ProbingClient((), (), "true")
     monkeypatch.setattr(asking, "_probe", answered)
-    asking._end = Turns(0)  # type: ignore[assignment]
+    asking._stop_event = Turns(0)  # type: ignore[assignment]
     assert asking.start()
     asking._thread.join()
     return asking
@@ -264,9 +273,9 @@ def test_a_program_that_takes_its_time_is_no_outage(monkeypatch: pytest.MonkeyPa
     monkeypatch.setattr(trial, "_now", lambda: now[0])
     asking = begun(monkeypatch, answered)
     for turns, is_served, longest_ms in ((2, True, 0), (1, False, 1500), (2, True, 3000)):
-        asking._end = Turns(turns)  # type: ignore[assignment]
+        asking._stop_event = Turns(turns)  # type: ignore[assignment]
         asking._probe_loop()
-        assert (asking.is_served(), asking.longest_ms()) == (is_served, longest_ms)
+        assert (asking.is_served(), asking.longest_outage_ms()) == (is_served, longest_ms)
 
 
 def test_a_program_that_waits_through_the_outage_hides_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -278,15 +287,15 @@ def test_a_program_that_waits_through_the_outage_hides_nothing(monkeypatch: pyte
         while now[0] < ends:
             now[0] += 0.25
             if not took:
-                seen.append((asking.is_served(), asking.longest_ms()))
+                seen.append((asking.is_served(), asking.longest_outage_ms()))
         return True
 
     monkeypatch.setattr(trial, "_now", lambda: now[0])
     asking = begun(monkeypatch, answered)
-    asking._end = Turns(2)  # type: ignore[assignment]
+    asking._stop_event = Turns(2)  # type: ignore[assignment]
     asking._probe_loop()
     assert seen[0] == (True, 0) and seen[7] == (False, 1750) and seen[-1] == (False, 5000)
-    assert asking.is_served() and asking.longest_ms() == 5000
+    assert asking.is_served() and asking.longest_outage_ms() == 5000
     assert asking.is_served(since=now[0]) and not asking.is_served(since=now[0] + 1)
 
 
@@ -299,7 +308,7 @@ def test_an_answer_from_before_the_takeover_does_not_end_the_measurement(monkeyp
         def is_served(self, since: float = 0.0) -> bool:
             return since <= self._answered_at or cluster.now >= since + 3
 
-        def longest_ms(self) -> int:
+        def longest_outage_ms(self) -> int:
             return (cluster.now - T) * 1000
 
     done = Trial(plan(), cluster, Waiting((), (), "true"), lambda line: None).run(DRILL)  # type: ignore[arg-type]
@@ -308,7 +317,7 @@ def test_an_answer_from_before_the_takeover_does_not_end_the_measurement(monkeyp
 
 def test_a_second_drill_at_the_same_time_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
     cluster = Cluster(monkeypatch)
-    cluster.way = detour("web", "n1", "n2", turn=T + 60, end=T + 120)
+    cluster.way = build_detour_constraint("web", "n1", "n2", return_at=T + 60, end=T + 120)
     with pytest.raises(CommandFailed, match="exists"):
         Trial(plan(), cluster, None, lambda line: None).run(DRILL)  # type: ignore[arg-type]
 
@@ -316,26 +325,26 @@ def test_a_second_drill_at_the_same_time_is_refused(monkeypatch: pytest.MonkeyPa
 def test_the_record_keeps_the_last_word() -> None:
     begun = DrillRecord(drills=(DRILL,), checks=(ServiceCheck(service="server", at=5, nodes=("n1",)),))
     later = DrillRecord(
-        drills=(Drill(id="d", service="web", at=T, by="root", is_hard=False, version="1", outcome="done"),)
+        drills=(Drill(id="d", service="web", at=T, user="root", is_hard=False, version="1", outcome="done"),)
     )
     joined = begun.with_updates(later).with_updates(
         DrillRecord(checks=(ServiceCheck(service="server", at=4, nodes=()),))
     )
     assert [drill.outcome for drill in joined.drills] == ["done"] and [check.at for check in joined.checks] == [4]
-    assert parse(render(joined)) == joined and parse(b"{") is None
+    assert parse(encode_record(joined)) == joined and parse(b"{") is None
 
 
 def test_the_results_of_a_check_fit_into_messages_and_into_the_file() -> None:
-    lack = Lack(node="n2", services=("a",), severity="error", said=say("drill.no-agent", name="x" * 1000))
+    lack = ReadinessProblem(node="n2", services=("a",), severity="error", said=say("drill.no-agent", name="x" * 1000))
     found = tuple(
-        ServiceCheck(service=f"s{number}", at=number, nodes=("n1", "n2"), lacks=(lack,) * 20) for number in range(10)
+        ServiceCheck(service=f"s{number}", at=number, nodes=("n1", "n2"), problems=(lack,) * 20) for number in range(10)
     )
     sent = list(split_checks(found))
     assert sum(sent, ()) == found and all(
-        len(encode(KeepDrills(news=DrillRecord(checks=each)))) < 64 * 1024 for each in sent
+        len(encode(KeepDrills(updates=DrillRecord(checks=each)))) < 64 * 1024 for each in sent
     )
     many = tuple(msgspec.structs.replace(found[0], service=f"s{number}", at=number) for number in range(500))
-    kept = render(DrillRecord(checks=many, drills=(DRILL,)))
+    kept = encode_record(DrillRecord(checks=many, drills=(DRILL,)))
     read = parse(kept)
     assert len(kept) <= BYTES_MAX and read is not None and read.drills == (DRILL,) and read.checks[-1] == many[-1]
 
@@ -389,7 +398,9 @@ def test_a_certificate_must_be_valid_now_and_for_the_same_names(
     ):
         (tmp_path / "crt").write_bytes(text)
         answers[own] = told(
-            own, *paths.facts(str(tmp_path / "crt"), "", paths.Contents(b"salt", (own,))), is_active=own == "n1"
+            own,
+            *paths.path_facts(str(tmp_path / "crt"), "", paths.FileDigester(b"salt", (own,))),
+            is_active=own == "n1",
         )
     assert [(lack.node, lack.said.code) for lack in find_problems(answers, {}, T)] == [
         ("n2", f"drill.certificate-{code}") for code in codes
@@ -409,10 +420,10 @@ def test_a_file_that_a_pattern_finds_on_one_node_only() -> None:
 
 
 def test_each_folder_on_the_way_to_a_file_is_compared(monkeypatch: pytest.MonkeyPatch) -> None:
-    reach = Reach()
-    reach.paths = dict.fromkeys(("/srv/shop/www/index.html", "/srv/other/logs/new.log"), PathOrigin(by="root"))
-    monkeypatch.setattr(paths, "kind_of", lambda path: "file" if path.endswith(".html") else "")
-    found = [fact.name for fact in paths.parent_directory_facts(reach, (), paths.Contents(b"", ()))]
+    reach = PathFinder()
+    reach.paths = dict.fromkeys(("/srv/shop/www/index.html", "/srv/other/logs/new.log"), PathOrigin(named_by="root"))
+    monkeypatch.setattr(paths, "file_type", lambda path: "file" if path.endswith(".html") else "")
+    found = [fact.name for fact in paths.parent_directory_facts(reach, (), paths.FileDigester(b"", ()))]
     assert found == ["/srv/shop/www", "/srv/shop", "/srv/other/logs"]
 
 

@@ -66,7 +66,7 @@ def test_what_has_changed_since_the_question(monkeypatch: pytest.MonkeyPatch) ->
     def changed(home: str = "n1", target: str = "n2") -> list[str]:
         backend: Any = None
         settings = Settings.parse(SETTINGS, "f")
-        cluster = drill.DrilledCluster(backend=backend, environ={}, settings=settings, status=status(2), cib=cib)
+        cluster = drill.ClusterSnapshot(backend=backend, environ={}, settings=settings, status=status(2), cib=cib)
         return drill._stale_plan_reasons(
             cluster, DrillPlan(service=service, home=home, target=target, is_hard=False, limit_s=60)
         )

@@ -14,7 +14,7 @@ from quorate.analysis.update.predicted import predict_update
 from quorate.cli.update import update
 from quorate.core.doctor.departure import objection_to_leaving
 from quorate.model.cib import Cib
-from quorate.model.messages.protocol import NodeFacts, StatusReply
+from quorate.model.messages.protocol import NodeInfo, StatusReply
 from quorate.model.settings import Settings
 from quorate.model.update import Options, Survey, Turn, UpdateRun
 from quorate.model.words import in_words
@@ -29,7 +29,7 @@ SETTINGS = Settings.parse_bytes(
     "quorate.toml",
 )
 FACTS = tuple(
-    NodeFacts(id=i, name=name, in_view=True, manager=True, synced=True, boot_id="b", feature_set="", votes=1)
+    NodeInfo(id=i, name=name, in_view=True, manager=True, synced=True, boot_id="b", feature_set="", votes=1)
     for i, name in enumerate(NAMES, 1)
 )
 STATUS = StatusReply(serial=1, node="n1", dc="n2", quorate=True, votes=3, expected_votes=3, nodes=FACTS)
@@ -76,7 +76,11 @@ def test_idle_nodes_come_first_and_try_one_service_of_each_kind() -> None:
     running = {"n1": dict.fromkeys(("one", "two", "web"), "start")}
     cib = cluster(service("one") + service("two") + service("web", "apache"), running, ban("web", "n3"))
     run = UpdateRun(
-        id="r", by="root", began_at=NOW, turns=tuple(Turn(node=name) for name in NAMES), options=Options(hold_after=1)
+        id="r",
+        requested_by="root",
+        began_at=NOW,
+        turns=tuple(Turn(node=name) for name in NAMES),
+        options=Options(hold_after=1),
     )
     plan = make_plan(run, dict.fromkeys(NAMES, Survey(manager="apt", count=20)), STATUS, cib, SETTINGS, NOW)
     assert [(turn.node, turn.trials) for turn in plan.turns] == [("n3", ("one",)), ("n2", ("web",)), ("n1", ())]
@@ -126,7 +130,7 @@ def test_bad_options_exit_with_2_and_say_why(words: list[str], sentence: str) ->
 def test_the_simulator_plays_the_plan_from_where_the_services_are() -> None:
     home = '<rsc_location id="home" rsc="one" node="n2" score="100"/>'
     cib = cluster(service("one"), {"n2": {"one": "start"}}, home)
-    run = UpdateRun(id="r", by="root", began_at=NOW, turns=tuple(Turn(node=name) for name in NAMES))
+    run = UpdateRun(id="r", requested_by="root", began_at=NOW, turns=tuple(Turn(node=name) for name in NAMES))
     plan = make_plan(run, dict.fromkeys(NAMES, Survey(manager="apt", count=1)), STATUS, cib, SETTINGS, NOW)
     prediction = predict_update(Inputs(settings=SETTINGS, cib=cib), plan, NOW)
     assert not prediction.problem

@@ -6,8 +6,14 @@ import re
 
 import pytest
 
-from quorate.arbiter_servers.lock_service.access import AccessDenied, Tokens, new_token, plain_client, token_hash
-from quorate.arbiter_servers.lock_service.config import ArbiterConfig, PlainClient, TokenClient, example, parse
+from quorate.arbiter_servers.lock_service.access import (
+    AccessDenied,
+    TokenAuthenticator,
+    identify_plain_client,
+    new_token,
+    token_hash,
+)
+from quorate.arbiter_servers.lock_service.config import ArbiterConfig, PlainClient, TokenClient, format_example, parse
 from quorate.host.web.access import RateLimiter
 from quorate.model.settings import SettingsError
 
@@ -27,8 +33,8 @@ def test_a_small_file_is_enough():
 
 
 def test_the_example_is_right():
-    assert read(example()).clients[0].name == "n1"
-    uncommented = re.sub(r"^# (?=[a-z\[])", "", example(), flags=re.MULTILINE)
+    assert read(format_example()).clients[0].name == "n1"
+    uncommented = re.sub(r"^# (?=[a-z\[])", "", format_example(), flags=re.MULTILINE)
     found = read(uncommented)
     assert found.plain is not None
     assert (found.plain.lease_ms, found.clients[0].locks, found.etcd.endpoints) == (
@@ -71,34 +77,34 @@ def test_a_mistake_is_told_with_its_place_and_a_remedy(text: str, words: str):
     with pytest.raises(SettingsError) as caught:
         read(text)
     assert words in str(caught.value)
-    assert all(mistake.remedy for mistake in caught.value.mistakes)
+    assert all(mistake.remedy for mistake in caught.value.problems)
 
 
 def test_every_mistake_is_told_at_once():
     with pytest.raises(SettingsError) as caught:
         read('state_dir = "x"\n' + CLIENT.replace(HASH, "y") + "[plain]\n")
-    assert len(caught.value.mistakes) == 4
+    assert len(caught.value.problems) == 4
 
 
 def test_a_token_is_known_by_its_hash_only():
     mine, others = new_token(), new_token()
-    tokens = Tokens(
+    tokens = TokenAuthenticator(
         [TokenClient(name="n1", token_sha256=token_hash(mine)), TokenClient(name="n2", token_sha256=token_hash(others))]
     )
-    found = tokens.client(f"Bearer {mine}")
+    found = tokens.find_client(f"Bearer {mine}")
     assert found is not None
     assert found.name == "n1"
     assert mine not in repr(found)
     for wrong in ("", "Bearer", "Bearer ", f"Basic {mine}", f"Bearer {mine}x", f"Bearer {'x' * 300}", "Bearer \udcff"):
-        assert tokens.client(wrong) is None
+        assert tokens.find_client(wrong) is None
 
 
 def test_who_may_speak_for_whom_about_what():
     own = TokenClient(name="n1", token_sha256=HASH)
     both = TokenClient(name="demo", token_sha256=HASH, owners=("n1", "n2"), locks=("web-*",))
-    assert own.may_speak_for("n1") and not own.may_speak_for("n2")
-    assert both.may_speak_for("n2") and not both.may_speak_for("demo")
-    assert both.may_ask_for("web-1") and not both.may_ask_for("db")
+    assert own.may_act_for("n1") and not own.may_act_for("n2")
+    assert both.may_act_for("n2") and not both.may_act_for("demo")
+    assert both.may_request("web-1") and not both.may_request("db")
 
 
 def test_the_allow_list_of_the_plain_interface():
@@ -107,12 +113,12 @@ def test_the_allow_list_of_the_plain_interface():
         PlainClient(name="b", address="10.0.0.1"),
         PlainClient(name="c", address="192.0.2.0/24"),
     ]
-    assert plain_client(clients, "192.0.2.7", "").name == "c"
-    assert plain_client(clients, "::ffff:192.0.2.7", "").name == "c"
-    assert plain_client(clients, "10.0.0.1", "b").name == "b"
+    assert identify_plain_client(clients, "192.0.2.7", "").name == "c"
+    assert identify_plain_client(clients, "::ffff:192.0.2.7", "").name == "c"
+    assert identify_plain_client(clients, "10.0.0.1", "b").name == "b"
     for address, name in (("10.0.0.1", ""), ("10.0.0.2", ""), ("192.0.2.7", "a"), ("", ""), ("testclient", "a")):
         with pytest.raises(AccessDenied):
-            plain_client(clients, address, name)
+            identify_plain_client(clients, address, name)
 
 
 def test_a_rate_is_a_burst_and_then_so_many_a_second():

@@ -14,7 +14,7 @@ import pytest
 from quorate.arbiter_servers.lock_service.config import ArbiterConfig, TokenClient
 from quorate.arbiter_servers.lock_service.service import LockService, Metrics, Unavailable
 from quorate.arbiter_servers.lock_service.sqlite_store import SqliteStore
-from quorate.arbiter_servers.lock_service.store import Batch, Contents, StoreError
+from quorate.arbiter_servers.lock_service.store import Batch, StoreContents, StoreError
 from quorate.core.locks import Lock, LockOutcome, LockRequest
 from quorate.core.plain_locks import PlainOperation
 from quorate.model.arbiters import Operation
@@ -30,8 +30,8 @@ class FakeStore:
         self.is_new = is_new
         self.troubles: list[tuple[str, ...]] = []
 
-    def load(self) -> Contents:
-        return Contents(locks=(), plain_locks=(), last_token=10, is_new=self.is_new)
+    def load(self) -> StoreContents:
+        return StoreContents(locks=(), plain_locks=(), last_token=10, is_new=self.is_new)
 
     def write(self, batch: Batch) -> None:
         if self.error:
@@ -184,7 +184,7 @@ def test_what_is_forgotten_for_another_is_forgotten_on_the_disk(tmp_path: Path):
     assert [lock.name for lock in (*found.locks, *found.plain_locks)] == ["third", "plain"]
 
 
-def run_of(state: Path, run: Path | None, *, settled: bool = True, copy_to: Path | None = None) -> Contents:
+def run_of(state: Path, run: Path | None, *, settled: bool = True, copy_to: Path | None = None) -> StoreContents:
     """What a service finds there when it starts. It writes twice; in between the directory may be copied."""
     store = SqliteStore(state, run_directory=run)
     found = store.load()

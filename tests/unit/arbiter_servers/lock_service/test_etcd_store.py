@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.arbiter_servers.lock_service.config import Etcd
+from quorate.arbiter_servers.lock_service.config import EtcdConfig
 from quorate.arbiter_servers.lock_service.etcd_store import EtcdStore
 from quorate.arbiter_servers.lock_service.store import Batch, StoreError
 from quorate.core.locks import Lock
@@ -33,7 +33,7 @@ def password_file(tmp_path: Path) -> Path:
 
 
 def test_what_is_written_is_read_again_without_what_was_released(etcd: EtcdMock):
-    store = EtcdStore(Etcd(endpoints=(etcd.url,)))
+    store = EtcdStore(EtcdConfig(endpoints=(etcd.url,)))
     store.load()
     grant(store, 5)
     store.write(
@@ -45,13 +45,13 @@ def test_what_is_written_is_read_again_without_what_was_released(etcd: EtcdMock)
         )
     )
     store.close()
-    again = EtcdStore(Etcd(endpoints=(etcd.url,)))
+    again = EtcdStore(EtcdConfig(endpoints=(etcd.url,)))
     assert [(lock.name, lock.token) for lock in again.load().locks] == [("web", 5)]
     again.close()
 
 
 def test_values_from_before_the_last_look_are_forgotten(etcd: EtcdMock):
-    store = EtcdStore(Etcd(endpoints=(etcd.url,)))
+    store = EtcdStore(EtcdConfig(endpoints=(etcd.url,)))
     store.load()
     assert store.maintain() == ()
     first = etcd.revision
@@ -70,7 +70,7 @@ def test_values_from_before_the_last_look_are_forgotten(etcd: EtcdMock):
 
 
 def test_etcd_may_forget_by_itself(etcd: EtcdMock):
-    store = EtcdStore(Etcd(endpoints=(etcd.url,), compact=False))
+    store = EtcdStore(EtcdConfig(endpoints=(etcd.url,), compact=False))
     store.load()
     store.maintain()
     grant(store, 5)
@@ -81,7 +81,7 @@ def test_etcd_may_forget_by_itself(etcd: EtcdMock):
 
 def test_who_may_not_compact_is_told_what_to_do_and_goes_on(etcd: EtcdMock):
     etcd.may_compact = False
-    store = EtcdStore(Etcd(endpoints=(etcd.url,)))
+    store = EtcdStore(EtcdConfig(endpoints=(etcd.url,)))
     store.load()
     store.maintain()
     grant(store, 5)
@@ -102,7 +102,7 @@ def test_who_may_not_compact_is_told_what_to_do_and_goes_on(etcd: EtcdMock):
 )
 def test_a_full_store_is_told_before_it_is_full(etcd: EtcdMock, status: dict[str, str], words: str):
     etcd.status = status
-    store = EtcdStore(Etcd(endpoints=(etcd.url,)))
+    store = EtcdStore(EtcdConfig(endpoints=(etcd.url,)))
     store.load()
     told = store.maintain()
     assert len(told) == bool(words)
@@ -111,7 +111,7 @@ def test_a_full_store_is_told_before_it_is_full(etcd: EtcdMock, status: dict[str
 
 
 def test_a_store_that_is_full_says_how_it_gets_room(etcd: EtcdMock):
-    store = EtcdStore(Etcd(endpoints=(etcd.url,)))
+    store = EtcdStore(EtcdConfig(endpoints=(etcd.url,)))
     store.load()
     etcd.is_full = True
     with pytest.raises(StoreError, match=r"database space exceeded; run `etcdctl compact`, `etcdctl defrag` and"):
@@ -121,7 +121,7 @@ def test_a_store_that_is_full_says_how_it_gets_room(etcd: EtcdMock):
 
 def test_a_user_logs_in_and_again_when_etcd_has_forgotten_the_token(etcd: EtcdMock, password_file: Path):
     etcd.users = {"quorate": "s3cret word"}
-    store = EtcdStore(Etcd(endpoints=(etcd.url,), user="quorate", password_file=str(password_file)))
+    store = EtcdStore(EtcdConfig(endpoints=(etcd.url,), user="quorate", password_file=str(password_file)))
     store.load()
     grant(store, 5)
     assert etcd.log_ins == 1
@@ -134,7 +134,7 @@ def test_a_user_logs_in_and_again_when_etcd_has_forgotten_the_token(etcd: EtcdMo
 def test_what_is_wrong_with_a_user_is_told(etcd: EtcdMock, password_file: Path, tmp_path: Path):
     def reason(**user: str) -> str:
         with pytest.raises(StoreError) as caught:
-            store = EtcdStore(Etcd(endpoints=(etcd.url,), **user))  # type: ignore[arg-type]
+            store = EtcdStore(EtcdConfig(endpoints=(etcd.url,), **user))  # type: ignore[arg-type]
             try:
                 store.load()
             finally:

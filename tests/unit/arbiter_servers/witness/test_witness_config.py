@@ -14,7 +14,7 @@ from click.testing import CliRunner
 from quorate.arbiter_servers.lock_service.server import log_line
 from quorate.arbiter_servers.witness import config, power, record
 from quorate.cli import quorate_witness
-from quorate.cli.quorate_witness import load
+from quorate.cli.quorate_witness import load_config
 from quorate.host.agents.settings import AgentSettings
 from quorate.host.arbiters import open_driver
 from quorate.host.arbiters.witness import count_active_resources
@@ -58,9 +58,9 @@ def test_a_file_that_others_may_read_is_refused(tmp_path: Path) -> None:
     path.write_text(config.EXAMPLE)
     path.chmod(0o644)
     with pytest.raises(SettingsError, match="chmod 600"):
-        load(path)
+        load_config(path)
     path.chmod(0o600)
-    assert load(path).clusters[0].name == "pair"
+    assert load_config(path).clusters[0].name == "pair"
 
 
 def agent(directory: Path, text: str, name: str = "fence_fake") -> AgentSettings:
@@ -70,7 +70,7 @@ def agent(directory: Path, text: str, name: str = "fence_fake") -> AgentSettings
     return AgentSettings(run_directory=directory, fence_directories=(directory,))
 
 
-def node(*powers: config.Power) -> config.ServedNode:
+def node(*powers: config.FenceDeviceConfig) -> config.ServedNode:
     return config.ServedNode(name="n2", token_sha256="0" * 64, power=powers)
 
 
@@ -78,9 +78,11 @@ def test_parameters_reach_the_agent_on_standard_input_only(tmp_path: Path) -> No
     (tmp_path / "secret").write_text("hush\n")
     seen = tmp_path / "seen"
     settings = agent(tmp_path, f'cat > {seen}; echo "args: $*" >> {seen}; env >> {seen}')
-    one = config.Power(agent="fence_fake", parameters={"ip": "192.0.2.1", "password": f"@{tmp_path}/secret"})
-    done = asyncio.run(power.act(node(one), "reboot", settings))
-    assert done.is_done and done.what == "fence_fake confirmed: reboot"
+    one = config.FenceDeviceConfig(
+        agent="fence_fake", parameters={"ip": "192.0.2.1", "password": f"@{tmp_path}/secret"}
+    )
+    done = asyncio.run(power.run_fence_action(node(one), "reboot", settings))
+    assert done.is_done and done.message == "fence_fake confirmed: reboot"
     said = seen.read_text()
     assert said.startswith("action=reboot\nip=192.0.2.1\npassword=hush\nargs: \n")
     assert said.count("hush") == 1
@@ -92,28 +94,30 @@ def test_parameters_reach_the_agent_on_standard_input_only(tmp_path: Path) -> No
 )
 def test_what_is_not_confirmed_is_not_done(tmp_path: Path, text: str, what: str) -> None:
     done = asyncio.run(
-        power.act(node(config.Power(agent="fence_fake", timeout_ms=1_000)), "off", agent(tmp_path, text))
+        power.run_fence_action(
+            node(config.FenceDeviceConfig(agent="fence_fake", timeout_ms=1_000)), "off", agent(tmp_path, text)
+        )
     )
-    assert not done.is_done and what in done.what
+    assert not done.is_done and what in done.message
 
 
 def test_all_devices_of_a_node_must_confirm(tmp_path: Path) -> None:
     agent(tmp_path, "exit 0", "fence_good")
     settings = agent(tmp_path, "exit 1", "fence_bad")
-    both = node(config.Power(agent="fence_good"), config.Power(agent="fence_bad"))
-    assert not asyncio.run(power.act(both, "off", settings)).is_done
-    assert not asyncio.run(power.act(node(), "off", settings)).is_done
-    missing = asyncio.run(power.act(node(config.Power(agent="fence_none")), "off", settings))
-    assert not missing.is_done and "install its package" in missing.what
-    assert "fence_none" in power.problems(node(config.Power(agent="fence_none")), settings)
+    both = node(config.FenceDeviceConfig(agent="fence_good"), config.FenceDeviceConfig(agent="fence_bad"))
+    assert not asyncio.run(power.run_fence_action(both, "off", settings)).is_done
+    assert not asyncio.run(power.run_fence_action(node(), "off", settings)).is_done
+    missing = asyncio.run(power.run_fence_action(node(config.FenceDeviceConfig(agent="fence_none")), "off", settings))
+    assert not missing.is_done and "install its package" in missing.message
+    assert "fence_none" in power.find_device_problems(node(config.FenceDeviceConfig(agent="fence_none")), settings)
 
 
 def test_a_node_with_two_feeds_is_without_power_when_it_is_rebooted(tmp_path: Path) -> None:
     done = tmp_path / "done"
     for name in ("fence_a", "fence_b"):
         settings = agent(tmp_path, f'echo "{name} $(grep ^action=)" >> {done}', name)
-    both = node(config.Power(agent="fence_a"), config.Power(agent="fence_b"))
-    assert asyncio.run(power.act(both, "reboot", settings)).is_done
+    both = node(config.FenceDeviceConfig(agent="fence_a"), config.FenceDeviceConfig(agent="fence_b"))
+    assert asyncio.run(power.run_fence_action(both, "reboot", settings)).is_done
     assert done.read_text().split("\n") == [
         "fence_a action=off",
         "fence_b action=off",
@@ -127,8 +131,8 @@ def test_the_status_of_all_devices(tmp_path: Path) -> None:
     agent(tmp_path, "exit 2", "fence_off")
     settings = agent(tmp_path, "exit 0", "fence_on")
     for names, state in ((("fence_off",), "off"), (("fence_on",), "on"), (("fence_off", "fence_on"), "on")):
-        powers = [config.Power(agent=name) for name in names]
-        assert asyncio.run(power.act(node(*powers), "status", settings)).state == state
+        powers = [config.FenceDeviceConfig(agent=name) for name in names]
+        assert asyncio.run(power.run_fence_action(node(*powers), "status", settings)).state == state
 
 
 def test_the_record_is_bounded_and_survives(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

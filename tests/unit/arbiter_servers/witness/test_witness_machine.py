@@ -6,30 +6,30 @@ import itertools
 
 import pytest
 
-from quorate.core.witness import RECENT_POWER_OFF_NS, NodeState, PowerOff, Side, Witness, rank_partitions
+from quorate.core.witness import RECENT_POWER_OFF_NS, NodeState, Partition, PowerOff, Witness, rank_partitions
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.words import in_words
 
 SETTLE, SILENT = 600 * MILLISECOND, 3 * SECOND
-ONE, TWO = Side(holder="n1", members=("n1",)), Side(holder="n2", members=("n2",))
+ONE, TWO = Partition(holder="n1", members=("n1",)), Partition(holder="n2", members=("n2",))
 
 
 def witness(*nodes: str, cuts: bool = True) -> Witness:
-    return Witness(nodes or ("n1", "n2"), settle_ns=SETTLE, silent_ns=SILENT, cuts=cuts)
+    return Witness(nodes or ("n1", "n2"), settle_ns=SETTLE, silent_ns=SILENT, powers_off_losers=cuts)
 
 
 def state(
     node: str, *members: str, serves: int = 0, faulty: int = 0, leaving: bool = False, boot: str = "b1"
 ) -> NodeState:
     return NodeState(
-        node=node, boot_id=boot, members=members or (node,), serves=serves, faulty_links=faulty, leaving=leaving
+        node=node, boot_id=boot, members=members or (node,), resource_count=serves, faulty_links=faulty, leaving=leaving
     )
 
 
 def together(one: Witness, at: int = 0) -> None:
     """Both wrote that they see each other; n1 serves."""
-    one.report(state("n1", "n1", "n2", serves=3), at)
-    one.report(state("n2", "n1", "n2"), at)
+    one.record_report(state("n1", "n1", "n2", serves=3), at)
+    one.record_report(state("n2", "n1", "n2"), at)
 
 
 @pytest.mark.parametrize(
@@ -50,14 +50,14 @@ def test_the_better_side_wins_in_any_order_of_asking(
     states: list[NodeState], sides: list[tuple[str, ...]], winner: str
 ) -> None:
     fresh = {each.node: each for each in states}
-    asking = [Side(holder=members[0], members=members) for members in sides]
+    asking = [Partition(holder=members[0], members=members) for members in sides]
     for order in itertools.permutations(asking):
         assert rank_partitions(order, fresh)[0].holder == winner
 
 
 def test_a_side_without_a_rival_goes_on_at_once() -> None:
     one = witness()
-    one.report(state("n1", "n1"), 0)
+    one.record_report(state("n1", "n1"), 0)
     one.enter_contest(ONE, 1)
     assert one.outcome("n1", 1).wins is True
 
@@ -87,7 +87,7 @@ def test_a_better_side_that_does_not_ask_is_not_waited_for_for_ever() -> None:
 def test_a_silent_or_leaving_node_is_no_rival() -> None:
     for report, now in ((state("n1", "n1", "n2", serves=1), SILENT + 1), (state("n1", leaving=True), 1)):
         one = witness()
-        one.report(report, 0)
+        one.record_report(report, 0)
         one.enter_contest(TWO, now)
         assert one.outcome("n2", now).wins is True
 
@@ -107,17 +107,17 @@ def test_a_winner_that_does_not_take_the_grant_blocks_nobody_for_long() -> None:
 def test_the_losers_power_is_cut_once_for_each_boot() -> None:
     one = witness()
     together(one)
-    one.report(state("n2", "n2"), 9 * SECOND)
+    one.record_report(state("n2", "n2"), 9 * SECOND)
     (cut,) = one.on_granted(ONE, 20 * SECOND, 10 * SECOND)
     assert (cut.node, cut.boot_id) == ("n2", "b1") and "it says that it is with nobody else" in in_words(cut.why)
     assert one.on_granted(ONE, 21 * SECOND, 11 * SECOND) == ()  # under way
-    one.on_cut_finished("n2", "b1", False, 12 * SECOND)
+    one.on_power_off_finished("n2", "b1", False, 12 * SECOND)
     assert [c.node for c in one.on_granted(ONE, 22 * SECOND, 12 * SECOND)] == ["n2"]  # the switch failed: again
-    one.on_cut_finished("n2", "b1", True, 13 * SECOND)
+    one.on_power_off_finished("n2", "b1", True, 13 * SECOND)
     assert one.on_granted(ONE, 23 * SECOND, 13 * SECOND) == ()
-    one.report(state("n2", "n2", boot="b2"), 60 * SECOND)  # it boots, and is alone at first
+    one.record_report(state("n2", "n2", boot="b2"), 60 * SECOND)  # it boots, and is alone at first
     assert one.on_granted(ONE, 70 * SECOND, 61 * SECOND) == ()
-    one.report(state("n2", "n1", "n2", boot="b2"), 62 * SECOND)
+    one.record_report(state("n2", "n1", "n2", boot="b2"), 62 * SECOND)
     assert one.on_granted(ONE, 80 * SECOND, 63 * SECOND) == ()  # it may be joining n1
     assert [c.boot_id for c in one.on_granted(ONE, 80 * SECOND, 66 * SECOND)] == ["b2"]  # it has not been heard since
 
@@ -130,19 +130,19 @@ def test_the_losers_power_is_cut_once_for_each_boot() -> None:
 def test_who_was_not_in_the_cluster_is_not_cut(last: NodeState | None) -> None:
     one = witness()
     if last is not None:
-        one.report(last, 0)
+        one.record_report(last, 0)
     assert one.on_granted(ONE, 20 * SECOND, 10 * SECOND) == ()
 
 
 def test_a_node_that_left_cleanly_after_being_a_member_is_not_cut() -> None:
     one = witness()
     together(one)
-    one.report(state("n2", leaving=True), SECOND)
+    one.record_report(state("n2", leaving=True), SECOND)
     assert one.on_granted(ONE, 20 * SECOND, 2 * SECOND) == ()
-    one.report(state("n2"), 3 * SECOND)  # it is started again, and is alone at first
+    one.record_report(state("n2"), 3 * SECOND)  # it is started again, and is alone at first
     assert one.on_granted(ONE, 20 * SECOND, 4 * SECOND) == ()
     together(one, 5 * SECOND)
-    one.report(state("n2"), 6 * SECOND)
+    one.record_report(state("n2"), 6 * SECOND)
     assert [cut.node for cut in one.on_granted(ONE, 20 * SECOND, 7 * SECOND)] == ["n2"]
 
 
@@ -150,10 +150,10 @@ def test_a_node_that_is_joining_the_side_is_not_cut() -> None:
     """Its manager was started again: the others ask for the grant while it does not hold the state yet."""
     one = witness("n1", "n2", "n3")
     for name in ("n1", "n2", "n3"):
-        one.report(state(name, "n1", "n2", "n3", serves=1), 0)
-    side = Side(holder="n1", members=("n1", "n2"))
+        one.record_report(state(name, "n1", "n2", "n3", serves=1), 0)
+    side = Partition(holder="n1", members=("n1", "n2"))
     assert one.on_granted(side, 9 * SECOND, SECOND) == ()
-    one.report(state("n3", "n3", serves=1), SECOND)
+    one.record_report(state("n3", "n3", serves=1), SECOND)
     assert [cut.node for cut in one.on_granted(side, 9 * SECOND, SECOND)] == ["n3"]
 
 
@@ -161,50 +161,52 @@ def test_without_cut_nobody_is_cut_unasked() -> None:
     one = witness(cuts=False)
     together(one)
     assert one.on_granted(ONE, 20 * SECOND, SECOND) == ()
-    assert one.may_cut("n1", "n2", 2 * SECOND, is_settled=True).may
+    assert one.power_off_permission("n1", "n2", 2 * SECOND, is_settled=True).is_allowed
 
 
 def test_of_two_that_shoot_at_each_other_one_is_refused() -> None:
     one = witness()
     together(one)
     one.on_granted(ONE, 20 * SECOND, SECOND)
-    assert one.may_cut("n1", "n2", 2 * SECOND, is_settled=True).may
-    refused = one.may_cut("n2", "n1", 2 * SECOND, is_settled=True)
-    assert not refused.may and "the side of n1 holds the grant" in in_words(refused.why)
+    assert one.power_off_permission("n1", "n2", 2 * SECOND, is_settled=True).is_allowed
+    refused = one.power_off_permission("n2", "n1", 2 * SECOND, is_settled=True)
+    assert not refused.is_allowed and "the side of n1 holds the grant" in in_words(refused.why)
 
 
 def test_while_nobody_holds_the_grant() -> None:
     three = witness("n1", "n2", "n3")
-    three.report(state("n1", "n1", "n2", "n3"), 0)
-    assert three.may_cut("n1", "n2", 1, is_settled=True).may  # one that misbehaves, among members
-    assert not three.may_cut("n1", "n2", 1, is_settled=False).may  # an unknown grant may be out
-    three.report(state("n1", "n1", "n3"), 1)
-    assert three.may_cut("n1", "n2", 2, is_settled=True).may  # two of three
-    three.report(state("n1", "n1"), 2)
-    assert "must acquire it first" in in_words(three.may_cut("n1", "n2", 3, is_settled=True).why)
-    assert "has written nothing lately" in in_words(three.may_cut("n1", "n2", SILENT + 3, is_settled=True).why)
-    assert not three.may_cut("n1", "n1", 3, is_settled=True).may
+    three.record_report(state("n1", "n1", "n2", "n3"), 0)
+    assert three.power_off_permission("n1", "n2", 1, is_settled=True).is_allowed  # one that misbehaves, among members
+    assert not three.power_off_permission("n1", "n2", 1, is_settled=False).is_allowed  # an unknown grant may be out
+    three.record_report(state("n1", "n1", "n3"), 1)
+    assert three.power_off_permission("n1", "n2", 2, is_settled=True).is_allowed  # two of three
+    three.record_report(state("n1", "n1"), 2)
+    assert "must acquire it first" in in_words(three.power_off_permission("n1", "n2", 3, is_settled=True).why)
+    assert "has written nothing lately" in in_words(
+        three.power_off_permission("n1", "n2", SILENT + 3, is_settled=True).why
+    )
+    assert not three.power_off_permission("n1", "n1", 3, is_settled=True).is_allowed
 
 
 def test_a_grant_that_has_run_out_allows_nothing() -> None:
     one = witness()
-    one.report(state("n1", "n1"), 9 * SECOND)
+    one.record_report(state("n1", "n1"), 9 * SECOND)
     one.on_granted(ONE, 10 * SECOND, 0)
-    assert not one.may_cut("n1", "n2", 10 * SECOND, is_settled=True).may
+    assert not one.power_off_permission("n1", "n2", 10 * SECOND, is_settled=True).is_allowed
 
 
 def test_just_cut_is_not_cut_again_unless_somebody_heard_of_it() -> None:
     one = witness()
     together(one)
     one.on_granted(ONE, 60 * SECOND, SECOND)
-    one.on_cut_finished("n2", "b1", True, 2 * SECOND)
-    assert one.may_cut("n1", "n2", 3 * SECOND, is_settled=True).done
-    assert not one.may_cut("n1", "n2", 3 * SECOND + RECENT_POWER_OFF_NS, is_settled=True).done
+    one.on_power_off_finished("n2", "b1", True, 2 * SECOND)
+    assert one.power_off_permission("n1", "n2", 3 * SECOND, is_settled=True).is_already_off
+    assert not one.power_off_permission("n1", "n2", 3 * SECOND + RECENT_POWER_OFF_NS, is_settled=True).is_already_off
     for word in (state("n2", "n2", boot="b2"), state("n1", "n1", "n2")):
-        one.on_cut_finished("n2", "", True, 4 * SECOND)
-        assert one.may_cut("n1", "n2", 5 * SECOND, is_settled=True).done
-        one.report(word, 5 * SECOND)
-        assert not one.may_cut("n1", "n2", 5 * SECOND, is_settled=True).done
+        one.on_power_off_finished("n2", "", True, 4 * SECOND)
+        assert one.power_off_permission("n1", "n2", 5 * SECOND, is_settled=True).is_already_off
+        one.record_report(word, 5 * SECOND)
+        assert not one.power_off_permission("n1", "n2", 5 * SECOND, is_settled=True).is_already_off
 
 
 def test_every_situation_of_two_nodes_has_one_winner_and_never_two_permissions() -> None:
@@ -216,7 +218,7 @@ def test_every_situation_of_two_nodes_has_one_winner_and_never_two_permissions()
         for node, word in (("n1", first), ("n2", second)):
             if word is not None:
                 members = (node,) if word == ("own",) else word
-                one.report(state(node, *members, serves=serves if node == "n2" else 0), 0)
+                one.record_report(state(node, *members, serves=serves if node == "n2" else 0), 0)
         for holder in order:
             one.enter_contest(ONE if holder == "n1" else TWO, 1)
         winners = [holder for holder in order if one.outcome(holder, 1 + SETTLE).wins]
@@ -226,7 +228,9 @@ def test_every_situation_of_two_nodes_has_one_winner_and_never_two_permissions()
         cuts: tuple[PowerOff, ...] = one.on_granted(side, 20 * SECOND, 2 * SECOND)
         assert {cut.node for cut in cuts} <= {"n1", "n2"} - {winners[0]}
         allowed = [
-            n for n, other in (("n1", "n2"), ("n2", "n1")) if one.may_cut(n, other, 3 * SECOND, is_settled=True).may
+            n
+            for n, other in (("n1", "n2"), ("n2", "n1"))
+            if one.power_off_permission(n, other, 3 * SECOND, is_settled=True).is_allowed
         ]
         assert allowed == [winners[0]]
         count += 1

@@ -52,7 +52,7 @@ class AlertsRig(Rig):
 
     def carry_out(self, effect: fx.Effect) -> None:
         match effect:
-            case fx.KeepAlert():
+            case fx.JournalAlert():
                 self.kept = [effect.record] if effect.replaces else [*self.kept, effect.record]
             case fx.RunAlert():
                 self.running.append(effect)

@@ -5,13 +5,13 @@ from __future__ import annotations
 import pytest
 
 from quorate.core import events as ev
-from quorate.core.alerts.queue import LANE_MAX, RUNNING_MAX
+from quorate.core.alerts.queue import LANE_EVENTS_MAX, RUNNING_MAX
 from quorate.core.quorum.conditions import Presence
 from quorate.core.replication.state import FenceState
 from quorate.model import alerts as model
 from quorate.model import entries
 from quorate.model.cib import status
-from quorate.model.cib.handovers import ATTRIBUTE
+from quorate.model.cib.handovers import RELOAD_ATTRIBUTE
 from quorate.model.cib.private import set_private
 from quorate.model.messages import protocol
 from tests.build import attribute_set, meta, parameters
@@ -216,7 +216,7 @@ def test_filters_let_through_what_is_selected_and_own_kinds_by_class_or_by_name(
 
     def passed(inside: str) -> set[str]:
         found = alert(inside)
-        return {kind for kind in (*model.PACEMAKER_KINDS, *model.OWN_KINDS) if found.wants(kind, "name")}
+        return {kind for kind in (*model.PACEMAKER_KINDS, *model.OWN_KINDS) if found.accepts(kind, "name")}
 
     always = {"alerts", "test"}
     fencing = {"fencing", "fencing-owed", "takeover"}
@@ -326,13 +326,13 @@ def test_other_failures_and_the_timeout_end_a_call_and_are_reported():
 
 def test_a_full_lane_leaves_out_the_oldest_and_tells_how_many():
     node = AlertsRig(PLAIN)
-    for number in range(LANE_MAX + 5):
+    for number in range(LANE_EVENTS_MAX + 5):
         node.result("start", uuid=str(number))
     told = node.all_told()
-    assert len(told) == LANE_MAX + 1
+    assert len(told) == LANE_EVENTS_MAX + 1
     assert told[0].event.sequence == 1, "the one that was being told"
     assert told[1].event.kind == "alerts" and told[1].event.values["desc"].startswith("5 alerts")
-    assert [c.event.sequence for c in told[2:]] == list(range(7, LANE_MAX + 6))
+    assert [c.event.sequence for c in told[2:]] == list(range(7, LANE_EVENTS_MAX + 6))
 
 
 def test_what_is_too_old_is_left_out_and_that_is_told():
@@ -353,7 +353,7 @@ def test_an_alert_that_is_removed_is_not_told_any_more():
     node.result("start", uuid="2")
     section = node.state.cib.configuration.find("alerts")
     section.clear()
-    node.state.cib.touch()
+    node.state.cib.invalidate_caches()
     node.wall += 1
     node.end()
     node.end()
@@ -465,7 +465,7 @@ def test_a_node_that_is_reloaded_is_not_told_as_lost_unless_it_stays_away(reload
     node = AlertsRig(PLAIN)
     node.view(1, 2, 3)
     node.all_told()
-    set_private(node.state.cib, reloaded, ATTRIBUTE, "1")
+    set_private(node.state.cib, reloaded, RELOAD_ATTRIBUTE, "1")
     node.view(1, 3)
     node.wait(seconds=1)
     node.view(1, 2, 3)
@@ -483,7 +483,7 @@ def test_a_node_that_is_reloaded_is_not_told_as_lost_unless_it_stays_away(reload
 @pytest.mark.parametrize(("reloaded", "cause"), [("n2", "the peer said good-bye"), ("n1", "as found")])
 def test_links_are_no_news_while_one_end_is_reloaded_unless_they_stay_down(reloaded: str, cause: str) -> None:
     node = AlertsRig(PLAIN)
-    set_private(node.state.cib, reloaded, ATTRIBUTE, "1")
+    set_private(node.state.cib, reloaded, RELOAD_ATTRIBUTE, "1")
     for link in ("net1", "net2"):
         node.report("link-down", peer="n2", link=link, cause=cause)
     node.wait(seconds=1)
@@ -497,7 +497,7 @@ def test_links_are_no_news_while_one_end_is_reloaded_unless_they_stay_down(reloa
 
 def test_a_link_that_fails_by_itself_meanwhile_is_told() -> None:
     node = AlertsRig(PLAIN)
-    set_private(node.state.cib, "n2", ATTRIBUTE, "1")
+    set_private(node.state.cib, "n2", RELOAD_ATTRIBUTE, "1")
     node.report("link-down", peer="n2", link="net1", cause="silent")
     node.report("link-down", peer="n3", link="net1", cause="the peer said good-bye")
     assert [call.event.values["node"] for call in node.all_told()] == ["n2", "n3"]

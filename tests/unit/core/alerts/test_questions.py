@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from quorate.core import events as ev
-from quorate.core.alerts.queue import LANE_MAX
+from quorate.core.alerts.queue import LANE_EVENTS_MAX
 from quorate.core.quorum.conditions import Presence
 from quorate.model import entries
 from tests.build import meta
@@ -68,19 +68,19 @@ def test_a_full_lane_leaves_out_no_question(node: AlertsRig, storm_first: bool):
     node.result("start", uuid="running")
     if not storm_first:
         postpone(node)
-    for number in range(LANE_MAX + 5):
+    for number in range(LANE_EVENTS_MAX + 5):
         node.result("start", uuid=str(number))
     if storm_first:
         postpone(node)
     told = [c.event.question is not None for c in node.all_told() if c.recipient.value == "anna@x"]
-    assert told.count(True) == 1 and len(told) == LANE_MAX + 1, "and one that tells how many were left out"
+    assert told.count(True) == 1 and len(told) == LANE_EVENTS_MAX + 1, "and one that tells how many were left out"
 
 
 def test_a_lane_full_of_questions_leaves_out_the_oldest(node: AlertsRig):
     postpone(node)
-    node.wait(seconds=(LANE_MAX + 5) * 360)  # anna's agent never ends, and it is her turn every six minutes
+    node.wait(seconds=(LANE_EVENTS_MAX + 5) * 360)  # anna's agent never ends, and it is her turn every six minutes
     [hers] = [lane for lane in node.alerts._queue._lanes.values() if lane.recipient == "anna"]
-    assert len(hers.waiting) == LANE_MAX
+    assert len(hers.waiting) == LANE_EVENTS_MAX
     assert hers.waiting[1] > hers.waiting[-1] > hers.waiting[0], "the one that is being told stays"
 
 

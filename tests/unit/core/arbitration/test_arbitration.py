@@ -87,11 +87,11 @@ class ArbitrationRig(Rig):
             synced=True,
             is_dc=dc,
             votes=votes or (1 if alone else 2),
-            largest=1,
+            max_member_votes=1,
             complete=not alone,
             members=("n1",) if alone else ("n1", "n2"),
             lost=lost if alone else (),
-            leads=leads,
+            has_most_services=leads,
         )
         self.take(self.machine.update_facts(facts, self.now))
 
@@ -195,7 +195,7 @@ def test_a_grant_counts_from_the_asking_less_the_drift() -> None:
     asked_at = one.now
     one.now += 1_500 * MILLISECOND
     one.answer(Verdict.GRANTED, token=1)
-    end = asked_at + LOCK.counted_ms * MILLISECOND
+    end = asked_at + LOCK.valid_ms * MILLISECOND
     assert one.machine.status(end - 1).granted == 1
     assert one.machine.status(end).granted == 0
 
@@ -205,7 +205,7 @@ def test_a_renewal_that_is_not_answered_ends_the_votes_at_that_instant() -> None
     one.view()
     one.answer(Verdict.GRANTED, token=1)
     before = one.machine.version
-    one.wait(LOCK.counted_ms - 1)
+    one.wait(LOCK.valid_ms - 1)
     assert one.granted == 1
     one.wait(2)
     assert one.granted == 0 and one.machine.version > before
@@ -253,7 +253,7 @@ def test_who_acquires_shows_the_token_of_a_lease_that_it_still_has() -> None:
     one.answer(Verdict.GRANTED, token=4)
     one.view()
     assert [question.token for question in one.asked] == [0, 4]
-    one.wait(LOCK.counted_ms)
+    one.wait(LOCK.valid_ms)
     one.view()
     assert (one.operations()[-1], one.asked[-1].token) == (Operation.ACQUIRE, 0)
 
@@ -335,7 +335,7 @@ def test_a_member_that_is_still_joining_the_new_view_is_not_lost(joining: tuple[
     one.answer(Verdict.GRANTED, token=7)
     one.take(one.machine.on_view_changed(one.now))
     facts = ArbitrationFacts(
-        synced=True, is_dc=True, votes=1, largest=1, complete=False, members=("n1",), lost=(), joining=joining
+        synced=True, is_dc=True, votes=1, max_member_votes=1, complete=False, members=("n1",), lost=(), joining=joining
     )
     one.take(one.machine.update_facts(facts, one.now))
     one.take(one.machine.leave(one.now))
@@ -364,7 +364,7 @@ def test_an_objection_counts_and_silence_when_the_last_word_has_run_out() -> Non
     assert one.machine.status(one.now).unheard == ("gate",)
     one.answer(Verdict.CLEAR)
     assert one.machine.status(one.now).objections == ()
-    one.wait(GATE.counted_ms + 1)
+    one.wait(GATE.valid_ms + 1)
     assert one.machine.status(one.now).objections == ("gate:silent",)
     one.answer(Verdict.OBJECTS, detail="10.0.0.1 does not answer")
     assert one.machine.status(one.now).objections == ("gate:objects",)
@@ -418,7 +418,7 @@ def test_who_becomes_dc_again_asks_people_again_but_not_about_what_they_decided(
     assert asked() == 1
     one.view()
     assert asked() == 2
-    decided = LostNode(name="n2", boot_id="b2", word="no")
+    decided = LostNode(name="n2", boot_id="b2", decision="no")
     one.view(dc=False, lost=(decided,))
     one.view(lost=(decided,))
     assert asked() == 2
@@ -437,7 +437,7 @@ def test_a_change_of_the_view_does_not_prolong_a_delay() -> None:
 def test_the_operators_word_ends_both_kinds(word: str, postponed: tuple[str, ...]) -> None:
     for arbiter in (DELAY, PERSON):
         one = ArbitrationRig(arbiter)
-        one.view(lost=(LostNode(name="n2", boot_id="b2", word=word),))
+        one.view(lost=(LostNode(name="n2", boot_id="b2", decision=word),))
         assert one.machine.postponed_nodes(one.now) == postponed
     one.wait(3_600_000)
     assert one.machine.postponed_nodes(one.now) == postponed, "a person is waited for without end"
@@ -445,7 +445,7 @@ def test_the_operators_word_ends_both_kinds(word: str, postponed: tuple[str, ...
 
 def test_no_outlasts_the_delay() -> None:
     one = ArbitrationRig(DELAY)
-    one.view(lost=(LostNode(name="n2", boot_id="b2", word="no"),))
+    one.view(lost=(LostNode(name="n2", boot_id="b2", decision="no"),))
     one.wait(10_000_000)
     assert one.machine.postponed_nodes(one.now) == ("n2",)
 
@@ -479,7 +479,7 @@ def test_an_unknown_word_in_the_log_changes_nothing() -> None:
 def test_a_lease_lasts_for_those_who_count_a_token_less(token_ms: int, drift_ppm: int) -> None:
     lock = Arbiter(name="lock", kind="lock", drift_ppm=drift_ppm)
     asked = msgspec.structs.replace(lock, lease_ms=lock.lease_for_token(token_ms))
-    assert asked.counted_ms - token_ms > lock.interval_ms + 2 * lock.timeout_ms
+    assert asked.valid_ms - token_ms > lock.interval_ms + 2 * lock.timeout_ms
     assert asked.lease_ms >= lock.lease_ms
 
 
@@ -569,7 +569,7 @@ def test_a_grant_with_two_names_is_not_taken_back_but_runs_out() -> None:
     one.view(votes=2)
     one.answer(Verdict.GRANTED, token=4)
     one.facts(alone=False, votes=4)
-    one.wait(LOCK.counted_ms - 100)
+    one.wait(LOCK.valid_ms - 100)
     assert one.operations() == [Operation.ACQUIRE] and one.granted
     one.wait(1_000)
     assert one.operations() == [Operation.ACQUIRE, Operation.RELEASE] and not one.granted

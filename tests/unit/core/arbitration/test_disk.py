@@ -9,7 +9,7 @@ import pytest
 from quorate.core.arbitration import disk, disk_timing
 from quorate.core.arbitration import disk_format as form
 from quorate.core.arbitration.disk_format import Fault, Header, Letter, Record
-from quorate.core.arbitration.disk_timing import NO_WATCHDOG_WAIT_MS, Eviction, EvictionResult, Times
+from quorate.core.arbitration.disk_timing import NO_WATCHDOG_WAIT_MS, DiskTimeouts, Eviction, EvictionResult
 from quorate.model.arbiters import Operation, Question, Verdict
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.sentences import say
@@ -72,7 +72,7 @@ class DiskRig(Rig):
 
     def beat(self) -> None:
         self.now += 500 * MILLISECOND
-        self.fire(disk.BEAT_TIMER)
+        self.fire(disk.HEARTBEAT_TIMER)
         self.serve()
 
     def said(self, code: str) -> list[dict[str, str]]:
@@ -104,14 +104,14 @@ def letter(boot: bytes = BOOT, number: int = 77, how: str = "off") -> Letter:
 
 
 def test_the_own_slot_is_read_before_it_is_written_and_promises_are_kept() -> None:
-    own = Record(node_id=1, boot=FORMER, sequence=40, decided=12, term=13, tried=96, accepted=64, released=11)
+    own = Record(node_id=1, boot=FORMER, sequence=40, decided=12, term=13, ballot=96, accepted=64, released=11)
     machine = begun(own=own)
     assert isinstance(machine.pending, disk.Read)
     machine.serve()
     written = machine.all_of(disk.Write)[0]
     assert isinstance(written, disk.Write)
     assert (written.record.sequence, written.record.boot) == (41, BOOT)
-    assert (written.record.decided, written.record.term, written.record.tried, written.record.accepted) == (
+    assert (written.record.decided, written.record.term, written.record.ballot, written.record.accepted) == (
         12,
         13,
         96,
@@ -134,12 +134,12 @@ def test_an_operation_that_hangs_is_answered_in_time_and_nothing_else_is_begun()
     hanging = machine.pending
     assert isinstance(hanging, disk.Write)
     machine.now += 1_001 * MILLISECOND
-    machine.give(disk.TimerFired(name=disk.ASK_TIMER))
+    machine.give(disk.TimerFired(name=disk.REPLY_TIMER))
     reply = machine.all_of(disk.DiskReply)[-1]
     assert isinstance(reply, disk.DiskReply)
     assert (reply.client, reply.answer.verdict) == (5, Verdict.SILENT)
     assert "has not ended a write for 1001 ms" in reply.answer.detail
-    machine.give(disk.TimerFired(name=disk.BEAT_TIMER))
+    machine.give(disk.TimerFired(name=disk.HEARTBEAT_TIMER))
     assert machine.pending is hanging
 
 
@@ -170,7 +170,7 @@ def test_a_letter_is_answered_and_obeyed_once() -> None:
     assert (answer.answered, answer.ending) == (77, True)
     assert not machine.machine.is_healthy(machine.now)
     machine.beat()
-    machine.give(disk.TimerFired(name=disk.END_TIMER))
+    machine.give(disk.TimerFired(name=disk.SELF_FENCE_TIMER))
     assert len(machine.all_of(disk.EndNode)) == 1
     machine.give(disk.SelfFenceFailed())
     machine.beat()
@@ -184,7 +184,7 @@ def test_a_letter_is_obeyed_though_the_answer_cannot_be_written() -> None:
     machine.serve()
     machine.letter = letter()
     machine.now += 500 * MILLISECOND
-    machine.give(disk.TimerFired(name=disk.BEAT_TIMER))
+    machine.give(disk.TimerFired(name=disk.HEARTBEAT_TIMER))
     for _ in range(2):
         assert machine.pending is not None
         done, machine.pending = machine.pending, None
@@ -192,7 +192,7 @@ def test_a_letter_is_obeyed_though_the_answer_cannot_be_written() -> None:
         if isinstance(done, disk.Write):
             machine.slots[0] = done.record
     machine.now += 1_001 * MILLISECOND
-    machine.give(disk.TimerFired(name=disk.END_TIMER))
+    machine.give(disk.TimerFired(name=disk.SELF_FENCE_TIMER))
     assert len(machine.all_of(disk.EndNode)) == 1
 
 
@@ -207,7 +207,7 @@ def test_a_letter_is_read_and_obeyed_though_nothing_can_be_written() -> None:
     machine.letter = letter()
     machine.beat()
     machine.now += 1_001 * MILLISECOND
-    machine.give(disk.TimerFired(name=disk.END_TIMER))
+    machine.give(disk.TimerFired(name=disk.SELF_FENCE_TIMER))
     assert len(machine.all_of(disk.EndNode)) == 1
 
 
@@ -216,7 +216,7 @@ def test_a_disk_that_fails_in_two_ways_is_told_once() -> None:
     machine.serve()
     for _ in range(3):
         machine.now += 500 * MILLISECOND
-        machine.give(disk.TimerFired(name=disk.BEAT_TIMER))
+        machine.give(disk.TimerFired(name=disk.HEARTBEAT_TIMER))
         while machine.pending is not None:
             done, machine.pending = machine.pending, None
             machine.give(disk.DiskDone(key=done.key, error=f"{type(done).__name__} failed"))
@@ -288,7 +288,7 @@ def test_a_second_machine_in_the_slot_stops_the_writing_for_good() -> None:
     machine = begun()
     machine.serve()
     machine.now += 500 * MILLISECOND
-    machine.give(disk.TimerFired(name=disk.BEAT_TIMER))
+    machine.give(disk.TimerFired(name=disk.HEARTBEAT_TIMER))
     written, machine.pending = machine.pending, None
     assert isinstance(written, disk.Write)
     machine.slots[0] = msgspec.structs.replace(written.record, boot=b"t" * 16, sequence=written.record.sequence + 5)
@@ -314,7 +314,7 @@ def test_a_disk_that_lags_is_found_by_what_it_reads() -> None:
         assert machine.pending is not None or machine.effects
         if machine.pending is None:
             machine.now += 100 * MILLISECOND
-            machine.give(disk.TimerFired(name=disk.BEAT_TIMER))
+            machine.give(disk.TimerFired(name=disk.HEARTBEAT_TIMER))
         done, machine.pending = machine.pending, None
         assert done is not None
         machine.give(disk.DiskDone(key=done.key, slots=(before, machine.slots[1])))  # the write is never seen
@@ -354,10 +354,10 @@ def look(made: Eviction, record: Record, box: Letter | None, at: int) -> Evictio
 
 def test_an_answer_and_then_silence_is_off() -> None:
     made = eviction()
-    assert made.rewrite
+    assert made.needs_rewrite
     answered = msgspec.structs.replace(TARGET, sequence=11, answered=77, ending=True)
     assert look(made, answered, TO_TARGET, SECOND) is None
-    assert not made.rewrite
+    assert not made.needs_rewrite
     assert look(made, answered, TO_TARGET, SECOND + disk_timing.QUIET_MS * MILLISECOND - 1) is None
     outcome = look(made, answered, TO_TARGET, 4 * SECOND)
     assert outcome is not None
@@ -417,7 +417,7 @@ def test_time_counts_only_while_the_letter_is_in_the_box() -> None:
     made = eviction()
     assert look(made, TARGET, TO_TARGET, 0) is None
     assert look(made, TARGET, letter(boot=b"z" * 16), 5 * SECOND) is None
-    assert made.rewrite
+    assert made.needs_rewrite
     assert look(made, TARGET, TO_TARGET, 6 * SECOND) is None
     assert look(made, TARGET, TO_TARGET, 12 * SECOND) is None
     outcome = look(made, TARGET, TO_TARGET, 17 * SECOND)
@@ -470,31 +470,31 @@ def test_a_node_that_never_wrote_gets_no_letter() -> None:
 
 
 def test_the_defaults_add_up() -> None:
-    assert disk_timing.problems(Times(token_ms=1_000, watchdog_ms=15_000, fence_ms=60_000)) == ()
+    assert disk_timing.timing_problems(DiskTimeouts(token_ms=1_000, watchdog_ms=15_000, fence_ms=60_000)) == ()
 
 
 @pytest.mark.parametrize(
     ("times", "said"),
     [
-        (Times(token_ms=1_000, fence_ms=60_000), "disk fencing without a watchdog"),
-        (Times(token_ms=1_000, watchdog_ms=15_000, fence_ms=20_000), "raise pcmk_off_timeout"),
-        (Times(token_ms=1_000, watchdog_ms=15_000, letter_ms=5_000), "letter_wait of 5000 ms is shorter"),
-        (Times(token_ms=1_000, watchdog_ms=1_000), "strikes healthy nodes"),
-        (Times(token_ms=1_000, interval_ms=2_000), "one slow read costs a node its life"),
-        (Times(token_ms=1_000, lease_ms=3_000), "make lease_ms 8000 or more"),
-        (Times(token_ms=1_000, timeout_ms=100, ask_ms=1_000), "use 1000 or more"),
-        (Times(token_ms=1_000, watchdog_ms=90_000), "shorten timeout_ms under [watchdog]"),
+        (DiskTimeouts(token_ms=1_000, fence_ms=60_000), "disk fencing without a watchdog"),
+        (DiskTimeouts(token_ms=1_000, watchdog_ms=15_000, fence_ms=20_000), "raise pcmk_off_timeout"),
+        (DiskTimeouts(token_ms=1_000, watchdog_ms=15_000, pill_timeout_ms=5_000), "letter_wait of 5000 ms is shorter"),
+        (DiskTimeouts(token_ms=1_000, watchdog_ms=1_000), "strikes healthy nodes"),
+        (DiskTimeouts(token_ms=1_000, interval_ms=2_000), "one slow read costs a node its life"),
+        (DiskTimeouts(token_ms=1_000, lease_ms=3_000), "make lease_ms 8000 or more"),
+        (DiskTimeouts(token_ms=1_000, timeout_ms=100, ask_ms=1_000), "use 1000 or more"),
+        (DiskTimeouts(token_ms=1_000, watchdog_ms=90_000), "shorten timeout_ms under [watchdog]"),
     ],
 )
-def test_times_that_do_not_add_up_are_named_with_the_remedy(times: Times, said: str) -> None:
-    assert any(said in in_words(problem.said) for problem in disk_timing.problems(times))
+def test_times_that_do_not_add_up_are_named_with_the_remedy(times: DiskTimeouts, said: str) -> None:
+    assert any(said in in_words(problem.message) for problem in disk_timing.timing_problems(times))
 
 
 def test_a_letters_time_covers_the_slowest_way_to_the_end() -> None:
     """A node loses disk and peers in the same moment: it is content for `watch_ms` or until its manager has said that the
     view is smaller, stale for the watchdog `STALE_MS` later, and then its watchdog runs."""
-    times = Times(token_ms=1_000, watchdog_ms=15_000)
+    times = DiskTimeouts(token_ms=1_000, watchdog_ms=15_000)
     slowest = max(times.watch_ms, times.token_ms + disk_timing.VIEW_MS) + disk_timing.STALE_MS + 15_000
     assert disk_timing.death_ms(times) > slowest
     assert disk_timing.pill_wait_ms(disk_timing.death_ms(times), 10_000) > disk_timing.death_ms(times) * 1.02
-    assert disk_timing.death_ms(Times(token_ms=1_000)) == 0
+    assert disk_timing.death_ms(DiskTimeouts(token_ms=1_000)) == 0

@@ -60,7 +60,7 @@ class Cluster:
                 synced=True,
                 is_dc=side[0] == name,
                 votes=len(side),
-                largest=1,
+                max_member_votes=1,
                 complete=len(side) == len(self.names),
                 members=side,
                 lost=tuple(LostNode(name=other, boot_id="b") for other in self.names if other not in side),
@@ -112,7 +112,7 @@ class Cluster:
 
     @property
     def holder(self) -> str:
-        return self.model.holder if self.model.holds(self.model.holder, self.now) else ""
+        return self.model.holder if self.model.is_held_by(self.model.holder, self.now) else ""
 
     def counted(self, name: str) -> int:
         """The votes of the arbiter, as this member counts them."""
@@ -238,7 +238,7 @@ def test_a_grant_that_is_on_its_way_into_the_log_is_not_the_one_that_was_taken_b
     holder = cluster.machines["n2"]
     (line,) = holder.states
     assert holder._is_counted_elsewhere(line, cluster.now)
-    line.taken_back_at = 1
+    line.withdrawal_index = 1
     assert not holder._is_counted_elsewhere(line, cluster.now)
     line.until[99] = cluster.now + SECOND
     assert holder._is_counted_elsewhere(line, cluster.now)

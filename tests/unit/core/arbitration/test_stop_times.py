@@ -31,5 +31,5 @@ def test_the_timeout_counts_wherever_it_stands(stop: str) -> None:
             f'<primitive id="a" class="ocf" provider="p" type="d"><operations>{stop}</operations></primitive>'
         )
     )
-    cib.touch()
+    cib.invalidate_caches()
     assert longest_stop_ms(cib) == stop_ms(cib, "a") == 300_000

@@ -64,10 +64,10 @@ def test_two_nodes_never_fence_each_other_and_never_both_take_over(arbiters: tup
     rows = 0
     for one, other in both_sides(arbiters, policy):
         rows += 1
-        assert not (one.lost.fence and other.lost.fence), (one, other)
-        assert not (one.lost.write and other.lost.write), (one, other)
-        assert not (one.settled.take_over and other.settled.take_over), (one, other)
-        assert not one.lost.take_over and not other.lost.take_over, "the other is not settled"
+        assert not (one.rights_while_lost.fence and other.rights_while_lost.fence), (one, other)
+        assert not (one.rights_while_lost.write and other.rights_while_lost.write), (one, other)
+        assert not (one.rights_after_fencing.take_over and other.rights_after_fencing.take_over), (one, other)
+        assert not one.rights_while_lost.take_over and not other.rights_while_lost.take_over, "the other is not settled"
     assert rows > 10
 
 
@@ -75,8 +75,8 @@ def test_two_nodes_never_fence_each_other_and_never_both_take_over(arbiters: tup
 def test_at_rest_one_side_keeps_at_most(arbiters: tuple[Arbiter, ...]) -> None:
     """With the policy stop, once both moments of thought are over."""
     for one, other in both_sides(arbiters, "stop"):
-        if not one.thinking and not other.thinking:
-            assert not (one.lost.keep and other.lost.keep), (one, other)
+        if not one.in_grace and not other.in_grace:
+            assert not (one.rights_while_lost.keep and other.rights_while_lost.keep), (one, other)
 
 
 @pytest.mark.parametrize("arbiters", [(GATE,), (LOCK, GATE), (GATE, HEALTH)], ids=lambda e: "+".join(a.name for a in e))
@@ -90,36 +90,38 @@ def test_an_objection_takes_all_rights_and_consent_gives_none(
     without = [arbiter for arbiter in arbiters if arbiter.nature is Nature.VOTE]
     for words in itertools.product(*(VERDICTS[arbiter.nature] for arbiter in answering_arbiters(arbiters))):
         row = decide(voters, arbiters, ("n1",), words, policy=policy)
-        granted = row.lost
+        granted = row.rights_while_lost
         vetoes = [word for arbiter, word in zip(arbiters, words, strict=True) if arbiter.nature is Nature.VETO]
         if set(vetoes) != {"clear"}:
             assert not (granted.keep or granted.fence or granted.write or granted.take_over or granted.quorate)
         else:
             votes_only = [w for a, w in zip(arbiters, words, strict=True) if a.nature is Nature.VOTE]
-            bare = decide(voters, without, ("n1",), votes_only, policy=policy).lost
+            bare = decide(voters, without, ("n1",), votes_only, policy=policy).rights_while_lost
             assert (bare.keep, bare.fence, bare.write) == (granted.keep, granted.fence, granted.write)
 
 
 def test_while_all_are_here_an_objection_changes_nothing() -> None:
     voters = electorate((GATE,))
     for word in VERDICTS[Nature.VETO]:
-        granted = decide(voters, (GATE,), ("n1", "n2"), (word,)).lost
+        granted = decide(voters, (GATE,), ("n1", "n2"), (word,)).rights_while_lost
         assert granted.keep and granted.fence and granted.write and granted.take_over
 
 
 def test_an_arbiter_that_is_down_costs_nothing_while_both_are_here_and_nothing_is_taken_over_without_it() -> None:
     voters = electorate((LOCK,))
-    assert decide(voters, (LOCK,), ("n1", "n2"), ("silent",)).lost.take_over
+    assert decide(voters, (LOCK,), ("n1", "n2"), ("silent",)).rights_while_lost.take_over
     alone = decide(voters, (LOCK,), ("n1",), ("silent",))
-    assert not (alone.lost.keep or alone.lost.fence or alone.settled.take_over)
+    assert not (alone.rights_while_lost.keep or alone.rights_while_lost.fence or alone.rights_after_fencing.take_over)
 
 
 def test_the_moment_of_thought_gives_the_right_to_keep_alone() -> None:
     for arbiters in VOTING:
         for row in decisions(electorate(arbiters), arbiters):
-            if row.lost.deliberating:
-                assert row.thinking and row.lost.keep
-                assert not (row.lost.fence or row.lost.write or row.lost.take_over)
+            if row.rights_while_lost.deliberating:
+                assert row.in_grace and row.rights_while_lost.keep
+                assert not (
+                    row.rights_while_lost.fence or row.rights_while_lost.write or row.rights_while_lost.take_over
+                )
 
 
 @pytest.mark.parametrize("size", [2, 4])
@@ -129,7 +131,7 @@ def test_a_tie_is_broken_for_one_side(size: int) -> None:
     for side in itertools.combinations(names, size // 2):
         other = [name for name in names if name not in side]
         one, two = decide(voters, (), side, ()), decide(voters, (), other, ())
-        assert one.lost.fence is ("n1" in side) and two.lost.fence is ("n1" not in side)
+        assert one.rights_while_lost.fence is ("n1" in side) and two.rights_while_lost.fence is ("n1" not in side)
 
 
 def test_what_a_side_does_is_a_code() -> None:

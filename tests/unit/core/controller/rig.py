@@ -74,7 +74,7 @@ class ControllerRig(Rig):
         self._view = 0
         self._index = 0
         self.trace: list[object] = []  # effects and entries in the order in which they were asked for
-        self._queue: deque[ev.Event | ev.Inner] = deque()
+        self._queue: deque[ev.Event | ev.InternalEvent] = deque()
         stored = ev.StoredState(promised=0, position=entries.Position(0, 0), cib=None)
         self.give(ev.Started(boot_id="boot-1", incarnation=7, stored=stored, wall=WALL))
 
@@ -85,7 +85,7 @@ class ControllerRig(Rig):
     def handle(self, event: ev.Routed) -> list[fx.Effect]:
         return [*self.fencer.handle(event, self.moment), *self.controller.handle(event, self.moment)]
 
-    def give(self, event: ev.Event | ev.Inner) -> list[fx.Effect]:
+    def give(self, event: ev.Event | ev.InternalEvent) -> list[fx.Effect]:
         """Run one event and all that follows from it inside the node; the effects for the driver."""
         start = len(self.effects)
         self._queue.append(event)
@@ -119,7 +119,7 @@ class ControllerRig(Rig):
             entry = self.transit.popleft()
             self._queue.extend(self._apply(entry, mine=True))
 
-    def _apply(self, entry: entries.Entry, mine: bool) -> list[ev.Inner]:
+    def _apply(self, entry: entries.Entry, mine: bool) -> list[ev.InternalEvent]:
         self._index += 1
         outcome = apply_entry(self.state, entry, Rules(feature_set="3.16.1", lineage_reached=True))
         if outcome.void:
@@ -213,7 +213,7 @@ class ControllerRig(Rig):
         """The same operation as one that is under way, as the scheduler marks it."""
         same = (action.node, action.resource, action.operation)
         key = next(key for key, one in self.state.pending.items() if (one.node, one.resource, one.operation) == same)
-        return msgspec.structs.replace(action, under_way=key)
+        return msgspec.structs.replace(action, in_flight_key=key)
 
     def agent_exits(self, rc: int = 0, **facts: object) -> list[fx.Effect]:
         """The last fence agent ends."""

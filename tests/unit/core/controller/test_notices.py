@@ -53,7 +53,7 @@ def came_to_pass(*results: tuple[str, str, int]) -> ControllerRig:
         rig.foreign(one)
         rig.foreign(result_of(one, rc=rc))
         if number == 1:
-            rig.state.owed.clear()
+            rig.state.owed_notices.clear()
     return rig
 
 
@@ -80,10 +80,10 @@ def test_a_new_dc_tells_what_the_former_one_did_not() -> None:
     assert first.parameters == {"ip": "10.0.0.1"} and first.meta["notify_promote_uname"] == "n2"
     assert first.key != second.key
     rig.result(first.key)
-    assert [notice.to for notice in rig.state.owed.values()] == [(("n3", "s"),)]
+    assert [notice.recipients for notice in rig.state.owed_notices.values()] == [(("n3", "s"),)]
     rig.result(second.key)
     rig.result(start.key)
-    assert rig.state.owed == {} and rig.controller.is_idle
+    assert rig.state.owed_notices == {} and rig.controller.is_idle
 
 
 def test_who_is_being_told_is_not_told_twice() -> None:
@@ -101,7 +101,7 @@ def test_what_the_graph_tells_itself_is_left_to_it() -> None:
     rig.foreign(request("promote", "n2"))
     rig.situation()
     rig.foreign(result_of(request("promote", "n2")))
-    promote = msgspec.structs.replace(operation(1, "promote", "s", "n2"), under_way="1:1:0:former")
+    promote = msgspec.structs.replace(operation(1, "promote", "s", "n2"), in_flight_key="1:1:0:former")
     news = operation(2, "notify", "s", "n3", CRM_meta_notify_type="post", CRM_meta_notify_operation="promote")
     rig.schedule(synapse(promote), synapse(news, 1))
     assert [(one.operation, one.node) for one in rig.requests()] == [("notify", "n3")]
@@ -126,19 +126,23 @@ def test_nobody_is_owed_anything_when_it_is_gone_or_nothing_happened() -> None:
     rig = promoted_elsewhere()
     rig.foreign(request("stop", "n3", "3:1:0:former", notify_stop_resource="s:1", notify_stop_uname="n3"))
     rig.foreign(result_of(request("stop", "n3", "3:1:0:former")))
-    assert [notice.to for notice in rig.state.owed.values()] == [(("n2", "s"),), (("n2", "s"),)]
+    assert [notice.recipients for notice in rig.state.owed_notices.values()] == [(("n2", "s"),), (("n2", "s"),)]
     rig.foreign(request("promote", "n2", "4:1:0:former"))
     rig.foreign(result_of(request("promote", "n2", "4:1:0:former"), rc=1))
-    assert len(rig.state.owed) == 2
+    assert len(rig.state.owed_notices) == 2
 
 
 def test_the_debt_travels_with_the_state_and_an_older_state_has_none() -> None:
     state = promoted_elsewhere().state
     again = ReplicatedState.decode(state.encode(), state.position)
-    assert again.owed == state.owed == {("n2", "s"): Notice(request("promote", "n2"), (("n2", "s"), ("n3", "s")))}
+    assert (
+        again.owed_notices
+        == state.owed_notices
+        == {("n2", "s"): Notice(request("promote", "n2"), (("n2", "s"), ("n3", "s")))}
+    )
     row = msgspec.msgpack.decode(state.encode())
     older = ReplicatedState.decode(msgspec.msgpack.encode(row[:6]), state.position)
-    assert older.owed == older.lives == {}
+    assert older.owed_notices == older.live_instances == {}
 
 
 def test_who_starts_while_another_is_promoted_is_told_too() -> None:
@@ -150,13 +154,13 @@ def test_who_starts_while_another_is_promoted_is_told_too() -> None:
         result = result_of(promote)
         for entry in (promote, start, result) if begun_before else (promote, result, start):
             rig.foreign(entry)
-        assert rig.state.owed["n2", "s"].to == (("n1", "s"), ("n2", "s"), ("n3", "s"))
+        assert rig.state.owed_notices["n2", "s"].recipients == (("n1", "s"), ("n2", "s"), ("n3", "s"))
 
 
 def test_who_starts_and_knows_of_the_promotion_is_not_told() -> None:
     rig = promoted_elsewhere()
     rig.foreign(request("start", "n1", "5:1:0:former", notify_promoted_uname="n2"))
-    assert rig.state.owed["n2", "s"].to == (("n2", "s"), ("n3", "s"))
+    assert rig.state.owed_notices["n2", "s"].recipients == (("n2", "s"), ("n3", "s"))
 
 
 def lost_under_another_dc(how: str) -> ControllerRig:
@@ -169,7 +173,7 @@ def lost_under_another_dc(how: str) -> ControllerRig:
         rig.foreign(result_of(request("start", node, f"{number}:1:0:former", **names)))
     rig.foreign(request("promote", "n2"))
     rig.foreign(result_of(request("promote", "n2")))
-    rig.state.owed.clear()  # all that is told
+    rig.state.owed_notices.clear()  # all that is told
     if how == "stopped":
         rig.foreign(request("stop", "n3", "9:1:0:former", notify="false"))
         rig.foreign(result_of(request("stop", "n3", "9:1:0:former", notify="false")))
@@ -187,34 +191,34 @@ def test_the_others_are_told_of_what_was_lost_with_a_fenced_node() -> None:
     assert (meta["notify_promoted_uname"], meta["notify_unpromoted_uname"]) == ("n2", "n1 n3")
     for one in rig.requests():
         rig.result(one.key)
-    assert rig.state.owed == {} and set(rig.state.lives) == {("n1", "s"), ("n3", "s")}
+    assert rig.state.owed_notices == {} and set(rig.state.live_instances) == {("n1", "s"), ("n3", "s")}
 
 
 def test_who_was_stopped_is_told_of_no_loss() -> None:
     rig = lost_under_another_dc("stopped")
-    assert [notice.to for notice in rig.state.owed.values()] == [(("n1", "s"),)]
+    assert [notice.recipients for notice in rig.state.owed_notices.values()] == [(("n1", "s"),)]
     again = ReplicatedState.decode(rig.state.encode(), rig.state.position)
-    assert again.lives == rig.state.lives and again.owed == rig.state.owed
+    assert again.live_instances == rig.state.live_instances and again.owed_notices == rig.state.owed_notices
 
 
 def test_a_promotion_that_only_a_probe_has_seen_is_told() -> None:
     """The manager of its node was killed in the middle of it."""
     rig = came_to_pass(("start", "n2", 0), ("start", "n3", 0), ("monitor", "n2", 8), ("monitor", "n2", 8))
-    (notice,) = rig.state.owed.values()
-    assert (notice.request.operation, notice.to) == ("promote", (("n2", "s"), ("n3", "s")))
+    (notice,) = rig.state.owed_notices.values()
+    assert (notice.request.operation, notice.recipients) == ("promote", (("n2", "s"), ("n3", "s")))
     assert (notice.request.meta["notify_promote_uname"], notice.request.meta["notify_promoted_uname"]) == ("n2", " ")
 
 
 def test_who_returns_and_a_promoted_one_are_introduced() -> None:
     """n3 counted as lost without fencing, and is back with what ran there; nobody knows whom it follows."""
     returned = [("start", "n2", 0), ("promote", "n2", 0), ("monitor", "n3", 0), ("monitor", "n3", 0)]
-    ((about, notice),) = came_to_pass(*returned).state.owed.items()
-    assert (about, notice.request.operation, notice.to) == (("n2", "s"), "promote", (("n3", "s"),))
+    ((about, notice),) = came_to_pass(*returned).state.owed_notices.items()
+    assert (about, notice.request.operation, notice.recipients) == (("n2", "s"), "promote", (("n3", "s"),))
 
 
 def test_two_promoted_ones_are_introduced_to_each_other() -> None:
     rig = came_to_pass(("promote", "n2", 0), ("start", "n3", 0), ("monitor", "n1", 8), ("monitor", "n1", 8))
-    assert {about: notice.to for about, notice in rig.state.owed.items()} == {
+    assert {about: notice.recipients for about, notice in rig.state.owed_notices.items()} == {
         ("n1", "s"): (("n1", "s"), ("n2", "s"), ("n3", "s")),
         ("n2", "s"): (("n1", "s"),),
     }
@@ -255,9 +259,9 @@ def test_who_followed_one_that_is_demoted_hears_who_stays_promoted() -> None:
     assert {(one.meta["notify_promote_resource"], one.meta["notify_promote_uname"]) for one in last} == {("s:1", "n2")}
     for one in last:
         rig.result(one.key)
-    assert rig.state.owed == {} and rig.controller.is_idle
+    assert rig.state.owed_notices == {} and rig.controller.is_idle
 
 
 def test_who_is_promoted_next_is_news_enough() -> None:
     rig = demoted(notify_promote_resource="s:0", notify_promote_uname="n1")
-    assert rig.state.owed == {} and rig.controller.is_idle
+    assert rig.state.owed_notices == {} and rig.controller.is_idle

@@ -7,7 +7,7 @@ import msgspec
 from quorate.core import effects as fx
 from quorate.core.replication.state import FenceState
 from quorate.model import entries
-from quorate.model.cib.holdings import AWAITED
+from quorate.model.cib.holdings import RETURN_AWAITED_ATTRIBUTE
 from quorate.model.cib.status import find_node_state
 from quorate.model.messages import protocol
 from tests.build import device
@@ -30,7 +30,7 @@ def is_awaited(rig: ControllerRig) -> bool:
     """As the scheduler was told last."""
     cib = next(effect.cib for effect in reversed(rig.effects) if isinstance(effect, fx.RunScheduler))
     state = find_node_state(cib, "n3")
-    return state is not None and state.get(AWAITED) is not None
+    return state is not None and state.get(RETURN_AWAITED_ATTRIBUTE) is not None
 
 
 def is_fenced(rig: ControllerRig) -> bool:

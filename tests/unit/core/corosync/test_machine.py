@@ -6,11 +6,11 @@ from quorate.core import engine
 from quorate.core.corosync import messages as packets
 from quorate.core.corosync.interface import (
     CorosyncFound,
+    CorosyncLost,
     Drained,
     Effect,
     Event,
     JoinGroup,
-    Lost,
     ManagerRequest,
     MembersChanged,
     Multicast,
@@ -24,7 +24,7 @@ from quorate.core.corosync.interface import (
     TotemChanged,
 )
 from quorate.core.corosync.machine import CorosyncGroup
-from quorate.core.corosync.send_queue import MESSAGE_BYTES, Outgoing
+from quorate.core.corosync.send_queue import MESSAGE_BYTES, SendQueue
 from quorate.model.engine import group
 from quorate.model.ids import SECOND, NodeId, ViewId
 from tests.rig import Rig
@@ -192,7 +192,7 @@ def test_corosyncs_death_is_told_and_begins_anew() -> None:
     one.does(quorum())
     one.back()
     one.does(ManagerRequest(request=group.Submit(token=1, payload=b"x")))
-    one.does(Lost(cause="gone"))
+    one.does(CorosyncLost(cause="gone"))
     assert one.lost() == [(1, "view-change")] and isinstance(one.told[-1], group.EngineGone)
     one.does(ManagerRequest(request=group.Submit(token=2, payload=b"y")))
     assert one.lost()[-1] == (2, "left")
@@ -237,7 +237,7 @@ def test_garbage_is_survived() -> None:
 
 
 def test_long_submissions_are_cut_and_small_ones_travel_together() -> None:
-    outgoing = Outgoing()
+    outgoing = SendQueue()
     outgoing.put(1, bytes(3 * MESSAGE_BYTES))
     for token in range(2, 30):
         outgoing.put(token, b"small")

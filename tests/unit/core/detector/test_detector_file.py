@@ -113,19 +113,19 @@ def seen() -> Observation:
             ),
         ),
         addresses=(AddressObservation(address="192.0.2.100", macs=frozenset({"52:54:00:00:00:02"})),),
-        failures=(ProbeFailure(subject="n2/dc", what='said "no"\n| twice'),),
+        failures=(ProbeFailure(subject="n2/dc", problem='said "no"\n| twice'),),
     )
 
 
 def test_the_same_is_told_in_each_form() -> None:
     findings = check_observation(seen())
-    assert report.text(findings, seen()).splitlines()[0] == "SPLIT BRAIN"
-    told = json.loads(report.as_json(findings, seen()))
+    assert report.format_text(findings, seen()).splitlines()[0] == "SPLIT BRAIN"
+    told = json.loads(report.format_json(findings, seen()))
     assert (told["state"], told["exit_code"]) == ("split-brain", 2)
     assert [f["code"] for f in told["findings"]] == ["split-brain", "look-failed"]
-    line = report.plugin(findings, seen())
+    line = report.format_plugin_line(findings, seen())
     assert line.startswith("DETECT CRITICAL - split-brain: n2 holds") and "\n" not in line and line.count("|") == 1
-    metrics = report.metrics(findings, seen(), 1_700_000_000)
+    metrics = report.format_metrics(findings, seen(), 1_700_000_000)
     assert "quorate_detect_state 2\n" in metrics
     assert 'quorate_detect_address_held{address="192.0.2.100",node="n2"} 1\n' in metrics
     assert 'quorate_detect_node_alive{node="n2"} NaN\n' in metrics
@@ -147,7 +147,7 @@ class Looks:
         services = {"web": web or Truth.YES}
         nodes = (msgspec.structs.replace(there.nodes[0], services=services), there.nodes[1])
         addresses = there.addresses if web is not None else ()
-        return ProbeRound(seen=Observation(nodes=nodes, addresses=addresses), mismatches=())
+        return ProbeRound(observation=Observation(nodes=nodes, addresses=addresses), mismatches=())
 
 
 def run(monkeypatch: pytest.MonkeyPatch, path: Path, looks: Looks, *more: str) -> tuple[int, list[str]]:

@@ -8,8 +8,8 @@ import pytest
 
 from quorate.core.detector import (
     AddressObservation,
-    Confirmation,
-    Judgement,
+    DetectorFinding,
+    FindingDebouncer,
     NodeObservation,
     Observation,
     PluginState,
@@ -17,7 +17,7 @@ from quorate.core.detector import (
     Role,
     Truth,
     check_observation,
-    worst,
+    worst_state,
 )
 
 VIP = "192.0.2.100"
@@ -81,7 +81,7 @@ def test_two_cards_of_one_machine_are_no_duplicate() -> None:
 def test_nobody_holds_it_when_nobody_answers_or_all_say_so() -> None:
     assert codes() == ["nobody-holds"]
     both = {"holds": {VIP: NO}}
-    unasked = AddressObservation(address=VIP, could_ask=False)
+    unasked = AddressObservation(address=VIP, was_probed=False)
     all_say = Observation(
         nodes=(node("n1", Role.PRIMARY, MAC1, **both), node("n2", Role.STANDBY, MAC2, **both)),  # type: ignore[arg-type]
         addresses=(unasked,),
@@ -101,8 +101,8 @@ def test_two_dcs_and_two_holders_of_a_lock() -> None:
 
 
 def test_a_look_that_failed_is_never_all_well() -> None:
-    seen = Observation(nodes=(), addresses=(), failures=(ProbeFailure(subject="n1", what="no"),))
-    assert worst(check_observation(seen)) is PluginState.UNKNOWN
+    seen = Observation(nodes=(), addresses=(), failures=(ProbeFailure(subject="n1", problem="no"),))
+    assert worst_state(check_observation(seen)) is PluginState.UNKNOWN
 
 
 def test_an_address_may_have_its_own_primary() -> None:
@@ -130,8 +130,8 @@ def test_every_combination_of_two_nodes() -> None:
     assert count == 3**5 * 4
 
 
-SPLIT = Judgement(state=PluginState.SPLIT_BRAIN, code="split-brain", subject=VIP, what="x")
-NOBODY = Judgement(state=PluginState.WARNING, code="nobody-holds", subject=VIP, what="y")
+SPLIT = DetectorFinding(state=PluginState.SPLIT_BRAIN, code="split-brain", subject=VIP, problem="x")
+NOBODY = DetectorFinding(state=PluginState.WARNING, code="nobody-holds", subject=VIP, problem="y")
 
 
 @pytest.mark.parametrize(
@@ -149,9 +149,9 @@ NOBODY = Judgement(state=PluginState.WARNING, code="nobody-holds", subject=VIP, 
     ],
 )
 def test_what_is_told_changes_when_it_is_confirmed(
-    looks: list[list[Judgement]], told: list[Judgement], is_waiting: bool
+    looks: list[list[DetectorFinding]], told: list[DetectorFinding], is_waiting: bool
 ) -> None:
-    confirmation = Confirmation(2)
+    confirmation = FindingDebouncer(2)
     for findings in looks:
         confirmation.add_round(findings)
     assert (list(confirmation.confirmed_findings), confirmation.is_waiting) == (told, is_waiting)
@@ -167,4 +167,4 @@ def test_what_is_told_changes_when_it_is_confirmed(
     ],
 )
 def test_the_worst_state_of_all_judgements_counts(states: list[PluginState], expected: PluginState) -> None:
-    assert worst([Judgement(state=state, code="x", subject="", what="") for state in states]) is expected
+    assert worst_state([DetectorFinding(state=state, code="x", subject="", problem="") for state in states]) is expected

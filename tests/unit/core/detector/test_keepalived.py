@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.core.detector.keepalived import compare, primaries
-from quorate.model.files.keepalived import Include, KeepalivedConf, parse
+from quorate.core.detector.keepalived import check_configurations, primaries
+from quorate.model.files.keepalived import IncludeReader, KeepalivedConf, parse
 from quorate.model.sentences import say
 from quorate.model.words import in_words
 
@@ -98,12 +98,12 @@ def test_what_is_included_stands_in_the_place_of_its_include() -> None:
 def test_a_mistake_in_an_included_file_names_that_file() -> None:
     read = parse("vrrp_instance a {\ninclude bad\n}\n", file="top", include=included)
     assert [(problem.file, problem.line) for problem in read.problems] == [("bad", 2), ("top", 1)]
-    [finding, _] = compare({"n1": read})
-    assert in_words(finding.what).startswith("bad of n1, line 2: virtual_router_id 300")
+    [finding, _] = check_configurations({"n1": read})
+    assert in_words(finding.problem).startswith("bad of n1, line 2: virtual_router_id 300")
 
 
 def test_an_include_that_cannot_be_followed_is_told() -> None:
-    def problems(text: str, include: Include | None = included) -> list[str]:
+    def problems(text: str, include: IncludeReader | None = included) -> list[str]:
         return [
             in_words(problem.what).partition(":")[0] for problem in parse(text, file="top", include=include).problems
         ]
@@ -114,7 +114,7 @@ def test_an_include_that_cannot_be_followed_is_told() -> None:
 
 
 def both(one: str, other: str) -> list[str]:
-    return [finding.code for finding in compare({"n1": parse(one, "n1"), "n2": parse(other, "n2")})]
+    return [finding.code for finding in check_configurations({"n1": parse(one, "n1"), "n2": parse(other, "n2")})]
 
 
 def test_files_that_match_have_no_findings() -> None:
@@ -153,11 +153,13 @@ def test_one_id_for_two_services_of_a_network() -> None:
     other = FILE.replace("vrrp_instance web", "vrrp_instance mail").replace(".100/", ".200/").replace("::100", "::200")
     assert both(FILE, other) == ["router-id-clash"]
     twice = FILE + other
-    assert [f.code for f in compare({"n1": parse(twice, "n1")})] == ["router-id-twice"]
+    assert [f.code for f in check_configurations({"n1": parse(twice, "n1")})] == ["router-id-twice"]
 
 
 def test_no_secret_is_shown() -> None:
-    findings = compare({"n1": parse(FILE, "n1"), "n2": parse(FILE.replace("secret1234", "hush5678"), "n2")})
+    findings = check_configurations(
+        {"n1": parse(FILE, "n1"), "n2": parse(FILE.replace("secret1234", "hush5678"), "n2")}
+    )
     assert findings and not any(secret in str(findings) for secret in ("secret12", "hush5678"))
 
 

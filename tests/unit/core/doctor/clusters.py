@@ -117,13 +117,13 @@ def started(name: str) -> str:
 
 
 def tried(**nodes: FencingAttempts) -> dict[str, FencingAttempts]:
-    good = FencingAttempts(worked_at=NOW - DAY, device="power")
+    good = FencingAttempts(succeeded_at=NOW - DAY, device="power")
     return {"n1": good, "n2": good, "n3": good} | nodes
 
 
 def status(**changes: object) -> protocol.StatusReply:
     nodes = tuple(
-        protocol.NodeFacts(
+        protocol.NodeInfo(
             id=number, name=f"n{number}", in_view=True, manager=True, synced=True, boot_id="", feature_set="", votes=1
         )
         for number in (1, 2)
@@ -144,7 +144,7 @@ def facts(text: str = SETTINGS, configuration: Cib | None = None, **changes: obj
         settings=Settings.parse(text, "quorate.toml"),
         cib=configuration or pair_cib(POWER, WEB, status=started("power")),
         now=NOW,
-        tried=tried(),
+        fencing_attempts=tried(),
         running=Running(status=status()),
     )
     return msgspec.structs.replace(found, **changes)  # type: ignore[arg-type]

@@ -47,7 +47,7 @@ def running(*where: tuple[str, str], count: int = 4, constraints: str = "", **op
 
 def status(count: int = 4, up: tuple[str, ...] = NAMES, *, granted: int = 0, arbiters: int = 0) -> protocol.StatusReply:
     nodes = tuple(
-        protocol.NodeFacts(
+        protocol.NodeInfo(
             id=number,
             name=name,
             in_view=name in up,

@@ -4,7 +4,13 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.core.doctor.dependencies import DeviceDependency, EarlyStart, device_dependencies, findings, started_early
+from quorate.core.doctor.dependencies import (
+    DeviceDependency,
+    EarlyStart,
+    device_dependencies,
+    find_early_starts,
+    findings,
+)
 
 from .bonds_helpers import colocation, heartbeat, order
 from .clusters import POWER, facts, pair_cib, service, started
@@ -34,7 +40,7 @@ VM = service("vm")
 )
 def test_a_service_needs_no_fence_device(constraint: str, by: str) -> None:
     assert device_dependencies(pair_cib(POWER, VM, constraints=constraint)) == (
-        (DeviceDependency(by=by, service="vm", device="power"),) if by else ()
+        (DeviceDependency(source_id=by, service="vm", device="power"),) if by else ()
     )
 
 
@@ -63,13 +69,13 @@ MYSQL = heartbeat("db", "mysql", datadir="/srv/db/mysql", config="/etc/my.cnf")
     ],
 )
 def test_data_on_a_file_system_wait_until_it_is_mounted(resources: str, constraints: str, early: bool) -> None:
-    found = started_early(pair_cib(POWER, resources, constraints=constraints))
+    found = find_early_starts(pair_cib(POWER, resources, constraints=constraints))
     assert found == ((EarlyStart(service="db", disk="fs", path="/srv/db/mysql"),) if early else ())
 
 
 def test_a_file_system_within_another_one_waits_for_it_and_data_for_the_nearest() -> None:
     inner = heartbeat("inner", "Filesystem", device="/dev/sdb", directory="/srv/db/mysql")
-    assert started_early(pair_cib(DATA, inner, MYSQL)) == (
+    assert find_early_starts(pair_cib(DATA, inner, MYSQL)) == (
         EarlyStart(service="inner", disk="fs", path="/srv/db/mysql"),
         EarlyStart(service="db", disk="inner", path="/srv/db/mysql"),
     )

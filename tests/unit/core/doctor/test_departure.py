@@ -6,7 +6,7 @@ import msgspec
 import pytest
 from lxml import etree
 
-from quorate.core.doctor import cost_of_leaving, services_lost_by_standby
+from quorate.core.doctor import impact_of_leaving, services_lost_by_standby
 from quorate.model.messages import protocol
 from quorate.model.sentences import say
 from quorate.model.settings import Settings
@@ -19,34 +19,34 @@ WEB, DB = ("web", "n1"), ("db", "n4")
 
 
 def test_one_of_a_healthy_cluster_costs_nothing() -> None:
-    cost = cost_of_leaving(running(WEB, DB), status(), Settings.parse(FOUR, "f"), ["n1"], NOW)
+    cost = impact_of_leaving(running(WEB, DB), status(), Settings.parse(FOUR, "f"), ["n1"], NOW)
     assert cost.is_harmless and cost.members == 3
 
 
 @pytest.mark.parametrize("text", [FOUR, None])
 def test_two_of_four_take_quorum_and_all_services_with_them(text: str | None) -> None:
     settings = Settings.parse(text, "f") if text else None
-    cost = cost_of_leaving(running(WEB, DB), status(), settings, ["n1", "n2"], NOW)
+    cost = impact_of_leaving(running(WEB, DB), status(), settings, ["n1", "n2"], NOW)
     assert in_words(cost.message) == "after this 2 of 4 nodes are left: no quorum; web and db stop"
 
 
 def test_a_policy_that_lets_services_go_on_costs_quorum_alone() -> None:
     cib = running(WEB, DB, no_quorum_policy="ignore")
-    cost = cost_of_leaving(cib, status(), Settings.parse(FOUR, "f"), ["n2", "n3"], NOW)
+    cost = impact_of_leaving(cib, status(), Settings.parse(FOUR, "f"), ["n2", "n3"], NOW)
     assert in_words(cost.message) == "after this 2 of 4 nodes are left: no quorum"
 
 
 def test_in_maintenance_mode_nothing_is_lost() -> None:
     cib = running(WEB, DB, maintenance_mode="true")
-    assert cost_of_leaving(cib, status(), Settings.parse(FOUR, "f"), ["n1", "n2", "n3"], NOW).is_harmless
-    assert cost_of_leaving(cib, status(), Settings.parse(FOUR, "f"), NAMES, NOW).is_harmless
+    assert impact_of_leaving(cib, status(), Settings.parse(FOUR, "f"), ["n1", "n2", "n3"], NOW).is_harmless
+    assert impact_of_leaving(cib, status(), Settings.parse(FOUR, "f"), NAMES, NOW).is_harmless
 
 
 def test_one_of_two_costs_nothing_and_the_last_one_all() -> None:
     settings, cib = Settings.parse(SETTINGS, "f"), running(WEB, count=2)
-    assert cost_of_leaving(cib, status(2), settings, ["n1"], NOW).is_harmless
+    assert impact_of_leaving(cib, status(2), settings, ["n1"], NOW).is_harmless
     assert (
-        in_words(cost_of_leaving(cib, status(2), settings, ["n1", "n2"], NOW).message)
+        in_words(impact_of_leaving(cib, status(2), settings, ["n1", "n2"], NOW).message)
         == "after this no node is left: web stops"
     )
 
@@ -54,7 +54,7 @@ def test_one_of_two_costs_nothing_and_the_last_one_all() -> None:
 def test_an_arbiters_vote_counts() -> None:
     """Two nodes and a lock service: whoever has its grant goes on alone."""
     settings, cib = Settings.parse(SETTINGS.replace("two_node = true", "") + LOCK, "f"), running(WEB, count=2)
-    assert cost_of_leaving(cib, status(2, granted=1, arbiters=1), settings, ["n1"], NOW).is_harmless
+    assert impact_of_leaving(cib, status(2, granted=1, arbiters=1), settings, ["n1"], NOW).is_harmless
 
 
 def asked(**last: str) -> protocol.StatusReply:
@@ -69,7 +69,7 @@ def asked(**last: str) -> protocol.StatusReply:
 def test_a_free_arbiter_gives_its_vote_to_who_is_left(last: str) -> None:
     settings, cib = Settings.parse(SETTINGS.replace("two_node = true", "") + LOCK, "f"), running(WEB, count=2)
     for chosen in (settings, None):  # None: a user who may not read the file
-        cost = cost_of_leaving(cib, asked(office=last), chosen, ["n1"], NOW)
+        cost = impact_of_leaving(cib, asked(office=last), chosen, ["n1"], NOW)
         assert cost.is_harmless and cost.arbiters == ("office",)
         assert in_words(cost.message) == "after this 1 of 2 nodes is left; quorum is kept with the vote of office"
 
@@ -77,13 +77,13 @@ def test_a_free_arbiter_gives_its_vote_to_who_is_left(last: str) -> None:
 @pytest.mark.parametrize(("last", "silent"), [("silent", ()), ("stale", ()), ("held", ()), ("free", ("office",))])
 def test_an_arbiter_that_does_not_help_keeps_no_quorum(last: str, silent: tuple[str, ...]) -> None:
     settings, cib = Settings.parse(SETTINGS.replace("two_node = true", "") + LOCK, "f"), running(WEB, count=2)
-    cost = cost_of_leaving(cib, asked(office=last), settings, ["n1"], NOW, silent=silent)
+    cost = impact_of_leaving(cib, asked(office=last), settings, ["n1"], NOW, silent_arbiters=silent)
     assert in_words(cost.message) == "after this 1 of 2 nodes is left: no quorum; web stops" and not cost.arbiters
 
 
 def test_an_arbiter_that_nobody_needs_is_not_named() -> None:
     settings, cib = Settings.parse(FOUR + LOCK, "f"), running(WEB, DB)
-    cost = cost_of_leaving(
+    cost = impact_of_leaving(
         cib, msgspec.structs.replace(status(arbiters=1), arbiters=asked(office="free").arbiters), settings, ["n2"], NOW
     )
     assert cost.is_harmless and not cost.arbiters
@@ -92,7 +92,7 @@ def test_an_arbiter_that_nobody_needs_is_not_named() -> None:
 def test_a_service_that_only_one_node_may_run() -> None:
     bans = "".join(f'<rsc_location id="b{n}" rsc="web" node="n{n}" score="-INFINITY"/>' for n in (2, 3, 4))
     cib = running(WEB, DB, constraints=bans)
-    assert cost_of_leaving(cib, status(), Settings.parse(FOUR, "f"), ["n1"], NOW).losses == say(
+    assert impact_of_leaving(cib, status(), Settings.parse(FOUR, "f"), ["n1"], NOW).losses == say(
         "doctor.services-stop", services=("web",)
     )
     assert services_lost_by_standby(cib, ["n1"], NOW) == ("web",)

@@ -3,25 +3,29 @@
 from __future__ import annotations
 
 from quorate.model.sentences import say
-from quorate.model.state.drills import Drill, DrillRecord, Lack, ServiceCheck
+from quorate.model.state.drills import Drill, DrillRecord, ReadinessProblem, ServiceCheck
 from quorate.model.words import in_words
 
 from .clusters import DAY, NOW, codes, diagnosed, facts
 
-LACK = Lack(node="n1", services=("web",), severity="error", said=say("drill.no-user", name="www", reference="n2"))
+LACK = ReadinessProblem(
+    node="n1", services=("web",), severity="error", said=say("drill.no-user", name="www", reference="n2")
+)
 
 
 def record(*, checked_at: int = NOW, drilled_at: int = NOW, service: str = "web", outcome: str = "done") -> DrillRecord:
-    drill = Drill(id="d", service=service, at=drilled_at, by="root", is_hard=False, version="0.1.0", outcome=outcome)
+    drill = Drill(id="d", service=service, at=drilled_at, user="root", is_hard=False, version="0.1.0", outcome=outcome)
     return DrillRecord(
-        checks=(ServiceCheck(service=service, at=checked_at, nodes=("n1", "n2"), lacks=(LACK,)),), drills=(drill,)
+        checks=(ServiceCheck(service=service, at=checked_at, nodes=("n1", "n2"), problems=(LACK,)),), drills=(drill,)
     )
 
 
 def test_what_a_check_has_found_is_told_for_a_month() -> None:
     (finding,) = diagnosed(facts(drills=record())).findings
     assert finding.code == "cannot-take-over"
-    assert "n1 could not take over web" in in_words(finding.what) and "there is no user www" in in_words(finding.what)
+    assert "n1 could not take over web" in in_words(finding.problem) and "there is no user www" in in_words(
+        finding.problem
+    )
     assert codes(facts(drills=record(checked_at=NOW - 31 * DAY))) == []
 
 

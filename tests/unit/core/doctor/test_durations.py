@@ -7,7 +7,15 @@ import pytest
 from quorate.core.doctor import examine
 from quorate.core.doctor.operation_timeouts import timeout_mismatches
 from quorate.model.cib import Cib
-from quorate.model.state.durations import ActionStats, key, merge_durations, parse, render, with_run, with_timeout
+from quorate.model.state.durations import (
+    ActionStats,
+    action_key,
+    encode_durations,
+    merge_durations,
+    parse,
+    with_run,
+    with_timeout,
+)
 
 from .clusters import facts
 
@@ -23,8 +31,8 @@ DOCUMENT = (
 
 def lines(**took: ActionStats) -> list[str]:
     names = {"start": ("start", 0), "stop": ("stop", 0), "monitor": ("monitor", 10_000), "deep": ("monitor", 60_000)}
-    found = {key("db:0", *names[name]): each for name, each in took.items()}
-    return [each.line for each in timeout_mismatches(Cib.parse(DOCUMENT.encode()), found)]
+    found = {action_key("db:0", *names[name]): each for name, each in took.items()}
+    return [each.fix_command for each in timeout_mismatches(Cib.parse(DOCUMENT.encode()), found)]
 
 
 @pytest.mark.parametrize(
@@ -38,11 +46,11 @@ def lines(**took: ActionStats) -> list[str]:
         ),  # 20 s by default
         ({"monitor": ActionStats(runs=900, longest_ms=15_000)}, ["crm configure set db.monitor.10s.timeout 60s"]),
         # a monitor that takes a moment, and hung once
-        ({"monitor": ActionStats(runs=900, longest_ms=300, cut_off=1, cut_off_ms=20_000)}, []),
+        ({"monitor": ActionStats(runs=900, longest_ms=300, timeouts=1, longest_timeout_ms=20_000)}, []),
         # a start that has never ended in time
-        ({"start": ActionStats(cut_off=4, cut_off_ms=60_000)}, ["crm configure set db.start.timeout 180s"]),
+        ({"start": ActionStats(timeouts=4, longest_timeout_ms=60_000)}, ["crm configure set db.start.timeout 180s"]),
         # it was given more time since
-        ({"start": ActionStats(cut_off=4, cut_off_ms=30_000)}, []),
+        ({"start": ActionStats(timeouts=4, longest_timeout_ms=30_000)}, []),
         ({"deep": ActionStats(runs=900, longest_ms=900)}, ["crm configure set db.monitor.60s.timeout 90s"]),
         ({"deep": ActionStats(runs=2, longest_ms=900)}, []),  # too few to say it
         ({"deep": ActionStats(runs=900, longest_ms=900_000)}, []),  # it is needed
@@ -64,11 +72,11 @@ def test_a_time_out_of_a_template_is_changed_there() -> None:
     """It must fit all resources that have it."""
     cib = Cib.parse(DOCUMENT.replace(DB, SHARED).encode())
     took = {
-        key(name, "monitor", 10_000): ActionStats(runs=9, longest_ms=ms)
+        action_key(name, "monitor", 10_000): ActionStats(runs=9, longest_ms=ms)
         for name, ms in (("one", 15_000), ("two", 19_000))
     }
-    took |= {key(name, "start"): ActionStats(runs=9, longest_ms=19_000) for name in ("one", "two")}
-    took |= {key("one", "monitor", 60_000): ActionStats(runs=900, longest_ms=900)}
+    took |= {action_key(name, "start"): ActionStats(runs=9, longest_ms=19_000) for name in ("one", "two")}
+    took |= {action_key("one", "monitor", 60_000): ActionStats(runs=900, longest_ms=900)}
     (finding,) = (
         each for each in examine(facts(configuration=cib, took=took)).findings if each.code == "timeout-short"
     )
@@ -77,17 +85,17 @@ def test_a_time_out_of_a_template_is_changed_there() -> None:
         "crm configure set base.monitor.10s.timeout 60s",
         "crm configure set two.start.timeout 60s",
     )
-    assert [each.line for each in timeout_mismatches(cib, took) if not each.is_short] == [
+    assert [each.fix_command for each in timeout_mismatches(cib, took) if not each.is_short] == [
         "crm configure set base.monitor.60s.timeout 90s"
     ]
-    took |= {key("two", "monitor", 60_000): ActionStats(runs=900, longest_ms=900_000)}  # it needs the long time
+    took |= {action_key("two", "monitor", 60_000): ActionStats(runs=900, longest_ms=900_000)}  # it needs the long time
     assert [each for each in timeout_mismatches(cib, took) if not each.is_short] == []
 
 
 def test_the_doctor_says_it_with_the_commands() -> None:
     took = {
-        key("db", "stop"): ActionStats(runs=1, longest_ms=15_000),
-        key("db", "monitor", 60_000): ActionStats(runs=99, longest_ms=10),
+        action_key("db", "stop"): ActionStats(runs=1, longest_ms=15_000),
+        action_key("db", "monitor", 60_000): ActionStats(runs=99, longest_ms=10),
     }
     found = examine(facts(configuration=Cib.parse(DOCUMENT.encode()), took=took)).findings
     assert {each.code: each.lines for each in found if each.code.startswith("timeout-")} == {
@@ -103,12 +111,12 @@ def test_what_is_kept_of_many_runs() -> None:
     assert took == ActionStats(runs=3, longest_ms=900, at=86_400)
     assert with_run(took, 100, 92 * 86_400).longest_ms == 100  # a longest run of three months ago counts no more
     assert with_timeout(with_timeout(took, 20_000), 10_000) == ActionStats(
-        runs=3, longest_ms=900, at=86_400, cut_off=2, cut_off_ms=20_000
+        runs=3, longest_ms=900, at=86_400, timeouts=2, longest_timeout_ms=20_000
     )
 
 
 def test_the_file_of_durations_is_read_back_and_merged() -> None:
-    found = {key("db", "start"): ActionStats(runs=1, longest_ms=5, at=7)}
-    assert parse(render(found)) == found
+    found = {action_key("db", "start"): ActionStats(runs=1, longest_ms=5, at=7)}
+    assert parse(encode_durations(found)) == found
     assert parse(b"?") == parse(b"[]") == {}
-    assert merge_durations(found, found) == {key("db", "start"): ActionStats(runs=2, longest_ms=5, at=7)}
+    assert merge_durations(found, found) == {action_key("db", "start"): ActionStats(runs=2, longest_ms=5, at=7)}

@@ -25,7 +25,7 @@ from quorate.core.doctor import (
 )
 from quorate.model.cib import Cib
 from quorate.model.messages import peer_requests
-from quorate.model.messages.protocol import LinkState, NodeFacts, Trouble, Waiting
+from quorate.model.messages.protocol import LinkState, NetworkProblem, NodeInfo, WaitReason
 from quorate.model.sentences import say, with_remedy
 from quorate.model.settings import Settings
 from quorate.model.state import left_running
@@ -68,7 +68,7 @@ def cards(one: str, other: str, carrier: str = "eth0") -> MachineFacts:
         "10.0.0.1": NetworkInterface(interface="a", network=one, carrier="eth0"),
         "10.0.1.1": NetworkInterface(interface="b", network=other, carrier=carrier),
     }
-    return MachineFacts(cards=own)
+    return MachineFacts(interfaces=own)
 
 
 def running(**changes: object) -> Running:
@@ -102,7 +102,7 @@ def placed(constraints: str, inside: str = "") -> Facts:
 
 
 INTERLEAVED = '<meta_attributes id="i{0}"><nvpair id="iv{0}" name="interleave" value="true"/></meta_attributes>'
-TOOK_4_S = tried(n2=FencingAttempts(worked_at=NOW - DAY, took_s=4))
+TOOK_4_S = tried(n2=FencingAttempts(succeeded_at=NOW - DAY, took_s=4))
 MATTERS = WEB.replace(
     "</primitive>", '<meta_attributes id="m"><nvpair id="p" name="priority" value="1"/></meta_attributes></primitive>'
 )
@@ -162,17 +162,17 @@ BITES: list[tuple[str, Severity, Facts]] = [
         W,
         facts(configuration=pair_cib(device("p", "fence_apc", pcmk_host_list="n1 n2 n9"), status=started("p"))),
     ),
-    ("fencing-failed", U, facts(tried=tried(n2=FencingAttempts(worked_at=NOW - 2 * DAY, failed_at=NOW - DAY)))),
+    ("fencing-failed", U, facts(tried=tried(n2=FencingAttempts(succeeded_at=NOW - 2 * DAY, failed_at=NOW - DAY)))),
     ("fencing-untested", W, facts(tried=tried(n2=FencingAttempts()))),
     ("fencing-untested", W, facts(tried={})),
     ("address-twice", U, facts(configuration=pair_cib(POWER, *ADDRESSES, status=started("power")))),
     ("needs-dlm", U, facts(configuration=pair_cib(POWER, WEB.replace("IPaddr2", "controld"), status=started("power")))),
     ("needs-dlm", W, facts(configuration=pair_cib(POWER, WEB.replace("IPaddr2", "lvmlockd"), status=started("power")))),
-    ("fencing-test-old", A, facts(tried=tried(n1=FencingAttempts(worked_at=NOW - 200 * DAY)))),
+    ("fencing-test-old", A, facts(tried=tried(n1=FencingAttempts(succeeded_at=NOW - 200 * DAY)))),
     (
         "head-start-short",
         W,
-        facts(tried=tried(n2=FencingAttempts(worked_at=NOW - DAY, took_s=9))),
+        facts(tried=tried(n2=FencingAttempts(succeeded_at=NOW - DAY, took_s=9))),
     ),  # and nobody remembers it
     ("head-start-short", W, facts(configuration=delayed("5s"), tried={})),  # each waits as long as the other
     ("head-start-short", W, facts(configuration=delayed("n1:5s;n2:1s"), tried=TOOK_4_S)),
@@ -253,7 +253,7 @@ BITES: list[tuple[str, Severity, Facts]] = [
             running=running(
                 nodes=(
                     *status().nodes[:1],
-                    NodeFacts(
+                    NodeInfo(
                         id=2, name="n2", in_view=False, manager=False, synced=False, boot_id="", feature_set="", votes=1
                     ),
                 )
@@ -263,9 +263,9 @@ BITES: list[tuple[str, Severity, Facts]] = [
     (
         "waiting",
         U,
-        facts(running=running(waiting=(Waiting(code="nodes", text="WAITING FOR n2. Start it", stops_all=True),))),
+        facts(running=running(waiting=(WaitReason(code="nodes", text="WAITING FOR n2. Start it", stops_all=True),))),
     ),
-    ("waiting", W, facts(running=running(waiting=(Waiting(code="engine", text="n2 answers"),)))),
+    ("waiting", W, facts(running=running(waiting=(WaitReason(code="engine", text="n2 answers"),)))),
     (
         "left-running",
         W,
@@ -284,7 +284,7 @@ BITES: list[tuple[str, Severity, Facts]] = [
         U,
         facts(
             configuration=pair_cib(POWER, WEB, FAR, status=started("power")),
-            running=running(nodes=(*status().nodes[:1], replace(status().nodes[1], knows_remotes=False))),
+            running=running(nodes=(*status().nodes[:1], replace(status().nodes[1], supports_remotes=False))),
         ),
     ),
     (
@@ -292,7 +292,9 @@ BITES: list[tuple[str, Severity, Facts]] = [
         U,
         facts(
             configuration=pair_cib(POWER, WEB, FAR, status=started("power")),
-            running=running(nodes=(*status().nodes[:1], replace(status().nodes[1], knows_remotes=False, synced=False))),
+            running=running(
+                nodes=(*status().nodes[:1], replace(status().nodes[1], supports_remotes=False, synced=False))
+            ),
         ),
     ),
     ("clocks-differ", W, facts(running=of_peer(ahead_ms=-9000, within_ms=100))),
@@ -311,7 +313,7 @@ BITES: list[tuple[str, Severity, Facts]] = [
 def test_each_defect_is_found_with_its_severity_and_a_remedy(code: str, severity: Severity, given: Facts) -> None:
     found = [finding for finding in diagnosed(given).findings if finding.code == code]
     assert [finding.severity for finding in found[:1]] == [severity]
-    assert all(in_words(said) for each in found for said in (each.what, each.remedy, each.where))
+    assert all(in_words(said) for each in found for said in (each.problem, each.remedy, each.where))
 
 
 def test_every_finding_has_a_case() -> None:
@@ -363,7 +365,9 @@ SOUND = {
     ),
     "a quorum disk": facts(NO_ARBITER + DISK + WATCHDOG, pair_cib(POWER, WEB, status=started("power"))),
     "a clock that may be right": facts(running=of_peer(ahead_ms=2500, within_ms=600)),
-    "a failure that was mended": facts(tried=tried(n2=FencingAttempts(worked_at=NOW - DAY, failed_at=NOW - 2 * DAY))),
+    "a failure that was mended": facts(
+        tried=tried(n2=FencingAttempts(succeeded_at=NOW - DAY, failed_at=NOW - 2 * DAY))
+    ),
     "clones that wait for their neighbours": placed('<rsc_order id="o" first="c1" then="c2"/>', INTERLEAVED),
     "clones that wait for nobody": placed(
         f'<rsc_order id="o"><resource_set id="s" sequential="false">{REFERENCES}</resource_set></rsc_order>'
@@ -382,7 +386,7 @@ SOUND = {
 def test_a_sound_cluster_has_no_findings(name: str) -> None:
     """A cluster whose nodes self-fence is told so, which asks for nothing."""
     found = diagnosed(SOUND[name]).findings
-    assert [each.code for each in found if not (each.is_meant and each.code in promises.CODES)] == []
+    assert [each.code for each in found if not (each.is_intended and each.code in promises.CODES)] == []
 
 
 def test_the_worst_stands_first() -> None:
@@ -406,13 +410,13 @@ def test_nothing_is_said_of_a_configuration_that_could_not_be_read() -> None:
 
 def test_a_cause_takes_the_place_of_the_silent_path_and_ends_with_it() -> None:
     down = LinkState(peer="n2", link="net1", kind="udp", address="", up=False)
-    cause = Trouble(
+    cause = NetworkProblem(
         code="cause-blocked", text="Something drops it; look at the firewalls", at=NOW, peer="n2", link="net1"
     )
-    key = Trouble(code="wire-wrong-key", text="Not made with this key; copy the key file", at=NOW, link="net0")
-    (found,) = diagnosed(facts(running=Running(status=status(links=(down,)), troubles=(cause,)))).findings
-    assert (found.code, found.what, found.remedy) == ("cause-blocked", "Something drops it", "Look at the firewalls")
-    assert codes(facts(running=Running(status=status(), troubles=(cause, key)))) == ["wire-wrong-key"]
+    key = NetworkProblem(code="wire-wrong-key", text="Not made with this key; copy the key file", at=NOW, link="net0")
+    (found,) = diagnosed(facts(running=Running(status=status(links=(down,)), network_problems=(cause,)))).findings
+    assert (found.code, found.problem, found.remedy) == ("cause-blocked", "Something drops it", "Look at the firewalls")
+    assert codes(facts(running=Running(status=status(), network_problems=(cause, key)))) == ["wire-wrong-key"]
 
 
 def test_a_device_that_fences_nobody_is_neither_switched_on_nor_tried() -> None:
@@ -427,8 +431,10 @@ def test_a_device_that_fences_nobody_is_neither_switched_on_nor_tried() -> None:
 def test_one_cause_is_told_once_for_all_peers() -> None:
     down = tuple(LinkState(peer=peer, link="net1", kind="udp", address="", up=False) for peer in ("n2", "n3"))
     text = "Nobody answers on link net1; look at the switch"
-    dead = tuple(Trouble(code="cause-network-dead", text=text, at=NOW, peer=each.peer, link="net1") for each in down)
-    assert codes(facts(running=Running(status=status(links=down), troubles=dead))) == ["cause-network-dead"]
+    dead = tuple(
+        NetworkProblem(code="cause-network-dead", text=text, at=NOW, peer=each.peer, link="net1") for each in down
+    )
+    assert codes(facts(running=Running(status=status(links=down), network_problems=dead))) == ["cause-network-dead"]
 
 
 @pytest.mark.parametrize(
@@ -451,16 +457,18 @@ def test_a_full_disk_is_told_before_it_is_full() -> None:
         problem = disk_space_problem("/var/lib/quorate", free, total)
         assert problem is not None
         (found,) = diagnosed(facts(machine=MachineFacts(problems=(problem,)))).findings
-        assert (found.code, found.severity) == ("disk-full", W) and "/var/lib/quorate" in in_words(found.what)
+        assert (found.code, found.severity) == ("disk-full", W) and "/var/lib/quorate" in in_words(found.problem)
 
 
 def test_the_cause_of_a_one_way_fault_is_shown_as_long_as_the_engine_tells_the_fault() -> None:
     """The link is up on the node that knows of it."""
-    cause = Trouble(code="cause-one-way-blocked", text="Something drops it; look", at=NOW, peer="n2", link="net1")
-    fault = Trouble(code="wire-one-way", text="It works one way only; check", at=NOW, peer="n2", link="net1")
-    assert codes(facts(running=Running(status=status(), troubles=(fault,)))) == ["wire-one-way"]
-    assert codes(facts(running=Running(status=status(), troubles=(cause, fault)))) == ["cause-one-way-blocked"]
-    assert codes(facts(running=Running(status=status(), troubles=(cause,)))) == []
+    cause = NetworkProblem(
+        code="cause-one-way-blocked", text="Something drops it; look", at=NOW, peer="n2", link="net1"
+    )
+    fault = NetworkProblem(code="wire-one-way", text="It works one way only; check", at=NOW, peer="n2", link="net1")
+    assert codes(facts(running=Running(status=status(), network_problems=(fault,)))) == ["wire-one-way"]
+    assert codes(facts(running=Running(status=status(), network_problems=(cause, fault)))) == ["cause-one-way-blocked"]
+    assert codes(facts(running=Running(status=status(), network_problems=(cause,)))) == []
 
 
 def test_what_another_node_lacks_is_told_with_its_name() -> None:
@@ -468,7 +476,7 @@ def test_what_another_node_lacks_is_told_with_its_name() -> None:
     problem = MachineProblem(
         code="watchdog-missing", place="quorate.toml: watchdog", said=said, lines=("modprobe softdog",), fatal=False
     )
-    examined = peer_requests.Examined(version="1", digest="", wall_ms=0, problems=(problem.for_any_release(),))
+    examined = peer_requests.Examined(version="1", digest="", wall_ms=0, problems=(problem.with_english_texts(),))
     sent = peer_requests.decode_examined(peer_requests.encode(examined))
     (found,) = diagnosed(facts(running=of_peer(problems=sent.problems))).findings
     assert (
@@ -476,13 +484,13 @@ def test_what_another_node_lacks_is_told_with_its_name() -> None:
         and in_words(found.where) == "n2, quorate.toml: watchdog"
         and found.lines == ("modprobe softdog",)
     )
-    assert in_words(found.what, "chinese").startswith("/dev/watchdog：none，")
+    assert in_words(found.problem, "chinese").startswith("/dev/watchdog：none，")
 
 
 def test_a_node_of_an_earlier_release_has_sent_a_text() -> None:
     problem = MachineProblem(place="quorate.toml: watchdog", text="/dev/watchdog: none; load it", fatal=False)
     (found,) = diagnosed(facts(running=of_peer(problems=(problem,)))).findings
-    assert (found.what, found.remedy) == ("/dev/watchdog: none", "Load it")
+    assert (found.problem, found.remedy) == ("/dev/watchdog: none", "Load it")
 
 
 @pytest.mark.parametrize("watchdog", [WATCHDOG, ""])
@@ -490,7 +498,9 @@ def test_watchdogs_that_are_waited_for_must_be_said_to_be_there(watchdog: str) -
     """Nobody but the operator knows whether every node has one."""
     configuration = pair_cib(WEB, have_watchdog="false", stonith_watchdog_timeout="40s")
     (found,) = (
-        each for each in diagnosed(facts(three() + watchdog, configuration, running=None)).findings if not each.is_meant
+        each
+        for each in diagnosed(facts(three() + watchdog, configuration, running=None)).findings
+        if not each.is_intended
     )
     written = () if watchdog else tuple(WATCHDOG.splitlines())
     assert (found.code, found.lines) == ("no-fencing", (*written, "crm configure property have-watchdog=true"))
@@ -563,18 +573,18 @@ def test_orders_and_sets_count_towards_the_slowest_stop() -> None:
     )
     resources = (POWER, lock(stop_ms="25000", lease_ms="40000"), service("a", stop="10s"), service("b", stop="20s"))
     found = diagnosed(facts(configuration=pair_cib(*resources, constraints=order, status=started("power")))).findings
-    assert [(each.code, "30 s" in in_words(each.what)) for each in found] == [("lock-lease-short", True)]
+    assert [(each.code, "30 s" in in_words(each.problem)) for each in found] == [("lock-lease-short", True)]
 
 
 def test_a_node_that_is_off_is_one_finding_and_not_one_for_each_silent_path() -> None:
     away = tuple(replace(node, in_view=node.id == 1, manager=node.id == 1) for node in status().nodes)
-    silent = Trouble(code="cause-no-answer", text="Nothing answers: n2 is off", at=NOW, peer="n2", link="net1")
-    blocked = Trouble(
+    silent = NetworkProblem(code="cause-no-answer", text="Nothing answers: n2 is off", at=NOW, peer="n2", link="net1")
+    blocked = NetworkProblem(
         code="cause-blocked", text="It answers, but is not heard; n2 lives: look", at=NOW, peer="n2", link="net0"
     )
     links = tuple(LinkState(peer="n2", link=name, kind="udp", address="", up=False) for name in ("net0", "net1"))
     found = diagnosed(
-        facts(running=Running(status=status(nodes=away, links=links), troubles=(silent, blocked)))
+        facts(running=Running(status=status(nodes=away, links=links), network_problems=(silent, blocked)))
     ).findings
     assert [each.code for each in found] == ["node-absent", "cause-blocked"]
     assert found[1].remedy == "n2 lives: look"  # a node's name is written as it is
@@ -609,13 +619,13 @@ def test_a_fence_device_that_is_just_starting_is_no_finding() -> None:
 
 
 def test_what_is_down_now_stands_before_what_could_be_safer() -> None:
-    lost = Waiting(code="fencing", text="n2 is alive, but not in the cluster. Look at the firewalls")
+    lost = WaitReason(code="fencing", text="n2 is alive, but not in the cluster. Look at the firewalls")
     found = diagnosed(facts(configuration=pair_cib(WEB), running=running(waiting=(lost,)))).findings
     assert [each.code for each in found][:2] == ["waiting", "no-fencing"]
 
 
 def test_what_waits_for_a_person_is_to_be_decided_now() -> None:
-    open_question = Waiting(code="takeover", text="n2 was lost", command="quorate takeover now n2")
+    open_question = WaitReason(code="takeover", text="n2 was lost", command="quorate takeover now n2")
     ((remedy, lines),) = remedies("waiting", facts(running=running(waiting=(open_question,))))
     assert "Decide now" in remedy and lines == ("quorate takeover now n2",)
 
@@ -637,7 +647,7 @@ def test_a_missing_file_of_an_arbiter_is_no_silent_service() -> None:
 def test_two_nodes_without_any_defence_are_told_what_is_not_started() -> None:
     found = {
         word: next(
-            in_words(finding.what)
+            in_words(finding.problem)
             for finding in examine(
                 facts(configuration=pair_cib(WEB, two_nodes_without_defence=word, **UNFENCED))
             ).findings
@@ -663,9 +673,9 @@ def test_two_nodes_without_any_defence_are_told_what_is_not_started() -> None:
 )
 def test_what_the_cluster_waits_for_has_its_remedy(said, what, remedy) -> None:
     (found,) = diagnosed(
-        facts(running=running(waiting=(Waiting(code="votes", text="n9 IS AWAY. Start it", said=said),)))
+        facts(running=running(waiting=(WaitReason(code="votes", text="n9 IS AWAY. Start it", said=said),)))
     ).findings
-    assert in_words(found.what) == what and in_words(found.remedy).startswith(remedy)
+    assert in_words(found.problem) == what and in_words(found.remedy).startswith(remedy)
 
 
 def test_the_grace_that_is_advised_is_longer_than_a_long_token() -> None:

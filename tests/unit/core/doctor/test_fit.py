@@ -22,7 +22,8 @@ def node(name: str, total: int = 64, others: int = 4, **services: int) -> NodeUs
 
 def found(state: State, *usage: NodeUsage) -> list[tuple[str, str, str, str, tuple[str, ...]]]:
     return [
-        (each.lost, each.node, each.needs, each.has, each.services) for each in memory_shortages(state.cib, NOW, usage)
+        (each.lost, each.node, each.needed_gib, each.available_gib, each.services)
+        for each in memory_shortages(state.cib, NOW, usage)
     ]
 
 
@@ -37,7 +38,7 @@ def test_two_services_that_do_not_fit_on_one_node() -> None:
 
 def test_the_verdict_says_it_before_it_happens() -> None:
     (point,) = verdict(TWO.cib, NOW, TWO.reply(usage=(node("n1", total=128, app=30), node("n2", db=37))))
-    assert in_words(point.said) == "If n1 is lost, n2 needs 71 GiB of memory and has 64: app starts there"
+    assert in_words(point.message) == "If n1 is lost, n2 needs 71 GiB of memory and has 64: app starts there"
     assert (point.code, point.level, point.commands) == ("next-crowded", "warning", ("quorate usage",))
 
 
@@ -79,6 +80,6 @@ def test_a_stopped_service_needs_nothing() -> None:
 
 def test_sizes_are_never_shown_as_if_they_fitted() -> None:
     each = MemoryShortage(lost="n1", node="n2", needs_mib=64 * GIB + 30, has_mib=64 * GIB + 20, services=("app",))
-    assert (each.needs, each.has) == ("65", "64")
+    assert (each.needed_gib, each.available_gib) == ("65", "64")
     small = MemoryShortage(lost="n1", node="n2", needs_mib=2 * GIB + 30, has_mib=2 * GIB + 20, services=("app",))
-    assert (small.needs, small.has) == ("2.1", "2")
+    assert (small.needed_gib, small.available_gib) == ("2.1", "2")

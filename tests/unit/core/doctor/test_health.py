@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from quorate.core.doctor import Running, Severity, examine
-from quorate.core.doctor.live import STRATEGY, UNHEALTHY
+from quorate.core.doctor.live import HEALTH_STRATEGY_COMMAND, UNHEALTHY
 from quorate.model.words import in_words
 
 from .clusters import facts
@@ -16,13 +16,13 @@ RED = {2: {"#health-disk": "red", "#health-cpu": "green", "shift": "red"}}
 
 def told(state: State) -> list[tuple[Severity, str, tuple[str, ...]]]:
     found = examine(facts(configuration=state.cib, running=Running(status=state.reply()), now=NOW)).findings
-    return [(each.severity, in_words(each.what), each.lines) for each in found if each.code == UNHEALTHY]
+    return [(each.severity, in_words(each.problem), each.lines) for each in found if each.code == UNHEALTHY]
 
 
 def test_nothing_follows_by_default() -> None:
     what = "n2 is not healthy (#health-disk), and its services stay there, because node-health-strategy is none"
     assert told(cluster(up("power", "app"), resources=APP + POWER, attributes=RED)) == [
-        (Severity.WARNING, what, (STRATEGY,))
+        (Severity.WARNING, what, (HEALTH_STRATEGY_COMMAND,))
     ]
 
 

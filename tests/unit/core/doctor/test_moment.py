@@ -48,7 +48,7 @@ def test_a_node_that_is_not_let_in_is_not_waited_for() -> None:
     """Its version does not know remote nodes, and there are some."""
     far = {"id": "far", "class": "ocf", "provider": "pacemaker", "type": "remote"}
     here = msgspec.structs.replace(status(), node="n1")
-    old = msgspec.structs.replace(here.nodes[3], synced=False, knows_remotes=False)
+    old = msgspec.structs.replace(here.nodes[3], synced=False, supports_remotes=False)
     here, cib = msgspec.structs.replace(here, nodes=(*here.nodes[:3], old)), running(count=4)
     assert "n4 is just coming" in in_words(objection_to_reload(cib, here, Settings.parse(FOUR, "f"), NOW))
     etree.SubElement(cib.configuration.find("resources"), "primitive", far)
@@ -56,5 +56,5 @@ def test_a_node_that_is_not_let_in_is_not_waited_for() -> None:
 
 
 def test_what_the_cluster_waits_for_is_waited_for() -> None:
-    waiting = protocol.Waiting(code="fencing", text="n4 was lost and is not fenced")
+    waiting = protocol.WaitReason(code="fencing", text="n4 was lost and is not fenced")
     assert objection(msgspec.structs.replace(status(), waiting=(waiting,))) == "n4 was lost and is not fenced"

@@ -32,4 +32,4 @@ def test_each_service_is_looked_at_once_though_many_ways_lead_to_it(monkeypatch:
     assert next_loss.find_pinned(ws, ws.resource_by_id["a0"]) is None, "it could follow the last one"
     assert len(looks) < 10 * len(names)
     last = next_loss.find_pinned(ws, ws.resource_by_id[names[-1]])
-    assert last is not None and (last.node, last.why) == ("n1", "configured")
+    assert last is not None and (last.node, last.reason) == ("n1", "configured")

@@ -6,7 +6,7 @@ import ipaddress
 
 from quorate.core.doctor import Severity
 from quorate.model.cib import Cib
-from quorate.tools.storage.arguments import Export
+from quorate.tools.storage.arguments import ExportProtocol
 from tests.unit.tools.storage.configuration import with_set
 
 from .clusters import POWER, WEB, diagnosed, facts, pair_cib, started
@@ -21,8 +21,8 @@ def found(configuration: Cib) -> list[tuple[Severity, tuple[str, ...]]]:
 
 def test_files_that_cannot_leave_a_controller_are_found() -> None:
     address = ipaddress.ip_interface("10.0.0.11/24")
-    assert found(with_set(BARE, ("n1", "n2"), export=Export.NFS, address=address)) == []
-    old = with_set(BARE, ("n1", "n2"), export=Export.NFS, address=address)
+    assert found(with_set(BARE, ("n1", "n2"), export=ExportProtocol.NFS, address=address)) == []
+    old = with_set(BARE, ("n1", "n2"), export=ExportProtocol.NFS, address=address)
     for each in [each for each in old.root.iter("primitive") if each.get("type") == "NfsClients"]:
         group = each.getparent()
         assert group is not None

@@ -7,11 +7,11 @@ from msgspec.structs import replace
 
 from quorate.core.doctor import Facts, Finding, MachineFacts, Rank, Running, Severity, examine, verdict
 from quorate.model.messages.peer_requests import MachineProblem
-from quorate.model.messages.protocol import Waiting
+from quorate.model.messages.protocol import WaitReason
 from quorate.model.sentences import say
 from quorate.model.state.fencings import FencingAttempts
 from quorate.model.words import in_words
-from quorate.tools.doctor.gathering import Gathered
+from quorate.tools.doctor.gathering import GatheredFacts
 from quorate.tools.doctor.text import exit_code, format_report
 from quorate.tools.doctor.text import format_verdict as verdict_line
 
@@ -87,7 +87,7 @@ def test_what_is_down_stands_first(name: str, code: str, severity: Severity) -> 
     ],
 )
 def test_a_command_stands_where_it_is_meant_and_when(name: str, code: str, remedy: str, lines: tuple[str, ...]) -> None:
-    seen = replace(of(name), tried={"n2": FencingAttempts(worked_at=AT - 3600, device="power")})
+    seen = replace(of(name), fencing_attempts={"n2": FencingAttempts(succeeded_at=AT - 3600, device="power")})
     (found,) = [each for each in examine(seen).findings if each.code == code]
     assert (in_words(found.remedy), found.lines) == (remedy, lines)
 
@@ -116,7 +116,7 @@ def test_a_command_stands_where_it_is_meant_and_when(name: str, code: str, remed
     ],
 )
 def test_what_needs_a_thought_between_is_no_block_to_paste(name: str, code: str, first: str, last: str) -> None:
-    found = Gathered(facts=of(name), looked="")
+    found = GatheredFacts(facts=of(name), sources="")
     (paragraph,) = [each for each in format_report(examine(found.facts), found).split("\n\n") if f"  {code}  " in each]
     assert first in " ".join(paragraph.split())
     assert [line.strip() for line in paragraph.splitlines() if line.startswith("    ")] == [last]
@@ -128,7 +128,7 @@ def test_a_silent_arbiter_is_told_with_what_it_may_cost() -> None:
         MachineProblem(fatal=False, place=place, said="no answer", code="arbiter-faulty") for place in places
     )
     found = examine(replace(of("the arbiter is silent"), machine=MachineFacts(problems=problems))).findings
-    told = [in_words(each.what) for each in found if each.code == "arbiter-faulty"]
+    told = [in_words(each.problem) for each in found if each.code == "arbiter-faulty"]
     assert told == [
         "No answer. If a node is lost before it does, the cluster may have no quorum and stop all services",
         "No answer",
@@ -154,7 +154,7 @@ def test_what_would_be_down_is_found(name: str, code: str, severity: Severity) -
 
 @pytest.mark.parametrize("name", ["a service is being started", "a new service, which is looked for first"])
 def test_what_passes_by_itself_calls_nobody(name: str) -> None:
-    found = Gathered(facts=of(name), looked="")
+    found = GatheredFacts(facts=of(name), sources="")
     diagnosis = examine(found.facts)
     assert (exit_code(diagnosis, found), verdict_line(diagnosis, found)) == (
         0,
@@ -193,7 +193,7 @@ def test_what_rests_is_woken_by_one_command(name: str, line: str) -> None:
 
 
 def test_a_ticket_at_the_other_site_is_told_and_calls_nobody() -> None:
-    found = Gathered(facts=of("the ticket is at the other site"), looked="")
+    found = GatheredFacts(facts=of("the ticket is at the other site"), sources="")
     diagnosis = examine(found.facts)
     assert [each.code for each in diagnosis.findings] == ["ticket-elsewhere"]
     assert (exit_code(diagnosis, found), verdict_line(diagnosis, found)) == (
@@ -231,17 +231,19 @@ def test_nobody_is_sent_to_the_wrong_machine(name: str, code: str, what: str, re
     state, more, _ = MATRIX[name]
     seen = facts(configuration=state.cib, running=Running(status=state.reply(**more)), now=NOW)
     (found,) = [each for each in examine(seen).findings if each.code == code]
-    assert in_words(found.what).startswith(what) and in_words(found.remedy).startswith(remedy)
+    assert in_words(found.problem).startswith(what) and in_words(found.remedy).startswith(remedy)
 
 
 def test_the_reason_and_its_age_are_told() -> None:
     found = examine(replace(of("a service has failed on every node"), now=AT + 601)).findings[0]
-    assert in_words(found.what) == "app is down. Start failed on n1, n2 and n3: exit code 1. This began 10 minutes ago"
+    assert (
+        in_words(found.problem) == "app is down. Start failed on n1, n2 and n3: exit code 1. This began 10 minutes ago"
+    )
     assert found.lines == ("quorate explain app", "crm resource cleanup app")
 
 
 def test_what_waits_for_a_lost_node_comes_before_what_only_failed() -> None:
-    waits = Waiting(
+    waits = WaitReason(
         code="fencing",
         text="n2 was lost",
         command="stonith_admin --confirm n2",
@@ -270,7 +272,7 @@ def test_the_doctor_begins_with_what_everybody_says_first(name: str) -> None:
         "at-work",
     )
     if point.rank is Rank.DOWN and point.code not in by_manager:
-        assert findings[0].is_down and in_words(point.said) in in_words(findings[0].what)
+        assert findings[0].is_down and in_words(point.message) in in_words(findings[0].problem)
     elif "waiting" not in more:
         assert codes.split()[0] in by_manager or not any(finding.is_down for finding in findings)
 

@@ -17,7 +17,7 @@ from quorate.model.sentences import say
 from quorate.model.settings import Settings
 from quorate.model.words import LANGUAGES, in_words
 from quorate.tools.doctor import machine
-from quorate.tools.doctor.gathering import Gathered
+from quorate.tools.doctor.gathering import GatheredFacts
 from quorate.tools.doctor.text import format_report
 from tests.build import device, primitive
 
@@ -84,7 +84,9 @@ CASES = [
 def test_each_case_is_found_in_every_language(code: str, severity: Severity, given: Facts) -> None:
     found = finding(code, given)
     assert found.severity is severity
-    assert all(in_words(said, language) for said in (found.what, found.remedy, found.where) for language in LANGUAGES)
+    assert all(
+        in_words(said, language) for said in (found.problem, found.remedy, found.where) for language in LANGUAGES
+    )
 
 
 def test_every_code_has_a_case() -> None:
@@ -110,25 +112,25 @@ def test_every_code_has_a_case() -> None:
 )
 def test_a_sound_cluster_only_learns_its_promise(given: Facts) -> None:
     assert codes(given) == ["self-fencing"]
-    assert finding("self-fencing", given).is_meant
+    assert finding("self-fencing", given).is_intended
 
 
 def test_the_promise_is_shown_with_its_time_and_price() -> None:
-    what = in_words(finding("self-fencing", unfenced(failover_time="auto")).what)
+    what = in_words(finding("self-fencing", unfenced(failover_time="auto")).problem)
     assert (
         "about 10 s" in what
         and "each node is reset by its watchdog if it is cut off for 7 s" in what
         and "paused virtual" in what
     )
     held = GUARDED.replace('kind = "lock"', 'kind = "lock"\nhold = true')
-    assert "about 18 s" in in_words(finding("self-fencing", unfenced(settings=held, failover_time="auto")).what)
+    assert "about 18 s" in in_words(finding("self-fencing", unfenced(settings=held, failover_time="auto")).problem)
 
 
 def test_an_upgraded_cluster_gets_one_command_for_ten_seconds() -> None:
     found = finding("failover-slow", unfenced())
-    assert found.lines == ("crm configure property failover-time=10s",) and found.is_meant
-    assert "about 40 s" in in_words(found.what) and "cut off for 7 s" in in_words(found.remedy)
-    assert "about 10 s" in in_words(finding("self-fencing", unfenced(failover_time="10s")).what)
+    assert found.lines == ("crm configure property failover-time=10s",) and found.is_intended
+    assert "about 40 s" in in_words(found.problem) and "cut off for 7 s" in in_words(found.remedy)
+    assert "about 10 s" in in_words(finding("self-fencing", unfenced(failover_time="10s")).problem)
 
 
 @pytest.mark.parametrize("name", ["failover_time", "stonith_watchdog_timeout"])
@@ -184,5 +186,5 @@ def test_a_virtual_machine_is_recognised(tmp_path: Path, name: str, content: str
 
 def test_what_is_only_worth_knowing_is_no_next_step() -> None:
     given = unfenced()
-    shown = format_report(diagnosed(given), Gathered(facts=given, looked="it"))
+    shown = format_report(diagnosed(given), GatheredFacts(facts=given, sources="it"))
     assert "Next:" not in shown and shown.endswith("SOUND: nothing is missing, 2 things to know")

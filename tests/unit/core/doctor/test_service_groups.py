@@ -31,7 +31,7 @@ def test_services_need_a_writable_mount(tmp_path: Path, mounts: str, told: str) 
     machine = MachineFacts(problems=tuple(cgroup_problems(tmp_path / "mountinfo")))
     found = [each for each in examine(facts(machine=machine)).findings if each.code == "no-service-groups"]
     assert [each.severity for each in found] == [Severity.ADVICE] * bool(told)
-    assert all(in_words(each.what).startswith(told) and "cgroup2" in in_words(each.remedy) for each in found)
+    assert all(in_words(each.problem).startswith(told) and "cgroup2" in in_words(each.remedy) for each in found)
 
 
 def test_what_cannot_be_read_says_nothing(tmp_path: Path) -> None:

@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from quorate.core.doctor import Facts, Running, examine
-from quorate.model.messages.protocol import FenceRecord, Trouble, Waiting
+from quorate.model.messages.protocol import FenceRecord, NetworkProblem, WaitReason
 from quorate.model.words import in_words
 
 from .clusters import NOW, facts, status
@@ -56,21 +56,21 @@ def test_what_the_cluster_remembers_counts(fence: FenceRecord, told: str) -> Non
 
 def test_a_failure_that_the_cluster_remembers_is_told() -> None:
     found = examine(with_n2(fences=(fenced("failed"),))).findings[0]
-    assert found.code == "fencing-failed" and "no answer" in in_words(found.what)
+    assert found.code == "fencing-failed" and "no answer" in in_words(found.problem)
 
 
 def test_a_node_whose_own_cables_are_out_says_nothing_of_the_others() -> None:
     """They may be serving: whoever confirms that they are off makes two owners."""
     confirm = "stonith_admin --confirm n2"
-    wait = Waiting(code="fencing", text=f"n2 was lost. If its power is off for certain: {confirm}", command=confirm)
+    wait = WaitReason(code="fencing", text=f"n2 was lost. If its power is off for certain: {confirm}", command=confirm)
     reply = status(waiting=(wait,))
     reply = replace(reply, links=tuple(replace(link, up=False) for link in reply.links))
     out = tuple(
-        Trouble(code="wire-send-error", text=f"{link}: eth0 has no carrier", at=NOW, link=link)
+        NetworkProblem(code="wire-send-error", text=f"{link}: eth0 has no carrier", at=NOW, link=link)
         for link in ("net0", "net1")
     )
-    first, *others = examine(facts(running=Running(status=reply, troubles=out))).findings
-    assert first.code == "wire-send-error" and "n1 cannot send on net0 and net1" in in_words(first.what)
+    first, *others = examine(facts(running=Running(status=reply, network_problems=out))).findings
+    assert first.code == "wire-send-error" and "n1 cannot send on net0 and net1" in in_words(first.problem)
     assert not any("--confirm" in f"{in_words(each.remedy)} {each.lines}" for each in others)
 
 

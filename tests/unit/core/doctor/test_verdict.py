@@ -45,7 +45,7 @@ def points(name: str) -> tuple[Point, ...]:
 @pytest.mark.parametrize("name", MATRIX)
 def test_the_most_important_stands_first(name: str) -> None:
     found = points(name)
-    assert " ".join(point.code for point in found) == MATRIX[name][2], [in_words(point.said) for point in found]
+    assert " ".join(point.code for point in found) == MATRIX[name][2], [in_words(point.message) for point in found]
     assert [point.rank for point in found] == sorted(point.rank for point in found)
 
 
@@ -73,15 +73,15 @@ def test_the_most_important_stands_first(name: str) -> None:
     ],
 )
 def test_the_reason_stands_with_it(name: str, why: str) -> None:
-    assert in_words(points(name)[0].why) == why
+    assert in_words(points(name)[0].reason) == why
 
 
 def test_of_several_services_the_first_says_why() -> None:
     state = cluster(up("power"), fails={"app": EVERYWHERE, "ip": EVERYWHERE}, resources=APP + WEB + POWER)
     (found, *_) = verdict(state.cib, NOW, state.reply())
     assert (
-        in_words(found.said) == "app and web are down"
-        and in_words(found.why) == "app: start failed on n1, n2 and n3: exit code 1"
+        in_words(found.message) == "app and web are down"
+        and in_words(found.reason) == "app: start failed on n1, n2 and n3: exit code 1"
     )
 
 
@@ -97,7 +97,7 @@ def test_a_node_in_maintenance_goes_on_serving() -> None:
     state = cluster(ONE_UP, up("other"), size=2, resources=APP + resource("other") + POWER)
     node = b'<node id="2" uname="n2"'
     cib = Cib.parse(state.cib.serialize().replace(node + b"/>", node + b">" + rests + b"</node>"))
-    assert [in_words(point.said) for point in verdict(cib, NOW, state.reply())] == [
+    assert [in_words(point.message) for point in verdict(cib, NOW, state.reply())] == [
         "app runs on n1 alone: n2 is in maintenance",
         "other is not managed: nobody starts it again after a failure",
     ]
@@ -135,7 +135,7 @@ def test_of_two_copies_it_is_said_who_ends_them(meta: dict[str, str], step: str)
 
 def test_what_may_run_a_second_time_is_not_known() -> None:
     first = points("its agent has only failed on another node since that has booted")[0]
-    assert in_words(first.said) == "Nobody knows whether app also runs on n2: its monitor fails there (exit code 1)"
+    assert in_words(first.message) == "Nobody knows whether app also runs on n2: its monitor fails there (exit code 1)"
 
 
 @pytest.mark.parametrize(
@@ -157,7 +157,7 @@ def test_who_is_not_heard_is_named(dead: tuple[str, ...], said: str) -> None:
         for peer in ("n2", "n3")
         for link in "ab"
     )
-    assert in_words(verdict(state.cib, NOW, state.reply(links=links))[0].said) == f"All services run. {said}"
+    assert in_words(verdict(state.cib, NOW, state.reply(links=links))[0].message) == f"All services run. {said}"
 
 
 def test_after_a_cleanup_a_service_may_move_at_once() -> None:
@@ -181,7 +181,7 @@ def test_after_a_cleanup_a_service_may_move_at_once() -> None:
 def test_remote_nodes_count_as_nodes() -> None:
     far = resource("far", "ocf:pacemaker:remote")
     state = cluster(ONE_UP, resources=APP + far + POWER)  # nobody is connected to it
-    assert [in_words(point.said) for point in verdict(state.cib, NOW, state.reply())] == [
+    assert [in_words(point.message) for point in verdict(state.cib, NOW, state.reply())] == [
         "far is lost. All services run"
     ]
 
@@ -225,7 +225,7 @@ def test_remote_nodes_count_as_nodes() -> None:
 )
 def test_what_helps_stands_with_what_is_said(name: str, said: str, commands: str) -> None:
     first = points(name)[0]
-    assert (in_words(first.said), ", ".join(first.commands)) == (said, commands)
+    assert (in_words(first.message), ", ".join(first.commands)) == (said, commands)
 
 
 @pytest.mark.parametrize(
@@ -249,7 +249,7 @@ def test_what_helps_stands_with_what_is_said(name: str, said: str, commands: str
 def test_when_a_command_is_right_stands_before_it(name: str, step: str, command: str) -> None:
     state, more, _ = MATRIX[name]
     first = points(name)[0]
-    assert (in_words(first.step), first.line) == (step, command)
+    assert (in_words(first.step), first.command_line) == (step, command)
     assert in_words(format_point_with_command(first, NOW)).endswith(f"{step} `{command}`")
     shown = status(build_snapshot(state.reply(**more), LocalTime(NOW, UTC)), {})
     assert (shown.verdict.text.endswith(step), shown.verdict.command) == (True, command)  # as the API has it
@@ -279,7 +279,9 @@ def test_how_nodes_are_brought_back_depends_on_why_they_are_away(name: str, step
 
 def test_the_node_whose_loss_would_hurt_is_named() -> None:
     """ "It" might be the fencing, and "this node" the one where somebody looks."""
-    assert in_words(points("the last fencing has failed")[0].said).endswith("If n1 is lost, its services may stay down")
+    assert in_words(points("the last fencing has failed")[0].message).endswith(
+        "If n1 is lost, its services may stay down"
+    )
     assert in_words(say("cluster.next-untried", nodes=("n1", "n2"))).endswith(
         "If n1 or n2 is lost, its services may stay down"
     )
@@ -288,7 +290,7 @@ def test_the_node_whose_loss_would_hurt_is_named() -> None:
 
 def test_who_has_lost_all_others_is_sent_to_look_there_first() -> None:
     first = points("this side has no quorum")[0]
-    assert in_words(first.said) == "This side of the cluster has no quorum and starts nothing"
+    assert in_words(first.message) == "This side of the cluster has no quorum and starts nothing"
     assert in_words(first.step).startswith("n2 and n3 may be running and serving: look there first")
 
 
@@ -299,13 +301,13 @@ def test_of_nodes_that_failed_differently_the_last_gives_the_reason() -> None:
         failed("app", reason="no route"),
     )
     found = verdict(cluster(*reasons, standby=EVERYWHERE, **ONE).cib, NOW, cluster(**ONE).reply())[0]
-    assert in_words(found.why) == "start failed on n1, n2 and n3: last on n2, no disk"
+    assert in_words(found.reason) == "start failed on n1, n2 and n3: last on n2, no disk"
 
 
 def test_a_silent_arbiter_costs_nothing_where_the_nodes_have_votes_to_spare() -> None:
     state = cluster(ALL_UP, size=5)
     assert (
-        in_words(verdict(state.cib, NOW, state.reply(**SILENT))[0].said)
+        in_words(verdict(state.cib, NOW, state.reply(**SILENT))[0].message)
         == "All services run. The arbiter lock does not answer"
     )
 
@@ -314,7 +316,7 @@ def test_a_silent_arbiter_costs_nothing_where_the_nodes_have_votes_to_spare() ->
 def test_a_silent_arbiter_that_may_object_costs_all_services_when_a_node_is_lost(policy: str) -> None:
     state = cluster(ALL_UP, size=5, no_quorum_policy=policy)
     first = verdict(state.cib, NOW, state.reply(arbiter=GATE, silent=True))[0]
-    assert in_words(first.said) == (
+    assert in_words(first.message) == (
         "All services run. The arbiter gate does not answer. If a node is lost before it does, the cluster may "
         "have no quorum and stop all services"
     )
@@ -326,7 +328,7 @@ def test_a_silent_arbiter_that_may_object_costs_all_services_when_a_node_is_lost
         synced=True,
         writable=True,
         policy=policy,
-        standing=ArbiterAnswers(objections=("gate:silent",)),
+        arbiter_answers=ArbiterAnswers(objections=("gate:silent",)),
     )
     assert not rights(electorate, known).keep
 
@@ -367,7 +369,9 @@ def test_what_is_tried_again_and_again_has_no_known_beginning() -> None:
 
 def test_a_failure_that_keeps_it_from_a_node_says_so() -> None:
     (point,) = points("it has failed on one of the others")
-    assert in_words(point.said).endswith("app has failed before, on n2. Until that is cleaned up, n2 cannot take over")
+    assert in_words(point.message).endswith(
+        "app has failed before, on n2. Until that is cleaned up, n2 cannot take over"
+    )
 
 
 @pytest.mark.parametrize(("status", "is_advised"), [(2, True), (0, False)])
@@ -378,6 +382,6 @@ def test_a_start_that_ran_out_of_time_gets_the_advice_of_a_longer_timeout(status
 
 
 def test_a_service_that_is_only_probed_is_not_said_to_be_started() -> None:
-    assert in_words(points("a new service, which is looked for first")[0].said).startswith(
+    assert in_words(points("a new service, which is looked for first")[0].message).startswith(
         "app is being looked for on the nodes"
     )

@@ -28,7 +28,7 @@ class ExecutorRig(Rig):
         self.give(ev.Started(boot_id="b", incarnation=1, stored=NOTHING, wall=5_000))
         self.rights(take_over=take_over, keep=keep)
 
-    def handle(self, event: ev.Event | ev.Inner) -> list[fx.Effect]:
+    def handle(self, event: ev.Event | ev.InternalEvent) -> list[fx.Effect]:
         """A question for metadata is answered at once; the effects of the answer take its place."""
         effects = self.executor.handle(event, Moment(self.now))
         for effect in list(effects):

@@ -7,7 +7,7 @@ import pytest
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.executor.machine import PARALLEL_MAX
-from quorate.core.replication.outbox import FULL
+from quorate.core.replication.outbox import QUEUE_FULL
 from quorate.model.entries import ActionResult
 from quorate.model.ids import MILLISECOND, SECOND
 from tests.rig import all_of, only
@@ -20,7 +20,7 @@ def test_an_action_runs_and_its_result_is_logged() -> None:
     start = request()
     run = only(rig.commit(start), fx.RunAgent)
     assert (run.operation, run.resource, run.timeout_ms, run.parameters) == ("start", "r", 20_000, {"foo": "1"})
-    assert rig.executor.running() == (start.key,)
+    assert rig.executor.running_keys() == (start.key,)
     told = result(rig.exit(run))
     assert (told.key, told.rc, told.status, told.call_id, told.started_at, told.execution_ms) == (
         start.key,
@@ -30,9 +30,9 @@ def test_an_action_runs_and_its_result_is_logged() -> None:
         5_100,
         20,
     )
-    assert rig.executor.running() == (start.key,)  # not in the log yet
+    assert rig.executor.running_keys() == (start.key,)  # not in the log yet
     rig.give(ev.Applied(entry=told, view_index=2, mine=True))
-    assert rig.executor.running() == () and rig.executor.active() == ("r",)
+    assert rig.executor.running_keys() == () and rig.executor.active_resources() == ("r",)
 
 
 def test_other_nodes_actions_and_repeated_ones_are_not_run() -> None:
@@ -91,7 +91,7 @@ def test_nothing_follows_a_start_that_could_not_be_ended_before_it_is_gone() -> 
     start = only(rig.commit(request()), fx.RunAgent)
     told = rig.exit(start, 1, timed_out=True, alive=True)
     assert result(told).status == 2 and only(told, fx.Report).code == "agent-survives"
-    assert not all_of(rig.commit(request("stop")), fx.RunAgent) and rig.executor.active() == ("r",)
+    assert not all_of(rig.commit(request("stop")), fx.RunAgent) and rig.executor.active_resources() == ("r",)
     assert only(rig.exit(start, 1, killed=True), fx.RunAgent).operation == "stop"
 
 
@@ -122,7 +122,7 @@ def test_a_result_for_which_the_log_has_no_room_is_said_again_after_a_moment() -
     rig = ExecutorRig()
     run = only(rig.commit(request("stop")), fx.RunAgent)
     told = result(rig.exit(run))
-    refused = rig.give(ev.EntryLost(entry=told, cause=FULL))
+    refused = rig.give(ev.EntryLost(entry=told, cause=QUEUE_FULL))
     assert not all_of(refused, fx.Log)
     timer = only(refused, fx.SetTimer)
     rig.now = timer.at
@@ -133,7 +133,7 @@ def test_an_operation_waits_for_its_start_delay() -> None:
     rig = ExecutorRig()
     effects = rig.commit(request(start_delay_ms=3_000))
     timer = only(effects, fx.SetTimer)
-    assert timer.at == rig.now + 3 * SECOND and not all_of(effects, fx.RunAgent) and rig.executor.running()
+    assert timer.at == rig.now + 3 * SECOND and not all_of(effects, fx.RunAgent) and rig.executor.running_keys()
     rig.now = timer.at
     assert only(rig.give(ev.TimerFired(name=timer.name)), fx.RunAgent).operation == "start"
 

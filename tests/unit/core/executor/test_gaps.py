@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.analysis.shell import crm
+from quorate.analysis.shell import run_crm
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.executor import Executor
@@ -13,15 +13,15 @@ from quorate.model.cib.recovery import is_monitored_on_event, predict_recovery
 from quorate.model.cib.status import set_attribute
 from quorate.model.entries import ActionResult, HistoryCleared
 from quorate.model.ids import SECOND
-from quorate.simulation.campaigns.daily.configuration import Piece, document, primitive
+from quorate.simulation.campaigns.daily.configuration import Piece, format_cib, format_primitive
 from quorate.simulation.campaigns.daily.run import Day
 from tests import REPO_ROOT
 
 from .rig import NOTHING, ExecutorRig, request
 
-UNKNOWN = ev.ServiceNews(about="service", name="r")
-CRASHED = ev.ServiceNews(about="service", name="r", has_crashed=True)
-STOPPED = ev.ServiceNews(about="service", name="r", was_stopped=True)
+UNKNOWN = ev.ServiceStopHint(about="service", name="r")
+CRASHED = ev.ServiceStopHint(about="service", name="r", has_crashed=True)
+STOPPED = ev.ServiceStopHint(about="service", name="r", was_stopped=True)
 
 
 class Node(ExecutorRig):
@@ -160,7 +160,7 @@ def test_a_start_is_tried_until_the_gap_is_over():
     node = recovering(start=6)
     node.ask("start")
     node.wait(2.5)
-    assert node.executor.running() and node.results("start") == []
+    assert node.executor.running_keys() and node.results("start") == []
     node.codes.clear()
     node.wait(200)
     assert node.results("start") == [(3, 0)] and node.clearings() == [] and node.runs[-1] == (3, "start")
@@ -235,10 +235,14 @@ def test_a_dependent_service_meets_the_same_gap():
 def test_a_service_that_comes_back_after_it_has_left_is_probed_by_the_cluster():
     node = recovering()
     node.wait(9)
-    assert node.clearings() == [] and node.executor.active() == ()
+    assert node.clearings() == [] and node.executor.active_resources() == ()
     node.codes.clear()
     node.wait(200)
-    assert node.clearings() == [(10, None)] and node.executor.active() == ("r",) and node.runs[-1] == (10, "monitor")
+    assert (
+        node.clearings() == [(10, None)]
+        and node.executor.active_resources() == ("r",)
+        and node.runs[-1] == (10, "monitor")
+    )
 
 
 @pytest.mark.parametrize(
@@ -257,7 +261,7 @@ def test_a_service_that_comes_back_before_its_stop_has_not_failed(event, is_back
     node.codes["monitor"] = 0 if is_back else 7
     node.ask("stop")
     assert [operation for _, operation in node.runs] == runs and node.clearings() == clearings
-    assert node.results("stop") == [(70, 0)] and node.executor.active() == ()
+    assert node.results("stop") == [(70, 0)] and node.executor.active_resources() == ()
 
 
 def test_a_regular_monitor_that_finds_the_service_again_clears_the_history_and_is_not_logged():
@@ -276,7 +280,7 @@ def test_the_probes_end_after_ten_minutes_and_are_not_logged():
 
 
 def predict(meta, failures=0, **monitor):
-    cib = Cib.parse(document(["a"], [Piece(id="r", xml=primitive("r", "Service", meta=meta))], {}, 0))
+    cib = Cib.parse(format_cib(["a"], [Piece(id="r", xml=format_primitive("r", "Service", meta=meta))], {}, 0))
     set_attribute(cib, "a", "fail-count-r#monitor_60000", str(failures))
     return predict_recovery(cib, request("monitor", 60_000, **monitor))
 
@@ -318,7 +322,9 @@ def test_a_regular_monitor_that_has_looked_before_the_event_does_not_end_the_wai
 def test_the_manuals_command_turns_events_off():
     page = (REPO_ROOT / "docs/services.md").read_text()
     (command,) = [line for line in page.splitlines() if line.startswith("crm ") and "monitor-on-event" in line]
-    day = Day(1, crm, fixed_cib=document(["n1", "n2"], [Piece(id="web", xml=primitive("web", "Service"))], {}, 0))
+    day = Day(
+        1, run_crm, fixed_cib=format_cib(["n1", "n2"], [Piece(id="web", xml=format_primitive("web", "Service"))], {}, 0)
+    )
     for node in day.cluster.nodes.values():
         node.boot()
     assert day.wait_idle() and day.crm(command.removeprefix("crm ")) == 0 and day.wait_idle()

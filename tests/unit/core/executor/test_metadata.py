@@ -28,7 +28,7 @@ def test_a_result_waits_a_little_for_the_metadata() -> None:
     assert only(effects, fx.LoadMetadata).agent == "ocf:p:d"
     held = rig.exit(only(effects, fx.RunAgent))
     timer = only(held, fx.SetTimer)
-    assert not all_of(held, fx.Log) and len(rig.executor.running()) == 1
+    assert not all_of(held, fx.Log) and len(rig.executor.running_keys()) == 1
     assert not all_of(rig.commit(request("monitor", resource="o")), fx.LoadMetadata)  # it is on its way
     told = result(rig.give(ev.TimerFired(name=timer.name)))
     assert told.restart_digest is None

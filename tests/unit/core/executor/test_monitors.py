@@ -15,7 +15,7 @@ def test_a_monitor_comes_back_and_reports_changes_only() -> None:
     rig = ExecutorRig()
     monitor = request("monitor", 10_000)
     run = only(rig.commit(monitor), fx.RunAgent)
-    assert rig.executor.running() == (monitor.key,)
+    assert rig.executor.running_keys() == (monitor.key,)
     effects = rig.exit(run)
     assert result(effects).changed_at == 5_100
     timer = only(effects, fx.SetTimer)

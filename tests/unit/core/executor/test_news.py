@@ -6,14 +6,14 @@ import pytest
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.executor.early_monitors import MINUTE_MAX
+from quorate.core.executor.early_monitors import RUNS_PER_MINUTE_MAX
 from quorate.model.ids import MILLISECOND, SECOND
 from tests.rig import all_of, only
 
 from .rig import ExecutorRig, request, result
 
-ENDED = ev.ServiceNews(about="service", name="r")
-SUPERVISED = ev.ServiceNews(about="service", name="r", is_supervised=True)
+ENDED = ev.ServiceStopHint(about="service", name="r")
+SUPERVISED = ev.ServiceStopHint(about="service", name="r", is_supervised=True)
 
 
 class Served(ExecutorRig):
@@ -82,7 +82,7 @@ def test_a_machine_that_stops_ends_services_in_its_own_order() -> None:
     rig = Served()
     effects = rig.exit(rig.next_run(rig.give(ENDED)), 7, system_stops=True)
     assert not all_of(effects, fx.Log)
-    assert rig.executor.services() == ("r",)
+    assert rig.executor.active_services() == ("r",)
 
 
 def test_a_storm_of_events_begins_one_monitor_a_second_and_ten_a_minute() -> None:
@@ -97,7 +97,7 @@ def test_a_storm_of_events_begins_one_monitor_a_second_and_ten_a_minute() -> Non
                 begun.append(rig.now)
                 timers |= {each.name: each.at for each in all_of(rig.exit(run), fx.SetTimer)}
         rig.now += 10 * MILLISECOND
-    assert len(begun) == MINUTE_MAX
+    assert len(begun) == RUNS_PER_MINUTE_MAX
     assert min(later - earlier for earlier, later in zip(begun, begun[1:], strict=False)) >= SECOND
 
 
@@ -131,7 +131,7 @@ def test_during_an_action_events_are_passed_over() -> None:
 def test_events_of_other_services_and_of_no_service_begin_nothing() -> None:
     rig = Served()
     for about, name in (("service", "other"), ("address", "10.0.0.5"), ("mount", "/srv")):
-        assert rig.give(ev.ServiceNews(about=about, name=name)) == []  # type: ignore[arg-type]
+        assert rig.give(ev.ServiceStopHint(about=about, name=name)) == []  # type: ignore[arg-type]
 
 
 @pytest.mark.parametrize(
@@ -145,7 +145,7 @@ def test_events_of_other_services_and_of_no_service_begin_nothing() -> None:
 )
 def test_an_address_or_a_mount_concerns_who_has_it_among_the_parameters(about: str, parameter: str, told: str) -> None:
     rig = Served(parameters={"it": parameter})
-    assert rig.next_run(rig.give(ev.ServiceNews(about=about, name=told))).operation == "monitor"  # type: ignore[arg-type]
+    assert rig.next_run(rig.give(ev.ServiceStopHint(about=about, name=told))).operation == "monitor"  # type: ignore[arg-type]
 
 
 def test_of_whom_nobody_tells_is_known_while_it_runs() -> None:

@@ -13,7 +13,7 @@ from tests.rig import all_of, only
 
 from .rig import ExecutorRig, request
 
-ENDED = ev.ServiceNews(about="service", name="r")
+ENDED = ev.ServiceStopHint(about="service", name="r")
 
 
 class Monitored(ExecutorRig):
@@ -25,7 +25,7 @@ class Monitored(ExecutorRig):
         self.timer = only(self.done(request("monitor", 60_000, **fields)), fx.SetTimer)
         self.now += settled_s * SECOND
 
-    def report(self, news: ev.ServiceNews = ENDED) -> int:
+    def report(self, news: ev.ServiceStopHint = ENDED) -> int:
         self.timer = (all_of(self.give(news), fx.SetTimer) or [self.timer])[0]
         return self.now
 
@@ -55,14 +55,14 @@ class Monitored(ExecutorRig):
     ("news", "fields", "kind"),
     [
         (ENDED, {}, "process"),
-        (ev.ServiceNews(about="service", name="r", is_supervised=True), {}, "process"),
+        (ev.ServiceStopHint(about="service", name="r", is_supervised=True), {}, "process"),
         (ENDED, {"agent_class": "systemd", "provider": None}, "unit"),
-        (ev.ServiceNews(about="address", name="10.0.0.9"), {"parameters": {"ip": "10.0.0.9"}}, "address"),
-        (ev.ServiceNews(about="mount", name="/srv"), {"parameters": {"directory": "/srv/"}}, "mount"),
+        (ev.ServiceStopHint(about="address", name="10.0.0.9"), {"parameters": {"ip": "10.0.0.9"}}, "address"),
+        (ev.ServiceStopHint(about="mount", name="/srv"), {"parameters": {"directory": "/srv/"}}, "mount"),
     ],
 )
 def test_a_failure_names_its_event_even_if_the_answer_was_held_back(
-    news: ev.ServiceNews, fields: dict[str, object], kind: str
+    news: ev.ServiceStopHint, fields: dict[str, object], kind: str
 ) -> None:
     rig = Monitored(**fields)
     at = rig.report(news)
@@ -80,7 +80,7 @@ def test_an_event_that_a_good_answer_refuted_is_not_named() -> None:
 
 def test_a_gap_from_which_the_service_recovered_is_not_the_beginning_of_a_later_failure() -> None:
     rig = Monitored()
-    rig.report(ev.ServiceNews(about="service", name="r", is_supervised=True))
+    rig.report(ev.ServiceStopHint(about="service", name="r", is_supervised=True))
     assert rig.answer(7) == rig.answer(0) == []
     rig.now += 5 * SECOND
     at = rig.report()
@@ -89,7 +89,7 @@ def test_a_gap_from_which_the_service_recovered_is_not_the_beginning_of_a_later_
 
 def test_the_first_of_several_events_is_the_beginning() -> None:
     rig = Monitored()
-    at = rig.report(ev.ServiceNews(about="service", name="r", is_supervised=True))
+    at = rig.report(ev.ServiceStopHint(about="service", name="r", is_supervised=True))
     assert rig.answer(7) == []
     rig.report()
     assert rig.fail().age_ms == rig.age_ms(at)
@@ -108,8 +108,8 @@ def test_a_good_answer_does_not_refute_an_event_that_came_while_the_monitor_ran(
 
 def test_an_event_of_another_service_is_not_named() -> None:
     rig = Monitored(parameters={"ip": "10.0.0.9"})
-    rig.report(ev.ServiceNews(about="service", name="other"))
-    rig.report(ev.ServiceNews(about="address", name="10.0.0.8"))
+    rig.report(ev.ServiceStopHint(about="service", name="other"))
+    rig.report(ev.ServiceStopHint(about="address", name="10.0.0.8"))
     assert rig.fail() is None
 
 

@@ -35,7 +35,7 @@ def test_numbers_and_fence_devices_go_on() -> None:
     )
     executor.resume({"web": False, "power": False}, 41)
     assert executor.allocate_call_id() == 42
-    assert executor.services() == ("web",)
+    assert executor.active_services() == ("web",)
     assert executor._devices.is_registered(("n1", "power"))
     assert not executor._devices.is_registered(("n1", "other")), "nobody says that it was started"
 

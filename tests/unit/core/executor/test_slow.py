@@ -22,11 +22,11 @@ CURL = ProcessSample(
     call="poll",
     sockets=(Socket(kind="tcp", state="open", peer="10.0.0.9:80"),),
 )
-SILENT = WaitSample(first=7, window_ms=1000, processes=(CURL,))
+SILENT = WaitSample(main_pid=7, window_ms=1000, processes=(CURL,))
 SHELL = ProcessSample(pid=7, parent=6, name="sh", states="RRRR", ran_ms=30, waited_ms=900)
-STARVED = WaitSample(first=7, window_ms=1000, processes=(SHELL,), answered_ms=40)
+STARVED = WaitSample(main_pid=7, window_ms=1000, processes=(SHELL,), answered_ms=40)
 NOTHING_KNOWN = WaitSample(
-    first=7, window_ms=1000, processes=(ProcessSample(pid=7, parent=6, name="java", states="SSSS", call="futex"),)
+    main_pid=7, window_ms=1000, processes=(ProcessSample(pid=7, parent=6, name="java", states="SSSS", call="futex"),)
 )
 WAITED = "curl (PID 7) waited for an answer from 10.0.0.9:80"
 
@@ -34,7 +34,7 @@ WAITED = "curl (PID 7) waited for an answer from 10.0.0.9:80"
 def late(rig: ExecutorRig, run: fx.RunAgent, *looks: WaitSample, **more: object) -> list[fx.Effect]:
     rig.now += 14 * SECOND
     for look in looks:
-        rig.give(ev.AgentSlow(key=run.key, look=look))
+        rig.give(ev.AgentSlow(key=run.key, sample=look))
     rig.now += 6 * SECOND
     return rig.exit(run, 1, timed_out=True, execution_ms=20_000, **more)
 
@@ -52,9 +52,9 @@ def test_log_and_status_say_it_before_the_end() -> None:
     rig = ExecutorRig()
     run = only(rig.commit(request()), fx.RunAgent)
     rig.now += 14 * SECOND
-    report = only(rig.give(ev.AgentSlow(key=run.key, look=SILENT)), fx.Report)
+    report = only(rig.give(ev.AgentSlow(key=run.key, sample=SILENT)), fx.Report)
     assert report.code == "agent-slow" and report.fields["why"] == WAITED
-    assert rig.give(ev.AgentSlow(key=run.key, look=SILENT)) == []  # the same again is no news
+    assert rig.give(ev.AgentSlow(key=run.key, sample=SILENT)) == []  # the same again is no news
     ((resource, said),) = rig.executor.describe_delays()
     assert resource == "r" and WAITED in in_words(said)
     rig.exit(run)
@@ -64,7 +64,7 @@ def test_log_and_status_say_it_before_the_end() -> None:
 def test_without_a_rule_there_are_facts_and_no_sentence() -> None:
     rig = ExecutorRig()
     run = only(rig.commit(request()), fx.RunAgent)
-    report = only(rig.give(ev.AgentSlow(key=run.key, look=NOTHING_KNOWN)), fx.Report)
+    report = only(rig.give(ev.AgentSlow(key=run.key, sample=NOTHING_KNOWN)), fx.Report)
     assert report.code == "agent-slow-unexplained" and report.fields["processes"] == "java (PID 7): futex"
     assert rig.executor.describe_delays() == ()
     assert result(late(rig, run)).reason == "Resource agent did not complete within 20s"

@@ -44,9 +44,9 @@ def test_what_comes_after_stop_all(rc: int, how: str) -> None:
     rig.done(request())
     run = only(rig.executor.stop_all(rig.now), fx.RunAgent)
     left, stay = (fx.StopNode(how=how, cause="test") for how in ("left", "exit"))
-    assert rig.executor.stop_all(rig.now, then=[left], otherwise=[stay]) == []
+    assert rig.executor.stop_all(rig.now, on_success=[left], on_failure=[stay]) == []
     assert only(rig.exit(run, rc), fx.StopNode).how == how
-    assert only(ExecutorRig().executor.stop_all(0, then=[left]), fx.StopNode) == left
+    assert only(ExecutorRig().executor.stop_all(0, on_success=[left]), fx.StopNode) == left
 
 
 def test_stop_all_goes_on_past_what_could_not_be_ended() -> None:
@@ -64,10 +64,10 @@ def test_stop_all_goes_on_past_what_could_not_be_ended() -> None:
 def test_a_device_that_did_not_answer_is_no_service() -> None:
     rig = ExecutorRig()
     rig.exit(only(rig.commit(device("start")), fx.RunFenceAgent), 1)
-    assert rig.executor.active() == ("fd",) and rig.executor.services() == ()
+    assert rig.executor.active_resources() == ("fd",) and rig.executor.active_services() == ()
     later = ExecutorRig()
     later.executor.restore_activities(rig.executor.activities())
-    assert later.executor.services() == ()
+    assert later.executor.active_services() == ()
 
 
 def test_starts_are_refused_while_all_is_stopped() -> None:
@@ -90,7 +90,7 @@ def test_what_the_former_manager_ran_is_stopped_too_until_a_probe_has_spoken() -
         former.done(request(resource=resource))
     rig = ExecutorRig()
     rig.executor.restore_activities(former.executor.activities())
-    assert rig.executor.active() == ("a", "b", "c")
+    assert rig.executor.active_resources() == ("a", "b", "c")
     rig.done(request("monitor", resource="b", target_rc=7), rc=7)
     rig.done(request(resource="d"))
     assert [request.resource for request in rig.executor.activities()] == ["a", "c", "d"]
@@ -109,14 +109,14 @@ def test_what_nobody_can_tell_counts_as_running_until_it_is_known() -> None:
     rig.executor.restore_activities(former.executor.activities())
     rig.done(request("monitor", target_rc=7), timed_out=True)
     rig.done(request("stop"), rc=1)
-    assert rig.executor.active() == ("r",)
+    assert rig.executor.active_resources() == ("r",)
     rig.done(request("monitor", resource="s", target_rc=7), rc=1)  # it may have been there before all this
-    assert rig.executor.active() == ("r", "s")
+    assert rig.executor.active_resources() == ("r", "s")
     rig.rights(take_over=False)
     assert result(rig.commit(request(resource="s"))).rc == 99  # but this node has no claim to it
     rig.done(request("stop"))
     rig.done(request("monitor", resource="s"), rc=7)
-    assert rig.executor.active() == ()
+    assert rig.executor.active_resources() == ()
 
 
 def test_what_is_just_being_started_is_stopped_with_the_rest() -> None:
@@ -141,7 +141,7 @@ def test_what_is_left_alone_runs_on_when_this_node_stops_all() -> None:
     for name in ("managed", "unmanaged"):
         rig.done(request("start", resource=name))
     left = fx.StopNode(how="left", cause="")
-    effects = rig.executor.stop_all(rig.now, then=(left,), spared=("unmanaged",))
+    effects = rig.executor.stop_all(rig.now, on_success=(left,), spared=("unmanaged",))
     stop = only(effects, fx.RunAgent)
     assert (stop.resource, stop.operation) == ("managed", "stop")
     assert only(rig.exit(stop), fx.StopNode) is left

@@ -7,7 +7,7 @@ import pytest
 from quorate.model.cib import Cib
 from quorate.model.fencing.advice import fencing_findings
 from quorate.model.words import in_words
-from quorate.tools.pacemaker_commands.crm_verify import findings
+from quorate.tools.pacemaker_commands.crm_verify import verify_cib
 from tests.build import device
 from tests.unit.core.controller.rig import cib_with
 
@@ -112,6 +112,6 @@ def test_a_device_needs_another_node_that_may_run_it() -> None:
 def test_crm_verify_says_it_and_calls_no_configuration_invalid_for_it() -> None:
     cib = cib_with(resources=device("f", pcmk_host_list="n1 n2"))
     cib = Cib.parse(cib.serialize())
-    errors, warnings, notices = findings(cib.serialize(), 0)
+    errors, warnings, notices = verify_cib(cib.serialize(), 0)
     assert any("node n3 cannot be fenced" in text for text in notices)
     assert not any("cannot be fenced" in text for text in errors + warnings)

@@ -10,13 +10,13 @@ from quorate.model.agents import AgentError
 from quorate.model.cib import Cib
 from quorate.model.fencing.devices import (
     UNKNOWN_AGENT,
-    AgentFacts,
+    AgentCapabilities,
     HostCheck,
+    fencing_levels,
     node_attributes,
+    nodes_running_device,
     parse_agent,
     read_devices,
-    running_on,
-    topology,
 )
 from tests.build import device
 from tests.unit.core.controller.rig import agent_metadata, cib_with
@@ -67,7 +67,7 @@ def test_host_lists_and_maps(options: dict[str, str], hosts: dict[str, str]) -> 
 )
 def test_how_it_is_found_out_whom_a_device_knows(options: dict[str, str], actions: str, check: HostCheck) -> None:
     (found,) = read_devices(cib_with(resources=device("f", **options)))
-    assert found.host_check(AgentFacts(actions=frozenset(actions.split()))) is check
+    assert found.host_check(AgentCapabilities(actions=frozenset(actions.split()))) is check
 
 
 def test_a_stopped_device_is_none() -> None:
@@ -125,7 +125,7 @@ def test_the_name_of_the_target(options: dict[str, str], parameters: str, expect
 def test_timeouts_and_tries_are_set_for_each_action() -> None:
     (found,) = read_devices(cib_with(resources=device("f", pcmk_off_timeout="7s", pcmk_off_retries="4")))
     assert (found.action_timeout_ms("off", 60_000), found.action_timeout_ms("on", 60_000)) == (7_000, 60_000)
-    assert (found.tries("off"), found.tries("reboot")) == (4, 2)
+    assert (found.attempt_count("off"), found.attempt_count("reboot")) == (4, 2)
 
 
 def test_delays_are_bounded_and_follow_from_the_request() -> None:
@@ -162,10 +162,10 @@ TOPOLOGY = (
 
 def test_the_topology_is_followed_from_its_lowest_level() -> None:
     cib = cib_with(resources=device("a") + device("b") + device("c"), topology=TOPOLOGY)
-    assert topology(cib, "n2", {}) == (("a", "b"), ("c",))
-    assert topology(cib, "N3", {}) == (("c",),)
-    assert topology(cib, "n1", {"rack": "7"}) == (("a",),)
-    assert topology(cib, "n1", {}) == ()
+    assert fencing_levels(cib, "n2", {}) == (("a", "b"), ("c",))
+    assert fencing_levels(cib, "N3", {}) == (("c",),)
+    assert fencing_levels(cib, "n1", {"rack": "7"}) == (("a",),)
+    assert fencing_levels(cib, "n1", {}) == ()
     assert [[each.id for each in level.devices] for level in levels_for(cib, "n2", FACTS)] == [["a", "b"], ["c"]]
 
 
@@ -176,10 +176,12 @@ def test_a_level_with_a_missing_device_is_passed_over() -> None:
 
 def test_uname_in_a_topology_is_the_nodes_name() -> None:
     level = '<fencing-level id="u" target-attribute="#uname" target-value="n3" index="1" devices="a"/>'
-    assert topology(cib_with(resources=device("a"), topology=level), "n3", {}) == (("a",),)
+    assert fencing_levels(cib_with(resources=device("a"), topology=level), "n3", {}) == (("a",),)
 
 
-def steps(cib: Cib, target: str, action: str, facts: dict[str, AgentFacts] = FACTS) -> list[tuple[str, str, bool]]:
+def steps(
+    cib: Cib, target: str, action: str, facts: dict[str, AgentCapabilities] = FACTS
+) -> list[tuple[str, str, bool]]:
     level = levels_for(cib, target, facts)[0]
     found = steps_of(level, action, target, "r", 60_000, facts)
     return [(step.device.id, step.action, step.essential) for step in found]
@@ -190,7 +192,7 @@ def test_a_reboot_by_one_device_is_one_step() -> None:
 
 
 def test_a_reboot_by_a_device_that_cannot_is_off_and_on() -> None:
-    facts = {"fence_test": AgentFacts(actions=frozenset({"on", "off"}))}
+    facts = {"fence_test": AgentCapabilities(actions=frozenset({"on", "off"}))}
     cib = cib_with(resources=device("a", pcmk_host_list="n2"))
     assert steps(cib, "n2", "reboot", facts) == [("a", "off", True), ("a", "on", False)]
 
@@ -220,7 +222,7 @@ def chosen(
     action: str = "off",
     attempt: int = 1,
     online: tuple[str, ...] = ("n1", "n2", "n3"),
-    facts: dict[str, AgentFacts] = FACTS,
+    facts: dict[str, AgentCapabilities] = FACTS,
 ) -> str | None:
     state = ReplicatedState(cib=cib)
     return choose_executor(state, online, target, action, levels_for(cib, target, facts), facts, attempt, "n2")
@@ -241,7 +243,7 @@ def started_on_n3() -> Cib:
 
 
 def test_the_node_that_runs_the_device_does_it() -> None:
-    assert running_on(started_on_n3(), "a") == ("n3",)
+    assert nodes_running_device(started_on_n3(), "a") == ("n3",)
     assert chosen(started_on_n3(), "n1") == "n3"
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from quorate.core.quorum.conditions import Presence
-from quorate.core.replication.apply import LAPSE
+from quorate.core.replication.apply import SELF_FENCING_DEVICE
 
 from .fencer_helpers import requests, want
 from .watchdog_fencing_helpers import WATCHDOG, promise_of_n3, rig_with
@@ -24,5 +24,5 @@ def test_nobody_counts_on_a_node_that_has_left_to_end_itself(resources: str, dev
         want(rig)
         asked[presence] = [request.devices for request in requests(rig)]
         assert rig.state.presence("n3") is Presence(presence)
-    assert asked["lost"] == [(device, LAPSE)]
-    assert not {device, LAPSE} & {name for names in asked["holding"] for name in names}
+    assert asked["lost"] == [(device, SELF_FENCING_DEVICE)]
+    assert not {device, SELF_FENCING_DEVICE} & {name for names in asked["holding"] for name in names}

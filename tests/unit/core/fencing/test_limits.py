@@ -7,7 +7,7 @@ import pytest
 from quorate.core import events as ev
 from quorate.core.fencing.due_requests import recent_fencing
 from quorate.core.quorum.conditions import Presence
-from quorate.core.replication.outbox import FULL
+from quorate.core.replication.outbox import QUEUE_FULL
 from quorate.core.replication.state import FenceState
 from quorate.model import entries
 from quorate.model.messages import protocol
@@ -62,12 +62,12 @@ def test_an_operators_word_that_the_log_refuses_is_said_again_after_a_moment_and
     asked = protocol.FenceConfirmed(serial=1, request="c1", target="n3")
     rig.carry(rig.fencer.on_operator_request(asked, "root", rig.now, rig.state, WALL))
     assert len(results(rig)) == 1
-    rig.lose(FULL)
+    rig.lose(QUEUE_FULL)
     assert len(results(rig)) == 1, "at once it would only be refused again"
     rig.wait(200)
     assert len(results(rig)) == 2
     for _ in range(120):
-        rig.lose(FULL)
+        rig.lose(QUEUE_FULL)
         rig.wait(200)
     said = len(results(rig))
     rig.wait(60_000)
@@ -80,7 +80,7 @@ def test_an_operators_word_is_not_said_again_of_another_boot() -> None:
     rig.hold = True
     asked = protocol.FenceConfirmed(serial=1, request="c1", target="n3")
     rig.carry(rig.fencer.on_operator_request(asked, "root", rig.now, rig.state, WALL))
-    rig.lose(FULL)
+    rig.lose(QUEUE_FULL)
     rig.state.nodes["n3"].boot_id = "boot-later"
     rig.wait(1_000)
     assert len(results(rig)) == 1
@@ -106,7 +106,7 @@ def test_an_operators_request_that_was_lost_twice_is_asked_for_once() -> None:
     rig.hold = True
     asked = protocol.FenceAsked(serial=1, request="q1", target="n3", action="off")
     rig.carry(rig.fencer.on_operator_request(asked, "root", rig.now, rig.state, WALL))
-    rig.lose(FULL)
+    rig.lose(QUEUE_FULL)
     rig.wait(200)
     rig.deliver()
     rig.agent_exits(rc=0)

@@ -63,7 +63,7 @@ def test_a_target_that_boots_before_the_agent_has_ended_was_fenced(monkeypatch: 
     release close the request at once, and the logs of all must stay alike."""
     monkeypatch.setattr(entries, "RULES", rules)
     bus = Bus(3)
-    bus.members["n1"].replica._running = lambda: ("fence:r1",)  # type: ignore[attr-defined]
+    bus.members["n1"].replica._running_keys = lambda: ("fence:r1",)  # type: ignore[attr-defined]
     bus.views(bus.names)
     former = bus.members["n3"].replica.state.boot_ids["n3"]
     bus.views(["n1", "n2"], ["n3"])

@@ -10,7 +10,7 @@ from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND, SECOND, NodeId
 from quorate.simulation.campaigns.random_faults.cluster import PlannedCluster
 from quorate.simulation.campaigns.random_faults.pairs import plan_of
-from quorate.simulation.campaigns.random_faults.plan import one_service
+from quorate.simulation.campaigns.random_faults.plan import single_service_configuration
 
 from .fencer_helpers import lost, rig_with
 from .race_helpers import HEAD_START_MS, first_shot_ms, half
@@ -90,7 +90,7 @@ def test_nothing_is_taken_back_while_somebody_is_lost_who_cannot_hear_it() -> No
 
 def test_if_the_cables_of_the_active_node_are_pulled_one_after_the_other_nobody_waits() -> None:
     cluster = PlannedCluster(1, plan_of(("fencing", ())))
-    cluster.configuration = one_service(sorted(cluster.nodes), stonith=True)
+    cluster.configuration = single_service_configuration(sorted(cluster.nodes), stonith=True)
     cluster.form()
     cluster.in_fault_phase = True
     (active,) = cluster.owners("service1")

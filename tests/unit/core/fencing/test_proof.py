@@ -7,8 +7,8 @@ import pytest
 from quorate.core.manager.clients.status_page import untrusted_device_banners
 from quorate.model.cib import status
 from quorate.model.fencing.advice import fencing_findings, unfenceable_nodes
-from quorate.model.fencing.agents import UNGUARDED
-from quorate.model.migration.configuration import differences
+from quorate.model.fencing.agents import UNGUARDED_ATTRIBUTE
+from quorate.model.migration.configuration import configuration_differences
 from quorate.model.migration.members import Member
 from quorate.model.words import in_words
 from tests.build import device
@@ -55,7 +55,7 @@ def test_a_device_that_ends_nobody_is_not_run_and_its_node_stays_unclean(agent: 
     members = [
         Member(name=f"n{number}", id=number, former_id=str(number), votes=1, addresses={}) for number in (1, 2, 3)
     ]
-    assert any(agent in str(each) for each in differences(cib, members, 0))
+    assert any(agent in str(each) for each in configuration_differences(cib, members, 0))
 
 
 def test_what_only_checks_is_used_beside_a_device_that_ends_the_node() -> None:
@@ -82,7 +82,7 @@ def test_what_takes_the_disks_away_counts_unless_the_node_says_that_nothing_ther
     cib = cib_with(resources=device("disks", agent="fence_scsi", **ALL))
     assert fencing_findings(cib, 0) == []
     rig = ControllerRig(cib)
-    status.set_attribute(rig.state.cib, "n3", UNGUARDED, "fence_scsi fence_mpath")
+    status.set_attribute(rig.state.cib, "n3", UNGUARDED_ATTRIBUTE, "fence_scsi fence_mpath")
     assert lost(rig).agents() == []
     said = [in_words(each) for each in fencing_findings(rig.state.cib, 0)]
     assert "link the agent's script fence_scsi_check" in said[0] and "node n3 cannot be fenced" in said[1]

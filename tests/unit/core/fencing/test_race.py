@@ -195,7 +195,7 @@ def test_the_node_of_a_primary_in_the_store_is_first_if_both_know_of_it(is_new: 
         rig.presence(n1="online", n2="online")
         serving = rig.fencer.last_owners
         serving.enter_view((1, 2))
-        set_private(rig.state.cib, "n2", won.ATTRIBUTE, won.format_attribute(won.Won(keys=1)))
+        set_private(rig.state.cib, "n2", won.ATTRIBUTE, won.format_attribute(won.WonKeysReport(keys=1)))
         bump_status(rig.state)
         serving.record_loads(10, rig.state, with_won=is_new)
         serving.leave_view(lambda index: True)
@@ -216,12 +216,12 @@ def test_what_all_have_confirmed_counts_until_a_node_comes() -> None:
     serving.record_loads(11, rig.state)
     serving.leave_view(lambda index: True)
     serving.enter_view((1,))
-    assert serving.shared is not None and serving.shared["n1"] == (0, 0, 1)
+    assert serving.shared_loads is not None and serving.shared_loads["n1"] == (0, 0, 1)
     serving.leave_view(lambda index: True)
     serving.enter_view((1,))
-    assert serving.shared is not None, "another view of the same node alone"
+    assert serving.shared_loads is not None, "another view of the same node alone"
     serving.enter_view((1, 2))
-    assert serving.shared is None
+    assert serving.shared_loads is None
 
 
 def test_whoever_is_ill_the_shots_are_a_head_start_apart() -> None:
@@ -275,7 +275,7 @@ def test_promoted_and_important_weigh_more_than_many() -> None:
     for name in ("a", "b", "c"):
         started(rig, "n1", name)
     started(rig, "n2", "db", promoted=True)
-    assert race.weight(rig.state, ["n2"]) > race.weight(rig.state, ["n1"])
+    assert race.partition_weight(rig.state, ["n2"]) > race.partition_weight(rig.state, ["n1"])
     important = (
         '<group id="g"><primitive id="top" class="ocf" type="Dummy"/><meta_attributes id="m">'
         '<nvpair id="p" name="priority" value="10"/></meta_attributes></group>'
@@ -283,7 +283,7 @@ def test_promoted_and_important_weigh_more_than_many() -> None:
     rig = ControllerRig(cib_with(resources=important))
     started(rig, "n3", "top")
     started(rig, "n2", "db", promoted=True)
-    assert race.weight(rig.state, ["n3"]) > race.weight(rig.state, ["n2"])
+    assert race.partition_weight(rig.state, ["n3"]) > race.partition_weight(rig.state, ["n2"])
 
 
 @pytest.mark.parametrize(
@@ -364,8 +364,8 @@ def test_one_entry_has_one_resource_counted_anew(monkeypatch: pytest.MonkeyPatch
     assert looked == ["web"]
     serving.leave_view(lambda index: True)
     serving.enter_view((1,))
-    assert serving.shared == {node: race.load(rig.state, node) for node in rig.state.nodes}
-    assert serving.shared["n1"] == (0, 0, 20) and serving.shared["n2"] == (0, 0, 1)
+    assert serving.shared_loads == {node: race.load_of_node(rig.state, node) for node in rig.state.nodes}
+    assert serving.shared_loads["n1"] == (0, 0, 20) and serving.shared_loads["n2"] == (0, 0, 1)
 
 
 @pytest.mark.parametrize("connected", ["n1", "n2"])

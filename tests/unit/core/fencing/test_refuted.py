@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from quorate.core.manager.clients.status_page import fence_records, untrusted_device_banners
 from quorate.core.quorum.conditions import Presence
-from quorate.core.replication.refuted import RAN_ON, refute, refuted_devices
+from quorate.core.replication.refuted import RAN_ON, refute_fencing, refuted_devices
 from quorate.model.engine.group import View
 from quorate.model.ids import ViewId
 from quorate.model.messages import protocol
@@ -44,7 +44,7 @@ def test_a_device_that_lied_fences_no_lost_node_until_it_has_proved_itself() -> 
     want(rig)
     rig.agent_exits(rc=0)
     assert results(rig)[0].confirmed and refuted_devices(rig.state) == {}
-    refute(rig.state, "n3", "boot-n3")  # it comes back from the same boot
+    refute_fencing(rig.state, "n3", "boot-n3")  # it comes back from the same boot
     returns(rig, "boot-later")
     assert refuted_devices(rig.state) == {"f": "n3"}
     for node in ("n2", "n3"):  # the next loss, of whichever node
@@ -82,7 +82,7 @@ def test_a_wrong_word_of_a_person_is_no_fault_of_a_device() -> None:
     lost(rig)
     asked = protocol.FenceConfirmed(serial=1, request="c1", target="n3")
     rig.carry(rig.fencer.on_operator_request(asked, "root", rig.now, rig.state, WALL))
-    refute(rig.state, "n3", "boot-n3")
+    refute_fencing(rig.state, "n3", "boot-n3")
     assert refuted_devices(rig.state) == {}
 
 
@@ -92,5 +92,5 @@ def test_a_node_whose_disks_were_taken_away_runs_until_its_watchdog_resets_it() 
     rig.agent_exits(rc=0)
     (result,) = results(rig)
     assert result.confirmed and not result.reason
-    refute(rig.state, "n3", "boot-n3")  # it was cut off, and came back before that
+    refute_fencing(rig.state, "n3", "boot-n3")  # it was cut off, and came back before that
     assert refuted_devices(rig.state) == {}

@@ -74,7 +74,7 @@ def test_the_steps_are_one_sequence_with_their_times() -> None:
 def test_other_nodes_keep_the_times_and_say_nothing() -> None:
     rig = rig_of(node="n2")
     loses(rig)
-    assert "n3" in rig.fencer.takeovers.timelines
+    assert "n3" in rig.fencer.failover_reporter.timelines
     from .fencer_helpers import request_for
 
     rig.foreign(request_for("n1"))
@@ -88,7 +88,7 @@ def test_other_nodes_keep_the_times_and_say_nothing() -> None:
     )
     starts(rig, "address", "IPaddr2")
     starts(rig, "web", "nginx")
-    assert stories(rig) == [] and rig.fencer.takeovers.timelines == {}
+    assert stories(rig) == [] and rig.fencer.failover_reporter.timelines == {}
 
 
 def test_what_never_starts_is_missing_in_the_end() -> None:
@@ -108,7 +108,7 @@ def test_a_node_that_comes_back_untouched_is_no_takeover() -> None:
     rig.presence(n3="online")
     rig.situation()
     rig.wait(200_000)
-    assert stories(rig) == [] and rig.fencer.takeovers.timelines == {}
+    assert stories(rig) == [] and rig.fencer.failover_reporter.timelines == {}
 
 
 def test_a_member_that_must_be_fenced_has_its_story_too() -> None:
@@ -129,4 +129,4 @@ def test_a_fencing_of_a_member_that_fails_is_no_takeover() -> None:
     want(rig)
     rig.agent_exits(rc=1)
     rig.agent_exits(rc=1)
-    assert rig.fencer.takeovers.timelines == {} and stories(rig) == []
+    assert rig.fencer.failover_reporter.timelines == {} and stories(rig) == []

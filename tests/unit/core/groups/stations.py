@@ -94,9 +94,9 @@ class Station:
                     self.cluster.programs[client].told.append(
                         applications.decode_event(applications.encode(told)),
                     )
-                case interface.EndClient(client=client, cause=cause):
+                case interface.DisconnectClient(client=client, cause=cause):
                     self.cluster.programs[client].told.append(applications.GroupEnded(cause=cause))
-                case interface.HoldClient(client=client, held=held):
+                case interface.PauseClient(client=client, held=held):
                     self.cluster.programs[client].held = held
 
 
@@ -121,7 +121,7 @@ class Cluster:
         return made
 
     def ask(self, program: Program, request: applications.GroupRequest) -> None:
-        event = interface.ClientAsked(program.number, 7_000 + program.number, request)
+        event = interface.ClientRequest(program.number, 7_000 + program.number, request)
         self.stations[program.node].carry_out(event)
 
     def say(self, program: Program, text: bytes | None = None) -> None:

@@ -62,7 +62,7 @@ def test_a_nodes_death_needs_no_exchange(trio: Cluster) -> None:
 def test_the_managers_traffic_passes_and_programs_are_not_heard_there(trio: Cluster) -> None:
     one = trio.program(1)
     trio.run(1)
-    envelope = applications.ENVELOPE + b"not of ours"
+    envelope = applications.ENVELOPE_PREFIX + b"not of ours"
     trio.say(one)
     for token, payload in enumerate((b"plain", envelope, b""), 1):
         trio.stations[1].ask_manager(group.Submit(token=token, payload=payload))
@@ -127,5 +127,5 @@ def test_what_a_later_version_says_is_left_alone() -> None:
     layer = GroupLayer(NodeId(1), {NodeId(1): "n1"})
     view = group.View(id=ViewId(1, 1), nodes=(NodeId(1),), members=(NodeId(1),), transitional=(NodeId(1),))
     layer.handle(interface.FromEngine(group.ViewChanged(view=view)), 0)
-    unknown = group.Delivered(view=view.id, sender=NodeId(1), payload=applications.ENVELOPE + b"\x92\x63\x00")
+    unknown = group.Delivered(view=view.id, sender=NodeId(1), payload=applications.ENVELOPE_PREFIX + b"\x92\x63\x00")
     assert layer.handle(interface.FromEngine(unknown), 0) == []

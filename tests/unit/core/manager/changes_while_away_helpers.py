@@ -22,5 +22,5 @@ CHANGES: dict[str, Change] = {
     "node rename": lambda agreed: changes.rename_node(agreed, "n2", "n12"),
     "node remove": lambda agreed: changes.remove_node(agreed, "n2"),
     "node add": lambda agreed: changes.add_node(agreed, "n9", ["10.0.0.9"]),
-    "set": lambda agreed: changes.options_set(agreed, {"token_ms": "2000"}),
+    "set": lambda agreed: changes.set_options(agreed, {"token_ms": "2000"}),
 }

@@ -37,7 +37,7 @@ class Life(AdministeredCluster):
     def change_engine(self, engine: str = "corosync") -> tuple[str, str]:
         """Some node has agreed with the others on another engine when one that has not loses its power: (that one, some other)."""
         first = next(iter(self.nodes))
-        self.ask_later(first, msgspec.structs.replace(self.present_of(first), engine=engine))
+        self.send_settings_request(first, msgspec.structs.replace(self.present_of(first), engine=engine))
         while not (having := [name for name in self.nodes if self.present_of(name).engine == engine]):
             self.world.step()
         lost = max(set(self.nodes) - set(having))

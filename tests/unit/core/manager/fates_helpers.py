@@ -59,9 +59,9 @@ class Several:
                         self.give(name, ev.Saved(key=key))
                 case fx.Answer():
                     self.answers[name].append(effect.answer)
-                case fx.TellFeeder(terms=terms) if name in self.feeders:
+                case fx.SetFeederTerms(terms=terms) if name in self.feeders:
                     enforcer = Enforcer()
-                    enforcer.enforce(enforcer.choose(terms, Renewals(), self.now), self.feeders[name])
+                    enforcer.enforce(enforcer.choose_promise(terms, Renewals(), self.now), self.feeders[name])
                     self.give(name, ev.FeederReported(report=enforcer.report))
 
     def views(self, *components: tuple[int, ...]) -> None:

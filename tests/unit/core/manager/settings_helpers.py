@@ -30,7 +30,7 @@ class Life(AdministeredCluster):
         return agreed.epoch if agreed is not None else 0
 
     def tell(self, name: str, following: Agreed | None = None, *, force: bool = False) -> SettingsReply:
-        told = self.ask_settings(name, following, force=force)
+        told = self.request_settings(name, following, force=force)
         assert told is not None
         return told
 

@@ -86,7 +86,7 @@ def test_a_journal_is_read_again_without_judging_anew(node: ManagerRig) -> None:
     bare = node.manager.state.cib.copy()
     bare.configuration.remove(bare.section("acls"))
     done = replay_journal(bare.serialize(), records[-1:])
-    assert not done.problem and done.reached == records[-1][0] != Position(0, 0)
+    assert not done.problem and done.last_position == records[-1][0] != Position(0, 0)
 
 
 def test_root_that_asks_for_a_user_gets_what_that_user_may(node: ManagerRig) -> None:

@@ -40,7 +40,7 @@ def test_the_other_node_goes_on(change: str, lost: str) -> None:
     for arbiter in following.arbiters:
         if arbiter.name not in life.arbiters.models:
             life.arbiters.add(arbiter)
-    life.ask_later("n1", following)
+    life.send_settings_request("n1", following)
     (other,) = {"n1", "n2"} - {lost}
     while life.agreed_settings(other).former is None:
         life.world.step()
@@ -55,7 +55,7 @@ def test_a_node_fails_while_a_quorum_disk_moves() -> None:
     """The next disk is asked before the change is over, so the other node goes on."""
     disk = Arbiter(name="disk", kind="disk", options={"device": "/dev/old"})
     life = Life("n1", "n2", arbiters=(disk,))
-    life.ask_later("n1", changes.change_arbiter(life.holds(), "disk", {"device": "/dev/new"}))
+    life.send_settings_request("n1", changes.change_arbiter(life.holds(), "disk", {"device": "/dev/new"}))
     while life.agreed_settings("n1").former is None:
         life.world.step()
     life.nodes["n2"].power_off()

@@ -52,7 +52,10 @@ def test_one_side_leads_whoever_was_away_before() -> None:
     nodes.views((1, 2, 3))
     nodes.views((1,), (2, 3))
     nodes.views((2,), (3,))
-    assert [nodes.managers[name].arbitration_inputs.arbitration.facts.leads for name in ("n2", "n3")] == [True, False]
+    assert [nodes.managers[name].arbitration_inputs.arbitration.facts.has_most_services for name in ("n2", "n3")] == [
+        True,
+        False,
+    ]
 
 
 def test_an_arbiter_that_is_silent_leaves_a_moment_and_then_nobody_serves() -> None:
@@ -111,7 +114,7 @@ def test_the_rights_end_with_the_lease() -> None:
     nodes.views((1, 2))
     nodes.views((1,), (2,))
     nodes.words = {("n1", "lock"): Verdict.SILENT}
-    nodes.later(LOCK.counted_ms - LOCK.interval_ms)
+    nodes.later(LOCK.valid_ms - LOCK.interval_ms)
     assert nodes.rights("n1").fence
     nodes.later(LOCK.interval_ms + 200)
     assert not (nodes.rights("n1").fence or nodes.rights("n1").keep)
@@ -121,11 +124,11 @@ def test_who_leaves_gives_the_grant_back_first() -> None:
     nodes = WithArbiters(HELD)
     nodes.views((1, 2))
     assert nodes.holder == "n1"
-    nodes.give("n1", ev.StopAsked())
+    nodes.give("n1", ev.StopRequested())
     nodes.run()
-    nodes.managers["n1"]._out.inner.clear()
+    nodes.managers["n1"]._outputs.inner_queue.clear()
     committed = ev.Committed(entry=entries.ShutdownDone(node="n1"), view_index=1, mine=True)
-    nodes.managers["n1"]._out.inner.append(committed)
+    nodes.managers["n1"]._outputs.inner_queue.append(committed)
     nodes.give("n1", ev.WallClock(wall=1_700_000_001))
     kinds = [type(effect).__name__ for effect in nodes.effects["n1"]]
     assert nodes.questions[-1][1].operation is Operation.RELEASE and nodes.holder == ""
@@ -266,7 +269,7 @@ def test_no_lapse_of_a_node_whose_watchdog_is_not_armed() -> None:
     nodes.views((1, 2))
     asked = protocol.AttributeSet(serial=1, request="w", name=UNARMED, value="1")
     assert nodes.ask("n2", asked).rc == 0
-    assert say("manager.watchdog-unarmed", node="n2") in nodes.ask("n1", protocol.StatusQuery(serial=2)).sentences
+    assert say("manager.watchdog-unarmed", node="n2") in nodes.ask("n1", protocol.StatusQuery(serial=2)).banner_messages
     nodes.views((1,), (2,))
     nodes.later(200)
     assert nodes.rights("n1").fence and nodes.managers["n1"].situation.lapses == ()
@@ -311,23 +314,23 @@ def test_lapse_is_not_sound_where_each_of_two_may_go_on() -> None:
 def test_a_persons_word_through_the_log() -> None:
     nodes = WithArbiters(PERSON, two_node=True)
     nodes.views((1, 2))
-    refused = nodes.ask("n1", protocol.TakeoverAsked(serial=1, request="w0", node="n2", word="now"))
+    refused = nodes.ask("n1", protocol.TakeoverAsked(serial=1, request="w0", node="n2", decision="now"))
     assert (refused.rc, refused.said) == (107, say("refusals.is-alive", node="n2"))
     nodes.views((1,), (2,))
     assert nodes.managers["n1"].situation.postponed == ("n2",)
-    said = nodes.ask("n1", protocol.TakeoverAsked(serial=2, request="w1", node="n2", word="no"))
+    said = nodes.ask("n1", protocol.TakeoverAsked(serial=2, request="w1", node="n2", decision="no"))
     assert said.rc == 0 and nodes.managers["n1"].situation.postponed == ("n2",)
-    said = nodes.ask("n1", protocol.TakeoverAsked(serial=3, request="w2", node="n2", word="now"))
+    said = nodes.ask("n1", protocol.TakeoverAsked(serial=3, request="w2", node="n2", decision="now"))
     assert said.rc == 0 and nodes.managers["n1"].situation.postponed == ()
     nodes.views((1, 2))
-    assert nodes.managers["n1"].state.record("n2").word == "", "it was for that loss"
+    assert nodes.managers["n1"].state.record("n2").failover_decision == "", "it was for that loss"
 
 
 def test_a_manager_that_is_started_again_knows_what_a_person_has_said() -> None:
     nodes = WithArbiters(DELAY, two_node=True)
     nodes.views((1, 2))
     nodes.views((1,), (2,))
-    said = nodes.ask("n1", protocol.TakeoverAsked(serial=1, request="w", node="n2", word="no"))
+    said = nodes.ask("n1", protocol.TakeoverAsked(serial=1, request="w", node="n2", decision="no"))
     assert said.rc == 0
     nodes.restart("n1", 1)
     nodes.later(30_000)
@@ -341,7 +344,7 @@ def test_a_manager_that_is_started_again_takes_the_answer_to_the_question_of_bef
     record = nodes.managers["n1"].state.nodes["n2"]
     nodes.restart("n1", 1)
     asked = {"node": "n2", "word": "now", "boot_id": record.boot_id, "once": True}
-    assert nodes.ask("n1", protocol.TakeoverAsked(serial=1, request="w", loss=record.losses, **asked)).rc == 0
+    assert nodes.ask("n1", protocol.TakeoverAsked(serial=1, request="w", loss_number=record.losses, **asked)).rc == 0
     assert nodes.managers["n1"].situation.postponed == ()
 
 
@@ -365,9 +368,9 @@ def test_an_answer_about_an_earlier_loss_is_refused() -> None:
     record = nodes.managers["n1"].state.nodes["n2"]
     assert record.losses == 2
     asked = {"node": "n2", "word": "now", "boot_id": record.boot_id, "once": True}
-    old = nodes.ask("n1", protocol.TakeoverAsked(serial=1, request="old", loss=1, **asked))
+    old = nodes.ask("n1", protocol.TakeoverAsked(serial=1, request="old", loss_number=1, **asked))
     assert (old.rc, old.said) == (107, say("refusals.lost-again", node="n2"))
-    assert nodes.ask("n1", protocol.TakeoverAsked(serial=2, request="new", loss=2, **asked)).rc == 0
+    assert nodes.ask("n1", protocol.TakeoverAsked(serial=2, request="new", loss_number=2, **asked)).rc == 0
 
 
 def test_a_grant_satisfies_wait_for_all() -> None:

@@ -38,7 +38,7 @@ def test_a_change_while_a_node_is_away_takes_nobodys_quorum(
     def lacks_quorum() -> bool:
         return here.manager.situation.synced and not here.manager.situation.rights.keep
 
-    answers = life.ask_later("n1", following)
+    answers = life.send_settings_request("n1", following)
     assert not life.wait(lacks_quorum, 40 * SECOND), (answers, life.holds())
     assert life.owners("vip") and life.holds().former is None
     if answers[0].rc:
@@ -68,7 +68,7 @@ def test_a_long_token_takes_nobodys_quorum_between_two_renewals(token_ms: int) -
     def lacks_quorum() -> bool:
         return not all(each.situation.rights.quorate for each in here)
 
-    answers = life.ask_later("n1", changes.options_set(life.holds(), {"token_ms": str(token_ms)}))
+    answers = life.send_settings_request("n1", changes.set_options(life.holds(), {"token_ms": str(token_ms)}))
     assert not life.wait(lacks_quorum, 60 * SECOND)
     assert answers[0].rc == 0 and life.holds().token_ms == token_ms
     office = life.arbiters.models["office"]

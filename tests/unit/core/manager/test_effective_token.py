@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from quorate.model.ids import SECOND
-from quorate.model.settings.changes import options_set
+from quorate.model.settings.changes import set_options
 
 from .settings_helpers import Life
 
@@ -18,9 +18,9 @@ def counted(life: Life, name: str) -> set[int]:
 
 def test_a_longer_token_counts_at_once_and_a_shorter_one_when_all_have_followed() -> None:
     life = Life("n1", "n2")
-    assert life.tell("n1", options_set(life.holds(), {"token_ms": "4000"})).rc == 0
+    assert life.tell("n1", set_options(life.holds(), {"token_ms": "4000"})).rc == 0
     assert counted(life, "n1") == counted(life, "n2") == {4_000}
-    assert life.tell("n1", options_set(life.holds(), {"token_ms": "1000"})).rc == 0
+    assert life.tell("n1", set_options(life.holds(), {"token_ms": "1000"})).rc == 0
     assert counted(life, "n1") == counted(life, "n2") == {4_000}
     life.world.run_until(life.world.now + 90 * SECOND)
     life.tell("n1"), life.tell("n2")
@@ -30,9 +30,9 @@ def test_a_longer_token_counts_at_once_and_a_shorter_one_when_all_have_followed(
 def test_for_a_node_that_is_lost_meanwhile_the_longer_one_counts_on() -> None:
     life = Life("n1", "n2", "n3")
     life.observers.clear()
-    life.devices["power"].fail = 1.0
-    assert life.tell("n1", options_set(life.holds(), {"token_ms": "4000"})).rc == 0
-    assert life.tell("n1", options_set(life.holds(), {"token_ms": "1000"})).rc == 0
+    life.devices["power"].fail_probability = 1.0
+    assert life.tell("n1", set_options(life.holds(), {"token_ms": "4000"})).rc == 0
+    assert life.tell("n1", set_options(life.holds(), {"token_ms": "1000"})).rc == 0
     life.nodes["n3"].power_off()
     life.world.run_until(life.world.now + 120 * SECOND)
     life.tell("n1")
@@ -41,7 +41,7 @@ def test_for_a_node_that_is_lost_meanwhile_the_longer_one_counts_on() -> None:
 
 def test_a_node_that_starts_counts_by_what_was_agreed_and_not_by_its_file() -> None:
     life = Life("n1", "n2")
-    assert life.tell("n1", options_set(life.holds(), {"token_ms": "4000"})).rc == 0
+    assert life.tell("n1", set_options(life.holds(), {"token_ms": "4000"})).rc == 0
     life.restart("n2")  # its file is as it was
     life.until(lambda: life.agreed_settings("n2") is not None)
     assert counted(life, "n2") == {4_000}

@@ -5,7 +5,7 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from quorate.core.manager.signs_of_life import ATTRIBUTE, Sign, encode_signs
+from quorate.core.manager.signs_of_life import ATTRIBUTE, SignOfLife, encode_signs
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 
@@ -16,8 +16,8 @@ class Parted(Life):
     """As soon as the network is whole, each node says that the other one answers."""
 
     def part(self) -> None:
-        self.power_switch.fail = 1.0
-        self.ask_later("n1", msgspec.structs.replace(self.present_of("n1"), engine="corosync"))
+        self.fence_device.fail_probability = 1.0
+        self.send_settings_request("n1", msgspec.structs.replace(self.present_of("n1"), engine="corosync"))
         while len(self.having()) != 1:
             self.world.step()
         self.network.partition([1], [2])
@@ -36,7 +36,7 @@ class Parted(Life):
             manager = self.nodes[name].manager
             here = manager is not None and other in manager.situation.online
             serial, request = self.new_request("signs")
-            value = None if here else encode_signs([Sign(kind="answers", node=other, link="net0")])
+            value = None if here else encode_signs([SignOfLife(kind="answers", node=other, link="net0")])
             said = protocol.AttributeSet(serial=serial, request=request, name=ATTRIBUTE, value=value, private=True)
             self.ask(name, said, lambda answer: None)
         self.world.after(2 * SECOND, self._look)

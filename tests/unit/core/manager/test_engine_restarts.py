@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from quorate.core.arbitration.lost_node_waits import LOSSES_MAX, SIGN_OF_LIFE_NS, STEADY_NS
+from quorate.core.arbitration.lost_node_waits import LOSSES_MAX, SIGN_OF_LIFE_NS, STABLE_UPTIME_NS
 from quorate.core.manager.engine_restarts import EngineRestarts
 from quorate.core.quorum.conditions import Presence
 from quorate.model.ids import SECOND
@@ -13,7 +13,7 @@ PATIENCE = 5 * SECOND
 
 def spared(returning: EngineRestarts, presences: dict[str, Presence], now: int) -> bool:
     returning.refresh(presences, PATIENCE, now)
-    return returning.names == ("n2",)
+    return returning.spared_nodes == ("n2",)
 
 
 def test_a_machine_without_a_sign_is_not_waited_for() -> None:
@@ -67,7 +67,7 @@ def test_an_engine_that_crashes_again_and_again_uses_the_patience_up() -> None:
         kept.append(crash(returning, now, 1.5))
         now += 10 * SECOND
     assert kept == [True, True, True, False]
-    assert crash(returning, now + STEADY_NS, 1.5), "it has been steady since"
+    assert crash(returning, now + STABLE_UPTIME_NS, 1.5), "it has been steady since"
 
 
 def test_many_short_crashes_are_too_many() -> None:
@@ -110,9 +110,9 @@ def test_a_manager_that_is_started_again_spares_those_whose_engine_changes() -> 
         following.expect_engine_change(name, until)
     following.refresh({"n2": Presence.ONLINE}, SECOND, 2 * SECOND)
     following.refresh({"n2": Presence.LOST}, SECOND, 3 * SECOND)
-    assert following.names == ("n2",)
+    assert following.spared_nodes == ("n2",)
     following.refresh({"n2": Presence.LOST}, SECOND, 21 * SECOND)
-    assert following.names == ()
+    assert following.spared_nodes == ()
 
 
 def test_who_is_reloaded_while_its_engine_is_changed_is_spared_as_long() -> None:
@@ -128,5 +128,5 @@ def test_it_is_known_for_how_long_it_is_spared_at_most() -> None:
     returning = EngineRestarts()
     returning.record_sign("n2", 0)
     assert spared(returning, LOST, SECOND)
-    assert returning.latest == {"n2": SECOND + PATIENCE}
-    assert not spared(returning, HERE, 2 * SECOND) and returning.latest == {}
+    assert returning.latest_deadlines == {"n2": SECOND + PATIENCE}
+    assert not spared(returning, HERE, 2 * SECOND) and returning.latest_deadlines == {}

@@ -9,7 +9,7 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.manager import Manager
 from quorate.model.ids import SECOND
-from quorate.model.settings.changes import options_set
+from quorate.model.settings.changes import set_options
 from quorate.simulation.observers import Observer
 
 from .engine_search_helpers import Life
@@ -39,12 +39,14 @@ def test_a_node_that_returns_with_the_former_engine_finds_the_others(size: int) 
     life.until(life.is_calm, 40)
     assert set(life.engines.values()) == {"corosync"}
     life.world.run_until(life.world.now + 2 * SECOND)
-    assert {node.machine.disk.between for node in life.nodes.values()} == {()}, "the change is over on all nodes"
+    assert {node.machine.disk.switching_engines for node in life.nodes.values()} == {()}, (
+        "the change is over on all nodes"
+    )
 
 
 def pair_that_does_not_wait() -> Life:
     life = Life("n1", "n2")
-    told = life.ask_settings("n1", options_set(life.present_of("n1"), {"wait_for_all": "false"}))
+    told = life.request_settings("n1", set_options(life.present_of("n1"), {"wait_for_all": "false"}))
     assert told is not None and not told.rc
     return life
 
@@ -63,7 +65,7 @@ def test_who_may_go_on_alone_does_so_when_it_has_looked_once() -> None:
     life = pair_that_does_not_wait()
     lost, other = life.change_engine()
     life.nodes[other].power_off()
-    life.nodes[other].unplugged = True
+    life.nodes[other].is_unplugged = True
     life.nodes[lost].boot()
     life.until(lambda: life.owners("vip") == [lost], 60)
     runs = life.nodes[lost].engine_process.run
@@ -109,11 +111,11 @@ def test_that_a_change_is_open_is_forgotten_after_the_settings_are_kept(monkeypa
             if isinstance(effect, fx.SaveSettings):
                 told[manager.configuration.node].append(f"kept {effect.agreed.engine}")
             elif isinstance(effect, fx.SwitchEngine):
-                told[manager.configuration.node].append("open" if effect.between else "over")
+                told[manager.configuration.node].append("open" if effect.engine_change else "over")
         return effects
 
     monkeypatch.setattr(Manager, "handle", noted)
-    life.ask_later("n1", msgspec.structs.replace(life.present_of("n1"), engine="corosync"))
+    life.send_settings_request("n1", msgspec.structs.replace(life.present_of("n1"), engine="corosync"))
     life.until(lambda: all("over" in each and "kept corosync" in each for each in told.values()))
     assert {tuple(each[-2:]) for each in told.values()} == {("kept corosync", "over")}
 
@@ -126,7 +128,7 @@ def test_the_last_node_to_change_its_engine_keeps_what_it_runs() -> None:
     node = life.nodes[owners[0]]
     switch = node._switch_engine
     node._switch_engine = lambda wanted, run: life.world.after(5 * SECOND // 2, lambda: switch(wanted, run))  # type: ignore[method-assign]
-    life.ask_later("n1", msgspec.structs.replace(life.present_of("n1"), engine="corosync"))
+    life.send_settings_request("n1", msgspec.structs.replace(life.present_of("n1"), engine="corosync"))
     end = life.world.now + 15 * SECOND
     while life.world.now < end:
         life.world.step()
@@ -139,7 +141,7 @@ def test_a_change_that_no_supervisor_makes_is_over_in_time() -> None:
     life = Life("n1", "n2", "n3")
     for node in life.nodes.values():
         node._switch_engine = lambda wanted, run: None  # type: ignore[method-assign]
-    life.ask_later("n1", msgspec.structs.replace(life.present_of("n1"), engine="corosync"))
+    life.send_settings_request("n1", msgspec.structs.replace(life.present_of("n1"), engine="corosync"))
     managers = [node.manager for node in life.nodes.values() if node.manager is not None]
     life.until(lambda: all(manager.settings.awaits_engine for manager in managers))
     life.until(lambda: not any(manager.settings.awaits_engine for manager in managers), 10)

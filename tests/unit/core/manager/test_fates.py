@@ -145,7 +145,7 @@ def test_who_gives_up_first_does_not_drop_the_fencing_that_others_wait_for() -> 
 def test_a_node_asked_to_stop_while_the_view_changes_still_leaves():
     nodes = Several(3)
     nodes.views((1, 2, 3))
-    nodes.give("n3", ev.StopAsked())
+    nodes.give("n3", ev.StopRequested())
     nodes.views((2, 3), (1,))  # what n3 had sent is lost with the view
     assert status.get_attribute(nodes.managers["n2"].state.cib, "n3", "shutdown") is not None
 
@@ -157,7 +157,7 @@ def test_a_node_that_is_not_let_go_goes_when_the_shutdown_takes_too_long():
     assert b"90s" in option
     assert nodes.ask("n1", change(1, option)).rc == 0
     nodes.effects["n3"].clear()
-    nodes.give("n3", ev.StopAsked())
+    nodes.give("n3", ev.StopRequested())
     (timer,) = [e for e in nodes.effects["n3"] if isinstance(e, fx.SetTimer) and e.name == "node-departure"]
     assert timer.at == nodes.now + 90 * SECOND
     nodes.now = timer.at

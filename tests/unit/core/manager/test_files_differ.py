@@ -27,7 +27,7 @@ class Edited(AdministeredCluster):
         super().__init__(World(1), ["n1", "n2"])
         for node in self.nodes.values():
             node.power_off()
-        self.edit("n1", THREE)
+        self.edit_settings_file("n1", THREE)
         for node in self.nodes.values():
             node.boot()
         self.observers += [OwnerChecker(self), FencingChecker(self)]
@@ -83,7 +83,7 @@ def test_neither_side_has_rights_when_they_lose_each_other() -> None:
 def test_it_is_over_when_the_file_is_mended() -> None:
     cluster = Edited()
     cluster.pass_time(30)
-    cluster.edit("n1", PAIR)
+    cluster.edit_settings_file("n1", PAIR)
     cluster.restart("n1")
     cluster.until(
         lambda: (
@@ -106,7 +106,7 @@ def test_a_command_to_stop_is_obeyed_though_nobody_can_let_the_node_go() -> None
 def test_links_and_times_give_no_right_and_may_differ() -> None:
     cluster = Edited()
     cluster.nodes["n1"].power_off()
-    cluster.edit("n1", msgspec.structs.replace(PAIR, token_ms=3_000, token_min_ms=250))
+    cluster.edit_settings_file("n1", msgspec.structs.replace(PAIR, token_ms=3_000, token_min_ms=250))
     cluster.nodes["n1"].boot()
     cluster.until(lambda: len(cluster.owners("vip")) == 1)
 

@@ -1,6 +1,6 @@
 """What a manager hears of the group while all nodes change their engine."""
 
-from quorate.core.manager.settings.meeting import Meeting
+from quorate.core.manager.settings.meeting import EngineChangeBarrier
 from quorate.model.engine import group
 from quorate.model.ids import NodeId, ViewId
 
@@ -14,7 +14,7 @@ def view(*members: int) -> group.ViewChanged:
 
 
 def test_views_wait_until_all_are_there_and_keep_their_order() -> None:
-    meeting = Meeting()
+    meeting = EngineChangeBarrier()
     assert meeting.on_event(view(1), 0) == [view(1)]
     meeting.begin({1, 2}, 100)
     assert meeting.on_event(view(1), 1) == [view(1)]  # the former engine's
@@ -26,7 +26,7 @@ def test_views_wait_until_all_are_there_and_keep_their_order() -> None:
 
 
 def test_they_do_not_wait_for_ever() -> None:
-    meeting = Meeting()
+    meeting = EngineChangeBarrier()
     meeting.begin({1, 2}, 100)
     meeting.on_event(GONE, 1)
     assert meeting.on_event(view(1), 2) == []
@@ -38,7 +38,7 @@ def test_they_do_not_wait_for_ever() -> None:
 
 
 def test_what_the_engine_said_that_was_tried_is_forgotten_on_the_way_back() -> None:
-    meeting = Meeting()
+    meeting = EngineChangeBarrier()
     meeting.begin({1, 2}, 100)
     meeting.on_event(GONE, 1)
     assert meeting.on_event(view(1), 2) == []

@@ -41,7 +41,7 @@ def cib_with(name: str, value: str, rule: str = "") -> Cib:
     options = etree.fromstring(f'<cluster_property_set id="cib-bootstrap-options">{rule}</cluster_property_set>')
     etree.SubElement(options, "nvpair", {"id": "o", "name": name, "value": value})
     cib.configuration[0].append(options)
-    cib.touch()
+    cib.invalidate_caches()
     return cib
 
 

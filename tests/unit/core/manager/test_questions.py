@@ -34,13 +34,18 @@ def test_a_postponed_takeover_is_a_question_until_a_person_has_said_now() -> Non
     assert status(nodes).questions == ()
     nodes.views((1, 2), (3,))
     (question,) = status(nodes).questions
-    assert (question.id, question.node, question.words, question.until) == ("takeover:n3:b-n3", "n3", ("now", "no"), 0)
+    assert (question.id, question.node, question.choices, question.until) == (
+        "takeover:n3:b-n3",
+        "n3",
+        ("now", "no"),
+        0,
+    )
     for word, left in (("no", ("now",)), ("now", ())):
         request = protocol.TakeoverAsked(
-            serial=1, request=word, node="n3", word=word, boot_id=question.boot_id, loss=question.loss
+            serial=1, request=word, node="n3", decision=word, boot_id=question.boot_id, loss_number=question.loss_number
         )
         assert nodes.ask("n1", request).rc == 0
-        assert tuple(word for each in status(nodes).questions for word in each.words) == left
+        assert tuple(word for each in status(nodes).questions for word in each.choices) == left
 
 
 def takeover(nodes: Several) -> str:
@@ -64,7 +69,7 @@ def test_only_a_wait_that_ends_by_itself_is_called_one() -> None:
     )
     (question,) = status(asked).questions
     word = protocol.TakeoverAsked(
-        serial=1, request="no", node="n3", word="no", boot_id=question.boot_id, loss=question.loss
+        serial=1, request="no", node="n3", decision="no", boot_id=question.boot_id, loss_number=question.loss_number
     )
     assert asked.ask("n1", word).rc == 0
     assert "a person has said no" in takeover(asked) and "takeover now n3" in takeover(asked)
@@ -90,7 +95,7 @@ def test_whether_a_node_is_off_is_asked_when_the_cluster_has_waited_for_it() -> 
     nodes.now += REPORT_AFTER_NS
     nodes.give("n1", ev.TimerFired(name=TIMER))
     (question,) = status(nodes).questions
-    assert (question.node, question.words) == ("n2", ("off",)) and "not fenced" in question.text
+    assert (question.node, question.choices) == ("n2", ("off",)) and "not fenced" in question.text
     assert nodes.ask("n1", protocol.FenceConfirmed(serial=1, request="c", target="n2")).rc == 0
     assert status(nodes).questions == ()
 
@@ -117,19 +122,19 @@ def test_who_follows_the_cluster_hears_of_what_no_version_counts() -> None:
     assert told(nodes) == []  # nothing has happened
     nodes.views((1,), (2,))
     last = told(nodes)[-1]
-    assert last.beside > changed.beside
+    assert last.other_changes > changed.other_changes
     boot_id = nodes.managers["n1"].state.boot_ids["n2"]
-    word = protocol.TakeoverAsked(serial=2, request="w", node="n2", word="no", boot_id=boot_id)
+    word = protocol.TakeoverAsked(serial=2, request="w", node="n2", decision="no", boot_id=boot_id)
     nodes.give("n1", ev.Asked(client=2, uid=0, user="root", request=word))
     nodes.run()
-    assert told(nodes)[-1].beside > last.beside
+    assert told(nodes)[-1].other_changes > last.other_changes
     assert not any(isinstance(effect, fx.StopNode) for effect in nodes.effects["n1"])
 
 
 def test_a_moment_keeps_its_second() -> None:
     moments = WallTimes()
-    assert moments.wall_of(5 * SECOND, 7 * SECOND, 100) == 98
-    assert moments.wall_of(5 * SECOND, 8 * SECOND, 100) == 98
+    assert moments.wall_time_of(5 * SECOND, 7 * SECOND, 100) == 98
+    assert moments.wall_time_of(5 * SECOND, 8 * SECOND, 100) == 98
     for at in range(300):
-        moments.wall_of(at, at, at)
-    assert moments.wall_of(299, 0, 0) == 299
+        moments.wall_time_of(at, at, at)
+    assert moments.wall_time_of(299, 0, 0) == 299

@@ -6,7 +6,7 @@ import msgspec
 import pytest
 
 from quorate.core.manager.clients.liveness_checks import HOLD_NS
-from quorate.core.manager.signs_of_life import ATTRIBUTE, Sign, encode_signs
+from quorate.core.manager.signs_of_life import ATTRIBUTE, SignOfLife, encode_signs
 from quorate.core.quorum.conditions import Presence
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
@@ -16,7 +16,7 @@ from quorate.model.settings.changes import rename_node, set_node_addresses
 
 from .engine_search_helpers import Life
 
-KEY = Sign(kind="key", node="n3", link="net0", address="10.0.0.3")
+KEY = SignOfLife(kind="key", node="n3", link="net0", address="10.0.0.3")
 
 
 def asked(life: Life, following: Agreed, *, force: bool = False, replaces: str = "") -> SettingsReply:
@@ -46,7 +46,7 @@ def stopped() -> Life:
     return life
 
 
-def sees(life: Life, *signs: Sign) -> None:
+def sees(life: Life, *signs: SignOfLife) -> None:
     serial, request = life.new_request("signs")
     said = protocol.AttributeSet(
         serial=serial, request=request, name=ATTRIBUTE, value=encode_signs(signs), private=True
@@ -71,7 +71,7 @@ def test_a_member_is_not_replaced() -> None:
 def test_a_lost_node_that_may_serve_is_not_replaced_by_any_force(force: bool) -> None:
     """The first boot of the new machine would set its services free."""
     life = Life("n1", "n2", "n3")
-    life.power_switch.fail = 1.0
+    life.fence_device.fail_probability = 1.0
     life.network.partition([1, 2], [3])
     life.wires_changed()
     life.until(lambda: presence(life) is Presence.LOST)

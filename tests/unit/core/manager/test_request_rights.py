@@ -11,8 +11,8 @@ import pytest
 from quorate.core import events as ev
 from quorate.host import ipc
 from quorate.model.messages import protocol
-from quorate.model.messages.permissions import ROWS, RequestRights, Share, format_grants
-from quorate.tools.reference.access import page
+from quorate.model.messages.permissions import REQUEST_RIGHTS, RequestRights, Share, format_grants
+from quorate.tools.reference.access import update_page
 from tests import REPO_ROOT
 from tests.unit.host.sockets.ipc_helpers import House, inside
 
@@ -38,12 +38,12 @@ def cluster(user: str) -> ManagerRig:
 
 
 def test_every_request_has_a_row_and_the_page_is_current() -> None:
-    assert [row.request for row in ROWS] == list(dict.fromkeys(row.request for row in ROWS))
-    assert {row.request for row in ROWS} == set(get_args(protocol.Request))
-    assert PAGE.read_text() == page(PAGE.read_text()), "write it anew: make docs"
+    assert [row.request for row in REQUEST_RIGHTS] == list(dict.fromkeys(row.request for row in REQUEST_RIGHTS))
+    assert {row.request for row in REQUEST_RIGHTS} == set(get_args(protocol.Request))
+    assert PAGE.read_text() == update_page(PAGE.read_text()), "write it anew: make docs"
 
 
-@pytest.mark.parametrize("row", ROWS, ids=lambda row: row.request.__name__)
+@pytest.mark.parametrize("row", REQUEST_RIGHTS, ids=lambda row: row.request.__name__)
 def test_the_manager_grants_what_the_table_says(row: RequestRights) -> None:
     for user, words in zip(USERS, format_grants(row), strict=False):
         if row.request is protocol.SettingsChange and words == "yes":
@@ -64,10 +64,10 @@ def test_what_is_shared_by_the_lists_ends_where_they_end() -> None:
 def test_other_users_are_let_in_for_nothing(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(ipc, "peer_of", lambda connection: (os.getpid(), 4_711, 4_711))
     monkeypatch.setattr(ipc, "is_in_group", lambda *_: False)
-    assert {format_grants(row)[4] for row in ROWS} == {"no"}
+    assert {format_grants(row)[4] for row in REQUEST_RIGHTS} == {"no"}
 
     async def test(house: House) -> None:
-        for row in ROWS:
+        for row in REQUEST_RIGHTS:
             client = house.client()
             if row.request is not protocol.SettingsChange:
                 client.ask(example(row.request))

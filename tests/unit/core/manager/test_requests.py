@@ -93,7 +93,7 @@ def test_without_quorum_a_change_is_refused_in_words_and_a_forced_one_is_named()
     )
     forced = node.ask(change(2, OPTION, forced=True))
     assert forced.rc == 0
-    assert "manager.forked" in [said.code for said in node.ask(protocol.StatusQuery(serial=3)).sentences]
+    assert "manager.forked" in [said.code for said in node.ask(protocol.StatusQuery(serial=3)).banner_messages]
 
 
 def test_before_the_first_view_a_request_waits_and_is_then_refused():
@@ -306,7 +306,7 @@ def test_a_veto_of_votequorum_is_told_at_the_top():
     node.give(ev.FromEngine(event=group.ViewChanged(view=vetoed)))
     answer = node.ask(protocol.StatusQuery(serial=1))
     assert not answer.quorate
-    assert say("manager.vetoed") in answer.sentences
+    assert say("manager.vetoed") in answer.banner_messages
 
 
 def test_a_full_disk_stands_at_the_top_of_the_status():
@@ -315,7 +315,7 @@ def test_a_full_disk_stands_at_the_top_of_the_status():
     warning = say("manager.disk-full", node="n1")
     for shortage, is_told in (("full", True), ("", False)):
         node.give(ev.Saved(key=77, shortage=shortage))
-        assert (warning in node.ask(protocol.StatusQuery(serial=1)).sentences) is is_told
+        assert (warning in node.ask(protocol.StatusQuery(serial=1)).banner_messages) is is_told
 
 
 def test_links_are_listed_with_kind_and_address():
@@ -344,7 +344,7 @@ def test_a_changed_address_is_listed_while_the_engine_goes_on():
     changed = change_link(Agreed.from_settings(first_settings(["n1", "n2"])), "net0", {"n2": "10.0.0.9"}, {})
     agreed = msgspec.structs.replace(changed, epoch=2, identity="a")
     node.manager.state.cib.section("crm_config").append(etree.fromstring(settings_xml(agreed.text)))
-    node.manager.state.cib.touch()
+    node.manager.state.cib.invalidate_caches()
     node.manager.settings.start()
     (shown,) = node.ask(protocol.StatusQuery(serial=1)).links
     assert (shown.peer, shown.address) == ("n2", "10.0.0.9")
@@ -358,7 +358,7 @@ def test_links_of_what_was_removed_are_not_listed():
     settings = first_settings(["n1", "n2", "n3"])
     agreed = msgspec.structs.replace(remove_node(Agreed.from_settings(settings), "n3"), epoch=2, identity="a")
     node.manager.state.cib.section("crm_config").append(etree.fromstring(settings_xml(agreed.text)))
-    node.manager.state.cib.touch()
+    node.manager.state.cib.invalidate_caches()
     node.manager.settings.start()
     (shown,) = node.ask(protocol.StatusQuery(serial=1)).links
     assert (shown.peer, shown.link, shown.kind, shown.address) == (
@@ -372,23 +372,23 @@ def test_links_of_what_was_removed_are_not_listed():
 def test_nodes_without_the_new_key_stand_at_the_top_of_the_status():
     node = ManagerRig("n1", "n2", "n3")
     node.form(2)
-    node.give(ev.FromEngine(event=group.KeyState(newest=2, sends=1, behind=(2, 3))))
+    node.give(ev.FromEngine(event=group.KeyState(newest=2, sending_epoch=1, behind=(2, 3))))
     answer = node.ask(protocol.StatusQuery(serial=1))
     assert answer.key_epoch == 2 and answer.keys_behind == ("n2", "n3")
-    assert say("manager.key-changes", nodes=("n2", "n3"), epoch=2) in answer.sentences
-    node.give(ev.FromEngine(event=group.KeyState(newest=2, sends=2, behind=())))
+    assert say("manager.key-changes", nodes=("n2", "n3"), epoch=2) in answer.banner_messages
+    node.give(ev.FromEngine(event=group.KeyState(newest=2, sending_epoch=2, behind=())))
     answer = node.ask(protocol.StatusQuery(serial=2))
     assert (
         answer.key_epoch == 2
         and answer.keys_behind == ()
-        and "manager.key-changes" not in [said.code for said in answer.sentences]
+        and "manager.key-changes" not in [said.code for said in answer.banner_messages]
     )
 
 
 def test_an_engine_that_is_gone_tells_nothing_of_keys():
     node = ManagerRig("n1", "n2")
     node.form(2)
-    node.give(ev.FromEngine(event=group.KeyState(newest=2, sends=1, behind=(2,))))
+    node.give(ev.FromEngine(event=group.KeyState(newest=2, sending_epoch=1, behind=(2,))))
     node.give(ev.FromEngine(event=group.EngineGone(cause="killed")))
     node.ask(protocol.StatusQuery(serial=1))
     node.pass_deadlines(1)
@@ -453,7 +453,7 @@ def test_a_restarted_manager_still_says_that_its_configuration_is_a_fork():
         ev.Asked(client=1, uid=0, user="root", request=protocol.StatusQuery(serial=1, cib=False)), 0
     )
     answer = next(effect.answer for effect in effects if isinstance(effect, fx.Answer))
-    assert say("manager.forked", where="n1 by me") in answer.sentences
+    assert say("manager.forked", where="n1 by me") in answer.banner_messages
 
 
 def started(node: ManagerRig, resource: str) -> None:

@@ -11,7 +11,7 @@ from quorate.core.replication.state import FenceState
 from quorate.model import entries
 from quorate.model.cib import status
 from quorate.model.messages import protocol
-from quorate.model.messages.permissions import ROWS, RequestRights
+from quorate.model.messages.permissions import REQUEST_RIGHTS, RequestRights
 from quorate.tools import pacemaker_commands
 from quorate.tools.invocation import capturing_invocation
 
@@ -142,7 +142,7 @@ def fenced(node: ManagerRig) -> Iterator[ManagerRig]:
     del node.manager.state.fences[request.id]
 
 
-@pytest.mark.parametrize("row", ROWS, ids=lambda row: row.request.__name__)
+@pytest.mark.parametrize("row", REQUEST_RIGHTS, ids=lambda row: row.request.__name__)
 def test_no_answer_names_what_the_lists_hide(fenced: ManagerRig, row: RequestRights) -> None:
     hidden = re.compile(rb"(?<![\w-])(db|n2)(?![\w])")
     status = fenced.ask(protocol.StatusQuery(serial=1))

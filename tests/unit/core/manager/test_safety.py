@@ -10,7 +10,7 @@ from quorate.core.manager import ManagerConfiguration
 from quorate.core.manager.safety import relies_on_fencing
 from quorate.model.arbiters import Arbiter
 from quorate.model.cib import options_at
-from quorate.model.cib.nvpairs import cluster_options_location, values
+from quorate.model.cib.nvpairs import cluster_options_location, values_at
 from quorate.model.messages import protocol
 
 from .fates_helpers import Several
@@ -56,7 +56,7 @@ def said(nodes: Several, name: str = "n1") -> str | None:
 
 def warnings(nodes: Several, name: str = "n1") -> list[str]:
     """What the status says of a missing defence."""
-    codes = [each.code for each in nodes.ask(name, protocol.StatusQuery(serial=99, cib=False)).sentences]
+    codes = [each.code for each in nodes.ask(name, protocol.StatusQuery(serial=99, cib=False)).banner_messages]
     return [code for code in codes if code.endswith(("-undefended", "-accepted"))]
 
 
@@ -89,7 +89,7 @@ def test_a_configuration_that_knows_nothing_of_it_leaves_it_in_place() -> None:
         request = protocol.CibChange(serial=serial, request=f"q{serial}", kind=kind, section="crm_config", xml=xml)
         assert nodes.ask("n1", request).rc == 0
         assert said(nodes) == said(nodes, "n2") == "refused"
-    assert "a" not in values(nodes.managers["n2"].state.cib, cluster_options_location())
+    assert "a" not in values_at(nodes.managers["n2"].state.cib, cluster_options_location())
 
 
 def test_three_nodes_that_all_go_on_are_refused_with_the_same_ways_out() -> None:

@@ -11,7 +11,7 @@ from quorate.core.doctor import live
 from quorate.core.doctor.facts import Running
 from quorate.model.graph import Graph
 from quorate.model.messages import protocol
-from quorate.model.messages.protocol import Waiting
+from quorate.model.messages.protocol import WaitReason
 from quorate.model.words import in_words
 from quorate.tools.explain.command import format_explanation
 from tests.unit.core.doctor.clusters import facts
@@ -32,7 +32,7 @@ def run(node: ManagerRig, graph: Graph | None) -> None:
     node.give(ev.TimerFired(name="controller-retry"))
 
 
-def told(node: ManagerRig) -> list[Waiting]:
+def told(node: ManagerRig) -> list[WaitReason]:
     reply: protocol.StatusReply = node.ask(protocol.StatusQuery(serial=9))
     found = [each for each in reply.waiting if each.code == "scheduler"]
     assert all(each.text in reply.banners for each in found)
@@ -84,4 +84,4 @@ def test_explain_and_doctor_name_it(node: ManagerRig) -> None:
             cib, 0, "web", None, as_json, waiting
         )  # without running the scheduler itself
     (finding,) = live.waiting_findings(facts(running=Running(status=node.ask(protocol.StatusQuery(serial=9)))))
-    assert in_words(finding.what).startswith("THE SCHEDULER FAILS on n1") and INPUT in in_words(finding.remedy)
+    assert in_words(finding.problem).startswith("THE SCHEDULER FAILS on n1") and INPUT in in_words(finding.remedy)

@@ -12,7 +12,7 @@ from quorate.core.quorum import agreement
 from quorate.model.ids import SECOND
 from quorate.model.sentences import say
 from quorate.model.settings.agreed import Agreed
-from quorate.model.settings.changes import add_node, options_set, remove_node
+from quorate.model.settings.changes import add_node, remove_node, set_options
 from quorate.model.words import in_words
 from quorate.simulation import idle
 from quorate.simulation.campaigns.life.cluster import address, first_settings
@@ -36,7 +36,7 @@ def test_the_first_settings_are_those_of_the_files() -> None:
 def test_a_time_is_changed_everywhere_and_nothing_moves() -> None:
     life = Life("n1", "n2")
     owner = life.owners("vip")
-    told = life.tell("n2", options_set(life.holds(), {"token_ms": "3000"}))
+    told = life.tell("n2", set_options(life.holds(), {"token_ms": "3000"}))
     assert (told.rc, told.message) == (0, "")
     assert told.agreed is not None and (told.agreed.epoch, told.agreed.token_ms, told.agreed.former) == (2, 3000, None)
     for node in life.nodes.values():
@@ -69,7 +69,9 @@ def test_a_cluster_grows_and_shrinks_under_its_service(size: int) -> None:
     assert (refused.rc, refused.said) == (107, say("refusals.node-runs", node=new))
     life.nodes[new].ask_to_stop()
     life.until(
-        lambda: life.nodes[new].departed and not any(each.is_here for each in life.tell("n1").nodes if each.node == new)
+        lambda: (
+            life.nodes[new].departed and not any(each.is_member for each in life.tell("n1").nodes if each.node == new)
+        )
     )
     assert life.tell("n1", remove_node(life.holds(), new)).rc == 0
     manager = life.nodes["n1"].manager
@@ -84,8 +86,8 @@ def test_a_cluster_grows_and_shrinks_under_its_service(size: int) -> None:
 
 def test_a_file_that_was_edited_on_one_node_counts_for_nothing_and_is_told() -> None:
     life = Life("n1", "n2")
-    edited = msgspec.structs.replace(life.holds().bare, token_ms=5_000)
-    life.edit("n2", edited)
+    edited = msgspec.structs.replace(life.holds().without_bookkeeping, token_ms=5_000)
+    life.edit_settings_file("n2", edited)
     life.restart("n2")
     life.until(lambda: life.agreed_settings("n2") is not None and not idle.busy_reason(life))
     told = life.tell("n1")
@@ -105,9 +107,9 @@ def test_a_file_that_was_edited_on_one_node_counts_for_nothing_and_is_told() -> 
 
 def test_files_that_were_edited_alike_everywhere_are_taken() -> None:
     life = Life("n1", "n2")
-    edited = msgspec.structs.replace(life.holds().bare, token_ms=5_000)
+    edited = msgspec.structs.replace(life.holds().without_bookkeeping, token_ms=5_000)
     for name in ("n1", "n2"):
-        life.edit(name, edited)
+        life.edit_settings_file(name, edited)
         life.restart(name)
     life.until(lambda: life.epoch("n1") == 2 and not idle.busy_reason(life))
     assert life.holds().is_equivalent(edited)
@@ -116,11 +118,11 @@ def test_files_that_were_edited_alike_everywhere_are_taken() -> None:
 def test_a_file_that_was_edited_before_the_last_change_is_no_wish() -> None:
     """Left alone, n1 would be all nodes, and bring back the one that was removed."""
     life = Life("n1", "n2")
-    life.edit("n1", msgspec.structs.replace(life.holds().bare, token_ms=5_000))
+    life.edit_settings_file("n1", msgspec.structs.replace(life.holds().without_bookkeeping, token_ms=5_000))
     life.restart("n1")
     life.until(lambda: life.agreed_settings("n1") is not None and not idle.busy_reason(life))
     life.nodes["n2"].ask_to_stop()
-    life.until(lambda: life.nodes["n2"].departed and not life.tell("n1").nodes[1].is_here)
+    life.until(lambda: life.nodes["n2"].departed and not life.tell("n1").nodes[1].is_member)
     assert life.tell("n1", remove_node(life.holds(), "n2")).rc == 0
     for _ in range(2):
         life.world.run_until(life.world.now + 30 * SECOND)
@@ -132,20 +134,20 @@ def test_a_file_that_was_edited_before_the_last_change_is_no_wish() -> None:
 def test_nobody_changes_settings_while_a_node_may_act_by_the_former_ones() -> None:
     life = Life("n1", "n2", "n3")
     life.observers.clear()
-    life.devices["power"].fail = 1.0
+    life.devices["power"].fail_probability = 1.0
     life.nodes["n3"].power_off()
-    life.until(lambda: not life.tell("n1").nodes[2].is_here)
-    refused = life.tell("n1", options_set(life.holds(), {"token_ms": "3000"}), force=True)
+    life.until(lambda: not life.tell("n1").nodes[2].is_member)
+    refused = life.tell("n1", set_options(life.holds(), {"token_ms": "3000"}), force=True)
     assert (refused.rc, refused.said) == (107, say("refusals.node-may-act", node="n3"))
     life.nodes["n3"].boot()
-    life.until(lambda: life.tell("n1", options_set(life.holds(), {"token_ms": "3000"})).rc == 0)
+    life.until(lambda: life.tell("n1", set_options(life.holds(), {"token_ms": "3000"})).rc == 0)
 
 
 def test_a_change_that_stops_everything_is_refused_unless_somebody_insists() -> None:
     life = Life("n1", "n2", "n3")
     life.nodes["n3"].ask_to_stop()
-    life.until(lambda: life.nodes["n3"].departed and not life.tell("n1").nodes[2].is_here)
-    heavy = options_set(life.holds(), {"votes.n3": "5"})
+    life.until(lambda: life.nodes["n3"].departed and not life.tell("n1").nodes[2].is_member)
+    heavy = set_options(life.holds(), {"votes.n3": "5"})
     refused = life.tell("n1", heavy)
     assert (refused.rc, refused.said) == (106, say("refusals.costs-quorum", votes=2, total=7, needed=4))
     assert life.epoch("n1") == 1
@@ -154,8 +156,8 @@ def test_a_change_that_stops_everything_is_refused_unless_somebody_insists() -> 
 def test_of_two_changes_made_from_the_same_settings_one_is_refused() -> None:
     life = Life("n1", "n2")
     present = life.holds()
-    assert life.tell("n1", options_set(present, {"token_ms": "3000"})).rc == 0
-    late = life.tell("n2", options_set(present, {"token_ms": "4000"}))
+    assert life.tell("n1", set_options(present, {"token_ms": "3000"})).rc == 0
+    late = life.tell("n2", set_options(present, {"token_ms": "4000"}))
     assert (late.rc, late.said) == (107, say("refusals.settings-old", epoch=2))
 
 
@@ -202,7 +204,7 @@ def test_all_nodes_change_their_engine_together_and_nothing_moves(size: int) -> 
 def test_where_one_cannot_start_the_new_engine_all_go_back(size: int) -> None:
     life = Life(*[f"n{i + 1}" for i in range(size)])
     owner, stops = life.owners("vip"), stops_of(life)
-    life.nodes["n2"].lacks_engines.add("corosync")
+    life.nodes["n2"].missing_engines.add("corosync")
     told = life.tell("n1", on(life, "corosync"))
     assert told.rc == 107 and "the nodes did not meet on corosync within 8 s; heartbeat is back" in told.message
     life.until(lambda: engines(life) == {"heartbeat"} and not idle.busy_reason(life) and not idle.missing_service(life))
@@ -231,9 +233,9 @@ def test_without_fencing_the_others_wait_for_all_stops_of_a_node_that_does_not_c
         life.until(lambda: not idle.busy_reason(life) and not idle.missing_service(life))
     assert life.owners("vip") == life.owners("db") == ["n1"]
     assert life.set_option("n1", "stonith-enabled", "false")
-    life.agents.times = lambda node, effect: 15 * SECOND if effect.operation == "stop" else None
+    life.agents.duration_override = lambda node, effect: 15 * SECOND if effect.operation == "stop" else None
     life.nodes["n1"].slow_engines = {"corosync": 200 * SECOND, "heartbeat": 200 * SECOND}
-    life.ask_settings("n2", on(life, "corosync"))
+    life.request_settings("n2", on(life, "corosync"))
     life.until(
         lambda: bool(life.owners("vip") and life.owners("db")) and "vip" not in life.nodes["n1"].machine.services
     )
@@ -242,7 +244,7 @@ def test_without_fencing_the_others_wait_for_all_stops_of_a_node_that_does_not_c
 def test_the_engine_changes_only_while_everybody_is_here() -> None:
     life = Life("n1", "n2", "n3")
     life.nodes["n3"].ask_to_stop()
-    life.until(lambda: life.nodes["n3"].departed and not life.tell("n1").nodes[2].is_here)
+    life.until(lambda: life.nodes["n3"].departed and not life.tell("n1").nodes[2].is_member)
     refused = life.tell("n1", on(life, "corosync"))
     assert (refused.rc, refused.said) == (107, say("refusals.engine-needs-all", nodes=("n3",), first="n3"))
     both = msgspec.structs.replace(on(life, "corosync"), token_ms=3000)
@@ -258,7 +260,7 @@ def test_a_file_that_the_cluster_had_no_time_to_write_is_no_wish(by_cluster: boo
     manager = Manager(msgspec.structs.replace(configuration, is_file_written=by_cluster))
     alone = msgspec.structs.replace(remove_node(Agreed.from_settings(settings), "n2"), epoch=3, identity="a")
     manager.state.cib.section("crm_config").append(etree.fromstring(agreement.settings_xml(alone.text)))
-    manager.state.cib.touch()
+    manager.state.cib.invalidate_caches()
     manager.settings.start()
     assert (manager.settings.proposal is None) is by_cluster
 
@@ -297,9 +299,9 @@ def test_a_member_of_a_former_release_must_be_upgraded_before_the_token_adapts()
     life = Life("n1", "n2")
     hellos = life.nodes["n1"].manager._cluster.replica._hellos  # type: ignore[union-attr]
     hellos["n2"] = msgspec.structs.replace(hellos["n2"], rules=0)
-    told = life.tell("n1", options_set(life.holds(), {"token_min_ms": "250"}))
+    told = life.tell("n1", set_options(life.holds(), {"token_min_ms": "250"}))
     assert told.rc == 78 and told.message.startswith("n2 runs a version")
-    assert life.tell("n1", options_set(life.holds(), {"token_ms": "3000"})).rc == 0
+    assert life.tell("n1", set_options(life.holds(), {"token_ms": "3000"})).rc == 0
 
 
 def test_a_member_cannot_take_the_name_of_a_remote_node() -> None:
@@ -309,6 +311,6 @@ def test_a_member_cannot_take_the_name_of_a_remote_node() -> None:
     assert manager is not None
     cib = manager._cluster.state.cib
     cib.configuration.replace(cib.configuration.find("resources"), etree.fromstring(remote))
-    cib.touch()
+    cib.invalidate_caches()
     told = life.tell("n1", add_node(life.holds(), "n3", [address("n3")]))
     assert told.rc == 78 and "n3 is a remote node" in told.message

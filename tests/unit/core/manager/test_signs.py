@@ -9,7 +9,7 @@ import pytest
 
 from quorate.core import events as ev
 from quorate.core.manager.clients.liveness_checks import HELD_MAX, HOLD_NS
-from quorate.core.manager.signs_of_life import ATTRIBUTE, KINDS, Sign, decode_signs, encode_signs, kind_of
+from quorate.core.manager.signs_of_life import ATTRIBUTE, KINDS, SignOfLife, decode_signs, encode_signs, kind_of
 from quorate.core.manager.waiting_for import REPORT_AFTER_NS, TIMER
 from quorate.core.quorum.conditions import Presence
 from quorate.model.arbiters import Verdict
@@ -19,11 +19,11 @@ from quorate.model.messages import protocol
 from .arbitration_inputs_helpers import LOCK, PERSON, WithArbiters
 from .fates_helpers import Several
 
-ANSWERS = Sign(kind="answers", node="n3", link="net0", address="10.0.0.3")
-KEY = Sign(kind="key", node="n3", link="net0", address="10.0.0.3")
+ANSWERS = SignOfLife(kind="answers", node="n3", link="net0", address="10.0.0.3")
+KEY = SignOfLife(kind="key", node="n3", link="net0", address="10.0.0.3")
 
 
-def sees(nodes: Several, member: str, *signs: Sign) -> None:
+def sees(nodes: Several, member: str, *signs: SignOfLife) -> None:
     """As the manager's process of this member tells it (`host/manager/absent_nodes`)."""
     nodes.now += 1
     said = protocol.AttributeSet(
@@ -54,7 +54,7 @@ def off(forced: bool = False) -> protocol.Request:
 
 
 def now(forced: bool = False) -> protocol.Request:
-    return protocol.TakeoverAsked(serial=1, request=f"now-{forced}", node="n3", word="now", forced=forced)
+    return protocol.TakeoverAsked(serial=1, request=f"now-{forced}", node="n3", decision="now", forced=forced)
 
 
 def lost() -> Several:
@@ -154,7 +154,7 @@ def test_the_status_names_the_cause_first_and_asks_nobody_to_declare_a_living_no
     nodes = Several(3, wait_for_all=True)
     nodes.views((1, 2), (3,))
     assert "stonith_admin --confirm n3" in status(nodes).waiting[0].text
-    sees(nodes, "n2", Sign(kind=kind, node="n3", link="net0", address="10.0.0.3"))
+    sees(nodes, "n2", SignOfLife(kind=kind, node="n3", link="net0", address="10.0.0.3"))
     nodes.now += REPORT_AFTER_NS
     nodes.give("n1", ev.TimerFired(name=TIMER))
     nodes.now += REPORT_AFTER_NS
@@ -166,9 +166,9 @@ def test_the_status_names_the_cause_first_and_asks_nobody_to_declare_a_living_no
 
 def test_of_a_lost_node_that_lives_only_a_no_is_offered() -> None:
     nodes = lost()
-    assert status(nodes).questions[0].words == ("now", "no")
+    assert status(nodes).questions[0].choices == ("now", "no")
     sees(nodes, "n1", ANSWERS)
-    assert status(nodes).questions[0].words == ("no",)
+    assert status(nodes).questions[0].choices == ("no",)
     assert "--confirm" not in status(nodes).waiting[0].text and "takeover now" not in status(nodes).waiting[0].text
 
 
@@ -184,7 +184,7 @@ def test_a_node_that_cannot_join_is_told_with_the_cause() -> None:
 
 
 def test_what_is_written_is_read_again_and_a_newer_release_may_say_more() -> None:
-    text = encode_signs([ANSWERS, KEY, Sign(kind="answers", node="n3", link="net1", address="fd00::3")])
+    text = encode_signs([ANSWERS, KEY, SignOfLife(kind="answers", node="n3", link="net1", address="fd00::3")])
     assert text is not None
     assert list(decode_signs(text + " smells|n3|net0|10.0.0.3 answers")) == [KEY, ANSWERS]
     assert encode_signs([]) is None

@@ -16,7 +16,7 @@ def warnings(life: Life, name: str) -> tuple[Sentence, ...]:
     life.ask(name, protocol.StatusQuery(serial=life.new_request("status")[0], cib=False), answers.append)
     life.until(lambda: bool(answers))
     assert isinstance(answers[0], protocol.StatusReply)
-    return answers[0].sentences
+    return answers[0].banner_messages
 
 
 def made_foreign(life: Life, name: str) -> None:

@@ -8,7 +8,7 @@ import msgspec
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.alerts.content import REPORTS
+from quorate.core.alerts.content import RULES_BY_CODE
 from quorate.core.doctor import format_point_with_command, verdict
 from quorate.core.manager.updating import TIMER
 from quorate.model import entries
@@ -16,7 +16,7 @@ from quorate.model.cib import Cib
 from quorate.model.messages import protocol
 from quorate.model.update import RESULT_ATTRIBUTE, OrderResult, Survey, Turn, UpdateStep
 from quorate.model.words import LANGUAGES, in_words
-from quorate.tools.monitor.headlines import first_lines
+from quorate.tools.monitor.headlines import top_lines
 
 from .rig import ManagerRig
 
@@ -64,7 +64,7 @@ def test_a_stop_is_shown_first_and_is_an_alert() -> None:
     tell(node, outcome="failed", problem="the disk is full")
     told = status(node)
     cib, cause = Cib.parse(told.cib), "An update has stopped: n1: the disk is full"
-    assert [line for line in first_lines(cib.root, 1, told) if cause in line] == [told.banners[0]]
+    assert [line for line in top_lines(cib.root, 1, told) if cause in line] == [told.banners[0]]
     first = verdict(cib, 1, told)[0]
     assert first.level == "warning" and in_words(format_point_with_command(first, 1)).startswith(cause)
     assert all(
@@ -73,7 +73,7 @@ def test_a_stop_is_shown_first_and_is_an_alert() -> None:
     alerts = [
         each
         for each in node.effects
-        if isinstance(each, fx.Report) and each.code in REPORTS and each.code.startswith("update")
+        if isinstance(each, fx.Report) and each.code in RULES_BY_CODE and each.code.startswith("update")
     ]
     assert [each.code for each in alerts] == ["update-begun", "update-stopped"] and cause in alerts[1].fields["text"]
 
@@ -92,7 +92,7 @@ def test_a_run_waits_beside_an_earlier_release_and_can_be_abandoned() -> None:
     told = status(node)
     assert (
         told.updates.run.step is UpdateStep.FETCHING
-        and not told.update_stands
+        and not told.is_update_committed
         and "release of n0 is too old" in told.banners[0]
     )
     assert wish(node, "abandon").rc == 0 and b'id="quorate-update"' not in node.manager.state.cib.serialize()
@@ -101,6 +101,6 @@ def test_a_run_waits_beside_an_earlier_release_and_can_be_abandoned() -> None:
 def test_an_earlier_release_is_left_with_no_list_of_runs() -> None:
     """It would lose the set with the next replacement of the configuration, and the replicas would differ."""
     node = begun()
-    assert wish(node, "abandon").rc == 0 and status(node).updates.earlier
+    assert wish(node, "abandon").rc == 0 and status(node).updates.finished_runs
     meet_an_earlier_release(node)
     assert b'id="quorate-update"' not in node.manager.state.cib.serialize()

@@ -89,7 +89,7 @@ def test_who_has_left_is_not_counted_upon_when_it_starts_again():
     nodes.views((1, 2))
     nodes.views((1,), (2,))
     nodes.give("n1", ev.FromEngine(event=group.EngineGone(cause="stopped")))
-    nodes.give("n1", ev.StopAsked())
+    nodes.give("n1", ev.StopRequested())
     facts = [effect.data for effect in nodes.effects["n1"] if isinstance(effect, fx.SaveFacts)][-1]
     assert any(isinstance(effect, fx.StopNode) and effect.how == "left" for effect in nodes.effects["n1"])
     nodes.boot("n1", "b-n1", incarnation=8, facts=facts)

@@ -17,7 +17,7 @@ from quorate.core.replication.state import FenceState
 from quorate.model import entries
 from quorate.model.arbiters import ArbiterAnswer, Verdict
 from quorate.model.cib import status
-from quorate.model.cib.holdings import forget
+from quorate.model.cib.holdings import forget_history
 from quorate.model.engine import group
 from quorate.model.ids import SECOND, NodeId
 from quorate.model.messages import protocol
@@ -66,7 +66,7 @@ def test_a_word_does_not_make_a_majority() -> None:
 
 def is_thin(nodes: Several) -> bool:
     reply = nodes.ask("n1", protocol.StatusQuery(serial=98, cib=False))
-    return any(said.code == "manager.thin-quorum" for said in reply.sentences)
+    return any(said.code == "manager.thin-quorum" for said in reply.banner_messages)
 
 
 def test_it_is_told_when_one_more_lost_node_costs_the_quorum() -> None:
@@ -85,7 +85,7 @@ def test_what_waits_for_a_lost_node_stands_above_what_the_next_loss_would_cost()
     nodes.views((1, 2, 3))
     nodes.views((1, 2), (3,))
     reply = nodes.ask("n1", protocol.StatusQuery(serial=98, cib=False))
-    assert reply.banners[0] == reply.waiting[0].text and reply.sentences[-1].code == "manager.thin-quorum"
+    assert reply.banners[0] == reply.waiting[0].text and reply.banner_messages[-1].code == "manager.thin-quorum"
 
 
 def test_the_last_of_a_pair_needs_no_other_and_an_arbiter_takes_the_place_of_a_node() -> None:
@@ -225,7 +225,7 @@ def test_a_member_that_cannot_be_fenced_is_named_with_the_resource_until_somebod
     assert waiting(nodes) == [("fencing", "stonith_admin --confirm n2")]
     history = status.find_history(manager.state.cib, "n2", "db")
     assert history is not None
-    forget(history)
+    forget_history(history)
     assert waiting(nodes) == []
 
 
@@ -299,4 +299,4 @@ def test_the_engine_tells_its_peers_end_by_these_causes() -> None:
     for beat in range(10, 14):
         detector.on_packet(NodeId(2), "net0", 2, True, beat)
     (restarted,) = detector.on_packet(NodeId(2), "net0", 3, True, 20) or ()
-    assert {left.cause, restarted.cause} == group.ENGINE_ENDED
+    assert {left.cause, restarted.cause} == group.ENGINE_EXIT_CAUSES

@@ -12,7 +12,7 @@ from quorate.model.words.english.reports import SENTENCES
 
 ONE, TWO = frozenset({"52:54:00:00:00:01"}), frozenset({"52:54:00:00:00:01", "52:54:00:00:00:02"})
 NOBODY: frozenset[str] = frozenset()
-SILENT = LinkEvidence(is_heard=False, carrier=True, peer_macs=NOBODY, echo=False)
+SILENT = LinkEvidence(is_heard=False, carrier=True, peer_macs=NOBODY, answers_ping=False)
 
 
 @pytest.mark.parametrize(
@@ -20,20 +20,20 @@ SILENT = LinkEvidence(is_heard=False, carrier=True, peer_macs=NOBODY, echo=False
     [
         (msgspec.structs.replace(SILENT, carrier=False), LinkCause.OWN_PORT),
         (msgspec.structs.replace(SILENT, own_macs=ONE), LinkCause.OWN_ADDRESS_TWICE),
-        (msgspec.structs.replace(SILENT, peer_macs=TWO, echo=True), LinkCause.PEER_ADDRESS_TWICE),
+        (msgspec.structs.replace(SILENT, peer_macs=TWO, answers_ping=True), LinkCause.PEER_ADDRESS_TWICE),
         (
-            msgspec.structs.replace(SILENT, peer_macs=TWO, cards=2, echo=True),
+            msgspec.structs.replace(SILENT, peer_macs=TWO, nic_count=2, answers_ping=True),
             LinkCause.BLOCKED,
         ),  # two links over one switch
-        (msgspec.structs.replace(SILENT, is_heard=True, peer_macs=ONE, echo=True), LinkCause.ONE_WAY_BLOCKED),
+        (msgspec.structs.replace(SILENT, is_heard=True, peer_macs=ONE, answers_ping=True), LinkCause.ONE_WAY_BLOCKED),
         (msgspec.structs.replace(SILENT, is_heard=True, peer_macs=ONE), LinkCause.ONE_WAY_LOSS),
-        (msgspec.structs.replace(SILENT, is_heard=True, echo=None), LinkCause.UNKNOWN),
+        (msgspec.structs.replace(SILENT, is_heard=True, answers_ping=None), LinkCause.UNKNOWN),
         (msgspec.structs.replace(SILENT, peer_macs=ONE), LinkCause.BLOCKED),  # it drops echoes as well
-        (msgspec.structs.replace(SILENT, peer_macs=None, echo=True), LinkCause.BLOCKED),  # behind a router
+        (msgspec.structs.replace(SILENT, peer_macs=None, answers_ping=True), LinkCause.BLOCKED),  # behind a router
         (msgspec.structs.replace(SILENT, others_answer=True), LinkCause.PEER_MISSING),
         (msgspec.structs.replace(SILENT, others_answer=False), LinkCause.NETWORK_DEAD),
         (SILENT, LinkCause.NO_ANSWER),
-        (msgspec.structs.replace(SILENT, peer_macs=None, echo=None), LinkCause.UNKNOWN),
+        (msgspec.structs.replace(SILENT, peer_macs=None, answers_ping=None), LinkCause.UNKNOWN),
     ],
 )
 def test_the_cause_follows_from_what_was_seen(seen: LinkEvidence, cause: LinkCause) -> None:
@@ -51,7 +51,7 @@ def test_every_sight_has_a_cause_and_every_cause_a_sentence() -> None:
         (True, False, None),
     ):
         seen = LinkEvidence(
-            is_heard=heard, carrier=carrier, own_macs=own, peer_macs=peer, echo=echo, others_answer=others
+            is_heard=heard, carrier=carrier, own_macs=own, peer_macs=peer, answers_ping=echo, others_answer=others
         )
         cause = cause_of(seen)
         found.add(cause)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from quorate.core.membership.conclusion import MARKS_PER_NODE, conclude_round, is_in_largest_section, pack_marks
-from quorate.model.engine.wire import NO_KEY, Install, Section, StatePacket, ViewKey
+from quorate.model.engine.wire import NO_KEY, Install, StatePacket, ViewCut, ViewKey
 
 ROUND = (9, 1)
 
@@ -48,7 +48,7 @@ def test_marks_are_merged_over_all_views_and_up_to_the_cut_only() -> None:
             2: state((6, 2), 1, beyond=((2, 1, 100, 7), (4, 1, 100, 8)), marks=((1, 100, 2, 6),)),
         },
     )
-    assert install.marks == ((1, 100, 7, 6), (2, 100, 9, 5))
+    assert install.submission_marks == ((1, 100, 7, 6), (2, 100, 9, 5))
 
 
 def test_who_has_no_manager_or_another_one_did_not_come_along() -> None:
@@ -66,12 +66,12 @@ def test_marks_of_dead_runs_are_bounded() -> None:
 
 def test_who_comes_with_most_keeps_its_age() -> None:
     """Also who agreed to that view and did not see it begin; of equally many those of the older view."""
-    from_older = Section((5, 1), 0, ((3, 0, ()),), ())
-    from_newer = Section((6, 1), 0, ((1, 0, ()), (2, 0, ())), ())
+    from_older = ViewCut((5, 1), 0, ((3, 0, ()),), ())
+    from_newer = ViewCut((6, 1), 0, ((1, 0, ()), (2, 0, ())), ())
     install = Install((7, 1), (), (from_older, from_newer), ())
     assert is_in_largest_section(install, [(6, 1)]) and not is_in_largest_section(install, [(5, 1)])
     assert is_in_largest_section(install, [(5, 1), (6, 1)])
-    alone = Section((6, 1), 0, ((1, 0, ()),), ())
+    alone = ViewCut((6, 1), 0, ((1, 0, ()),), ())
     even = Install((7, 1), (), (from_older, alone), ())
     assert is_in_largest_section(even, [(5, 1)]) and not is_in_largest_section(even, [(6, 1)])
     assert not is_in_largest_section(Install((7, 1), (), (), ()), [NO_KEY])

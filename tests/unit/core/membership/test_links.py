@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from quorate.core.membership.links import BEATS_TO_PROVE, FailureDetector
+from quorate.core.membership.links import PROBATION_BEATS, FailureDetector
 from quorate.model.ids import MILLISECOND, SECOND, NodeId
 from quorate.simulation.campaigns.group.cluster import engine_configuration
 
@@ -24,7 +24,7 @@ def beat(subject: FailureDetector, at: int, times: int, run: int = 7, link: str 
 
 def test_first_run_of_a_peer_is_believed_after_three_beats() -> None:
     subject = detector()
-    beat(subject, 0, BEATS_TO_PROVE - 1)
+    beat(subject, 0, PROBATION_BEATS - 1)
     assert not subject.hears(PEER)
     turns = subject.on_packet(PEER, "lan", 7, True, BEAT * 2)
     assert turns is not None and [(turn.link, turn.up) for turn in turns] == [("lan", True)]
@@ -70,7 +70,7 @@ def test_a_link_silent_for_some_beats_goes_behind_a_slow_one() -> None:
     for at in range(0, SECOND, BEAT):
         for link in ("lan", "serial0"):
             subject.on_packet(PEER, link, 7, True, at)
-            subject.peers[PEER].links[link].heard_there = True
+            subject.peers[PEER].links[link].is_heard_by_peer = True
     assert subject.send_links(PEER) == ("lan",)
     for at in range(SECOND, SECOND + 5 * BEAT, BEAT):
         subject.on_packet(PEER, "serial0", 7, True, at)
@@ -86,7 +86,7 @@ def test_a_lost_link_proves_itself_for_a_token_and_doubles_when_it_flaps() -> No
         now += 2 * SECOND
         subject.check_timeouts(now)
         assert not link.up
-        assert subject.proving_ns(link) == expected * SECOND
+        assert subject.probation_ns(link) == expected * SECOND
         beats = 0
         while not link.up:
             assert subject.remaining_probation_ns(link, now) == (expected * SECOND - beats * BEAT if beats >= 3 else 0)
@@ -113,7 +113,7 @@ def test_a_link_that_was_long_up_is_no_flapper() -> None:
     subject.check_timeouts(now)
     now = beat(subject, now, 700)
     subject.check_timeouts(now + 2 * SECOND)
-    assert not link.up and subject.proving_ns(link) == SECOND
+    assert not link.up and subject.probation_ns(link) == SECOND
 
 
 def test_a_new_run_means_that_the_peer_restarted() -> None:
@@ -134,7 +134,7 @@ def test_a_peer_that_restarts_again_and_again_is_believed_at_once_each_time() ->
             now += 2 * SECOND
             subject.check_timeouts(now)
             assert not subject.hears(PEER)
-        now = beat(subject, now, BEATS_TO_PROVE, run=run)
+        now = beat(subject, now, PROBATION_BEATS, run=run)
         assert subject.hears(PEER)
     assert [link.flaps for link in subject.peers[PEER].links.values()] == [0, 0]
 
@@ -150,11 +150,11 @@ def test_the_same_run_heard_again_shows_that_the_link_lost_it() -> None:
         while not link.up:
             now = beat(subject, now, 1)
     assert link.flaps == 2
-    now = beat(subject, now, BEATS_TO_PROVE, run=8)
+    now = beat(subject, now, PROBATION_BEATS, run=8)
     assert link.up and link.flaps == 2
     now += 2 * SECOND
     subject.check_timeouts(now)
-    assert subject.proving_ns(link) == 4 * SECOND
+    assert subject.probation_ns(link) == 4 * SECOND
 
 
 def test_after_good_bye_the_run_is_void() -> None:
@@ -175,7 +175,7 @@ def test_strangers_and_unknown_links_are_void() -> None:
 def test_a_stall_of_our_own_defers_judgement() -> None:
     subject = detector()
     beat(subject, 0, 3)
-    subject.judge_after = 2 * SECOND
+    subject.check_timeouts_after = 2 * SECOND
     assert subject.check_timeouts(2 * SECOND - 1) == []
     assert subject.deadline() == 2 * SECOND
     assert len(subject.check_timeouts(2 * SECOND)) == 1

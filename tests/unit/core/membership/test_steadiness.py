@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from quorate.core.membership.links import FailureDetector, LinkChange
-from quorate.core.membership.steadiness import CALM_AFTER_INSTABILITY_NS, CALM_NS, Steadiness
+from quorate.core.membership.steadiness import CALM_AFTER_INSTABILITY_NS, CALM_NS, AdaptiveTimeout
 from quorate.model.ids import MILLISECOND, SECOND, NodeId
 from quorate.simulation.campaigns.group.cluster import engine_configuration
 
@@ -12,7 +12,7 @@ BEAT = 25 * MILLISECOND
 SHORTEST, TOKEN = 250 * MILLISECOND, SECOND
 
 
-def after(subject: Steadiness, begin: int, length: int, gap: int = BEAT) -> int:
+def after(subject: AdaptiveTimeout, begin: int, length: int, gap: int = BEAT) -> int:
     """Packets with this gap for so long; returns the time after the last."""
     for now in range(begin + gap, begin + length + 1, gap):
         subject.on_packet(gap, SHORTEST, TOKEN, now)
@@ -20,7 +20,7 @@ def after(subject: Steadiness, begin: int, length: int, gap: int = BEAT) -> int:
 
 
 def test_the_wait_shrinks_only_after_a_calm_time_and_not_below_the_shortest() -> None:
-    subject = Steadiness(TOKEN, 0)
+    subject = AdaptiveTimeout(TOKEN, 0)
     now = after(subject, 0, CALM_NS - BEAT)
     assert subject.wait_ns == TOKEN
     now = after(subject, now, BEAT)
@@ -30,7 +30,7 @@ def test_the_wait_shrinks_only_after_a_calm_time_and_not_below_the_shortest() ->
 
 
 def test_a_late_packet_makes_it_longer_at_once_and_for_long() -> None:
-    subject = Steadiness(SHORTEST, 0)
+    subject = AdaptiveTimeout(SHORTEST, 0)
     subject.on_packet(90 * MILLISECOND, SHORTEST, TOKEN, SECOND)
     assert subject.wait_ns == 2 * SHORTEST
     now = after(subject, SECOND, CALM_AFTER_INSTABILITY_NS - BEAT)
@@ -42,7 +42,7 @@ def test_a_late_packet_makes_it_longer_at_once_and_for_long() -> None:
 
 
 def test_it_does_not_shrink_to_what_the_gaps_would_not_bear() -> None:
-    subject = Steadiness(TOKEN, 0)
+    subject = AdaptiveTimeout(TOKEN, 0)
     after(subject, 0, 10 * CALM_NS, gap=100 * MILLISECOND)
     assert subject.wait_ns == TOKEN // 2
 

@@ -42,11 +42,11 @@ def test_meanwhile_it_works_by_all_nodes_and_links_of_both() -> None:
 def test_the_beat_is_the_faster_and_the_patience_the_longer_until_all_have_it(former: int, following: int) -> None:
     changeover = Changeover(configuration(token_ms=former))
     changeover.begin(configuration(token_ms=following, epoch=2), 0)
-    assert changeover.present.token_ms == 4000 and changeover.present.beat_ns == SECOND // 10
-    assert not changeover.proceed((NodeId(2),), (), 9 * SECOND)
-    assert not changeover.proceed((), (), 10 * SECOND)
-    assert changeover.proceed((), (), 11 * SECOND) and changeover.is_over
-    assert changeover.present == changeover.target
+    assert changeover.current.token_ms == 4000 and changeover.current.heartbeat_interval_ns == SECOND // 10
+    assert not changeover.advance((NodeId(2),), (), 9 * SECOND)
+    assert not changeover.advance((), (), 10 * SECOND)
+    assert changeover.advance((), (), 11 * SECOND) and changeover.is_over
+    assert changeover.current == changeover.target
 
 
 @pytest.mark.parametrize(
@@ -59,7 +59,7 @@ def test_the_token_adapts_meanwhile_only_as_far_as_both_allow(former: int, follo
     )
     changeover = Changeover(first)
     changeover.begin(second, 0)
-    assert not changeover.is_over and changeover.present.token_min_ms == meanwhile
+    assert not changeover.is_over and changeover.current.token_min_ms == meanwhile
 
 
 def test_what_is_no_business_of_an_engine_is_no_change() -> None:
@@ -74,23 +74,23 @@ def test_a_change_during_another_goes_on_from_both() -> None:
     changeover = Changeover(configuration(_0="blue"))
     changeover.begin(configuration(_1="green", epoch=2), 0)
     changeover.begin(configuration(_2="red", epoch=3), 1)
-    assert {link.number for link in changeover.present.links} == {0, 1, 2}
+    assert {link.number for link in changeover.current.links} == {0, 1, 2}
 
 
 def test_a_removed_node_is_known_until_no_view_has_it() -> None:
     changeover = Changeover(configuration())
     changeover.begin(configuration((1, 2), epoch=2), 0)
-    changeover.proceed((), (1, 2, 3), 0)
-    assert changeover.proceed((), (1, 2, 3), SECOND)
-    assert changeover.present.leaving == (3,) and [peer for peer, _ in changeover.present.links[0].peers] == [2]
-    assert not changeover.proceed((), (1, 2, 3), 2 * SECOND)
-    assert changeover.proceed((), (1, 2), 3 * SECOND) and changeover.present == changeover.target
+    changeover.advance((), (1, 2, 3), 0)
+    assert changeover.advance((), (1, 2, 3), SECOND)
+    assert changeover.current.leaving == (3,) and [peer for peer, _ in changeover.current.links[0].peers] == [2]
+    assert not changeover.advance((), (1, 2, 3), 2 * SECOND)
+    assert changeover.advance((), (1, 2), 3 * SECOND) and changeover.current == changeover.target
 
 
 def test_settings_that_change_nothing_here_are_taken_at_once() -> None:
     changeover = Changeover(configuration())
     changeover.begin(configuration(epoch=7), 0)
-    assert changeover.is_over and changeover.present.epoch == 7
+    assert changeover.is_over and changeover.current.epoch == 7
 
 
 def test_it_is_said_once_that_somebody_is_late() -> None:
@@ -156,7 +156,7 @@ def test_a_node_that_comes_back_with_older_settings_is_told_whom_it_does_not_kno
     assert not [event for told in news.values() for event in told if isinstance(event, group.ViewChanged)], (
         "nobody is left for it"
     )
-    heard = [event.agreed for event in news[3] if isinstance(event, group.SettingsHeard)]
+    heard = [event.agreed for event in news[3] if isinstance(event, group.NewerSettingsSeen)]
     assert heard and heard[0] == following
     cluster.nodes[3].request(group.Reconfigure(agreed=heard[0]))  # as its manager does
     cluster.run_until_common_view(20)

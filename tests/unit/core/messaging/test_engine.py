@@ -173,9 +173,9 @@ def test_packets_of_another_view_are_void() -> None:
         wire.Ordered((3, 2), 1, 1, 0, (block,)),
         wire.Submitted((3, 1), 1, 0, False, (block,)),
         wire.Ack((3, 1), 9, ((1, 5),)),
-        wire.Top((3, 2), 4, 4),
+        wire.OrderProgress((3, 2), 4, 4),
         wire.Fetch((3, 2), ((1, 4),)),
-        wire.Filled((3, 2), 1, (block,)),
+        wire.FetchReply((3, 2), 1, (block,)),
         wire.Install((3, 2), ((1, 77, 0), (2, 5, 0)), (), ()),
         wire.StatePacket((3, 1), 5, (2, 2), 0, (), (), 0, 0),
     ):

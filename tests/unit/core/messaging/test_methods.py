@@ -49,5 +49,5 @@ def test_equal_methods_are_not_told() -> None:
 
 def test_the_method_costs_no_byte() -> None:
     """Flags of node and link together are one byte on the wire, as before."""
-    assert (len(wire.METHODS) << wire.METHOD_SHIFT) | wire.FLAGS_OF_NODE < 128
+    assert (len(wire.METHODS) << wire.METHOD_SHIFT) | wire.NODE_FLAGS_MASK < 128
     assert {kind.value for kind in LinkKind} == set(wire.METHODS)

@@ -23,7 +23,7 @@ def test_log_delivers_without_gaps_and_frees_what_is_stable() -> None:
     for number in (1, 2, 4, 5, 7):
         assert log.add(number, block(1, number))
     assert not log.add(2, block(1, 2)) and not log.add(4, block(1, 4))
-    assert (log.received, log.beyond(), log.missing(9)) == (2, [4, 5, 7], ((3, 3), (6, 6), (8, 9)))
+    assert (log.received, log.numbers_beyond_gap(), log.missing_ranges(9)) == (2, [4, 5, 7], ((3, 3), (6, 6), (8, 9)))
     assert [log.next_block().start for _ in range(2)] == [1, 2]  # type: ignore[union-attr]
     assert log.next_block() is None
     log.add(3, block(1, 3))

@@ -55,7 +55,7 @@ def test_what_was_lost_goes_by_every_quick_link() -> None:
     assert [e.link for e in subject.take(0) if isinstance(e, SendPacket)] == ["lan", "ring"]
     for link in ("lan", "ring"):
         detector.peers[PEER].links[link].up = False
-    detector.peers[PEER].links["serial0"].heard_there = True
+    detector.peers[PEER].links["serial0"].is_heard_by_peer = True
     subject.resend(PEER, ack(1))
     assert [e.link for e in subject.take(0) if isinstance(e, SendPacket)] == ["serial0"]
 
@@ -63,20 +63,20 @@ def test_what_was_lost_goes_by_every_quick_link() -> None:
 def test_a_slow_link_sends_no_faster_than_it_can_and_in_order_of_priority() -> None:
     subject, _ = outbox("serial0")
     for number in range(40):
-        subject.send_data((PEER,), wire.Filled((1, number), 1, (wire.Block(1, 1, 1, (bytes(200),)),)))
-    subject.send("serial0", (PEER,), wire.Top((1, 1), 1, 1), Priority.CONTROL)
+        subject.send_data((PEER,), wire.FetchReply((1, number), 1, (wire.Block(1, 1, 1, (bytes(200),)),)))
+    subject.send("serial0", (PEER,), wire.OrderProgress((1, 1), 1, 1), Priority.CONTROL)
     now, sent, order = 0, 0, []
     while now < SECOND:
         timers = []
         for effect in subject.take(now):
             if isinstance(effect, SendPacket):
-                sent += wire.sealed_bytes(effect.packet)
+                sent += wire.datagram_size(effect.packet)
                 order.append(effect.priority)
             elif isinstance(effect, SetTimer):
                 timers.append(effect.at)
         if not timers:
             break
-        subject.timer_fired("pace:serial0")
+        subject.on_timer_fired("pace:serial0")
         now = timers[-1]
     assert sent <= 11_500 + BURST_BYTES + 300
     assert sum(order.count(p) for p in Priority) == 41 and order[0] is Priority.CONTROL
@@ -85,7 +85,7 @@ def test_a_slow_link_sends_no_faster_than_it_can_and_in_order_of_priority() -> N
 def test_only_the_newest_beat_waits_and_the_queue_is_bounded() -> None:
     subject, _ = outbox("serial0")
     for number in range(100):
-        subject.send_data((PEER,), wire.Filled((1, number), 1, (wire.Block(1, 1, 1, (bytes(200),)),)))
+        subject.send_data((PEER,), wire.FetchReply((1, number), 1, (wire.Block(1, 1, 1, (bytes(200),)),)))
     assert subject.dropped == 100 - PACED_PACKETS_MAX
     for number in range(5):
         subject.send("serial0", (PEER,), ack(number), Priority.BEAT)

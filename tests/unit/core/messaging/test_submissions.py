@@ -57,7 +57,7 @@ def test_a_new_view_starts_anew_above_the_mark_and_reports_the_rest() -> None:
         queue.add(token, bytes(90), False)
     formed = blocks(queue)
     assert deliver(queue, formed[0]) == [11]
-    assert queue.begin_view(mark=2) == [12]
+    assert queue.begin_view(high_water_mark=2) == [12]
     assert [b.start for b in blocks(queue)] == [3, 4]
     assert [entry[0] for entry in queue.outstanding] == [1, 2], "a stream of its own in each view"
 
@@ -66,7 +66,7 @@ def test_a_half_sent_message_starts_with_its_first_fragment_again() -> None:
     queue = SubmissionQueue(1)
     queue.add(1, bytes(250), False)
     queue.next_block(FRAGMENT, False)
-    queue.begin_view(mark=0)
+    queue.begin_view(high_water_mark=0)
     assert [b.kind for b in blocks(queue)] == [wire.KIND_FIRST, wire.KIND_MIDDLE, wire.KIND_LAST]
 
 

@@ -33,7 +33,7 @@ def test_a_header_is_the_same_after_packing(
 def test_garbage_is_a_header_or_a_named_fault(data: bytes) -> None:
     try:
         wire.unpack_header(data)
-    except wire.HeaderFault as fault:
+    except wire.HeaderError as fault:
         assert fault.code == "garbage"
 
 
@@ -49,31 +49,31 @@ def test_the_header_of_any_version_can_be_read() -> None:
 def test_impossible_versions_are_garbage(versions: int) -> None:
     data = bytearray(wire.Header(cluster=1, source=1, link=0, key_epoch=0, incarnation=1, sequence=1).pack())
     data[1] = versions
-    with pytest.raises(wire.HeaderFault, match="none of a packet of ours") as caught:
+    with pytest.raises(wire.HeaderError, match="none of a packet of ours") as caught:
         wire.unpack_header(bytes(data))
     assert caught.value.code == "garbage"
 
 
 def test_a_packet_that_has_grown_is_read_without_what_is_new() -> None:
-    grown = msgspec.msgpack.encode([*msgspec.msgpack.decode(wire.encode(wire.Top((4, 1), 3, 2))), "new", 7])
-    assert wire.decode(grown) == wire.Top((4, 1), 3, 2)
+    grown = msgspec.msgpack.encode([*msgspec.msgpack.decode(wire.encode(wire.OrderProgress((4, 1), 3, 2))), "new", 7])
+    assert wire.decode(grown) == wire.OrderProgress((4, 1), 3, 2)
     short = msgspec.msgpack.encode(msgspec.msgpack.decode(wire.encode(PACKETS[0]))[:14])
-    assert isinstance(beat := wire.decode(short), wire.Beat) and (beat.since, beat.speaks) == (0, (1, 1))
+    assert isinstance(beat := wire.decode(short), wire.Heartbeat) and (beat.since, beat.version_range) == (0, (1, 1))
 
 
 PACKETS: tuple[wire.Packet, ...] = (
-    wire.Beat(1, 2, (3, 1), 4, 5, (2, 3), (2,), (3,), (wire.RelayedRow(4, (1, 1), (2,)),), ((2, 5, 6),), 7, 8, 9),
+    wire.Heartbeat(1, 2, (3, 1), 4, 5, (2, 3), (2,), (3,), (wire.RelayedRow(4, (1, 1), (2,)),), ((2, 5, 6),), 7, 8, 9),
     wire.GoodBye("asked to"),
     wire.Propose((4, 1), ((1, 2**63 - 1), (2, 5))),
     wire.Refuse((4, 1), 9, (3,)),
     wire.StatePacket((4, 1), 7, (3, 1), 12, ((14, 2, 7, 3),), ((2, 7, 3, 3),), 2**63 - 1, 0),
-    wire.Install((4, 1), ((1, 7, 1),), (wire.Section((3, 1), 12, ((1, 12, (14,)),), (1,)),), ((2, 7, 3, 3),)),
+    wire.Install((4, 1), ((1, 7, 1),), (wire.ViewCut((3, 1), 12, ((1, 12, (14,)),), (1,)),), ((2, 7, 3, 3),)),
     wire.Submitted((4, 1), 1, 0, False, (wire.Block(2, 1, wire.KIND_MESSAGES, (b"a", b"")),)),
     wire.Ordered((4, 1), 1, 2, 0, (wire.Block(2, 1, wire.KIND_JOIN, (b"77",)),)),
     wire.Ack((4, 1), 3, ((5, 6),)),
-    wire.Top((4, 1), 3, 2),
+    wire.OrderProgress((4, 1), 3, 2),
     wire.Fetch((4, 1), ((1, 2),)),
-    wire.Filled((4, 1), 1, ()),
+    wire.FetchReply((4, 1), 1, ()),
     wire.Challenge(2**63 - 1),
     wire.ChallengeAnswer(0),
 )
@@ -82,7 +82,7 @@ PACKETS: tuple[wire.Packet, ...] = (
 @pytest.mark.parametrize("packet", PACKETS, ids=lambda packet: type(packet).__name__)
 def test_a_packet_is_the_same_after_encoding(packet: wire.Packet) -> None:
     assert wire.decode(wire.encode(packet)) == packet
-    assert wire.sealed_bytes(packet) == len(wire.encode(packet)) + 48
+    assert wire.datagram_size(packet) == len(wire.encode(packet)) + 48
 
 
 @given(st.binary(max_size=200))
@@ -98,7 +98,7 @@ def test_garbage_bodies_are_refused(body: bytes) -> None:
 def test_a_heartbeat_of_eight_nodes_is_small() -> None:
     """Steady state, eight nodes: it must not burden a serial line."""
     others = (2, 3, 4, 5, 6, 7, 8)
-    beat = wire.Beat(
+    beat = wire.Heartbeat(
         10**6,
         10**12,
         (1005, 1),
@@ -113,4 +113,4 @@ def test_a_heartbeat_of_eight_nodes_is_small() -> None:
         10**6,
         10**6,
     )
-    assert wire.sealed_bytes(beat) < 260
+    assert wire.datagram_size(beat) < 260

@@ -27,7 +27,7 @@ def answers(manager_s=1_000, view=None, **seconds):
 
 def enforcer_at(second, given, renewals, reset_ms=5_000, enforcer=None):
     enforcer = enforcer or Enforcer()
-    enforcer.enforce(enforcer.choose(given, renewals, second * SECOND), reset_ms)
+    enforcer.enforce(enforcer.choose_promise(given, renewals, second * SECOND), reset_ms)
     return enforcer
 
 

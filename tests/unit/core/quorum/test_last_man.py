@@ -7,7 +7,7 @@ import itertools
 import pytest
 
 from quorate.core.quorum.conditions import Presence
-from quorate.core.quorum.last_man import SET, Voters, change_of_voters, current, next_voters, parse, text_in
+from quorate.core.quorum.last_man import SET, Voters, change_of_voters, current_electorate, next_voters, parse, text_in
 from quorate.core.quorum.rights import Electorate, QuorumFacts, is_quorate
 from quorate.core.replication.apply import operation_of
 from quorate.core.replication.guard import CLIENT, apply_guarded
@@ -32,7 +32,7 @@ def cib_with(voters: Voters | None) -> Cib:
 def quorate(voters: Voters | None, members: tuple[str, ...]) -> bool:
     presences = {name: Presence.ONLINE if name in members else Presence.LOST for name in NAMES}
     known = QuorumFacts(presences=presences, seen_all=True, synced=True, writable=True, policy="stop")
-    return is_quorate(current(FIVE, cib_with(voters)), known)[0]
+    return is_quorate(current_electorate(FIVE, cib_with(voters)), known)[0]
 
 
 def test_what_is_written_is_read() -> None:
@@ -153,4 +153,4 @@ def test_other_changes_leave_the_electorate_as_it_is(operation: Operation) -> No
 
 def test_without_last_man_standing_the_configuration_says_nothing_about_who_votes() -> None:
     plain = Electorate(votes=dict.fromkeys(NAMES, 1))
-    assert current(plain, cib_with(Voters(number=2, names=("n1",)))) is plain
+    assert current_electorate(plain, cib_with(Voters(number=2, names=("n1",)))) is plain

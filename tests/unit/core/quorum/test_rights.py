@@ -97,7 +97,7 @@ def test_who_shuts_out_the_others_is_right(size: int, options: dict[str, object]
         for side in itertools.combinations(voters.votes, count):
             rest = {name: Presence.LOST if name in side else Presence.ONLINE for name in voters.votes}
             all_grants = ArbiterAnswers(granted=voters.arbiter_votes)
-            others = msgspec.structs.replace(known(rest), standing=all_grants)
+            others = msgspec.structs.replace(known(rest), arbiter_answers=all_grants)
             if voters.denies_others_quorum(side):
                 says += 1
                 assert count == size or not rights(voters, others).quorate

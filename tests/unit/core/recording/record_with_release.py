@@ -90,7 +90,7 @@ def record(tapes: Tapes) -> tuple[bytes, tuple[int, int], tuple[int, ...]]:
     manager = restoring.restore(start)
     for at, event, _effects in heard:
         manager.handle(event, at)
-    opening = recording.Opening(
+    opening = recording.RecordingHeader(
         release=__version__,
         cluster="simulated",
         node=tape.configuration.node,
@@ -99,13 +99,13 @@ def record(tapes: Tapes) -> tuple[bytes, tuple[int, int], tuple[int, ...]]:
         wall_ns=WALL_NS,
         checkpoint=start,
     )
-    frames, position, view = recording.Frames(), manager.state.position, manager.situation.view
-    data = frames.begin(opening) + frames.frame(moments.encode(heard))
+    frames, position, view = recording.FrameEncoder(), manager.state.position, manager.situation.view
+    data = frames.begin(opening) + frames.encode_frame(moments.encode(heard))
     return data, msgspec.structs.astuple(position), view.members if view is not None else ()
 
 
 def main() -> None:
-    recording._LEVEL = 0  # The files are much alike, and compress far better together.
+    recording._COMPRESSION_LEVEL = 0  # The files are much alike, and compress far better together.
     cases = {
         kind + ("-watchdog" if has_watchdog else ""): record(simulate(kind, has_watchdog))
         for kind in OPTIONS

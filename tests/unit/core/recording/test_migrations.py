@@ -109,7 +109,7 @@ def test_an_added_attribute_is_computed_only_if_it_is_missing(monkeypatch: pytes
 def test_the_replica_gets_the_attributes_that_it_lacks() -> None:
     manager = new_manager()
     manager.handle(STARTED, 1)
-    del manager.replication.seen_all, manager.replication.serves
+    del manager.replication.seen_all, manager.replication.is_serving
     restored = restore(checkpoint.take_checkpoint(manager))
     assert restored.replication.seen_all is False
-    assert restored.replication.serves.__self__ is restored
+    assert restored.replication.is_serving.__self__ is restored

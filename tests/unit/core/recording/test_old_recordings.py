@@ -18,9 +18,9 @@ from quorate.core.recording.masked import mask_recording
 from quorate.core.recording.reading import PickleReader
 from quorate.core.recording.restoring import restore
 from quorate.model.entries import Position
-from quorate.model.state.recording import Frames, decode_recording
+from quorate.model.state.recording import FrameEncoder, decode_recording
 from quorate.tools.failure import Exit
-from quorate.tools.report.recordings import PlaceholderMasks
+from quorate.tools.report.recordings import PlaceholderMasker
 
 from .tags_helpers import STARTED
 
@@ -101,30 +101,30 @@ def test_an_old_checkpoint_can_be_written_again() -> None:
         restore(checkpoint.take_checkpoint(restore(opening.checkpoint))).state.position
         == restore(opening.checkpoint).state.position
     )
-    assert mask_recording(opening.checkpoint, moments.decode(next(frames)), PlaceholderMasks()) is None
+    assert mask_recording(opening.checkpoint, moments.decode(next(frames)), PlaceholderMasker()) is None
 
 
 def test_a_retired_event_is_skipped_and_is_not_passed_on_in_a_report(monkeypatch: pytest.MonkeyPatch) -> None:
     opening, frames = decode_recording(LOCK)
-    events, writer = next(frames), Frames()
+    events, writer = next(frames), FrameEncoder()
     obsolete = msgspec.msgpack.encode([(opening.at, "ObsoleteEvent", {}, 0)])
-    data = writer.begin(opening) + writer.frame(obsolete) + writer.frame(events)
+    data = writer.begin(opening) + writer.encode_frame(obsolete) + writer.encode_frame(events)
     player = new_player(data)
     assert list(player.steps()) == [] and "ObsoleteEvent" in player.problem
 
     monkeypatch.setattr(moments, "RETIRED", {*migrations.RETIRED, "obsolete-event"})
     player = new_player(data)
     assert len(list(player.steps())) == len(list(new_player(LOCK).steps()))
-    assert player.problem == "" and player.differing > 0
+    assert player.problem == "" and player.differing_count > 0
     _, passed_on = mask_recording(
-        opening.checkpoint, moments.decode(obsolete) + moments.decode(events), PlaceholderMasks()
+        opening.checkpoint, moments.decode(obsolete) + moments.decode(events), PlaceholderMasker()
     )
     assert "ObsoleteEvent" not in {event.kind for event in passed_on}
 
 
 def test_replay_fails_only_if_no_recording_can_be_played(tmp_path: Path) -> None:
     damaged = msgspec.structs.replace(decode_recording(LOCK)[0], node="n9", checkpoint=b"damaged")
-    (tmp_path / "00000001.rec").write_bytes(Frames().begin(damaged))
+    (tmp_path / "00000001.rec").write_bytes(FrameEncoder().begin(damaged))
     result = CliRunner().invoke(replay.replay, [str(tmp_path)])
     assert result.exit_code == Exit.DATAERR and "cannot be played" in result.output
     (tmp_path / "00000002.rec").write_bytes(LOCK)

@@ -60,7 +60,7 @@ def test_so_does_one_that_has_started():
     first = manager()
     first.handle(STARTED, 1)
     again = restore(checkpoint.take_checkpoint(first))
-    assert again._cluster.log.active.__self__ is again  # type: ignore[attr-defined]
+    assert again._cluster.log.active_resources.__self__ is again  # type: ignore[attr-defined]
 
 
 @pytest.mark.parametrize("name", sorted(set(vars(manager())) - {"_cluster"}))

@@ -9,7 +9,7 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.parts import ClusterMoment
 from quorate.core.remotes import OfflineRemotePoller
-from quorate.core.remotes.offline import DC_POLL_NS, NON_DC_POLL_NS, PAUSE_NS_MIN, TIMER, offline_remotes
+from quorate.core.remotes.offline import BACKOFF_NS_MIN, DC_POLL_NS, NON_DC_POLL_NS, TIMER, offline_remotes
 from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
 from quorate.model.cib import Cib
@@ -131,7 +131,7 @@ def test_one_that_answers_and_cannot_be_connected_is_called_less_and_less() -> N
             times.append(node.now)
             assert node.answers(call)
     pauses = [after - before for before, after in zip(times, times[1:], strict=False)]
-    assert pauses == [PAUSE_NS_MIN, 2 * PAUSE_NS_MIN, 4 * PAUSE_NS_MIN]
+    assert pauses == [BACKOFF_NS_MIN, 2 * BACKOFF_NS_MIN, 4 * BACKOFF_NS_MIN]
 
 
 def test_others_than_the_dc_call_too_and_who_may_start_nothing_does_not() -> None:

@@ -13,7 +13,7 @@ from quorate.core.replication import guard
 from quorate.core.replication.apply import Rules, apply_entry
 from quorate.model import entries
 from quorate.model.cib import status
-from quorate.model.cib.private import known_attribute
+from quorate.model.cib.private import get_any_attribute
 from quorate.model.cib.update_marks import property_set_xml
 from quorate.model.messages import protocol, remote
 from quorate.model.sentences import Said, say
@@ -25,7 +25,7 @@ from tests.unit.core.remotes.rights_helpers import ask, attribute, node, on_node
 __all__ = ["node"]
 
 NESTED = '{"x":' + "[" * 3000
-EARLIER = Rules(feature_set="3.16.1", lineage_reached=True, later=9)
+EARLIER = Rules(feature_set="3.16.1", lineage_reached=True, version=9)
 
 
 def set_on_member(
@@ -63,7 +63,7 @@ def test_its_public_attribute_stays_private_on_members(node: ManagerRig) -> None
     assert ask(node, attribute("cookie", "far")).rc == 0
     set_on_member(node, "cookie", private=True)
     set_on_member(node, "cookie", "2")
-    assert public(node, "cookie") is None and known_attribute(node.manager.state.cib, "n1", "cookie") == "2"
+    assert public(node, "cookie") is None and get_any_attribute(node.manager.state.cib, "n1", "cookie") == "2"
 
 
 def test_private_is_not_logged_while_a_member_would_apply_it_to_all_nodes() -> None:

@@ -22,9 +22,9 @@ PATIENCE_S = RECONNECT_GRACE_NS // SECOND
 def test_an_action_runs_there_and_its_result_is_logged_once() -> None:
     near, far = connected()
     near.ask("start", "1:1:0:u")
-    assert near.hosts.running() == ("1:1:0:u",) and far.begun == ["web start"]
+    assert near.hosts.running_action_keys() == ("1:1:0:u",) and far.begun == ["web start"]
     far.exits()
-    assert near.results() == [("web", "start", 0, 0)] and near.hosts.running() == ()
+    assert near.results() == [("web", "start", 0, 0)] and near.hosts.running_action_keys() == ()
     near.cut()
     near.heal()
     assert near.results() == [("web", "start", 0, 0)]
@@ -123,7 +123,7 @@ def test_what_was_asked_of_a_node_that_never_came_is_answered(end: str) -> None:
     else:
         near.connection(end, "x")
     assert near.results() == [("web", "monitor", RC_REFUSED, ERROR), ("web", "start", 1, NOT_CONNECTED)]
-    assert near.hosts.running() == ()
+    assert near.hosts.running_action_keys() == ()
 
 
 def test_a_new_run_of_quorate_remote_is_looked_into() -> None:
@@ -216,7 +216,7 @@ def test_a_restarted_manager_finds_its_remote_node() -> None:
     far.exits()
     again = Near(far)
     request = msgspec.structs.replace(near.hosts._remotes["far"].request, operation="start")
-    again.do(again.hosts.recall([request], again.now))
+    again.do(again.hosts.restore_connections([request], again.now))
     assert far.near is again and again.results() == [("far", "monitor", 0, 0)]
 
 
@@ -231,7 +231,7 @@ def test_who_is_told_to_stop_asks_to_be_emptied_first() -> None:
 def test_a_restarted_manager_waits_until_it_knows_the_cluster() -> None:
     near, far = connected()
     again = Near(far, epoch=0)
-    again.do(again.hosts.recall([near.hosts._remotes["far"].request], again.now))
+    again.do(again.hosts.restore_connections([near.hosts._remotes["far"].request], again.now))
     again.passes(PATIENCE_S + 5)
     assert far.near is near and again.said == []
     again.epoch = 7

@@ -8,8 +8,8 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.parts import Moment
 from quorate.core.remotes import RemoteHosts, RemoteNode
-from quorate.core.remotes.hosts import Out
-from quorate.core.remotes.node import Out as NodeOut
+from quorate.core.remotes.hosts import HostOutput
+from quorate.core.remotes.node import RemoteOutput as NodeOut
 from quorate.core.remotes.node import SendToHost
 from quorate.model import entries
 from quorate.model.ids import SECOND
@@ -109,10 +109,10 @@ class Near:
         self.calls += 1
         return self.calls
 
-    def give(self, event: ev.Outer | ev.Inner) -> None:
+    def give(self, event: ev.Outer | ev.InternalEvent) -> None:
         self.do(self.hosts.handle(event, Moment(self.now)))
 
-    def do(self, outs: Sequence[Out]) -> None:
+    def do(self, outs: Sequence[HostOutput]) -> None:
         for out in outs:
             match out:
                 case ev.AgentExited():
@@ -146,7 +146,7 @@ class Near:
                 return
             far.near = self
             if former is not None and former is not self:
-                former.hear(remote.CallerRefused(why="another one has come"))
+                former.hear(remote.CallerRefused(reason="another one has come"))
             far.do(outs)
         elif far.near is self:
             far.do(far.node.on_message(message, self.now))

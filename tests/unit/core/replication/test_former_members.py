@@ -10,7 +10,7 @@ import msgspec
 
 from quorate.core.replication.machine import Replication
 from quorate.model import entries
-from quorate.model.cib.status_marks import FOLLOWED
+from quorate.model.cib.status_marks import FOLLOWED_SINCE_BOOT
 from quorate.model.sentences import Said, say
 
 from .bus import Bus
@@ -116,8 +116,8 @@ def test_it_is_forgotten_when_a_member_of_the_former_release_comes() -> None:
 def test_it_gets_no_word_of_which_nodes_the_log_has_followed() -> None:
     bus = Bus(3)
     bus.views(bus.names)
-    assert FOLLOWED.encode() in bus.members["n1"].replica.state.encode()
+    assert FOLLOWED_SINCE_BOOT.encode() in bus.members["n1"].replica.state.encode()
     bus.boot("n3", 3, incarnation=2).replica.__class__ = Former
     bus.views(bus.names)
-    assert Former.given and FOLLOWED.encode() not in Former.given
+    assert Former.given and FOLLOWED_SINCE_BOOT.encode() not in Former.given
     assert len(digests(bus, *bus.names)) == 1

@@ -7,7 +7,7 @@ import pytest
 from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
 from quorate.model.cib import status
-from quorate.model.cib.handovers import ATTRIBUTE, active_on, hand_over, last_call
+from quorate.model.cib.handovers import RELOAD_ATTRIBUTE, active_on, hand_over_history, highest_call_id
 from quorate.model.cib.holdings import may_run
 from quorate.model.cib.private import set_private
 from quorate.model.cib.status_marks import is_sought
@@ -29,7 +29,7 @@ def test_what_ran_runs_on_and_its_monitor_is_asked_for_again() -> None:
     done(state, "start")
     done(state, "monitor", interval_ms=10_000)
     planned = tasks(state)
-    hand_over(state.cib, "n2", {"ip"})
+    hand_over_history(state.cib, "n2", {"ip"})
     assert records(state) == [("start", "0")]
     assert active_on(state.cib, "n2") == {"ip": False}
     assert tasks(state) == planned - {("cancel", "n2")}, "it is not looked for"
@@ -39,14 +39,14 @@ def test_what_is_stopped_is_not_looked_for() -> None:
     state = cluster()
     done(state, "start")
     done(state, "stop")
-    hand_over(state.cib, "n2", ())
+    hand_over_history(state.cib, "n2", ())
     assert records(state) == [("stop", "0")] and active_on(state.cib, "n2") == {}
 
 
 def test_a_fence_device_stays_started() -> None:
     state = cluster()
     done(state, "start", resource="power", agent_class="stonith", provider=None, agent="fence_x")
-    hand_over(state.cib, "n2", {"power"})
+    hand_over_history(state.cib, "n2", {"power"})
     assert active_on(state.cib, "n2") == {"power": False}
 
 
@@ -65,7 +65,7 @@ def test_what_is_not_clear_is_looked_for(operations: list[tuple[str, int]], moni
         done(state, operation, rc)
     if monitor is not None:
         done(state, "monitor", monitor, interval_ms=10_000)
-    hand_over(state.cib, "n2", {"ip"})
+    hand_over_history(state.cib, "n2", {"ip"})
     history = status.find_history(state.cib, "n2", "ip")
     assert records(state) == [] and (history is None or is_sought(history))
     assert active_on(state.cib, "n2") == {}
@@ -85,8 +85,8 @@ def test_only_a_planned_replacement_keeps_it_and_only_where_all_members_do(
         state = member.replica.state
         done(state, "start")
         if is_reloaded:
-            set_private(state.cib, "n2", ATTRIBUTE, "1")
-    bus.boot("n2", 2, incarnation=2, boot_id="boot-n2-1").replica.active = lambda: ("ip",)
+            set_private(state.cib, "n2", RELOAD_ATTRIBUTE, "1")
+    bus.boot("n2", 2, incarnation=2, boot_id="boot-n2-1").replica.active_resources = lambda: ("ip",)
     bus.views(["n1", "n3"])
     bus.views(bus.names)
     is_kept = is_reloaded and rules >= entries.HANDOVERS
@@ -114,9 +114,9 @@ def test_what_the_node_did_while_nobody_heard_it_is_looked_for(
     bus.run()
     for member in bus.members.values():
         done(member.replica.state, known)
-        set_private(member.replica.state.cib, "n2", ATTRIBUTE, "1")
+        set_private(member.replica.state.cib, "n2", RELOAD_ATTRIBUTE, "1")
     bus.views(["n1", "n3"])
-    bus.boot("n2", 2, incarnation=2, boot_id="boot-n2-1").replica.active = lambda: active
+    bus.boot("n2", 2, incarnation=2, boot_id="boot-n2-1").replica.active_resources = lambda: active
     if is_alone:
         bus.views(["n2"])
     bus.views(bus.names)
@@ -126,10 +126,12 @@ def test_what_the_node_did_while_nobody_heard_it_is_looked_for(
 
 def test_the_numbers_of_operations_go_on() -> None:
     state = cluster()
-    assert last_call(state.cib) == 0
+    assert highest_call_id(state.cib) == 0
     done(state, "start")
     done(state, "monitor", interval_ms=10_000)
-    assert last_call(state.cib) == max(int(each.get("call-id")) for each in state.cib.status.iter("lrm_rsc_op")) > 0
+    assert (
+        highest_call_id(state.cib) == max(int(each.get("call-id")) for each in state.cib.status.iter("lrm_rsc_op")) > 0
+    )
 
 
 def test_what_came_by_live_migration_runs_on() -> None:
@@ -137,7 +139,7 @@ def test_what_came_by_live_migration_runs_on() -> None:
     done(state, "monitor", 7, target=7)
     done(state, "migrate_from")
     done(state, "monitor", interval_ms=10_000)
-    hand_over(state.cib, "n2", {"ip"})
+    hand_over_history(state.cib, "n2", {"ip"})
     assert active_on(state.cib, "n2") == {"ip": False}
-    hand_over(state.cib, "n2", {"ip"}, arrivals=False)
+    hand_over_history(state.cib, "n2", {"ip"}, trust_migrations=False)
     assert active_on(state.cib, "n2") == {}, "as members of an earlier release do"

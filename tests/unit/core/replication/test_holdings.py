@@ -14,7 +14,7 @@ from quorate.core.scheduler import schedule
 from quorate.core.scheduler.outcome import filter_unmanaged
 from quorate.model import entries
 from quorate.model.cib import Cib
-from quorate.model.cib.holdings import forget_what_is_probed, holders, possibly_active
+from quorate.model.cib.holdings import holders, possibly_active, reset_history_for_probing
 from quorate.model.entries import Position
 
 from .holdings_helpers import CIB, RULES, UUID, cluster, done, tasks
@@ -130,7 +130,7 @@ def test_the_disk_keeps_who_holds_something_and_nothing_else_of_the_status() -> 
 def test_a_snapshot_carries_it_and_who_does_not_know_it_reads_a_node_that_left() -> None:
     state = left_with_a_service()
     assert ReplicatedState.decode(state.encode(), Position(1, 0)).presence("n2") is Presence.HOLDING
-    assert _NodeRow("n2", 2, "left", "", 0, "", False).holds is False
+    assert _NodeRow("n2", 2, "left", "", 0, "", False).is_holding is False
     assert b"holding" not in state.encode().split(b"</cib>")[1]
 
 
@@ -277,8 +277,8 @@ def test_a_stop_that_nobody_knows_the_end_of_is_no_reason_to_forget() -> None:
         parameters={},
     )
     apply_entry(state, request, RULES)
-    forget_what_is_probed(state.cib, "n2")
-    drop_requests(state, "n2", keep=())
+    reset_history_for_probing(state.cib, "n2")
+    drop_requests(state, "n2", kept_keys=())
     assert possibly_active(state.cib, "n2") == ("old",)
     assert old(state) == {"monitor"}
 
@@ -286,7 +286,7 @@ def test_a_stop_that_nobody_knows_the_end_of_is_no_reason_to_forget() -> None:
 def test_what_is_deleted_before_the_probe_has_found_it_is_looked_for_all_the_same() -> None:
     state = cluster()
     done(state, "start")
-    forget_what_is_probed(state.cib, "n2")
+    reset_history_for_probing(state.cib, "n2")
     state.cib = Cib.parse(
         state.cib.serialize().replace(b'<primitive id="ip" class="ocf" provider="heartbeat" type="Dummy"/>', b"")
     )
@@ -300,7 +300,7 @@ def test_a_new_manager_remembers_what_no_probe_would_find() -> None:
     for name in ("ip", "deleted", "ip:0"):
         done(state, "start", resource=name)
         done(state, "monitor", resource=name, interval_ms=10_000)
-    forget_what_is_probed(state.cib, "n2")
+    reset_history_for_probing(state.cib, "n2")
     assert possibly_active(state.cib, "n2") == ("deleted", "ip:0")
     assert {each.get("interval") for each in state.cib.status.iter("lrm_rsc_op")} == {"0"}
 

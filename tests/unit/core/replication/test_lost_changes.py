@@ -7,7 +7,7 @@ import pytest
 from quorate.core.replication.state import ReplicatedState
 from quorate.model.entries import MAJORITY_STEP, Position
 from quorate.model.state import history
-from quorate.model.state.history import LINEAGES_MAX, Reach, common_ancestor, includes, with_change
+from quorate.model.state.history import LINEAGES_MAX, LineageProgress, common_ancestor, includes, with_change
 
 from .bus import Bus, Member, change
 from .machine_helpers import options, settled_down
@@ -134,8 +134,10 @@ def test_of_what_is_older_than_all_that_is_remembered_nothing_is_said():
     assert includes(known, old) is None
 
 
-@pytest.mark.parametrize("reaches", [(), (Reach(2_000_000, "0" * 16, 7), Reach(2_000_001, "f" * 16, 1))])
-def test_they_come_back_with_the_stored_document(reaches: history.Reaches):
-    document = b"<cib><status/></cib>" + history.format_reaches_comment(reaches)
-    assert history.parse_reaches_comment(document) == reaches
-    assert history.parse_reaches_comment(b"<cib><!-- quorate-lineages 1:x:2 --></cib>") == ()
+@pytest.mark.parametrize(
+    "reaches", [(), (LineageProgress(2_000_000, "0" * 16, 7), LineageProgress(2_000_001, "f" * 16, 1))]
+)
+def test_they_come_back_with_the_stored_document(reaches: history.Lineages):
+    document = b"<cib><status/></cib>" + history.format_lineages_comment(reaches)
+    assert history.parse_lineages_comment(document) == reaches
+    assert history.parse_lineages_comment(b"<cib><!-- quorate-lineages 1:x:2 --></cib>") == ()

@@ -223,7 +223,7 @@ def test_an_odd_replica_finds_out_and_takes_the_others_state():
     options_of_odd = odd.replica.state.cib.configuration.find("crm_config/cluster_property_set")
     assert options_of_odd is not None
     options_of_odd.set("score", "7")
-    odd.replica.state.cib.touch()
+    odd.replica.state.cib.invalidate_caches()
     for number in range(70):
         bus.submit("n1", change(number))
         bus.run()
@@ -316,7 +316,7 @@ def test_a_fencing_of_a_node_never_seen_says_nothing_once_it_is_here():
         ),
     )
     bus.run()
-    bus.members["n1"].replica._running = lambda: ("fence:f",)
+    bus.members["n1"].replica._running_keys = lambda: ("fence:f",)
     bus.views(bus.names)
     bus.submit(
         "n1",
@@ -426,12 +426,12 @@ def test_what_came_is_told_when_the_disk_is_slow():
     bus.submit("n1", change(1))
     bus.run()
     replica = bus.members["n1"].replica
-    assert bus.members["n1"].committed == [change(1)] and not replica.is_everywhere(replica.index)
+    assert bus.members["n1"].committed == [change(1)] and not replica.is_applied_everywhere(replica.index)
     bus.carry("n3", bus.members["n3"].replica.handle_timer(ACK_TIMER, 10**9))
     (ack,) = acks(bus)
     assert ack.received > ack.durable
     bus.run()
-    assert replica.is_everywhere(replica.index)
+    assert replica.is_applied_everywhere(replica.index)
 
 
 def test_an_acknowledgement_that_the_engine_lost_is_said_again_after_a_while():
@@ -449,7 +449,7 @@ def test_an_acknowledgement_that_the_engine_lost_is_said_again_after_a_while():
     assert [sender for sender, _ in bus.wire if sender == "n2"]
     bus.run()
     replica = bus.members["n1"].replica
-    assert bus.members["n1"].committed == [change(1)] and replica.is_everywhere(replica.index)
+    assert bus.members["n1"].committed == [change(1)] and replica.is_applied_everywhere(replica.index)
 
 
 def test_changes_one_after_the_other_are_acknowledged_once_each():
@@ -551,7 +551,7 @@ def test_a_fork_is_on_disk_before_the_change_that_makes_it_one_and_until_it_is_n
     bus.views(bus.names)
     assert not replica.state.forked
     assert marks(replica.handle_timer("replication-hello", 0)) == [], "what the disk knows is not told twice"
-    assert replica._saving.marked == (False, "")
+    assert replica._saving.saved_marks == (False, "")
 
 
 def test_what_was_never_committed_is_marked_on_disk_when_the_view_ends():
@@ -592,7 +592,7 @@ def test_what_is_said_of_a_node_outlives_its_manager_but_not_its_boot(boot_id: s
     bus.views(["n1", "n3"])
     bus.boot("n2", 2, incarnation=2, boot_id=boot_id)
     bus.views(bus.names)
-    assert [status.attributes(bus.members[name].replica.state.cib, "n2") for name in bus.names] == [kept] * 3
+    assert [status.transient_attributes(bus.members[name].replica.state.cib, "n2") for name in bus.names] == [kept] * 3
 
 
 def test_entries_wait_while_the_engine_has_no_room():

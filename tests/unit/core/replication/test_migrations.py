@@ -12,7 +12,7 @@ from quorate.core.scheduler import schedule, unpack
 from quorate.model import entries
 from quorate.model.cib import Cib, status
 from quorate.model.cib.digests import operation_digest
-from quorate.model.cib.holdings import forget_what_is_probed, possibly_active
+from quorate.model.cib.holdings import possibly_active, reset_history_for_probing
 
 RULES = Rules(feature_set="3.16.1", lineage_reached=True)
 CIB = b"""<cib admin_epoch="0" epoch="1" num_updates="0" validate-with="pacemaker-3.9" crm_feature_set="3.16.1"
@@ -188,7 +188,7 @@ def test_a_guest_that_has_moved_stays_when_its_node_is_asked_anew(forgotten: str
         cluster.did(operation, node)
     assert cluster.left_over() == {"migrate_from n2"}
     if forgotten == "manager":
-        forget_what_is_probed(cluster.state.cib, "n2")
+        reset_history_for_probing(cluster.state.cib, "n2")
     else:
         apply_entry(cluster.state, entries.HistoryCleared(request="q", node="n2", resource="vm"), RULES)
     cluster.did("monitor", "n2", target=7)

@@ -71,7 +71,7 @@ def test_an_agent_that_says_that_it_runs_there_is_believed() -> None:
 
 @pytest.mark.parametrize("known", ["ran there", "not followed", "an older member"])
 def test_what_may_have_run_there_is_a_second_instance(known: str) -> None:
-    older = Rules(feature_set="3.16.1", lineage_reached=True, later=entries.REFUTED_FENCINGS)
+    older = Rules(feature_set="3.16.1", lineage_reached=True, version=entries.REFUTED_FENCINGS)
     cluster = Cluster(rules=older if known == "an older member" else RULES)
     if known == "ran there":
         cluster.did("start", "n1")
@@ -134,7 +134,7 @@ def test_a_forgotten_failure_is_no_reason_to_think_that_it_runs(event: str, stat
             entries.HistoryCleared(request="", node="n1", resource="svc", failures_only=event == "cleanup"),
             RULES,
         )
-    drop_requests(cluster.state, "n1", keep=())
+    drop_requests(cluster.state, "n1", kept_keys=())
     assert ("svc_stop_0", "n2") not in cluster.actions()
     cluster.fails("monitor")
     assert cluster.where() == ["n2"]

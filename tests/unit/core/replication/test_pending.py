@@ -59,7 +59,7 @@ class Both:
 
     @property
     def pending(self) -> list[str]:
-        assert sorted(self.state.pending) == list(self.executor.running()), "the replicas and the executor agree"
+        assert sorted(self.state.pending) == list(self.executor.running_keys()), "the replicas and the executor agree"
         return sorted(self.state.pending)
 
 

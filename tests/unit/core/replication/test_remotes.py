@@ -10,7 +10,7 @@ from quorate.core.replication.apply import Rules, apply_entry, mark_stopped
 from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
 from quorate.model.cib import Cib, status
-from quorate.model.cib.holdings import host_of, possibly_active
+from quorate.model.cib.holdings import connection_host, possibly_active
 from quorate.model.cib.status_marks import is_sought
 from quorate.model.entries import (
     ActionRequest,
@@ -60,7 +60,7 @@ class Log:
             "reason": "",
             **agent,
         }
-        apply_entry(self.state, ActionResult(**(values | more)), msgspec.structs.replace(RULES, later=rules))  # type: ignore[arg-type]
+        apply_entry(self.state, ActionResult(**(values | more)), msgspec.structs.replace(RULES, version=rules))  # type: ignore[arg-type]
 
     def known(self) -> tuple[tuple[str, ...], bool]:
         """What may run on the remote node, and whether that is known for certain."""
@@ -225,5 +225,5 @@ def test_what_its_host_did_beside_the_others_is_looked_for(
     for member in bus.members.values():
         history = status.find_history(member.replica.state.cib, "far", "web")
         assert history is not None and is_sought(history) is (rules >= entries.TRUE_HISTORIES), member.name
-        assert lapsed or host_of(member.replica.state.cib, "far") == "n1"
+        assert lapsed or connection_host(member.replica.state.cib, "far") == "n1"
     assert len({member.replica.state.digest() for member in bus.members.values()}) == 1

@@ -15,5 +15,5 @@ def test_what_a_newer_release_has_accepted_is_still_there() -> None:
         request="r", origin="n1", client="c", user="", kind="replace", section="crm_config", xml=xml, at=1
     )
     found = replay_journal(Cib.empty().serialize(), [(Position(1, 1), entries.encode_change(change))])
-    assert (found.problem, found.reached) == ("", Position(1, 1))
+    assert (found.problem, found.last_position) == ("", Position(1, 1))
     assert found.cib.configuration.xpath("crm_config/cluster_property_set/@later") == ["yes"]

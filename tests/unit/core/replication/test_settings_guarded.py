@@ -10,7 +10,7 @@ from quorate.core.replication.guard import CLIENT, apply_guarded, hide_internal_
 from quorate.model.cib import Cib, Operation
 from quorate.model.cib.patchset import diff
 from quorate.model.settings import ConfiguredNode, Quorum, UdpLink
-from quorate.model.settings.agreed import SET, Agreed, agreed_settings, is_configured_node
+from quorate.model.settings.agreed import SETTINGS_SET_ID, Agreed, agreed_settings, is_configured_node
 from quorate.model.settings.changes import rename_node
 
 CIB = b"""<cib admin_epoch="0" epoch="3" num_updates="0" validate-with="pacemaker-3.9"><configuration><crm_config>
@@ -56,17 +56,17 @@ def foreign() -> bytes:
         Operation(kind="replace", xml=foreign()),
         Operation(kind="replace", section="crm_config", xml=b"<crm_config/>"),
         Operation(kind="erase", force=True),
-        Operation(kind="delete", section="crm_config", xml=f'<cluster_property_set id="{SET}"/>'.encode()),
+        Operation(kind="delete", section="crm_config", xml=f'<cluster_property_set id="{SETTINGS_SET_ID}"/>'.encode()),
         Operation(kind="delete", xpath="//cluster_property_set"),
         Operation(kind="modify", section="crm_config", xml=BY_HAND, allow_create=True),
     ),
     ids=("all", "by another cluster's", "options", "erased", "deleted", "by path", "written by hand"),
 )
 def test_no_change_of_the_configuration_touches_them(cib: Cib, change: Operation) -> None:
-    before = cib.configuration.find(f"crm_config/*[@id='{SET}']")
+    before = cib.configuration.find(f"crm_config/*[@id='{SETTINGS_SET_ID}']")
     apply_guarded(cib, change)
     assert agreed_settings(Cib.parse(cib.serialize())) == agreed_settings(cib) == FIRST
-    assert cib.find_id(SET) is before is not None
+    assert cib.find_id(SETTINGS_SET_ID) is before is not None
 
 
 def test_a_document_cannot_bring_the_first_ones() -> None:
@@ -79,7 +79,7 @@ def test_readers_do_not_see_them_and_their_patches_fit(cib: Cib) -> None:
     whole = cib.serialize()
     with hide_internal_sets(cib):
         shown = Cib.parse(cib.serialize())
-    assert cib.serialize() == whole and SET.encode() not in shown.serialize()
+    assert cib.serialize() == whole and SETTINGS_SET_ID.encode() not in shown.serialize()
     wanted = Cib.parse(shown.serialize().replace(b'value="false"', b'value="true"'))
     patch = diff(shown, wanted, with_digest=True)
     assert apply_guarded(cib, Operation(kind="patch", xml=patch)).message == ""

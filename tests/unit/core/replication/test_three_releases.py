@@ -12,7 +12,7 @@ from quorate.core.replication import unseen
 from quorate.core.replication.machine import Replication
 from quorate.model import entries
 from quorate.model.cib import status
-from quorate.model.cib.status_marks import FOLLOWED, RESTING, UNSEEN
+from quorate.model.cib.status_marks import FOLLOWED_SINCE_BOOT, NEVER_SEEN, NEVER_SEEN_SUSPENDED
 
 from .bus import Bus
 
@@ -28,7 +28,7 @@ class Between(Replication):
         super()._send(message)
 
     def _agree_on_marks(self, plan: Any) -> None:
-        if plan.rules < entries.UNSEEN_FAILURES:
+        if plan.rules_version < entries.UNSEEN_FAILURES:
             for name in status.node_names(self.state.cib):
                 unseen.set_followed(self.state.cib, name, False)
 
@@ -86,7 +86,7 @@ def marks(bus: Bus, *names: str) -> list[str]:
     cibs = [bus.members[name].replica.state.cib for name in names]
     assert len({bus.members[name].replica.state.digest() for name in names}) == 1
     records = cibs[0].status.findall(".//lrm_rsc_op")
-    return [name for name in (UNSEEN, RESTING) if any(name in record.attrib for record in records)]
+    return [name for name in (NEVER_SEEN, NEVER_SEEN_SUSPENDED) if any(name in record.attrib for record in records)]
 
 
 @pytest.mark.parametrize("first", ["n1", "n3"], ids=["new", "between"])
@@ -97,13 +97,13 @@ def test_all_hold_the_same_when_a_member_comes_that_knows_nothing_of_it(first: s
         boot(bus, name, Between if name == "n3" else Replication, 1 if name == first else 2)
     bus.views(["n1", "n2", "n3"])
     fail(bus, "n2")
-    assert marks(bus, "n1", "n2", "n3") == [UNSEEN]
+    assert marks(bus, "n1", "n2", "n3") == [NEVER_SEEN]
     boot(bus, "n4", Before, 2)
     bus.views(bus.names)
-    assert marks(bus, *bus.names) == [UNSEEN]
-    assert FOLLOWED.encode() not in bus.members["n1"].replica.state.encode()
+    assert marks(bus, *bus.names) == [NEVER_SEEN]
+    assert FOLLOWED_SINCE_BOOT.encode() not in bus.members["n1"].replica.state.encode()
     bus.views(["n1", "n2", "n3"])
-    assert marks(bus, "n1", "n2", "n3") == [UNSEEN]
+    assert marks(bus, "n1", "n2", "n3") == [NEVER_SEEN]
 
 
 def test_the_release_between_gets_the_name_that_it_knows() -> None:
@@ -112,10 +112,10 @@ def test_the_release_between_gets_the_name_that_it_knows() -> None:
     fail(bus, "n2")
     boot(bus, "n4", Before, 2)
     bus.views(["n1", "n2", "n4"])
-    assert marks(bus, "n1", "n2", "n4") == [RESTING]
+    assert marks(bus, "n1", "n2", "n4") == [NEVER_SEEN_SUSPENDED]
     boot(bus, "n3", Between, 2)
     bus.views(["n1", "n2", "n3"])
-    assert marks(bus, "n1", "n2", "n3") == [UNSEEN]
+    assert marks(bus, "n1", "n2", "n3") == [NEVER_SEEN]
 
 
 def test_who_keeps_its_state_is_left_nothing_that_the_others_change() -> None:
@@ -126,8 +126,8 @@ def test_who_keeps_its_state_is_left_nothing_that_the_others_change() -> None:
     bus.views(["n1", "n2", "n4"])
     boot(bus, "n3", Between, 2)
     bus.views(bus.names)
-    assert marks(bus, *bus.names) == [RESTING]
+    assert marks(bus, *bus.names) == [NEVER_SEEN_SUSPENDED]
     bus.views(["n1", "n2", "n3"])
-    assert marks(bus, "n1", "n2", "n3") == [RESTING]
+    assert marks(bus, "n1", "n2", "n3") == [NEVER_SEEN_SUSPENDED]
     bus.views(["n1", "n2"])
-    assert marks(bus, "n1", "n2") == [UNSEEN]
+    assert marks(bus, "n1", "n2") == [NEVER_SEEN]

@@ -62,7 +62,7 @@ def _read(element: etree._Element) -> Action:
         resource_provider=primitive.get("provider") if primitive is not None else None,
         resource_type=primitive.get("type") if primitive is not None else None,
         attributes=_read_attributes(attributes) if attributes is not None else {},
-        downed=tuple(str(node.get("id")) for node in element.iterfind("downed/node")),
+        downed_nodes=tuple(str(node.get("id")) for node in element.iterfind("downed/node")),
     )
 
 

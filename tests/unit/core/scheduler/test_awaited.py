@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from lxml import etree
 
-from quorate.model.cib.holdings import AWAITED
+from quorate.model.cib.holdings import RETURN_AWAITED_ATTRIBUTE
 from tests.build import history, live_cib, primitive
 from tests.unit.core.scheduler.colocated_clones_helpers import clone, ordered, promotion
 from tests.unit.core.scheduler.in_place_helpers import DIED, LOST, NEVER, OPTIONS, POWER, cluster, waits, watched
@@ -19,7 +19,7 @@ def awaited(root: etree._Element) -> etree._Element:
     """As the controller tells it while n3 may come back."""
     state = root.find(".//node_state[@uname='n3']")
     assert state is not None
-    state.set(AWAITED, "true")
+    state.set(RETURN_AWAITED_ATTRIBUTE, "true")
     return root
 
 

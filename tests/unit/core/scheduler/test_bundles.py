@@ -34,7 +34,7 @@ def test_a_container_gets_our_daemon_its_own_key_and_a_place_for_logs() -> None:
 
 
 @pytest.mark.parametrize(
-    ("asked", "run"), [("/usr/sbin/pacemaker_remoted", bundles.COMMAND), ("/start --now", "/start --now")]
+    ("asked", "run"), [("/usr/sbin/pacemaker_remoted", bundles.CONTAINER_COMMAND), ("/start --now", "/start --now")]
 )
 def test_a_command_of_the_users_stays_unless_it_is_pacemakers_daemon(asked: str, run: str) -> None:
     assert container(live_cib(DEVICE + box(f'run-command="{asked}"'), options=OURS))["run_cmd"] == run
@@ -48,7 +48,7 @@ def test_a_place_for_logs_that_the_user_names_is_the_only_one() -> None:
 def test_beside_an_older_member_the_containers_stay_as_it_starts_them_and_nothing_runs_inside() -> None:
     root = live_cib(DEVICE + box(), options=OURS)
     assert any(key == "b-0_start_0" for key, _ in actions(root))
-    root.set(bundles.RESTING, "n2")
+    root.set(bundles.OLD_MEMBERS_ATTRIBUTE, "n2")
     assert container(root)["run_cmd"] == "/usr/sbin/pacemaker-remoted"
     assert not any(key.startswith(("web", "b-0_")) for key, _ in actions(root))
 

@@ -9,7 +9,7 @@ from quorate.core.scheduler.constraints.defence import OPTION
 from quorate.tools.explain import causes, trials
 from quorate.tools.explain.text import format_cause
 from quorate.tools.shell.agents import AgentRegistry
-from quorate.tools.shell.checks import check
+from quorate.tools.shell.checks import check_configuration
 from tests.build import NOW, history, live_cib, primitive
 from tests.unit.core.doctor.clusters import WEB
 from tests.unit.core.doctor.clusters import pair_cib as document
@@ -99,7 +99,7 @@ def test_what_stands_before_the_lock_in_a_group_is_not_defended() -> None:
 
 
 def test_the_refusal_is_explained_and_its_end_was_tried() -> None:
-    done = schedule(live_cib(primitive("a"), nodes=2, options=REFUSED), NOW, explained=True)
+    done = schedule(live_cib(primitive("a"), nodes=2, options=REFUSED), NOW, record_causes=True)
     assert done.working_set is not None
     rsc = done.working_set.resource_by_id["a"]
     view = causes.explain(done, rsc)
@@ -113,6 +113,6 @@ def test_a_commit_says_what_will_not_be_started() -> None:
     found = {}
     for value in ("refused", "accepted"):
         cluster = document(WEB, stonith_enabled="false", two_nodes_without_defence=value)
-        found[value] = [finding.text for finding in check(cluster, (), AgentRegistry({}), NOW)]
+        found[value] = [finding.text for finding in check_configuration(cluster, (), AgentRegistry({}), NOW)]
     assert any("would both run web when" in text for text in found["refused"]), found
     assert not any("would both run" in text for text in found["accepted"])

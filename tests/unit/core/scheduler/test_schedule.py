@@ -70,7 +70,7 @@ def test_lost_node_is_fenced_before_recovery() -> None:
     root = live_cib(fence + primitive("a"), options={"fencing-enabled": "true"}, status=status, states={1: lost})
     graph = schedule(root, NOW).graph
     fencing = next(a for s in graph.synapses for a in s.actions if a.operation == "stonith")
-    assert fencing.node == "n1" and fencing.downed == ("1",)
+    assert fencing.node == "n1" and fencing.downed_nodes == ("1",)
     start = next((a, s) for s in graph.synapses for a in s.actions if a.key == "a_start_0")
     assert start[0].node != "n1"
     reached, work = set(), list(start[1].inputs)

@@ -36,13 +36,13 @@ def promoting(task: str = "promote", best: int = 1) -> Plan:
 def test_what_is_ordered_behind_a_promotion_waits_for_its_end() -> None:
     plan = promoting()
     promote = plan.get("s:0_promote_0" if plan.find("s:0_promote_0") else "s_promote_0", "n1")
-    assert promote.under_way == "9:9:0:promote-n1"
+    assert promote.in_flight_key == "9:9:0:promote-n1"
     assert plan.waits(plan.get("after_start_0", "n1"), promote)
 
 
 def test_who_is_promoted_is_told_to_all_afterwards_and_not_announced_again() -> None:
     plan = promoting()
-    promote = next(one for one in plan.actions if one.under_way)
+    promote = next(one for one in plan.actions if one.in_flight_key)
     told = [one for one in plan.actions if one.operation == "notify" and one.resource is not None and one.node]
     assert {(one.node, one.attributes["CRM_meta_notify_type"]) for one in told} == {("n1", "post"), ("n2", "post")}
     for one in told:
@@ -77,7 +77,7 @@ def test_a_demotion_under_way_comes_before_another_promotion() -> None:
         plan = promoting("demote", best)
         demote = next(one for one in plan.actions if one.operation == "demote" and one.node == "n1" and one.resource)
         promote = next(one for one in plan.actions if one.operation == "promote" and one.node and one.resource)
-        assert demote.under_way and promote.node == f"n{best}" and plan.waits(promote, demote)
+        assert demote.in_flight_key and promote.node == f"n{best}" and plan.waits(promote, demote)
         assert not any(one.operation == "stop" for one in plan.actions)
 
 
@@ -88,14 +88,14 @@ def test_a_stop_under_way_comes_before_any_start(node: str) -> None:
     status = {**ABSENT, 1: history("a", ("start", 0, 0))}
     plan = Plan(begun(live_cib(primitive("a"), where, status=status), ("a", "stop", "n1")))
     stop, start = plan.get("a_stop_0", "n1"), plan.get("a_start_0", node)
-    assert stop.under_way and plan.waits(start, stop)
+    assert stop.in_flight_key and plan.waits(start, stop)
 
 
 def test_a_stop_under_way_that_is_wanted() -> None:
     stopped = '<meta_attributes id="m"><nvpair id="t" name="target-role" value="Stopped"/></meta_attributes>'
     status = {**ABSENT, 1: history("a", ("start", 0, 0))}
     plan = Plan(begun(live_cib(primitive("a", stopped), status=status), ("a", "stop", "n1")))
-    assert [(one.key, bool(one.under_way)) for one in plan.actions] == [("a_stop_0", True)]
+    assert [(one.key, bool(one.in_flight_key)) for one in plan.actions] == [("a_stop_0", True)]
 
 
 @pytest.mark.parametrize("clone", [False, True])
@@ -108,7 +108,7 @@ def test_followers_wait_for_a_start_under_way(clone: bool) -> None:
     status = {1: history("a", ("monitor", 0, 7)), 2: started, 3: started}
     status = {n: text + history("b", ("monitor", 0, 7)) for n, text in status.items()}
     plan = Plan(begun(live_cib(first + primitive("b"), order, status=status), ("a", "start", "n1")))
-    start = next(one for one in plan.actions if one.under_way)
+    start = next(one for one in plan.actions if one.in_flight_key)
     assert start.operation == "start" and start.node == "n1"
     assert plan.waits(plan.get("b_start_0"), start)
     assert not any(one.operation == "stop" for one in plan.actions)
@@ -144,7 +144,7 @@ def test_probes_under_way_are_awaited() -> None:
     status = {1: history("a", ("monitor", 0, 7)), 2: history("a", ("monitor", 0, 7))}
     plan = Plan(begun(live_cib(primitive("a"), status=status), ("a", "monitor", "n3")))
     probe = plan.get("a_monitor_0", "n3")
-    assert probe.under_way and plan.waits(plan.get("a_start_0"), probe)
+    assert probe.in_flight_key and plan.waits(plan.get("a_start_0"), probe)
 
 
 def test_who_is_being_stopped_has_been_demoted_before() -> None:
@@ -153,7 +153,7 @@ def test_who_is_being_stopped_has_been_demoted_before() -> None:
     plan = Plan(begun(live_cib(PROMOTABLE, BEST.format(2), status=status), ("s", "stop", "n1")))
     assert not any(one.operation == "demote" for one in plan.actions)
     stop = next(one for one in plan.actions if one.operation == "stop" and one.resource)
-    assert stop.under_way and stop.node == "n1"
+    assert stop.in_flight_key and stop.node == "n1"
 
 
 UNMANAGED = '<meta_attributes id="um"><nvpair id="um1" name="is-managed" value="false"/></meta_attributes>'
@@ -166,7 +166,7 @@ def test_what_is_unmanaged_in_the_midst_of_its_promotion_is_awaited_all_the_same
     )
     root = live_cib(promotable + primitive("after"), BEHIND + BEST.format(1), status=status)
     plan = Plan(begun(root, ("s", "promote", "n1")))
-    promote = next(one for one in plan.actions if one.under_way)
+    promote = next(one for one in plan.actions if one.in_flight_key)
     assert (promote.operation, promote.node) == ("promote", "n1")
     assert plan.waits(plan.get("after_start_0", "n1"), promote)
 

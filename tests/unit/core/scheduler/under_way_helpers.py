@@ -59,4 +59,4 @@ class Plan:
         return first.id in seen
 
     def adopted(self) -> set[tuple[str, str | None]]:
-        return {(one.key, one.node) for one in self.actions if one.under_way}
+        return {(one.key, one.node) for one in self.actions if one.in_flight_key}

@@ -34,7 +34,7 @@ class Pair:
 
     def __init__(self) -> None:
         self.stores = {
-            f"n{n}": Store(f"n{n}", f"n{3 - n}", f"b{n}", f"d{n}", Image(cluster=1, crew=BOTH), None, n, 0)
+            f"n{n}": Store(f"n{n}", f"n{3 - n}", f"b{n}", f"d{n}", Image(cluster=1, replica_set=BOTH), None, n, 0)
             for n in (1, 2)
         }
         self.now = 0
@@ -44,7 +44,7 @@ class Pair:
         self.meet()
 
     def meet(self) -> None:
-        view = ev.ViewStarted((next(self._views),), is_both=True)
+        view = ev.ViewStarted((next(self._views),), has_peer=True)
         self._run([(node, view) for node in self.stores])
 
     def disable_n1(self, crew: ReplicaSet = BOTH) -> None:
@@ -107,7 +107,7 @@ def test_the_other_node_stays_closed_if_the_disabled_store_had_gone_on_alone() -
     pair = Pair()
     pair.disable_n1(ReplicaSet(2, ("d1",)))
     assert pair.ask("n2", rq.Claim("job")) == rq.Unavailable("may-be-old")
-    assert pair.ask("n1", rq.Release("job", "h")) == rq.Unavailable("disabled", may_count=True)
+    assert pair.ask("n1", rq.Release("job", "h")) == rq.Unavailable("disabled", may_take_effect=True)
 
 
 def test_people_are_not_told_that_a_node_with_a_disabled_store_leaves() -> None:
@@ -147,7 +147,7 @@ def test_an_exception_is_recorded_for_one_process_without_its_text(
     service._programs = Alone().programs
     monkeypatch.setattr(owner, method, fail)
     with pytest.raises(Exited, match="70"):
-        asyncio.run(service._guard(service._tick()))
+        asyncio.run(service._disable_on_error(service._tick()))
     fault = faults.take_fault(tmp_path)
     assert (
         fault is not None
@@ -162,7 +162,7 @@ def test_a_store_that_spins_again_and_again_is_disabled_and_a_frozen_one_is_not(
     cpu_seconds: float, codes: list[int], service: StoreService, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(module.time, "process_time", itertools.count(0.0, cpu_seconds).__next__)
-    service._ticked_at = clock.now() - module.HANGS_NS
+    service._ticked_at = clock.now() - module.STALL_NS
     for code in codes:
         with pytest.raises(Exited, match=str(code)):
             service._exit_on_stall()

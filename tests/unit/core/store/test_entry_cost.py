@@ -23,12 +23,12 @@ from quorate.model.store.entries import (
     Lease,
     LeasesEnded,
     Put,
-    Refill,
-    Transacted,
+    RestorePart,
     Transaction,
+    TransactionEntry,
     decode,
 )
-from quorate.store.files import Files
+from quorate.store.files import StoreFiles
 from tests.unit.store.alone import Alone, coded, served
 
 # The directory `store` of both nodes of a lab with f90bde2e, taken while their stores crashed in a loop. A client had written 9,900 keys
@@ -96,11 +96,11 @@ def test_the_etcd_gateway_counts_nested_operations_in_total(tmp_path: Path) -> N
 @pytest.mark.parametrize(
     ("entry", "changed"),
     [
-        (Transacted(Transaction(then=(EMPTY_RANGE, Delete(b"/b", b"/c"), Put(b"/d", b"")))), [b"/b", b"/d"]),
-        (Transacted(Transaction(then=(Delete(b"/b", b"\0"), Delete(b"/b", b"/a")))), [b"/b", b"/c"]),
+        (TransactionEntry(Transaction(then=(EMPTY_RANGE, Delete(b"/b", b"/c"), Put(b"/d", b"")))), [b"/b", b"/d"]),
+        (TransactionEntry(Transaction(then=(Delete(b"/b", b"\0"), Delete(b"/b", b"/a")))), [b"/b", b"/c"]),
         (LeasesEnded((7,)), [b"/c"]),
-        (Refill(1, ((b"/a", b"new"),), 0, is_last=False), []),
-        (Refill(1, ((b"/a", b"new"), (b"/c", b"new")), 0, is_last=True), [b"/b", b"/a"]),
+        (RestorePart(1, ((b"/a", b"new"),), 0, is_last=False), []),
+        (RestorePart(1, ((b"/a", b"new"), (b"/c", b"new")), 0, is_last=True), [b"/b", b"/a"]),
     ],
 )
 def test_no_entry_visits_all_rows(entry: Entry, changed: list[bytes]) -> None:
@@ -116,13 +116,13 @@ def test_a_store_in_the_crash_loop_of_an_earlier_release_opens_with_all_its_data
         for member in archive:
             if (content := archive.extractfile(member)) and member.name.startswith(node):
                 (tmp_path / Path(member.name).name).write_bytes(content.read())
-    files = Files(tmp_path)
+    files = StoreFiles(tmp_path)
     entries = [decode(entry) for entry in files.image.tail]
     assert not files.damaged_path and any(
-        isinstance(entry, Transacted) and len(entry.do.then) == 14 for entry in entries
+        isinstance(entry, TransactionEntry) and len(entry.transaction.then) == 14 for entry in entries
     )
     store = Alone()
-    store.node = Store("n1", "n2", "b1", files.disk, files.image, None, seed=7, now=clock.now())
+    store.node = Store("n1", "n2", "b1", files.disk_id, files.image, None, seed=7, now=clock.now())
     apply, applied = KeyTable.apply, []
 
     def apply_without_walking(table: KeyTable, entry: Entry) -> object:
@@ -149,4 +149,4 @@ def test_a_foreign_value_in_the_place_of_a_claim_raises_nothing(request_: rq.Req
         )
     )
     store.happens(ev.ClientRequest(2, request_))
-    assert store.node.log.count == store.node.log.length and store.node.clients.claim_count == 2
+    assert store.node.log.committed_count == store.node.log.length and store.node.clients.claim_count == 2

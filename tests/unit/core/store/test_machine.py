@@ -11,9 +11,9 @@ from quorate.model.ids import SECOND
 from quorate.model.store import requests as rq
 from quorate.model.store.entries import Image, KeyValue, Lease, ReplicaSet, UnbrokenMark
 from quorate.model.store.entries import encode as encode_image
-from quorate.model.store.peer_messages import Aside, Have, ImagePiece, Proposed, StoreHello, Take
-from quorate.model.store.won import Won
-from quorate.store.facts import won_here
+from quorate.model.store.peer_messages import AdoptReplicaSet, ImagePiece, JoinerReady, Proposed, StoreHello, Withdrawal
+from quorate.model.store.won import WonKeysReport
+from quorate.store.facts import local_holdings
 
 CREW = ReplicaSet(3, ("d1", "d2"))
 LOST = ev.ManagerReport(boot="b2", is_off=True, may_take_over=True)
@@ -35,27 +35,27 @@ def test_a_new_disk_waits_for_the_other_node() -> None:
 
 
 def test_a_node_that_has_booted_is_closed_although_the_other_is_off() -> None:
-    one = store(Image(cluster=5, crew=CREW))
+    one = store(Image(cluster=5, replica_set=CREW))
     one.handle(LOST, 0)
-    assert one.mode is Mode.WAITS and answer(one, rq.Read(b"k")) == rq.Unavailable("may-be-old")
+    assert one.mode is Mode.WAITING and answer(one, rq.Read(b"k")) == rq.Unavailable("may-be-old")
 
 
 def test_an_unbroken_node_goes_on_alone_only_when_the_other_is_off() -> None:
-    one = store(Image(cluster=5, crew=CREW), UnbrokenMark(boot="b1", generation=3, met="b2"))
+    one = store(Image(cluster=5, replica_set=CREW), UnbrokenMark(boot="b1", generation=3, peer_boot="b2"))
     assert answer(one, rq.Claim("backup")) == rq.Unavailable("not-off")
     saves = [effect for effect in one.handle(LOST, 2 * SECOND) if isinstance(effect, fx.Save)]
-    assert len(saves) == 1 and one.mode is Mode.GOING
+    assert len(saves) == 1 and one.mode is Mode.GOING_ALONE
     one.handle(ev.Saved(saves[0].number), 2 * SECOND)
-    assert one.is_open and one.log.crew == ReplicaSet(4, ("d1",))
+    assert one.is_open and one.log.replica_set == ReplicaSet(4, ("d1",))
 
 
 def test_a_mark_of_another_boot_or_generation_counts_for_nothing() -> None:
     for mark in (UnbrokenMark(boot="b0", generation=3), UnbrokenMark(boot="b1", generation=2)):
-        assert not store(Image(cluster=5, crew=CREW), mark).is_unbroken
+        assert not store(Image(cluster=5, replica_set=CREW), mark).is_unbroken
 
 
 def test_a_person_opens_a_closed_store_and_the_generation_jumps_to_the_time() -> None:
-    one = store(Image(cluster=5, crew=CREW))
+    one = store(Image(cluster=5, replica_set=CREW))
     one.handle(LOST, 0)
     replaced = [
         effect for effect in one.handle(ev.AcceptLoss(at_ms=1_700_000_000_000), 0) if isinstance(effect, fx.Replace)
@@ -63,7 +63,7 @@ def test_a_person_opens_a_closed_store_and_the_generation_jumps_to_the_time() ->
     one.handle(ev.Saved(replaced[0].number), SECOND)
     assert (
         one.mode is Mode.ALONE
-        and one.log.crew == ReplicaSet(1_700_000_000, ("d1",))
+        and one.log.replica_set == ReplicaSet(1_700_000_000, ("d1",))
         and one.log.table.revision >= 1_700_000_000_000
     )
 
@@ -72,14 +72,14 @@ def test_a_node_that_cannot_read_its_files_lets_the_other_one_go_on() -> None:
     """Else the other one would wait for a node that is up."""
     one = Store("n1", "n2", "b1", "", Image(), None, seed=1, now=0, broken="disk-full")
     sent = [effect.message for effect in one.handle(ev.ViewStarted((1,), True), 0) if isinstance(effect, fx.Send)]
-    assert [message.is_aside for message in sent if isinstance(message, StoreHello)] == [True]
+    assert [message.is_withdrawn for message in sent if isinstance(message, StoreHello)] == [True]
     assert answer(one, rq.Claim("backup")) == rq.Unavailable("disk-full")
 
 
 def test_a_full_disk_is_named() -> None:
     one = store(
-        Image(cluster=5, crew=ReplicaSet(4, ("d1",))),
-        UnbrokenMark(boot="b1", generation=4, met="b2", is_gone=True, is_off=True),
+        Image(cluster=5, replica_set=ReplicaSet(4, ("d1",))),
+        UnbrokenMark(boot="b1", generation=4, peer_boot="b2", is_gone=True, is_off=True),
     )
     effects = one.handle(LOST, 0)
     for _ in range(2):  # the journal, then all anew
@@ -91,28 +91,36 @@ def test_a_full_disk_is_named() -> None:
 def test_values_that_a_person_has_given_up_are_kept_when_their_disk_joins() -> None:
     """With a lease they belonged to programs that have ended."""
     rows = {b"config": KeyValue(b"old", 2, 2, 1), b"leader": KeyValue(b"n1", 3, 3, 1, 7)}
-    one = store(Image(cluster=5, crew=CREW, revision=3, rows=rows))
+    one = store(Image(cluster=5, replica_set=CREW, revision=3, rows=rows))
     given = Image(
         cluster=5,
-        crew=ReplicaSet(1_700_000_000, ("d2",)),
+        replica_set=ReplicaSet(1_700_000_000, ("d2",)),
         revision=9,
-        accepted=1_700_000_000,
+        loss_accepted_generation=1_700_000_000,
         rows={b"config": KeyValue(b"new", 2, 2, 1)},
     )
     mine = next(effect.message for effect in one.handle(ev.ViewStarted((1,), True), 0) if isinstance(effect, fx.Send))
     theirs = StoreHello(
-        view=(1,), node="n2", boot="b2", disk="d2", cluster=5, crew=given.crew, length=0, digest=0, is_unbroken=True
+        view=(1,),
+        node="n2",
+        boot="b2",
+        disk="d2",
+        cluster=5,
+        replica_set=given.replica_set,
+        length=0,
+        digest=0,
+        is_unbroken=True,
     )
     one.handle(ev.MessageDelivered(mine, is_own=True), 0)
     one.handle(ev.MessageDelivered(theirs, is_own=False), 0)
     kept, joined = one.handle(
         ev.MessageDelivered(ImagePiece(view=(1,), data=encode_image(given), is_last=True), is_own=False), 0
     )
-    assert isinstance(kept, fx.KeepValues) and kept.image.rows == rows and isinstance(joined, fx.Replace)
+    assert isinstance(kept, fx.BackUpValues) and kept.image.rows == rows and isinstance(joined, fx.Replace)
 
 
-ALONE = Image(cluster=5, crew=ReplicaSet(4, ("d1",)))
-GONE = UnbrokenMark(boot="b1", generation=4, met="b2", is_gone=True, is_off=True)
+ALONE = Image(cluster=5, replica_set=ReplicaSet(4, ("d1",)))
+GONE = UnbrokenMark(boot="b1", generation=4, peer_boot="b2", is_gone=True, is_off=True)
 
 
 def happens(one: Store, event: ev.Event, at: int) -> list[fx.Effect]:
@@ -139,27 +147,44 @@ def meets(one: Store, theirs: ReplicaSet = ReplicaSet(), at: int = 0, disk: str 
             one.handle(ev.MessageDelivered(effect.message, is_own=True), at)
     cluster = 5 if theirs.disks else 0
     hello = StoreHello(
-        view=(1,), node="n2", boot="b3", disk=disk, cluster=cluster, crew=theirs, length=0, digest=0, is_unbroken=False
+        view=(1,),
+        node="n2",
+        boot="b3",
+        disk=disk,
+        cluster=cluster,
+        replica_set=theirs,
+        length=0,
+        digest=0,
+        is_unbroken=False,
     )
     return happens(one, ev.MessageDelivered(hello, is_own=False), at)
 
 
 def joins(one: Store, at: int = 0) -> list[fx.Effect]:
     """The other node has the values, and then the crew of both."""
-    effects = happens(one, ev.MessageDelivered(Have(view=(1,), crew=one.log.crew), is_own=False), at)
-    return effects + happens(one, ev.MessageDelivered(Have(view=(1,), crew=one.log.crew), is_own=False), at)
+    effects = happens(
+        one, ev.MessageDelivered(JoinerReady(view=(1,), replica_set=one.log.replica_set), is_own=False), at
+    )
+    return effects + happens(
+        one, ev.MessageDelivered(JoinerReady(view=(1,), replica_set=one.log.replica_set), is_own=False), at
+    )
 
 
 def test_a_node_that_leaves_while_it_is_alone_lets_the_next_one_go_on() -> None:
     """Its services may still stop when the other one comes back, which would wait until this one is off."""
     one = alone()
     assert (
-        not any(isinstance(effect, fx.Send) for effect in happens(one, ev.StoreLeaves(), 0)) and one.mode is Mode.ALONE
+        not any(isinstance(effect, fx.Send) for effect in happens(one, ev.LeaveRequested(), 0))
+        and one.mode is Mode.ALONE
     )
     meets(one)
-    assert one.mode is Mode.MEETING  # only this disk has the values
+    assert one.mode is Mode.SYNCING  # only this disk has the values
     sent = [effect.message for effect in joins(one) if isinstance(effect, fx.Send)]
-    assert sent == [Take(view=(1,), crew=one.log.crew), Aside(view=(1,))] and one.is_aside and not one.is_unbroken
+    assert (
+        sent == [AdoptReplicaSet(view=(1,), replica_set=one.log.replica_set), Withdrawal(view=(1,))]
+        and one.has_stepped_aside
+        and not one.is_unbroken
+    )
 
 
 def test_a_lease_that_runs_out_during_trouble_with_the_disk_ends_after_it() -> None:
@@ -180,7 +205,7 @@ def test_a_lease_that_runs_out_during_trouble_with_the_disk_ends_after_it() -> N
             one.handle(ev.NotSaved(effect.number), second * SECOND)
     assert one.write_refusal() == ""
     happens(one, ev.Tick(), 30 * SECOND)
-    assert answer(one, rq.Claims("backup"), 31 * SECOND) == rq.Held(())
+    assert answer(one, rq.Claims("backup"), 31 * SECOND) == rq.ClaimList(())
 
 
 def test_the_end_of_a_lease_that_was_lost_on_the_way_is_asked_for_again() -> None:
@@ -198,7 +223,7 @@ def test_the_end_of_a_lease_that_was_lost_on_the_way_is_asked_for_again() -> Non
 
 def test_a_claim_that_waits_in_vain_leaves_no_lease() -> None:
     """After 1,000 of them, Patroni would get none."""
-    one = store(Image(cluster=5, crew=CREW), UnbrokenMark(boot="b1", generation=3, met="b2"))
+    one = store(Image(cluster=5, replica_set=CREW), UnbrokenMark(boot="b1", generation=3, peer_boot="b2"))
     for second in range(3):
         assert answer(one, rq.Claim("backup", 3_600_000), 2 * second * SECOND) == rq.Unavailable("not-off")
     assert not one.leases.tracked
@@ -206,7 +231,7 @@ def test_a_claim_that_waits_in_vain_leaves_no_lease() -> None:
 
 def test_each_node_says_whose_disk_is_another_one() -> None:
     """The new one must not be told to accept the loss of the old one: its values are none."""
-    old, new = store(Image(cluster=5, crew=CREW)), Store("n1", "n2", "b1", "d3", Image(), None, seed=1, now=0)
+    old, new = store(Image(cluster=5, replica_set=CREW)), Store("n1", "n2", "b1", "d3", Image(), None, seed=1, now=0)
     meets(old, disk="d3")
     assert (old.mode, old.reason) == (Mode.CLOSED, "missing-disk")
     meets(new, CREW)
@@ -217,7 +242,7 @@ def test_each_node_says_whose_disk_is_another_one() -> None:
 
 def test_no_loss_is_accepted_while_the_two_meet() -> None:
     """The other one may have just come back with the newer values."""
-    one = store(Image(cluster=5, crew=CREW))
+    one = store(Image(cluster=5, replica_set=CREW))
     happens(one, LOST, 0)
     assert one.accept_loss_refusal() == ""
     one.handle(ev.ViewStarted((1,), True), 0)
@@ -230,15 +255,15 @@ def test_no_loss_is_accepted_while_the_two_meet() -> None:
 def test_a_new_process_tells_nothing_until_it_knows_what_counts() -> None:
     """Else the floating address of the primary would stop."""
     rows = {b"/service/main/leader": KeyValue(b"n1", 2, 2, 1, 7, is_won=True)}
-    image = Image(cluster=5, crew=CREW, revision=3, rows=rows, leases={7: Lease(7, 20_000, "n1", "b1")})
-    assert won_here(store(image, UnbrokenMark(boot="b1", generation=3, met="b2"))) is None
-    one = store(msgspec.structs.replace(image, crew=ReplicaSet(4, ("d1",))), GONE)
-    assert won_here(one) is None
+    image = Image(cluster=5, replica_set=CREW, revision=3, rows=rows, leases={7: Lease(7, 20_000, "n1", "b1")})
+    assert local_holdings(store(image, UnbrokenMark(boot="b1", generation=3, peer_boot="b2"))) is None
+    one = store(msgspec.structs.replace(image, replica_set=ReplicaSet(4, ("d1",))), GONE)
+    assert local_holdings(one) is None
     happens(one, LOST, 0)
-    assert won_here(one) == (Won(keys=1), [b"/service/main/leader"])
+    assert local_holdings(one) == (WonKeysReport(keys=1), [b"/service/main/leader"])
 
 
 def test_a_node_whose_store_has_stepped_aside_has_won_nothing() -> None:
     """The other one may be primary by then, and the address must follow."""
     one = Store("n1", "n2", "b1", "", Image(), None, seed=1, now=0, broken="disk-full")
-    assert won_here(one) == (Won(why="disk-full", other="n2"), [])
+    assert local_holdings(one) == (WonKeysReport(why="disk-full", other="n2"), [])

@@ -13,15 +13,15 @@ from quorate.model.store.entries import (
     LeasesEnded,
     Put,
     ReplicaSet,
-    Transacted,
     Transaction,
+    TransactionEntry,
 )
 from quorate.model.store.requests import Refused, TransactionDone
-from quorate.model.store.won import Won
+from quorate.model.store.won import WonKeysReport
 
 
-def put(key: bytes, value: bytes = b"", lease: int = 0) -> Transacted:
-    return Transacted(Transaction((), (Put(key, value, lease),)))
+def put(key: bytes, value: bytes = b"", lease: int = 0) -> TransactionEntry:
+    return TransactionEntry(Transaction((), (Put(key, value, lease),)))
 
 
 def test_a_key_has_the_revisions_of_its_creation_and_of_its_last_change() -> None:
@@ -34,7 +34,9 @@ def test_a_key_has_the_revisions_of_its_creation_and_of_its_last_change() -> Non
 
 def test_a_transaction_does_one_of_two_things() -> None:
     table = KeyTable(Image())
-    race = Transacted(Transaction((Compare(b"leader", "created", 0),), (Put(b"leader", b"n1"),), (Delete(b"other"),)))
+    race = TransactionEntry(
+        Transaction((Compare(b"leader", "created", 0),), (Put(b"leader", b"n1"),), (Delete(b"other"),))
+    )
     first, events = table.apply(race)
     second, none = table.apply(race)
     assert isinstance(first, TransactionDone) and first.succeeded and len(events) == 1
@@ -45,7 +47,7 @@ def test_a_transaction_does_one_of_two_things() -> None:
 def test_the_keys_of_a_lease_go_with_it() -> None:
     table = KeyTable(Image())
     lease = Lease(7, 5000, "n1", "boot")
-    table.apply(Transacted(Transaction((), (Put(b"a", b"", 7), Put(b"b", b""))), (lease,)))
+    table.apply(TransactionEntry(Transaction((), (Put(b"a", b"", 7), Put(b"b", b""))), (lease,)))
     _, events = table.apply(LeasesEnded(node="n1", boot="boot"))
     assert [event.key for event in events] == [b"a"] and list(table.rows) == [b"b"]
 
@@ -55,9 +57,11 @@ def test_who_asks_again_and_again_for_a_claim_does_not_fill_the_store() -> None:
     table = KeyTable(Image())
     for number in range(1, 3 * entries.LEASES_MAX, 2):
         for node, lease in (("n1", number), ("n2", number + 1)):
-            mine = claims.value(claims.ClaimHolder(node, "boot"))
+            mine = claims.encode_holder(claims.ClaimHolder(node, "boot"))
             done, _ = table.apply(
-                Transacted(claims.acquire_transaction("backup", mine, lease), (Lease(lease, 3_600_000, node, "boot"),))
+                TransactionEntry(
+                    claims.acquire_transaction("backup", mine, lease), (Lease(lease, 3_600_000, node, "boot"),)
+                )
             )
             assert isinstance(done, TransactionDone)
     assert list(table.leases) == [number]
@@ -68,27 +72,29 @@ def test_who_has_taken_an_absent_key_with_a_lease_has_won_it() -> None:
     table = KeyTable(Image())
     primary, renewed, replica = Lease(1, 5000, "n1", "b1"), Lease(2, 5000, "n1", "b1"), Lease(3, 5000, "n2", "b2")
 
-    def race(lease: Lease) -> Transacted:
+    def race(lease: Lease) -> TransactionEntry:
         taken = Transaction((Compare(b"leader", "created", 0),), (Put(b"leader", b"n1", lease.number),))
-        return Transacted(
+        return TransactionEntry(
             Transaction((Compare(b"leader", "value", b"n1"),), (Put(b"leader", b"n1", lease.number),), (taken,)),
             (lease,),
         )
 
     for lease in (primary, renewed):
         table.apply(race(lease))
-        assert table.won_counts("n1") == Won(keys=1)
-    table.apply(Transacted(Transaction((), (Put(b"members/n2", b"", 3),)), (replica,)))
-    assert table.won_counts("n2") == Won()
+        assert table.won_counts("n1") == WonKeysReport(keys=1)
+    table.apply(TransactionEntry(Transaction((), (Put(b"members/n2", b"", 3),)), (replica,)))
+    assert table.won_counts("n2") == WonKeysReport()
     table.apply(
-        Transacted(claims.acquire_transaction("backup", claims.value(claims.ClaimHolder("n2", "b2")), 3), (replica,))
+        TransactionEntry(
+            claims.acquire_transaction("backup", claims.encode_holder(claims.ClaimHolder("n2", "b2")), 3), (replica,)
+        )
     )
-    assert table.won_counts("n2") == Won(claims=1)
+    assert table.won_counts("n2") == WonKeysReport(claims=1)
     assert KeyTable(table.image(cluster=1, replica_set=ReplicaSet(), count=1, digest=0, tail=())).won_counts(
         "n1"
-    ) == Won(keys=1)
+    ) == WonKeysReport(keys=1)
     table.apply(LeasesEnded((2,)))
-    assert table.won_counts("n1") == Won()
+    assert table.won_counts("n1") == WonKeysReport()
 
 
 def test_what_uses_a_lease_that_is_gone_is_refused() -> None:

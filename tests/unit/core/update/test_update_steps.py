@@ -20,7 +20,7 @@ from quorate.model.update import Options, OrderResult, Survey, Turn, UpdateRun, 
 from quorate.model.words import LANGUAGES, in_words
 
 BOOTS = {"n1": "a", "n2": "b", "n3": "c"}
-WELL = UpdateFacts(nodes=tuple(BOOTS), boots=BOOTS, active={"n1": ("web",)}, wall=1000)
+WELL = UpdateFacts(nodes=tuple(BOOTS), boot_ids=BOOTS, active={"n1": ("web",)}, wall=1000)
 WITHOUT_N3 = {"n1": "a", "n2": "b"}
 
 
@@ -34,19 +34,19 @@ def at(step: UpdateStep, **changes: Any) -> UpdateRun:
         UpdateStep.STOPPED,
     )
     turns = (Turn(node="n2", trials=("web",), is_suspect=is_touched), Turn(node="n3"), Turn(node="n1"))
-    emptied = "n2" if step in (UpdateStep.EMPTYING, UpdateStep.INSTALLING, UpdateStep.CHECKING) else ""
+    emptied = "n2" if step in (UpdateStep.DRAINING, UpdateStep.INSTALLING, UpdateStep.CHECKING) else ""
     run = UpdateRun(
         id="r",
-        by="root",
+        requested_by="root",
         began_at=1,
         turns=turns,
         step=step,
         order=7,
         node="n2",
-        emptied=emptied,
-        boots=BOOTS,
-        serving=("web",),
-        is_agreed=True,
+        drained_node=emptied,
+        boot_ids=BOOTS,
+        running_primitives=("web",),
+        is_approved=True,
         is_fetched=True,
     )
     return replace(run, **changes)
@@ -54,7 +54,7 @@ def at(step: UpdateStep, **changes: Any) -> UpdateRun:
 
 def after(run: UpdateRun, **seen: Any) -> UpdateRun | None:
     found = steps.next_state(Updates(run=run), replace(WELL, **seen))
-    return None if found is None else found.run or found.earlier[-1]
+    return None if found is None else found.run or found.finished_runs[-1]
 
 
 def told(outcome: Any, boot_id: str = "b", key: str = "r/7", **more: Any) -> dict[str, OrderResult]:
@@ -77,9 +77,9 @@ def wished(run: UpdateRun | None, verb: Any, **seen: Any) -> Any:
             "n2: web has no other node",
             "",
         ),
-        (UpdateStep.EMPTYING, {"boots": WITHOUT_N3}, "n3 is not in the cluster", ""),
-        (UpdateStep.EMPTYING, {"active": {}}, "web did not start on another node than n2", ""),
-        (UpdateStep.EMPTYING, {"is_maintained": True}, "maintenance mode", ""),
+        (UpdateStep.DRAINING, {"boots": WITHOUT_N3}, "n3 is not in the cluster", ""),
+        (UpdateStep.DRAINING, {"active": {}}, "web did not start on another node than n2", ""),
+        (UpdateStep.DRAINING, {"is_maintained": True}, "maintenance mode", ""),
         (
             UpdateStep.INSTALLING,
             {"words": told("failed", problem="a script")},
@@ -94,7 +94,7 @@ def wished(run: UpdateRun | None, verb: Any, **seen: Any) -> Any:
 )
 def test_it_stops_at_the_first_doubt(step: UpdateStep, seen: dict[str, Any], cause: str, emptied: str) -> None:
     run = after(at(step), **seen)
-    assert run is not None and (run.step, run.emptied) == (UpdateStep.STOPPED, emptied)
+    assert run is not None and (run.step, run.drained_node) == (UpdateStep.STOPPED, emptied)
     assert cause in in_words(format_status(run))
 
 
@@ -109,7 +109,9 @@ def test_a_node_that_is_out_comes_back_before_the_run_stops_for_another() -> Non
     ):
         run = after(run, words=seen)
         assert run is not None and run.step is step
-    assert not run.emptied and not run.trial_placements and "n3 is not in the cluster" in in_words(format_status(run))
+    assert (
+        not run.drained_node and not run.trial_placements and "n3 is not in the cluster" in in_words(format_status(run))
+    )
 
 
 def test_a_word_of_another_order_or_of_the_old_boot_is_not_back() -> None:
@@ -119,9 +121,9 @@ def test_a_word_of_another_order_or_of_the_old_boot_is_not_back() -> None:
 
 def test_an_interrupted_installation_is_ordered_once_more() -> None:
     again = after(at(UpdateStep.INSTALLING), words=told("interrupted", "new"))
-    assert again is not None and (again.step, again.key, again.boots["n2"]) == (UpdateStep.INSTALLING, "r/8", "new")
+    assert again is not None and (again.step, again.key, again.boot_ids["n2"]) == (UpdateStep.INSTALLING, "r/8", "new")
     last = after(again, words=told("interrupted", "newer", "r/8"))
-    assert last is not None and (last.step, last.emptied) == (UpdateStep.STOPPED, "n2")
+    assert last is not None and (last.step, last.drained_node) == (UpdateStep.STOPPED, "n2")
 
 
 @pytest.mark.parametrize(
@@ -135,7 +137,7 @@ def test_an_interrupted_installation_is_ordered_once_more() -> None:
     ],
 )
 def test_a_window_over_midnight(minute: int, has_begun: bool, step: UpdateStep | None) -> None:
-    run = after(at(UpdateStep.WAITING, options=Options(between=(23 * 60, 60)), has_begun=has_begun), minute=minute)
+    run = after(at(UpdateStep.WAITING, options=Options(window=(23 * 60, 60)), has_begun=has_begun), minute=minute)
     assert (run and run.step) is step
 
 
@@ -151,27 +153,27 @@ def test_a_complete_node_is_better_than_none() -> None:
     run = at(UpdateStep.STOPPED, emptied="n2")
     assert after(run, active={}) is None  # its packages may be half installed
     freed = after(replace(run, turns=(Turn(node="n2", is_installed=True, is_suspect=True),)), active={})
-    assert freed is not None and (freed.step, freed.emptied) == (UpdateStep.STOPPED, "")
+    assert freed is not None and (freed.step, freed.drained_node) == (UpdateStep.STOPPED, "")
 
 
 def test_a_wish_is_taken_or_refused_by_the_step_of_the_update() -> None:
     assert "Another update by root" in in_words(wished(at(UpdateStep.WAITING), "plan"))
     assert "no node n9" in in_words(wished(None, "plan"))
-    assert "has not stopped" in in_words(wished(at(UpdateStep.EMPTYING), "resume"))
+    assert "has not stopped" in in_words(wished(at(UpdateStep.DRAINING), "resume"))
     assert "crm resource cleanup web" in in_words(wished(at(UpdateStep.STOPPED), "resume", failures=(("n2", "web"),)))
     assert wished(at(UpdateStep.STOPPED, emptied="n2"), "resume").run.step is UpdateStep.SURVEYING
-    assert wished(at(UpdateStep.INSTALLING), "abandon").run.emptied == "n2"
-    assert wished(at(UpdateStep.EMPTYING), "abandon").run is None
+    assert wished(at(UpdateStep.INSTALLING), "abandon").run.drained_node == "n2"
+    assert wished(at(UpdateStep.DRAINING), "abandon").run is None
     assert wished(at(UpdateStep.PLANNED, is_agreed=False), "abandon") == Updates()
 
 
 def test_reboots_take_turns() -> None:
     wanting = {name: OrderResult(boot_id=boot, wants_reboot=True) for name, boot in BOOTS.items()}
-    assert steps.next_state(Updates(), replace(WELL, words=wanting, boots=WITHOUT_N3)) is None
-    first = steps.next_state(Updates(), replace(WELL, words=wanting))
+    assert steps.next_state(Updates(), replace(WELL, updater_results=wanting, boot_ids=WITHOUT_N3)) is None
+    first = steps.next_state(Updates(), replace(WELL, updater_results=wanting))
     assert first is not None and first.rebooting is not None and first.rebooting.node == "n1"
-    assert steps.next_state(first, replace(WELL, words=wanting)) is None
-    assert steps.next_state(first, replace(WELL, boots={**BOOTS, "n1": "new"})) == Updates()
+    assert steps.next_state(first, replace(WELL, updater_results=wanting)) is None
+    assert steps.next_state(first, replace(WELL, boot_ids={**BOOTS, "n1": "new"})) == Updates()
 
 
 @pytest.mark.parametrize("language", LANGUAGES)
@@ -183,7 +185,7 @@ SURVEYED = UpdateJob(key="r/1", run="r", boot_id="b", survey=Survey(manager="apt
 
 
 def seen_at(run: UpdateRun, stands: bool = True) -> ClusterUpdateState:
-    return ClusterUpdateState(updates=Updates(run=run), stands=stands)
+    return ClusterUpdateState(updates=Updates(run=run), is_authoritative=stands)
 
 
 def test_the_updater_leaves_installs_reboots_and_joins() -> None:
@@ -252,7 +254,7 @@ def test_readers_decide_as_the_cluster_does(changes: dict[str, Any]) -> None:
 
 
 def test_one_step_follows_each_state_and_no_replacement_touches_it() -> None:
-    cib, updates = Cib.parse(CIB), Updates(serial=1, run=at(UpdateStep.EMPTYING))
+    cib, updates = Cib.parse(CIB), Updates(serial=1, run=at(UpdateStep.DRAINING))
     assert write(cib, updates) == 0 and write(cib, Updates(serial=1)) == 103
     backup = CIB[CIB.index(b"<configuration>") : CIB.index(b"<status>")]
     assert apply_guarded(cib, Operation(kind="replace", section="configuration", xml=backup)).rc == 0

@@ -5,7 +5,7 @@ from __future__ import annotations
 import msgspec
 
 from quorate.core.volume_export import interface
-from quorate.core.volume_export.interface import Facts, Notice, Table
+from quorate.core.volume_export.interface import KernelState, Notice, Table
 from quorate.core.volume_export.machine import VolumeExport
 from quorate.model.ids import SECOND
 
@@ -13,9 +13,9 @@ from quorate.model.ids import SECOND
 class Driven:
     """`fails`: names of steps that do not succeed. `steps`: the names of those that were taken."""
 
-    def __init__(self, facts: Facts | None = None, me: str = "n1", peer: str = "n2") -> None:
+    def __init__(self, facts: KernelState | None = None, me: str = "n1", peer: str = "n2") -> None:
         self.now = 0
-        self.front = VolumeExport(me, (peer,), facts or Facts(), self.now)
+        self.front = VolumeExport(me, (peer,), facts or KernelState(), self.now)
         self.steps: list[str] = []
         self.answers: dict[int, int] = {}
         self.reasons: dict[int, str] = {}
@@ -38,7 +38,7 @@ class Driven:
         )
 
     def look(self, **seen: object) -> None:
-        self.tell(interface.PollResult(**{"flows": self.front.facts.flows, **seen}))  # type: ignore[arg-type]
+        self.tell(interface.PollResult(**{"flows": self.front.facts.is_flowing, **seen}))  # type: ignore[arg-type]
 
     def wait(self, seconds: int) -> None:
         for _ in range(seconds):
@@ -60,26 +60,26 @@ class Driven:
                     self._take(effect)
 
     def _take(self, step: interface.Step) -> None:
-        name = type(step).__name__ + (f" {step.table.value}" if isinstance(step, interface.Put) else "")
+        name = type(step).__name__ + (f" {step.table.value}" if isinstance(step, interface.LoadTable) else "")
         self.steps.append(name)
         facts = self.front.facts
-        if self.client_lost and isinstance(step, interface.Put) and step.checked:
+        if self.client_lost and isinstance(step, interface.LoadTable) and step.checked:
             self.client_lost = False
             self.tell(interface.Done(facts=facts, client_lost=True))
         elif name in self.fails:
-            self.tell(interface.Done(facts=facts, why=self.fails[name]))
+            self.tell(interface.Done(facts=facts, error=self.fails[name]))
         else:
             self.tell(interface.Done(facts=_after(step, facts)))
 
 
-def _after(step: interface.Step, facts: Facts) -> Facts:
+def _after(step: interface.Step, facts: KernelState) -> KernelState:
     changes: dict[str, object] = {}
     match step:
         case interface.Create():
             changes = {"exists": True}
         case interface.Remove():
-            return Facts()
-        case interface.Put(table=table):
+            return KernelState()
+        case interface.LoadTable(table=table):
             changes = {"table": table, "flows": True, "is_sized": facts.is_sized or table in (Table.REAL, Table.REMOTE)}
         case interface.OpenSessions():
             changes = {"is_open": True}
@@ -87,20 +87,26 @@ def _after(step: interface.Step, facts: Facts) -> Facts:
             changes = {"is_open": False}
         case interface.Lend():
             changes = {"lends": True}
-        case interface.TakeBack():
+        case interface.StopLending():
             changes = {"lends": False}
         case interface.LogIn(owner=owner):
             changes = {"session": owner, "session_works": True}
         case interface.LogOut():
             changes = {"session": "", "session_works": False}
-        case interface.Prefer(node=node):
+        case interface.PreferPath(node=node):
             changes = {"best": node}
         case interface.SetWriteBack(on=on):
             changes = {"write_back": on}
     return msgspec.structs.replace(facts, **changes)
 
 
-REAL = Facts(exists=True, table=Table.REAL, is_open=True, lends=True, best="n1", is_sized=True)
-REMOTE = Facts(
-    exists=True, table=Table.REMOTE, is_open=True, session="n2", session_works=True, best="n2", is_sized=True
+REAL = KernelState(exists=True, table=Table.REAL, is_open=True, is_lending=True, preferred_node="n1", is_sized=True)
+REMOTE = KernelState(
+    exists=True,
+    table=Table.REMOTE,
+    is_open=True,
+    session_node="n2",
+    session_works=True,
+    preferred_node="n2",
+    is_sized=True,
 )

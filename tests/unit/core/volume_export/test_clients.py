@@ -8,25 +8,25 @@ from quorate.model.ids import SECOND
 
 def test_a_lost_connection_counts_until_requests_have_flowed_without_it() -> None:
     clients = Clients(6 * SECOND)
-    assert not clients.poll({"a": 0, "b": 0}, SECOND, flows=True)
-    assert clients.poll({"a": 0}, 2 * SECOND, flows=True)
-    assert clients.poll({"a": 0}, 7 * SECOND, flows=True)
+    assert not clients.poll({"a": 0, "b": 0}, SECOND, is_flowing=True)
+    assert clients.poll({"a": 0}, 2 * SECOND, is_flowing=True)
+    assert clients.poll({"a": 0}, 7 * SECOND, is_flowing=True)
     for now in (9, 11, 13):
-        clients.poll({"a": 0}, now * SECOND, flows=True)
-    assert not clients.poll({"a": 0}, 15 * SECOND, flows=True)
+        clients.poll({"a": 0}, now * SECOND, is_flowing=True)
+    assert not clients.poll({"a": 0}, 15 * SECOND, is_flowing=True)
 
 
 def test_silence_is_a_loss_and_a_word_ends_it() -> None:
     clients = Clients(6 * SECOND)
-    assert not clients.poll({"a": 5 * SECOND}, SECOND, flows=False)
-    assert clients.poll({"a": 6 * SECOND}, 2 * SECOND, flows=False)
-    assert not clients.poll({"a": 0}, 3 * SECOND, flows=False)
+    assert not clients.poll({"a": 5 * SECOND}, SECOND, is_flowing=False)
+    assert clients.poll({"a": 6 * SECOND}, 2 * SECOND, is_flowing=False)
+    assert not clients.poll({"a": 0}, 3 * SECOND, is_flowing=False)
 
 
 def test_after_a_standstill_what_flows_must_show_it_anew() -> None:
     clients = Clients(6 * SECOND)
     for now in range(1, 20):
-        clients.poll({"a": 0}, now * SECOND, flows=True)
-    assert clients.poll({}, 40 * SECOND, flows=True) and clients.poll({}, 41 * SECOND, flows=True)
+        clients.poll({"a": 0}, now * SECOND, is_flowing=True)
+    assert clients.poll({}, 40 * SECOND, is_flowing=True) and clients.poll({}, 41 * SECOND, is_flowing=True)
     clients.forget()
-    assert not clients.poll({}, 42 * SECOND, flows=True)
+    assert not clients.poll({}, 42 * SECOND, is_flowing=True)

@@ -13,7 +13,7 @@ import pytest
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.host.agents import AgentRunner, AgentSettings
-from quorate.host.services.groups import Groups, own_group
+from quorate.host.services.groups import Groups, cgroup_of_process
 from quorate.model.agents.waits import WaitSample
 from tests.waiting import PATIENCE_SECONDS, until
 
@@ -57,10 +57,12 @@ class AgentRig:
         async def main() -> list[Answer]:
             got: asyncio.Queue[Answer] = asyncio.Queue()
 
-            def hear(answer: Answer | ev.AgentSlow | ev.ServiceNews) -> None:
+            def hear(answer: Answer | ev.AgentSlow | ev.ServiceStopHint) -> None:
                 if isinstance(answer, ev.AgentSlow):  # no answer: on a busy machine anything is slow
-                    self.looks.append(answer.look)
-                elif not isinstance(answer, ev.ServiceNews):  # no answer either, and other tests mount things meanwhile
+                    self.looks.append(answer.sample)
+                elif not isinstance(
+                    answer, ev.ServiceStopHint
+                ):  # no answer either, and other tests mount things meanwhile
                     got.put_nowait(answer)
 
             runner = AgentRunner(asyncio.get_running_loop(), hear, self.settings)
@@ -121,7 +123,7 @@ def agent(
 @pytest.fixture
 def session() -> Iterator[Path]:
     """A control group that is named like a login session."""
-    group = own_group() / f"session-q{os.getpid()}.scope"
+    group = cgroup_of_process() / f"session-q{os.getpid()}.scope"
     group.mkdir()
     yield group
     (group / "cgroup.kill").write_text("1")

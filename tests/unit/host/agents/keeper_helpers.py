@@ -6,14 +6,14 @@ import os
 
 import pytest
 
-from quorate.host.services.groups import NoGroups, own_group
+from quorate.host.services.groups import CgroupsUnavailable, cgroup_of_process
 from quorate.host.services.processes import read_process
 
 
 def has_groups() -> bool:
     try:
-        return os.access(own_group() / "cgroup.procs", os.W_OK)
-    except NoGroups:
+        return os.access(cgroup_of_process() / "cgroup.procs", os.W_OK)
+    except CgroupsUnavailable:
         return False
 
 

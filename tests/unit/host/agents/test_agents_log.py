@@ -63,13 +63,13 @@ def test_no_line_holds_up_the_manager(tmp_path: Path, line: str) -> None:
     log = AgentsLog(tmp_path / "agents.log")
     log.path.write_text(f"{line}\nx(r)[1]:\tDec 23 00:23:17 ERROR: gone\n")
     begun = time.process_time()
-    assert log.logged_errors(0, "r", late=False) == "ERROR: gone\n"
+    assert log.logged_errors(0, "r", timed_out=False) == "ERROR: gone\n"
     assert time.process_time() - begun < 0.5
 
 
 def test_the_file_stays_small_and_nothing_depends_on_it(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     log = AgentsLog(tmp_path / "agents.log")
-    assert log.end_offset() == 0 and log.logged_errors(0, "r", late=True) == ""
+    assert log.end_offset() == 0 and log.logged_errors(0, "r", timed_out=True) == ""
     log.prepare()
     assert log.path.stat().st_mode & 0o777 == 0o600
     line = "x(r)[1]:\tDec 23 00:23:17 ERROR: full\n"
@@ -77,9 +77,9 @@ def test_the_file_stays_small_and_nothing_depends_on_it(tmp_path: Path, monkeypa
     monkeypatch.setattr(agents_log, "BYTES_MAX", 100)
     assert log.end_offset() == 0 and log.path.stat().st_size == 0
     log.path.write_text(line)
-    assert log.logged_errors(500, "r", late=False) == "ERROR: full\n"  # emptied while the action ran
+    assert log.logged_errors(500, "r", timed_out=False) == "ERROR: full\n"  # emptied while the action ran
     log.path.write_text(line.replace("\n", "\n  and more\n") + "garbage\n" + line.replace("(r)", "(s)"))
-    assert log.logged_errors(0, "r", late=False) == "ERROR: full and more garbage\n"
+    assert log.logged_errors(0, "r", timed_out=False) == "ERROR: full and more garbage\n"
 
 
 @pytest.mark.skipif(not STOCK.exists(), reason="the package resource-agents is not installed")

@@ -9,26 +9,28 @@ import pytest
 
 from quorate.core.leftovers import ServiceProcess
 from quorate.host import clock
-from quorate.host.services.clearing import Clearing, Remains
+from quorate.host.services.clearing import CleanupResult, ProcessCleanup
 from quorate.host.services.processes import Process, ProcessStat
-from quorate.host.services.survey import LivingProcess
+from quorate.host.services.survey import LiveProcess
 from quorate.model.ids import SECOND
 
 SERVER = Process(10, 1, "/usr/sbin/server")
-STAT = ProcessStat(name="server", parent=1, session=10, began=1, has_exited=False, wait_status=0, ignores_sigterm=False)
+STAT = ProcessStat(
+    name="server", parent_pid=1, session=10, start_ticks=1, has_exited=False, wait_status=0, ignores_sigterm=False
+)
 
 
 @pytest.mark.parametrize("is_killable", [True, False])
 def test_a_stop_fails_only_after_sigkill_even_if_a_poll_is_late(
     monkeypatch: pytest.MonkeyPatch, is_killable: bool
 ) -> None:
-    seconds, sent, results = 0.0, list[signal.Signals](), list[Remains]()
+    seconds, sent, results = 0.0, list[signal.Signals](), list[CleanupResult]()
     polls: list[Callable[[], None]] = []
     monkeypatch.setattr(clock, "now", lambda: int(seconds * SECOND))
-    monkeypatch.setattr(Process, "send", lambda process, number: sent.append(number))
-    Clearing(
+    monkeypatch.setattr(Process, "send_signal", lambda process, number: sent.append(number))
+    ProcessCleanup(
         lambda pause, poll: polls.append(poll),
-        lambda seen: {} if is_killable and signal.SIGKILL in sent else {10: LivingProcess(SERVER, STAT)},
+        lambda seen: {} if is_killable and signal.SIGKILL in sent else {10: LiveProcess(SERVER, STAT)},
         lambda living: [ServiceProcess(pid=10, program="server", is_main=True)],
         own_programs=(),
         worker_programs=(),
@@ -40,4 +42,4 @@ def test_a_stop_fails_only_after_sigkill_even_if_a_poll_is_late(
         if polls:
             polls.pop()()
     assert signal.SIGKILL in sent
-    assert results == [Remains(killed=(SERVER,)) if is_killable else Remains(surviving=(SERVER,))]
+    assert results == [CleanupResult(killed=(SERVER,)) if is_killable else CleanupResult(surviving=(SERVER,))]

@@ -16,8 +16,8 @@ from quorate.base import atomic_file
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.host.services import lifecycle, survey
-from quorate.host.services.clearing import Clearing
-from quorate.host.services.groups import Groups, NoGroups
+from quorate.host.services.clearing import ProcessCleanup
+from quorate.host.services.groups import CgroupsUnavailable, Groups
 from quorate.host.services.processes import Process, program_of
 from tests.waiting import until
 
@@ -68,7 +68,9 @@ def test_workers_of_a_killed_daemon_are_ended_after_the_stop(daemon: AgentRig, h
     until(lambda: is_gone(first))
     stopped = daemon.exited(agent("stop"))
     assert stopped.rc == 0
-    assert sorted(stopped.ended) == sorted(f"{pid} ({Path(os.path.realpath(sys.executable)).name})" for pid in workers)
+    assert sorted(stopped.killed_leftovers) == sorted(
+        f"{pid} ({Path(os.path.realpath(sys.executable)).name})" for pid in workers
+    )
     assert all(is_gone(pid) for pid in workers)
 
 
@@ -82,12 +84,12 @@ def test_what_cannot_be_ended_in_time_has_not_been_stopped(
     os.kill(first, signal.SIGKILL)
     until(lambda: is_gone(first))
     if not can_end:  # it hangs in the kernel
-        monkeypatch.setattr(Process, "send", lambda process, number: None)
+        monkeypatch.setattr(Process, "send_signal", lambda process, number: None)
     monkeypatch.setattr(
-        lifecycle, "Clearing", lambda *arguments, **more: Clearing(*arguments, **more | {"limit_s": 0.0})
+        lifecycle, "ProcessCleanup", lambda *arguments, **more: ProcessCleanup(*arguments, **more | {"limit_s": 0.0})
     )
     stopped = daemon.exited(agent("stop"))
-    assert (stopped.rc, stopped.ended != ()) == ((0, True) if can_end else (1, False))
+    assert (stopped.rc, stopped.killed_leftovers != ()) == ((0, True) if can_end else (1, False))
 
 
 @needs_groups
@@ -99,8 +101,8 @@ def test_a_process_whose_pid_file_the_agent_keeps_is_left_alone_and_named(
     (left,) = started(rig)
     try:
         stopped = rig.exited(agent("stop"))
-        assert (stopped.rc, stopped.ended) == (0, ())
-        assert [each.split()[0] for each in stopped.left] == [str(left)]
+        assert (stopped.rc, stopped.killed_leftovers) == (0, ())
+        assert [each.split()[0] for each in stopped.running_leftovers] == [str(left)]
         assert not is_gone(left)
     finally:
         os.kill(left, signal.SIGKILL)
@@ -133,7 +135,7 @@ def test_a_daemon_is_moved_out_of_its_login_session_which_stays_open_while_it_ru
         (holder,) = members(session)
         groups = Groups(rig.settings.run_directory)
         groups.prepare()
-        assert sorted(groups.processes("r")) == sorted(daemons)
+        assert sorted(groups.pids_of("r")) == sorted(daemons)
         assert b"OCF_" not in Path(f"/proc/{holder}/environ").read_bytes()
     finally:
         for pid in daemons:
@@ -160,7 +162,7 @@ def test_what_a_killed_start_leaves_is_known_all_the_same(daemon: AgentRig) -> N
     first, *workers = pids(daemon)
     os.kill(first, signal.SIGKILL)
     until(lambda: is_gone(first))
-    assert len(daemon.exited(agent("stop")).ended) == len(workers)
+    assert len(daemon.exited(agent("stop")).killed_leftovers) == len(workers)
 
 
 def test_an_agent_that_cannot_be_executed_is_told_from_one_that_fails(rig: AgentRig) -> None:
@@ -183,12 +185,12 @@ def test_an_agent_that_a_signal_ends(rig: AgentRig) -> None:
 
 def test_a_machine_without_control_groups(daemon: AgentRig, monkeypatch: pytest.MonkeyPatch) -> None:
     def none(process: str = "self") -> Path:
-        raise NoGroups("there are none")
+        raise CgroupsUnavailable("there are none")
 
-    monkeypatch.setattr("quorate.host.services.groups.own_group", none)
+    monkeypatch.setattr("quorate.host.services.groups.cgroup_of_process", none)
     first, *workers = started(daemon)
     stopped = daemon.exited(agent("stop"))
-    assert (stopped.rc, len(stopped.ended), stopped.left) == (
+    assert (stopped.rc, len(stopped.killed_leftovers), stopped.running_leftovers) == (
         0,
         len(workers),
         (),
@@ -203,7 +205,7 @@ def test_a_program_whose_name_is_in_no_encoding_can_be_told_to_all_nodes(rig: Ag
     )
     (left,) = started(rig)
     stopped = rig.exited(agent("stop"))
-    assert msgspec.msgpack.encode(stopped) and (stopped.rc, stopped.ended) == (0, (f"{left} (d\\xe9mon)",))
+    assert msgspec.msgpack.encode(stopped) and (stopped.rc, stopped.killed_leftovers) == (0, (f"{left} (d\\xe9mon)",))
 
 
 def test_agents_run_without_a_keeper_when_there_is_no_room_for_it(
@@ -218,7 +220,9 @@ def test_agents_run_without_a_keeper_when_there_is_no_room_for_it(
 
     monkeypatch.setattr(atomic_file, "write", fail)
     whys: list[str] = []
-    assert rig.exited(agent("start"), after=lambda runner: whys.append(runner.services.groups.why_not)).rc == 0
+    assert (
+        rig.exited(agent("start"), after=lambda runner: whys.append(runner.services.groups.unavailable_reason)).rc == 0
+    )
     assert "No space left" in whys[0]
 
 
@@ -247,5 +251,5 @@ def test_what_one_service_starts_for_all_belongs_to_none(daemon: AgentRig) -> No
     os.kill(first, signal.SIGKILL)
     until(lambda: is_gone(first))
     stopped = daemon.exited(agent("stop"))
-    assert (stopped.rc, stopped.ended, stopped.left) == (0, (), ())
+    assert (stopped.rc, stopped.killed_leftovers, stopped.running_leftovers) == (0, (), ())
     assert not any(map(is_gone, workers))

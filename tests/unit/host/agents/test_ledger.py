@@ -61,7 +61,7 @@ def test_a_killed_managers_actions_are_ended_and_services_are_not(tmp_path: Path
     agent, child, service = (pid_in(tmp_path / name) for name in ("agent", "child", "service"))
     assert is_alive(agent) and is_alive(child)
     ledger = Ledger(tmp_path / "run/ledger")
-    outcomes = {orphan.key: (orphan.outcome, orphan.what) for orphan in ledger.kill_orphans()}
+    outcomes = {orphan.key: (orphan.outcome, orphan.command_line) for orphan in ledger.kill_orphans()}
     try:
         assert outcomes["start"] == ("ended", f"{program} start")
         assert outcomes.get("monitor", ("gone",))[0] == "gone"
@@ -90,7 +90,8 @@ def test_an_action_without_an_entry_is_killed_too_and_its_services_are_not(tmp_p
     try:
         assert Ledger(tmp_path / "other-node/ledger").kill_orphans() == [] and is_alive(agent)
         outcomes = {
-            orphan.key: (orphan.outcome, orphan.what) for orphan in Ledger(tmp_path / "run/ledger").kill_orphans()
+            orphan.key: (orphan.outcome, orphan.command_line)
+            for orphan in Ledger(tmp_path / "run/ledger").kill_orphans()
         }
         assert outcomes["start"] == ("ended", f"{program} start")
         until(lambda: not is_alive(agent) and not is_alive(child))
@@ -142,7 +143,7 @@ def test_entries_without_meaning_are_removed(tmp_path: Path, text: str) -> None:
 
 def test_what_survives_is_said(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     ledger = Ledger(tmp_path)
-    monkeypatch.setattr(module, "END_GRACE_S", 0.05)
+    monkeypatch.setattr(module, "EXIT_GRACE_S", 0.05)
     monkeypatch.setattr(module, "kill_group", lambda pid: None)
     with subprocess.Popen(["sleep", "60"], process_group=0) as process:
         entry(ledger, f"k\t{boot_id()}\tm\tx start\n{process.pid}\t{start_time(process.pid)}\n")
@@ -155,7 +156,7 @@ def test_a_mount_that_hangs_survives_the_first_process_of_its_action(
 ) -> None:
     """The keeper of a start is ended at once, and the mount would still come."""
     ledger = Ledger(tmp_path)
-    monkeypatch.setattr(module, "END_GRACE_S", 0.5)
+    monkeypatch.setattr(module, "EXIT_GRACE_S", 0.5)
     monkeypatch.setattr(module, "kill_group", lambda pid: os.kill(pid, signal.SIGKILL))
     with subprocess.Popen(["sh", "-c", "sleep 60 & wait"], process_group=0) as process:
         until(lambda: Path(f"/proc/{process.pid}/task/{process.pid}/children").read_text())

@@ -8,7 +8,7 @@ from types import SimpleNamespace
 import pytest
 
 from quorate.core.slowness import diagnose_wait
-from quorate.host.agents.sampling import SampleTarget, SlowActions
+from quorate.host.agents.sampling import SampleTarget, SlowActionSampler
 from quorate.model.words import in_words
 from tests.waiting import growing
 
@@ -35,5 +35,5 @@ def test_an_early_look_may_take_the_time_that_the_action_has_left(timeout_s: int
     """Where an action runs out of time for lack of a processor, Python needs more than five seconds to start."""
     given: list[float] = []
     loop = SimpleNamespace(call_later=lambda at, look, key, subject, limit: given.append(limit))
-    SlowActions(loop, {}, lambda key, look: None).on_action_started("k", timeout_s, lambda: SampleTarget(1))  # type: ignore[arg-type]
+    SlowActionSampler(loop, {}, lambda key, look: None).on_action_started("k", timeout_s, lambda: SampleTarget(1))  # type: ignore[arg-type]
     assert given == pytest.approx(limits_s)

@@ -81,12 +81,12 @@ def out_of(folder: str, root: Path) -> str:
 )
 def test_what_is_no_name_of_an_agent_has_no_program(agent_class: str, provider: str | None, name: str) -> None:
     with pytest.raises(NoSuchAgent, match="is not the name of an agent"):
-        programs.program(FOLDERS, agent_class, provider, name, lambda path: True)
+        programs.find_program(FOLDERS, agent_class, provider, name, lambda path: True)
 
 
 def test_an_agent_is_looked_for_in_the_folders_of_its_class() -> None:
     def found(agent_class: str, provider: str | None, name: str, *there: str) -> str:
-        return programs.program(FOLDERS, agent_class, provider, name, lambda path: path in there)
+        return programs.find_program(FOLDERS, agent_class, provider, name, lambda path: path in there)
 
     assert found("ocf", "heartbeat", "IPaddr2", "/b/heartbeat/IPaddr2") == "/b/heartbeat/IPaddr2"
     assert (
@@ -96,7 +96,7 @@ def test_an_agent_is_looked_for_in_the_folders_of_its_class() -> None:
     assert (
         found("lsb", None, "apache2", "/i/apache2") == found("service", None, "apache2", "/i/apache2") == "/i/apache2"
     )
-    assert found("service", None, "a+b", "/i/a+b") == "/i/a+b" and programs.is_name(
+    assert found("service", None, "a+b", "/i/a+b") == "/i/a+b" and programs.is_valid_name(
         "systemd", r"dev-disk-by\x2dlabel-x.swap"
     )
     with pytest.raises(NoSuchAgent, match="ocf:p:x is not installed: no p/x in /a, /b"):
@@ -186,17 +186,17 @@ def test_nobody_is_asked_where_the_configuration_is_imagined(rig: AgentRig, ran:
     environ = {"OCF_ROOT": str(rig.root / "ocf"), "CIB_file": str(rig.root / "cib.xml")}
     (rig.root / "cib.xml").write_text(CIB.format(up=".."))
     call, out, err = capturing_invocation("crm", "configure", "verify", environ=environ)
-    call.asks_agents = False
+    call.may_run_agents = False
     pacemaker_commands.execute(call)
     assert "no such agent" not in out.getvalue() + err.getvalue() and ran() == []
 
 
 def test_plugins_of_heartbeat_are_known_by_their_names(monkeypatch: pytest.MonkeyPatch) -> None:
-    assert programs.plugin("external/ssh") == f"{programs.PLUGIN_DIRECTORY}/external/ssh"
-    assert programs.plugin("apcmaster") == f"{programs.PLUGIN_DIRECTORY}/apcmaster"
+    assert programs.plugin_path("external/ssh") == f"{programs.PLUGIN_DIRECTORY}/external/ssh"
+    assert programs.plugin_path("apcmaster") == f"{programs.PLUGIN_DIRECTORY}/apcmaster"
     assert not any(
         map(
-            programs.plugin,
+            programs.plugin_path,
             ("", "/", "/x", "external/", "/etc/passwd", "external/../../x", "a/b/c", "..", "external/x\0"),
         )
     )

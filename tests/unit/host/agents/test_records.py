@@ -9,7 +9,7 @@ from pathlib import Path
 import msgspec
 
 from quorate.host.services.processes import Process, read_process, read_stat
-from quorate.host.services.records import FORMAT, KeeperRecord, Records
+from quorate.host.services.records import RECORD_FORMAT, KeeperRecord, KeeperRecords
 from tests.waiting import come
 
 from .conftest import AgentRig, agent
@@ -21,12 +21,12 @@ FORMAT_1 = b'{"first":[[9499,4468631,"/usr/bin/sleep"]],"error":0}'
 
 def test_a_record_of_format_1_is_read_whole(tmp_path: Path) -> None:
     (tmp_path / "r").write_bytes(FORMAT_1)
-    assert Records(tmp_path).load() == {"r": KeeperRecord((Process(9499, 4468631, "/usr/bin/sleep"),), format=1)}
+    assert KeeperRecords(tmp_path).load() == {"r": KeeperRecord((Process(9499, 4468631, "/usr/bin/sleep"),), format=1)}
 
 
 def test_a_record_of_a_later_format_is_not_used(tmp_path: Path) -> None:
-    (tmp_path / "r").write_bytes(msgspec.json.encode(msgspec.json.decode(FORMAT_1) | {"format": FORMAT + 1}))
-    assert Records(tmp_path).load() == {}
+    (tmp_path / "r").write_bytes(msgspec.json.encode(msgspec.json.decode(FORMAT_1) | {"format": RECORD_FORMAT + 1}))
+    assert KeeperRecords(tmp_path).load() == {}
 
 
 def test_a_service_with_a_record_of_format_1_is_watched_and_gets_its_session(rig: AgentRig) -> None:
@@ -34,14 +34,14 @@ def test_a_service_with_a_record_of_format_1_is_watched_and_gets_its_session(rig
     rig.ocf(ALONE)
     assert rig.exited(agent("start")).rc == 0
     pid = int((rig.root / "above").read_text())
-    records = Records(rig.settings.run_directory / "services")
+    records = KeeperRecords(rig.settings.run_directory / "services")
 
     async def act(node: Node) -> None:
-        assert node.runner.services.watches("r")
+        assert node.runner.services.is_watched("r")
         record = records.read("r")
-        assert (record.format, record.sessions, record.definition) == (FORMAT, {pid: read_stat(pid).session}, 0)
+        assert (record.format, record.sessions, record.definition) == (RECORD_FORMAT, {pid: read_stat(pid).session}, 0)
         os.kill(pid, signal.SIGKILL)
         await come(lambda: node.news)
 
-    records.file("r").write_bytes(FORMAT_1.replace(b"9499,4468631", b"%d,%d" % read_process(pid)[0].key))
+    records.path_of("r").write_bytes(FORMAT_1.replace(b"9499,4468631", b"%d,%d" % read_process(pid)[0].key))
     on_node(rig, act)

@@ -47,7 +47,7 @@ Ask = Callable[..., Awaitable[ev.AgentExited]]
 
 @pytest.fixture(autouse=True)
 def at_once(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(residents, "PAUSE_S", 0.0)
+    monkeypatch.setattr(residents, "LOAD_DELAY_S", 0.0)
 
 
 def play(rig: AgentRig, scene: Callable[[Ask], Awaitable[None]], text: str | None = BODY) -> None:
@@ -167,7 +167,7 @@ def test_one_that_dies_before_it_is_asked_leaves_the_action_to_another(
         os.kill(former, signal.SIGKILL)
         os.waitid(os.P_PID, former, os.WEXITED | os.WNOWAIT)
         with monkeypatch.context() as patched:
-            patched.setattr(residents.Resident, "has_ended", lambda resident: False)
+            patched.setattr(residents.Resident, "has_exited", lambda resident: False)
             answer = await ask("monitor")
         assert answer.rc == 7 and int(said(answer)[1]) != former
         assert [(await ask("monitor")).rc for _ in range(2)] == [7, 7]
@@ -236,7 +236,7 @@ def test_the_number_of_one_that_was_killed_is_not_asked_for_again(
 
 def test_the_end_of_one_at_work_is_seen_by_its_action_alone(rig: AgentRig, monkeypatch: pytest.MonkeyPatch) -> None:
     """Another action, begun before the loop has told of that end, looks which agents are left."""
-    look = residents.Resident.has_ended
+    look = residents.Resident.has_exited
 
     async def scene(ask: Ask) -> None:
         pid = int(said(await ask("monitor"))[1])
@@ -249,7 +249,7 @@ def test_the_end_of_one_at_work_is_seen_by_its_action_alone(rig: AgentRig, monke
             return look(resident)
 
         with monkeypatch.context() as patched:
-            patched.setattr(residents.Resident, "has_ended", has_ended)
+            patched.setattr(residents.Resident, "has_exited", has_ended)
             killed = await ask("sleep", fx.KillAgent(key="k"), agent("monitor", key="other"))
         assert killed.killed and not killed.alive
 

@@ -64,7 +64,11 @@ def test_the_child_of_a_wrapper_is_killed(rig: AgentRig, child: str, has_crashed
     if has_crashed:
         crash(rig, "main")
     stopped = rig.exited(agent("stop"))
-    assert (stopped.rc, stopped.ended, stopped.left) == (0, (f"{pid(rig, 'child')} (sleep)",), ())
+    assert (stopped.rc, stopped.killed_leftovers, stopped.running_leftovers) == (
+        0,
+        (f"{pid(rig, 'child')} (sleep)",),
+        (),
+    )
     assert is_gone(pid(rig, "child"))
 
 
@@ -88,7 +92,7 @@ def test_the_service_is_stopped_and_its_shared_helper_is_not(rig: AgentRig, trou
         (rig.settings.run_directory / "services" / "r").unlink()
     for _ in range(2):
         stopped = rig.exited(agent("stop"))
-        assert (stopped.rc, stopped.left) == (0, (f"{pid(rig, 'helper')} (sleep)",))
+        assert (stopped.rc, stopped.running_leftovers) == (0, (f"{pid(rig, 'helper')} (sleep)",))
         assert is_gone(pid(rig, "main")) and not is_gone(pid(rig, "helper"))
 
 
@@ -99,14 +103,14 @@ def test_a_pid_file_that_the_resource_names_marks_the_service_and_no_helper(
     """The agent's stop does not wait for its server, which keeps its pid file until it has exited."""
     start(rig, f"start) run helper sleep 600; rm helper.pid; run {name} sleep 600;;")
     stopped = rig.exited(agent("stop", parameters=parameters))
-    assert (stopped.rc, stopped.left) == (0, (f"{pid(rig, 'helper')} (sleep)",))
+    assert (stopped.rc, stopped.running_leftovers) == (0, (f"{pid(rig, 'helper')} (sleep)",))
     assert is_gone(pid(rig, name))
 
 
 def test_a_daemon_for_the_whole_machine_is_left_running(rig: AgentRig) -> None:
     shutil.copy(shutil.which("sleep") or "", rig.root / "rpcbind")
     start(rig, "start) run helper ./rpcbind 600; rm helper.pid;;")
-    assert rig.exited(agent("stop")).left == (f"{pid(rig, 'helper')} (rpcbind)",)
+    assert rig.exited(agent("stop")).running_leftovers == (f"{pid(rig, 'helper')} (rpcbind)",)
 
 
 def test_a_database_gets_time_to_save_its_data(rig: AgentRig) -> None:
@@ -169,7 +173,7 @@ def test_a_new_resource_of_the_same_name_does_not_inherit_processes(rig: AgentRi
     start(rig, SHARED)
     (rig.root / "main.pid").unlink()
     assert rig.exited(agent("monitor", parameters={"other": "1"})).rc == 7
-    assert len(rig.exited(agent("stop")).left) == 2
+    assert len(rig.exited(agent("stop")).running_leftovers) == 2
 
 
 def test_a_helper_is_spared_after_the_service_was_restarted_by_hand(rig: AgentRig) -> None:
@@ -182,7 +186,7 @@ def test_a_helper_is_spared_after_the_service_was_restarted_by_hand(rig: AgentRi
         assert (
             await node.does(agent("monitor", interval_ms=1000))
         ).rc == 0  # the new process is in the administrator's session
-        assert (await node.does(agent("stop"))).left == (f"{pid(rig, 'helper')} (sleep)",)
+        assert (await node.does(agent("stop"))).running_leftovers == (f"{pid(rig, 'helper')} (sleep)",)
 
     on_node(rig, act)
 
@@ -228,7 +232,7 @@ def test_a_side_job_that_has_exited_does_not_pass_for_the_service(rig: AgentRig)
         for _ in range(2):  # the first may have begun too soon after the exit to count
             assert (await node.does(agent("monitor", interval_ms=1000))).rc == 0
         (rig.root / "main.pid").unlink()
-        assert (await node.does(agent("stop"))).left == () and is_gone(pid(rig, "main"))
+        assert (await node.does(agent("stop"))).running_leftovers == () and is_gone(pid(rig, "main"))
 
     on_node(rig, act)
 
@@ -239,7 +243,7 @@ def test_what_is_left_running_is_known_to_the_next_manager_until_it_exits(rig: A
         assert rig.exited(agent(operation)).rc == 0
 
     async def act(node: Node) -> None:
-        left, changes = node.runner.services.left, []
+        left, changes = node.runner.services.left_running, []
         left.on_change = lambda: changes.append(left.roots)
         assert [process.pid for process in left.roots["r"]] == [pid(rig, "helper")]
         node.kill("helper")

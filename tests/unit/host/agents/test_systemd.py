@@ -192,7 +192,7 @@ def test_the_override_of_a_failed_unit_goes_when_no_start_follows(
 ) -> None:
     rig.run("start", fails, "stop")
     assert not rig.override.exists(), "at the end of the manager"
-    monkeypatch.setattr(systemd, "RESTART_S", 0)
+    monkeypatch.setattr(systemd, "RESTART_WINDOW_S", 0)
     seen: list[bool] = []
     rig.run("start", fails, "stop", "monitor", lambda fake: seen.append(rig.override.exists()))
     assert seen == [False]
@@ -284,7 +284,7 @@ def test_an_action_that_is_killed_before_its_first_step_is_answered_too(tmp_path
         runner = AgentRunner(asyncio.get_running_loop(), got.put_nowait, AgentSettings(run_directory=tmp_path))
         runner.perform(unit("monitor"))
         runner.perform(fx.KillAgent(key="k"))
-        return await asyncio.wait_for(got.get(), PATIENCE_SECONDS), runner.running
+        return await asyncio.wait_for(got.get(), PATIENCE_SECONDS), runner.running_count
 
     answer, running = asyncio.run(main())
     assert answer.killed and not running
@@ -373,7 +373,7 @@ def test_a_unit_that_is_watched_while_the_bus_is_away_is_watched_on_the_next_one
         with open("/dev/null") as others:  # has the number of the connection's descriptor
             connection.watch("/unit/u1", lambda: None)
             connection.watch("/unit/u2", lambda: None)
-            connection.forget("/unit/u2")
+            connection.unwatch("/unit/u2")
             assert others.readable() and list(connection._watched) == ["/unit/u1"]
         connection.close()
 

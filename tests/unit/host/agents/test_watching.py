@@ -30,7 +30,7 @@ esac"""
 
 @pytest.fixture(autouse=True)
 def settled_at_once(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(lifecycle, "SETTLED_S", 0.05)
+    monkeypatch.setattr(lifecycle, "SETTLE_DELAY_S", 0.05)
 
 
 def test_the_end_of_a_first_process_is_told(rig: AgentRig) -> None:
@@ -153,7 +153,7 @@ def test_a_stop_is_no_news(rig: AgentRig) -> None:
         await node.starts()
         assert (await node.does(agent("stop"))).rc == 0
         await asyncio.sleep(0)
-        assert node.news == [] and not node.runner.services.watches("r")
+        assert node.news == [] and not node.runner.services.is_watched("r")
 
     on_node(rig, act)
 

@@ -22,15 +22,15 @@ class Node:
 
     def __init__(self, rig: AgentRig) -> None:
         self.answers: list[ev.AgentExited] = []
-        self.news: list[ev.ServiceNews] = []
+        self.news: list[ev.ServiceStopHint] = []
         self.root = rig.root
         self.runner = AgentRunner(asyncio.get_running_loop(), self._hear, rig.settings)
         self.runner.prepare()
 
-    def _hear(self, event: ev.AgentExited | ev.MetadataLoaded | ev.ServiceNews) -> None:
+    def _hear(self, event: ev.AgentExited | ev.MetadataLoaded | ev.ServiceStopHint) -> None:
         if isinstance(event, ev.AgentExited):
             self.answers.append(event)
-        elif isinstance(event, ev.ServiceNews) and event.about == "service":
+        elif isinstance(event, ev.ServiceStopHint) and event.about == "service":
             self.news.append(event)
 
     async def does(self, effect: RunAgent) -> ev.AgentExited:
@@ -40,7 +40,7 @@ class Node:
 
     async def starts(self) -> None:
         assert (await self.does(agent("start"))).rc == 0
-        await come(lambda: self.runner.services.watches("r"))
+        await come(lambda: self.runner.services.is_watched("r"))
 
     def kill(self, name: str) -> None:
         os.kill(int((self.root / name).read_text()), signal.SIGKILL)

@@ -26,7 +26,7 @@ class Disks:
         )
 
     def boot(self) -> None:
-        (self.run / journal.NAME).unlink()
+        (self.run / journal.FILE_NAME).unlink()
 
 
 @pytest.fixture
@@ -51,7 +51,9 @@ def test_after_a_boot_the_state_directory_has_it_all(disks: Disks):
     first = disks.open()
     for number in range(50):
         first.store(told(number), False)
-    first.store(alerts.JournalSnapshot(boot_id="b", sequence=9, wall=1, told={}, queued=(), asked=()), True)
+    first.store(
+        alerts.JournalSnapshot(boot_id="b", sequence=9, wall=1, last_reported={}, queued=(), questions=()), True
+    )
     first.store(told(99), False)
     first.close()
     disks.boot()
@@ -65,10 +67,10 @@ def test_a_torn_end_costs_the_last_record_only_and_is_told(disks: Disks, cut: in
     for number in range(3):
         first.store(told(number), False)
     first.close()
-    path = disks.run / journal.NAME
+    path = disks.run / journal.FILE_NAME
     path.write_bytes(path.read_bytes()[:-cut])
     assert disks.open().load() == (told(0), told(1), told(2)), "the state directory has it"
-    (disks.state / journal.NAME).unlink()
+    (disks.state / journal.FILE_NAME).unlink()
     assert disks.open().load() == (told(0), told(1))
     assert len(disks.told) == 2
 
@@ -77,8 +79,8 @@ def test_every_damaged_byte_is_noticed(disks: Disks):
     first = disks.open()
     first.store(told(0), False)
     first.close()
-    (disks.state / journal.NAME).unlink()
-    path = disks.run / journal.NAME
+    (disks.state / journal.FILE_NAME).unlink()
+    path = disks.run / journal.FILE_NAME
     whole = path.read_bytes()
     for at in range(len(whole)):
         path.write_bytes(whole[:at] + bytes([whole[at] ^ 0x41]) + whole[at + 1 :])
@@ -88,7 +90,7 @@ def test_every_damaged_byte_is_noticed(disks: Disks):
 
 @pytest.mark.skipif(not os.path.exists("/dev/full"), reason="there is no /dev/full")
 def test_a_full_disk_is_told_once_and_made_good_when_there_is_room(disks: Disks):
-    far = disks.state / journal.NAME
+    far = disks.state / journal.FILE_NAME
     anew = far.with_suffix(".new")
     for path in (far, anew):
         path.symlink_to("/dev/full")
@@ -111,7 +113,7 @@ def test_a_disk_that_is_full_in_the_middle_of_a_record_leaves_no_gap(disks: Disk
     first.store(told(0), False)
     first.close()
     soft, hard = resource.getrlimit(resource.RLIMIT_FSIZE)
-    resource.setrlimit(resource.RLIMIT_FSIZE, ((disks.run / journal.NAME).stat().st_size + 10, hard))
+    resource.setrlimit(resource.RLIMIT_FSIZE, ((disks.run / journal.FILE_NAME).stat().st_size + 10, hard))
     try:
         first.store(told(1), False)
         first.store(told(2), False)
@@ -120,7 +122,7 @@ def test_a_disk_that_is_full_in_the_middle_of_a_record_leaves_no_gap(disks: Disk
         resource.setrlimit(resource.RLIMIT_FSIZE, (soft, hard))
     first.store(told(3), False)
     first.close()
-    (getattr(disks, "state" if survivor == "run" else "run") / journal.NAME).unlink()
+    (getattr(disks, "state" if survivor == "run" else "run") / journal.FILE_NAME).unlink()
     assert disks.open().load() == tuple(told(number) for number in range(4))
     assert len(disks.told) == 2, "once for each directory"
 
@@ -130,9 +132,11 @@ def test_a_new_manager_reads_the_file_that_reaches_further(disks: Disks, behind:
     first = disks.open()
     first.store(told(0), False)
     first.close()
-    path = getattr(disks, behind) / journal.NAME
+    path = getattr(disks, behind) / journal.FILE_NAME
     old = path.read_bytes()
-    first.store(alerts.JournalSnapshot(boot_id="b", sequence=9, wall=1, told={}, queued=(), asked=()), True)
+    first.store(
+        alerts.JournalSnapshot(boot_id="b", sequence=9, wall=1, last_reported={}, queued=(), questions=()), True
+    )
     first.close()
     path.write_bytes(old)
     second = disks.open()
@@ -144,8 +148,8 @@ def test_a_new_manager_reads_the_file_that_reaches_further(disks: Disks, behind:
 
 def test_a_summary_of_any_size_is_read_again(disks: Disks):
     event = alerts.AlertEvent(sequence=1, id="i", kind="test", at=1, wall=2, wall_us=3, values={"desc": "x" * 2_000})
-    queued = tuple(alerts.Queued(event=event, lanes=(("a", "r"),)) for _ in range(1_000))
-    whole = alerts.JournalSnapshot(boot_id="b", sequence=1, wall=1, told={}, queued=queued, asked=())
+    queued = tuple(alerts.Queued(event=event, destinations=(("a", "r"),)) for _ in range(1_000))
+    whole = alerts.JournalSnapshot(boot_id="b", sequence=1, wall=1, last_reported={}, queued=queued, questions=())
     first = disks.open()
     first.store(whole, True)
     first.close()
@@ -155,7 +159,7 @@ def test_a_summary_of_any_size_is_read_again(disks: Disks):
 def test_the_exact_time_of_an_event_is_kept(disks: Disks):
     first = disks.open()
     event = alerts.AlertEvent(sequence=1, id="i", kind="node", at=1, wall=2, values={})
-    first.store(alerts.Queued(event=event, lanes=(("a", "r"),)), False)
+    first.store(alerts.Queued(event=event, destinations=(("a", "r"),)), False)
     first.close()
     [queued] = disks.open().load()
     assert isinstance(queued, alerts.Queued) and queued.event.wall_us > 0

@@ -72,8 +72,10 @@ def test_the_key_for_answers_is_not_the_clusters():
 
 
 def test_the_same_token_is_the_same_request_and_another_is_another():
-    assert answer(until=5).request == answer(until=5).request
-    assert len({answer(until=5).request, answer("no", until=5).request, answer(by="bob@x", until=5).request}) == 3
+    assert answer(until=5).request_id == answer(until=5).request_id
+    assert (
+        len({answer(until=5).request_id, answer("no", until=5).request_id, answer(by="bob@x", until=5).request_id}) == 3
+    )
 
 
 def test_the_token_of_a_mail_is_the_one_that_its_writer_sent_back():
@@ -116,7 +118,7 @@ class Manager:
         self.used: set[str] = set()
         (root / "run").mkdir()
         (root / "state").mkdir()
-        (root / "authkey").write_text(authkey.render([KEY]))
+        (root / "authkey").write_text(authkey.format_key_file([KEY]))
         (root / "authkey").chmod(0o600)
         (root / "quorate.toml").write_text(
             f'cluster = "demo"\nnode = "n1"\nkey_file = "{root}/authkey"\nrun_dir = "{root}/run"\nstate_dir = "{root}/state"\n'
@@ -225,7 +227,7 @@ def test_looking_at_a_link_does_nothing_and_the_button_does_it_once(manager: Man
     assert (first[0], second[0]) == (200, 409)
     assert "was used already" in json.loads(second[1])["message"]
     [word] = manager.words
-    assert (word.node, word.boot_id, word.word, word.by, word.once) == ("n2", "b2", "now", "anna@x", True)
+    assert (word.node, word.boot_id, word.decision, word.decided_by, word.once) == ("n2", "b2", "now", "anna@x", True)
 
 
 def test_what_nobody_has_signed_is_not_shown(manager: Manager):
@@ -365,7 +367,7 @@ def test_the_commands_pass_on_an_answer_and_refuse_a_used_token(manager: Manager
     assert run(manager, answer_command, "--mail", text=f"Yes!\n{mail}\n> {given}\n")[0] == 0
     assert run(manager, takeover_command, "now", "n2") == (0, "now: taken to the log\n")
     assert run(manager, alert.alert, "hello", "--kind", "split-brain") == (0, "sent to 2 recipients\n")
-    assert [(word.word, word.by, word.once) for word in manager.words] == [
+    assert [(word.decision, word.decided_by, word.once) for word in manager.words] == [
         ("no", "anna@x", True),
         ("now", "bob@x", True),
         ("now", "", False),

@@ -23,7 +23,14 @@ from quorate.host import clock
 from quorate.host.alerts import runner
 from quorate.host.alerts.alert_links import Links
 from quorate.host.alerts.journal import with_wall_time
-from quorate.host.alerts.runner import AlertRunner, AlertSettings, NoUser, account_of, as_user, format_timestamp
+from quorate.host.alerts.runner import (
+    AlertRunner,
+    AlertSettings,
+    NoUser,
+    format_timestamp,
+    look_up_account,
+    setpriv_argv,
+)
 from quorate.model import alerts
 from quorate.model.alerts import answers
 from tests.conformance.shared import shared
@@ -157,7 +164,7 @@ def test_a_question_comes_with_two_tokens_that_are_good_for_its_addressee(rig: A
     from quorate.model.files import authkey
 
     key = authkey.AuthKey(epoch=1, secret=b"k" * 32)
-    (rig.root / "authkey").write_text(authkey.render([key]))
+    (rig.root / "authkey").write_text(authkey.format_key_file([key]))
     (rig.root / "authkey").chmod(0o600)
     until = int(time.time()) + 300
     asked = alerts.TakeoverQuestion(target="n2", boot_id="b2", until=until)
@@ -168,7 +175,7 @@ def test_a_question_comes_with_two_tokens_that_are_good_for_its_addressee(rig: A
         answers.read(seen[f"QUORATE_answer_{word}_token"], [answers.derive_key(key.secret)], "demo", until)
         for word in ("now", "no")
     ]
-    assert [(a.target, a.boot_id, a.word, a.by, a.until) for a in found] == [
+    assert [(a.target, a.boot_id, a.decision, a.by, a.until) for a in found] == [
         ("n2", "b2", "now", "recip1", until),
         ("n2", "b2", "no", "recip1", until),
     ]
@@ -302,10 +309,10 @@ def test_an_agent_that_its_user_may_not_run_says_so(rig: AlertRunnerRig):
 @needs_root
 def test_whose_rights_an_agent_gets():
     with pytest.raises(NoUser, match="there is no user not-a-user"):
-        account_of("not-a-user")
-    assert account_of("root") is None
-    nobody = account_of("nobody")
-    assert nobody is not None and f"--reuid={pwd.getpwnam('nobody').pw_uid}" in as_user(nobody)
+        look_up_account("not-a-user")
+    assert look_up_account("root") is None
+    nobody = look_up_account("nobody")
+    assert nobody is not None and f"--reuid={pwd.getpwnam('nobody').pw_uid}" in setpriv_argv(nobody)
 
 
 @needs_root

@@ -26,7 +26,7 @@ class Witness:
 def test_a_witness_whose_token_comes_late_is_written_to_without_being_asked(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(arbiter_client, "OPEN_AGAIN_SECONDS", 0.01)
+    monkeypatch.setattr(arbiter_client, "OPEN_RETRY_SECONDS", 0.01)
     token = tmp_path / "token"
     tried: list[bool] = []
 
@@ -41,7 +41,7 @@ def test_a_witness_whose_token_comes_late_is_written_to_without_being_asked(
         one = arbiter_client.ArbiterClient(
             (arbiter("witness"), arbiter("lock")), lambda: surroundings(tmp_path), posted.append, open_
         )
-        one.begin()
+        one.start()
         await come(lambda: len(tried) >= 2)
         token.touch()
         await come(lambda: tried[-1])

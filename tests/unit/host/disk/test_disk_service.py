@@ -89,7 +89,7 @@ class House:
         self.keys = disk_keys(place / "authkey")
         with open(place / "disk", "wb") as file:
             file.truncate(DISK_BYTES)
-        disk_setup.make_disk(place / "disk", "c", (1, 2), self.keys, pause=lambda _: None)
+        disk_setup.create_disk(place / "disk", "c", (1, 2), self.keys, sleep=lambda _: None)
         monkeypatch.setattr("quorate.host.disk.service.end_node", self.end_node)
         monkeypatch.setattr("quorate.host.disk.service.COMMAND_MS", 100)
         self.is_over = threading.Event()
@@ -103,7 +103,7 @@ class House:
 
     def write_keys(self, *keys: authkey.AuthKey) -> None:
         scratch = self.place / "authkey.new"
-        scratch.write_text(authkey.render(keys))
+        scratch.write_text(authkey.format_key_file(keys))
         scratch.chmod(0o600)
         os.replace(scratch, self.place / "authkey")
 
@@ -306,7 +306,7 @@ def test_who_hangs_up_while_a_newer_question_takes_the_place_of_its_own(
 ) -> None:
     service = house.make("n1")
     while service.machine is None:
-        service.turn()
+        service.run_once()
     with (
         socket.socket(socket.AF_UNIX) as newer,
         socket.socket(socket.AF_UNIX) as older,
@@ -315,13 +315,13 @@ def test_who_hangs_up_while_a_newer_question_takes_the_place_of_its_own(
         hanging.setattr(DiskThread, "put", lambda *_: None)
         for client in (newer, older):
             client.connect(str(socket_of(places.places(house.chosen("n1")).run, "qd")))
-            service.turn()
+            service.run_once()
         asked = frames.frame(msgspec.msgpack.encode(question("n1", Operation.LOOK)))
         older.sendall(asked)
-        service.turn()
+        service.run_once()
         older.close()
         newer.sendall(asked)
-        service.turn()  # both are ready, `newer` first
+        service.run_once()  # both are ready, `newer` first
         assert len(service._clients) == 1, "`newer` still waits for its answer"
     service.close()
 
@@ -381,11 +381,11 @@ def test_another_path_to_the_same_disk_makes_no_second_writer(house: House) -> N
     )
     second = house.make("n1", arbiter=other)
     while "has not ended yet" not in second._problem:
-        second.turn()
+        second.run_once()
     assert second.machine is None and house.asked("n1", Operation.RENEW).verdict is Verdict.GRANTED
     house.stop("n1")
     while second.machine is None:
-        second.turn()
+        second.run_once()
     second.close()
     assert first.machine is not None and first.machine.problem == ""
 
@@ -576,20 +576,22 @@ def test_init_refuses_what_is_not_its_own(house: House) -> None:
         file.write(b"a file system" * 1000)
         file.truncate(DISK_BYTES)
     with pytest.raises(DiskError, match="something else has written here.*--force"):
-        disk_setup.make_disk(path, "c", (1,), house.keys)
-    disk_setup.make_disk(path, "other", (1,), house.keys, force=True, pause=lambda _: None)
+        disk_setup.create_disk(path, "c", (1,), house.keys)
+    disk_setup.create_disk(path, "other", (1,), house.keys, force=True, sleep=lambda _: None)
     with pytest.raises(DiskError, match=r"belongs to another cluster \(other\)"):
-        disk_setup.make_disk(path, "c", (1,), house.keys)
+        disk_setup.create_disk(path, "c", (1,), house.keys)
     with open(path, "r+b") as file:
         file.truncate(4096)
     with pytest.raises(DiskError, match="wrong size: 4096 bytes"):
-        disk_setup.make_disk(path, "c", (1,), house.keys, force=True, pause=lambda _: None)
+        disk_setup.create_disk(path, "c", (1,), house.keys, force=True, sleep=lambda _: None)
     with pytest.raises(DiskError, match="there is no such device"):
-        disk_setup.make_disk(house.place / "none", "c", (1,), house.keys)
+        disk_setup.create_disk(house.place / "none", "c", (1,), house.keys)
     house.start("n1")
     house.granted("n1")
     with pytest.raises(DiskError, match="node 1 writes to it; stop quorate there first"):
-        disk_setup.make_disk(house.place / "disk", "c", (1, 2), house.keys, force=True, pause=lambda _: time.sleep(0.5))
+        disk_setup.create_disk(
+            house.place / "disk", "c", (1, 2), house.keys, force=True, sleep=lambda _: time.sleep(0.5)
+        )
 
 
 @pytest.mark.parametrize("at", [64 * 1024, 1020 * 1024])
@@ -602,7 +604,7 @@ def test_init_refuses_a_file_system_that_begins_late(house: House, at: int) -> N
         file.truncate(2 * DISK_BYTES)
     before = path.read_bytes()
     with pytest.raises(DiskError, match=f"something at byte {at}; .*--force"):
-        disk_setup.make_disk(path, "c", (1,), house.keys)
+        disk_setup.create_disk(path, "c", (1,), house.keys)
     assert path.read_bytes() == before
 
 
@@ -610,7 +612,7 @@ def test_init_refuses_what_another_machine_writes_even_with_force(house: House) 
     """Another cluster's disk, whose key is not known here; and a file system that is mounted elsewhere."""
     path = house.place / "other"
     path.write_bytes(bytes(DISK_BYTES))
-    disk_setup.make_disk(path, "other", (1,), (form.derive_key(b"o" * 32),))
+    disk_setup.create_disk(path, "other", (1,), (form.derive_key(b"o" * 32),))
 
     def beat(_: float) -> None:
         with open(path, "r+b") as file:
@@ -618,7 +620,7 @@ def test_init_refuses_what_another_machine_writes_even_with_force(house: House) 
             file.write(b"a beat")
 
     with pytest.raises(DiskError, match="another machine writes to it"):
-        disk_setup.make_disk(path, "c", (1,), house.keys, force=True, pause=beat)
+        disk_setup.create_disk(path, "c", (1,), house.keys, force=True, sleep=beat)
 
 
 def test_a_disk_made_anew_repeats_no_token_and_slots_can_be_added_and_renewed(house: House) -> None:
@@ -626,7 +628,7 @@ def test_a_disk_made_anew_repeats_no_token_and_slots_can_be_added_and_renewed(ho
     first = house.granted("n1").token
     house.stop("n1")
     time.sleep(1.1)  # tokens follow the wall clock's seconds
-    disk_setup.make_disk(house.place / "disk", "c", (1,), house.keys, force=True, pause=lambda _: None)
+    disk_setup.create_disk(house.place / "disk", "c", (1,), house.keys, force=True, sleep=lambda _: None)
     house.start("n2")
     house.until(lambda: "has no slot for n2 (id 2)" in house.log("n2"))
     assert disk_setup.add_slots(house.place / "disk", "c", (1, 2), house.keys) == [2]
@@ -637,7 +639,7 @@ def test_a_disk_made_anew_repeats_no_token_and_slots_can_be_added_and_renewed(ho
         file.write(b"\x01" * 8192)
     house.until(lambda: "the slot of n1 is no block of a quorum disk" in house.asked("n2", Operation.RENEW).detail)
     assert house.asked("n2", Operation.RENEW).verdict is Verdict.SILENT
-    disk_setup.renew_slot(house.place / "disk", "c", 1, house.keys, pause=lambda _: None)
+    disk_setup.reset_slot(house.place / "disk", "c", 1, house.keys, sleep=lambda _: None)
     house.until(lambda: house.asked("n2", Operation.RENEW).verdict is Verdict.GRANTED)
 
 
@@ -692,7 +694,7 @@ def loop_device(tmp_path: Path) -> Iterator[Path]:
 
 def test_a_loop_device_is_made_a_quorum_disk_only_once(loop_device: Path) -> None:
     keys = (form.derive_key(b"s" * 32),)
-    header = disk_setup.make_disk(loop_device, "c", (1, 2), keys)
+    header = disk_setup.create_disk(loop_device, "c", (1, 2), keys)
     assert header.block_bytes == 512
     disk = open_disk(loop_device, "c", keys)
     record = form.Record(node_id=2, boot=form.boot_digest("x"), sequence=5)
@@ -701,7 +703,7 @@ def test_a_loop_device_is_made_a_quorum_disk_only_once(loop_device: Path) -> Non
     assert disk.file.is_device
     disk.file.close()
     with pytest.raises(DiskError, match="already; --force"):
-        disk_setup.make_disk(loop_device, "c", (1, 2), keys, pause=lambda _: None)
+        disk_setup.create_disk(loop_device, "c", (1, 2), keys, sleep=lambda _: None)
 
 
 def test_only_disks_and_files_are_opened(tmp_path: Path) -> None:

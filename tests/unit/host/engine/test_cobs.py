@@ -16,7 +16,7 @@ def test_frames_survive_any_cutting_of_the_stream(payloads: list[bytes], step: i
     decoder = serial.CobsDecoder(1024)
     got = [one for at in range(0, len(stream), step) for one in decoder.feed(stream[at : at + step])]
     assert got == payloads
-    assert decoder.damaged == 0
+    assert decoder.damaged_frames == 0
 
 
 @given(st.sampled_from([253, 254, 255, 508, 509]), st.integers(0, 3))
@@ -45,5 +45,5 @@ def test_noise_without_a_delimiter_does_not_pile_up() -> None:
     decoder = serial.CobsDecoder(128)
     for _ in range(100):
         assert decoder.feed(b"\xff" * 100) == []
-    assert decoder.damaged > 0
+    assert decoder.damaged_frames > 0
     assert decoder.feed(serial.cobs_encode(b"after"))[-1:] == [b"after"]

@@ -22,19 +22,19 @@ from quorate.model.engine import control as engine_control
 from quorate.model.ids import SECOND, NodeId
 from tests import hostile
 
-STATUS = engine_control.KeyStatus(sends=1, accepts=(1,), peers=())
+STATUS = engine_control.KeyStatus(sending_epoch=1, accepted_epochs=(1,), peers=())
 
 
 class Engine:
     """What the engine process would be asked."""
 
-    def manager_asks(self, request: group.EngineRequest) -> None: ...
+    def on_manager_request(self, request: group.EngineRequest) -> None: ...
 
-    def manager_gone(self, cause: str) -> None: ...
+    def on_manager_gone(self, cause: str) -> None: ...
 
-    def manager_back(self) -> None: ...
+    def on_manager_back(self) -> None: ...
 
-    def control(self, request: engine_control.ControlRequest) -> engine_control.ControlAnswer:
+    def on_control_request(self, request: engine_control.ControlRequest) -> engine_control.ControlAnswer:
         return STATUS
 
 
@@ -55,8 +55,8 @@ class Place:
     def turn(self) -> None:
         now = clock.now()
         for descriptor, _ in self.poll.poll(0):
-            self.served.serve(descriptor, now)
-        self.served.settle(now)
+            self.served.on_ready(descriptor, now)
+        self.served.flush_output(now)
 
     def dial(self, user: int) -> socket.socket:
         self.user = user
@@ -155,10 +155,10 @@ def test_who_does_not_end_what_it_begins_is_cut_and_who_waits_for_messages_is_no
     large.send(bytes(30_000))
     place.turn()
     assert b"more than" in (received(large) or b"")  # only the manager sends so much
-    place.served.check(clock.now() + 20 * SECOND)
+    place.served.check_deadlines(clock.now() + 20 * SECOND)
     place.turn()
     assert received(silent) is received(half) is None
-    place.served.check(clock.now() + 31 * SECOND)
+    place.served.check_deadlines(clock.now() + 31 * SECOND)
     place.turn()
     for connection in (silent, half):
         assert b"did not come to its end" in (received(connection) or b"")
@@ -170,5 +170,5 @@ def test_a_manager_may_take_its_time(place: Place) -> None:
     manager.send(frames.frame(group.encode(group.StatusAsked())) + frames.frame(b"x" * 100)[:50])
     place.turn()
     assert place.served.has_manager
-    place.served.check(clock.now() + 31 * SECOND)
+    place.served.check_deadlines(clock.now() + 31 * SECOND)
     assert place.served.has_manager

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.core.corosync.interface import CorosyncFound, Lost, Ring, TotemChanged
+from quorate.core.corosync.interface import CorosyncFound, CorosyncLost, Ring, TotemChanged
 from quorate.host.engine.corosync import CorosyncEngine
 from quorate.host.log import Log
 from quorate.host.sockets import listen
@@ -77,7 +77,7 @@ def test_without_a_manager_those_in_the_ring_are_not_missed(one: One) -> None:
 def test_while_corosync_is_not_here_nobody_is_missed(one: One) -> None:
     one.ring(1, 2)
     one.look()
-    one.engine._machine.handle(Lost(cause="killed"), one.now)
+    one.engine._machine.handle(CorosyncLost(cause="killed"), one.now)
     assert one.look(WAIT) == []
     one.engine._machine.handle(CorosyncFound(), one.now)
     one.ring(1, 2)

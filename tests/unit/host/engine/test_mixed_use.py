@@ -24,7 +24,7 @@ def start(conf: Path, text: str, monkeypatch: pytest.MonkeyPatch) -> str:
     monkeypatch.setenv("COROSYNC_MAIN_CONFIG_FILE", str(conf))
     conf.write_text(text)
     with pytest.raises(PlaceError) as caught:
-        corosync_process.check(SETTINGS)
+        corosync_process.check_configuration(SETTINGS)
     return str(caught.value)
 
 
@@ -56,7 +56,7 @@ def test_a_node_does_not_start_without_file_or_key(tmp_path: Path, monkeypatch: 
     assert "there is no key file" in start(conf, text, monkeypatch)
     conf.unlink()
     with pytest.raises(PlaceError, match="quorate init --engine corosync"):
-        corosync_process.check(SETTINGS)
+        corosync_process.check_configuration(SETTINGS)
 
 
 @pytest.mark.parametrize(
@@ -92,7 +92,7 @@ def test_what_a_running_corosync_cannot_take_waits_for_its_next_start(
     change.join()
     assert (
         change.problem.startswith("Corosync cannot give link ")
-        and "mcastport: 6000" in corosync_process.next_path(conf).read_text()
+        and "mcastport: 6000" in corosync_process.pending_conf_path(conf).read_text()
     )
 
 

@@ -7,7 +7,14 @@ import random
 from hypothesis import given
 from hypothesis import strategies as st
 
-from quorate.host.engine.parts import BYTES_MAX, INCOMPLETE_MAX, LIFE_NS, Assembler, cut, matches_incarnation
+from quorate.host.engine.parts import (
+    BYTES_MAX,
+    INCOMPLETE_MAX,
+    REASSEMBLY_TIMEOUT_NS,
+    Assembler,
+    matches_incarnation,
+    split_packet,
+)
 from quorate.model.engine import wire
 from quorate.simulation.campaigns.group.cluster import engine_configuration
 
@@ -26,7 +33,7 @@ class Receiver:
         self.assembler = Assembler()
 
     def take(self, part: bytes) -> bytes | None:
-        return self.assembler.take(SENDER, part, 0, anything)
+        return self.assembler.add_fragment(SENDER, part, 0, anything)
 
 
 def packet(number: int, size: int, incarnation: int = 7) -> bytes:
@@ -37,7 +44,7 @@ def packet(number: int, size: int, incarnation: int = 7) -> bytes:
 
 
 def test_what_fits_into_a_frame_is_left_as_it_is() -> None:
-    assert cut(packet(1, ROOM), ROOM) == [packet(1, ROOM)]
+    assert split_packet(packet(1, ROOM), ROOM) == [packet(1, ROOM)]
 
 
 @given(
@@ -45,7 +52,7 @@ def test_what_fits_into_a_frame_is_left_as_it_is() -> None:
 )
 def test_packets_come_whole_in_whatever_order_their_parts_come(sizes: list[int], seed: int) -> None:
     sent = [packet(number, size) for number, size in enumerate(sizes, 1)]
-    parts = [part for each in sent for part in cut(each, ROOM)]
+    parts = [part for each in sent for part in split_packet(each, ROOM)]
     assert all(len(part) <= ROOM for part in parts)
     arriving = parts + parts[:3]  # some twice
     random.Random(seed).shuffle(arriving)
@@ -59,7 +66,7 @@ def test_all_packets_that_may_be_under_way_come_whole_where_each_datagram_takes_
         packet(number, wire.PACKET_BYTES_MAX)
         for number in range(1, 2 + window.window_bytes // window.fragment_large_bytes)
     ]
-    arriving = [part for each in sent for part in cut(each, ROOM)]
+    arriving = [part for each in sent for part in split_packet(each, ROOM)]
     random.Random(1).shuffle(arriving)
     assembler = Receiver()
     assert set(filter(None, map(assembler.take, arriving))) == set(sent)
@@ -67,15 +74,15 @@ def test_all_packets_that_may_be_under_way_come_whole_where_each_datagram_takes_
 
 def test_a_packet_with_a_lost_part_is_lost_alone() -> None:
     assembler = Receiver()
-    broken, whole = cut(packet(1, 8000), ROOM), cut(packet(2, 8000), ROOM)
+    broken, whole = split_packet(packet(1, 8000), ROOM), split_packet(packet(2, 8000), ROOM)
     assert [assembler.take(part) for part in broken[1:]] == [None] * (len(broken) - 1)
     assert [assembler.take(part) for part in whole][-1] == packet(2, 8000)
 
 
 def test_what_a_peer_left_incomplete_does_not_spoil_packets_of_its_next_run() -> None:
     assembler = Receiver()
-    assert [assembler.take(part) for part in cut(packet(1, 8000), ROOM)[1:]] == [None] * 5
-    assert [assembler.take(part) for part in cut(packet(1, 8000, incarnation=8), ROOM)] == [None] * 5 + [
+    assert [assembler.take(part) for part in split_packet(packet(1, 8000), ROOM)[1:]] == [None] * 5
+    assert [assembler.take(part) for part in split_packet(packet(1, 8000, incarnation=8), ROOM)] == [None] * 5 + [
         packet(1, 8000, incarnation=8)
     ]
 
@@ -88,12 +95,17 @@ def test_it_is_asked_once_whether_a_packet_may_come() -> None:
         asked.append((run, sequence))
         return matches_incarnation(incarnation, run)
 
-    assert [assembler.take(SENDER, part, 0, may_come) for part in cut(packet(5, 8000, incarnation), ROOM)][-1]
+    assert [
+        assembler.add_fragment(SENDER, part, 0, may_come) for part in split_packet(packet(5, 8000, incarnation), ROOM)
+    ][-1]
     assert asked == [(0x9ABC, 5)]
-    assert not any(assembler.take(SENDER, part, 0, may_come) for part in cut(packet(6, 8000, incarnation + 1), ROOM))
+    assert not any(
+        assembler.add_fragment(SENDER, part, 0, may_come)
+        for part in split_packet(packet(6, 8000, incarnation + 1), ROOM)
+    )
     for garbage in (b"P", b"P\x00\x01abcdefgh", b"P\x05\x05abcdefghx", b"P\x20\xffabcdefghx", b"P\x00\x00abcdefghx"):
-        assert assembler.take(SENDER, garbage, 0, anything) is None
-    assert assembler.held == 0
+        assert assembler.add_fragment(SENDER, garbage, 0, anything) is None
+    assert assembler.buffered_bytes == 0
 
 
 def test_parts_of_nothing_take_little_room_for_a_short_time() -> None:
@@ -102,19 +114,19 @@ def test_parts_of_nothing_take_little_room_for_a_short_time() -> None:
         for number in range(2 * INCOMPLETE_MAX):
             for place in range(15):
                 part = b"P" + bytes((place, 16)) + number.to_bytes(8, "big") + bytes(ROOM - 11)
-                assert assembler.take((0, sender), part, 0, anything) is None
-    assert BYTES_MAX - 16 * ROOM < assembler.held <= BYTES_MAX
-    parts = cut(packet(3, 8000), ROOM)
-    assert [assembler.take((1, 1), part, 1, anything) for part in parts][-1] == packet(3, 8000), (
+                assert assembler.add_fragment((0, sender), part, 0, anything) is None
+    assert BYTES_MAX - 16 * ROOM < assembler.buffered_bytes <= BYTES_MAX
+    parts = split_packet(packet(3, 8000), ROOM)
+    assert [assembler.add_fragment((1, 1), part, 1, anything) for part in parts][-1] == packet(3, 8000), (
         "another sender has room all the same"
     )
-    assembler.expire(LIFE_NS + 1)
-    assert assembler.held == 0 and not assembler._senders
+    assembler.expire(REASSEMBLY_TIMEOUT_NS + 1)
+    assert assembler.buffered_bytes == 0 and not assembler._senders
 
 
 def test_nobody_can_put_another_part_in_the_place_of_one_that_has_come() -> None:
     assembler = Receiver()
-    first, *others = cut(packet(3, 8000), ROOM)
+    first, *others = split_packet(packet(3, 8000), ROOM)
     assert assembler.take(first) is None
     assert assembler.take(first[:-1] + b"x") is None and assembler.take(first[:2] + b"\x0a" + first[3:]) is None
     assert [assembler.take(part) for part in others][-1] == packet(3, 8000)

@@ -6,7 +6,7 @@ import pytest
 
 from quorate.cli.key import format_status
 from quorate.host.engine.rotation import REMINDER_NS, Rotation
-from quorate.host.engine.seal import Seal, SealBroken
+from quorate.host.engine.seal import DecryptionError, PacketCipher
 from quorate.model.engine import wire
 from quorate.model.files import authkey
 from quorate.model.ids import SECOND
@@ -25,12 +25,12 @@ def fresh(*epochs: int) -> Rotation:
 def test_the_older_is_sent_with_until_all_have_been_seen_to_hold_the_newer() -> None:
     rotation = fresh(1)
     assert not rotation.is_in_progress and rotation.reload((2, 1), UP, 0) == ""
-    assert (rotation.sends, rotation.accepts, rotation.wants_probe) == (1, (2, 1), True)
+    assert (rotation.send_epoch, rotation.accepted_epochs, rotation.wants_probe) == (1, (2, 1), True)
     rotation.on_packet(2, 102, 2, True)
-    assert rotation.tick(UP, SECOND) == [] and rotation.sends == 1
+    assert rotation.tick(UP, SECOND) == [] and rotation.send_epoch == 1
     rotation.on_packet(3, 103, 2, True)
     (told,) = rotation.tick(UP, 2 * SECOND)
-    assert told.code == "key-sends" and rotation.sends == 2 and not rotation.wants_probe
+    assert told.code == "key-sends" and rotation.send_epoch == 2 and not rotation.wants_probe
 
 
 def test_who_has_not_got_it_is_named_once_a_minute() -> None:
@@ -44,8 +44,8 @@ def test_who_has_not_got_it_is_named_once_a_minute() -> None:
 def test_a_peer_that_is_away_holds_the_change_up_until_it_is_finished_by_hand() -> None:
     rotation = fresh(2, 1)
     rotation.on_packet(2, 102, 2, True)
-    assert rotation.tick((2,), SECOND) == [] and rotation.sends == 1
-    assert rotation.reload((2,), (2,), SECOND) == "" and rotation.sends == 2
+    assert rotation.tick((2,), SECOND) == [] and rotation.send_epoch == 1
+    assert rotation.reload((2,), (2,), SECOND) == "" and rotation.send_epoch == 2
 
 
 def test_who_comes_late_to_a_change_that_others_have_finished_follows_them() -> None:
@@ -53,34 +53,36 @@ def test_who_comes_late_to_a_change_that_others_have_finished_follows_them() -> 
     rotation = Rotation(PEERS, (2, 1))
     rotation.on_packet(2, 102, 2, False)
     (told,) = rotation.tick((2,), SECOND)
-    assert told.code == "key-sends" and rotation.sends == 2
+    assert told.code == "key-sends" and rotation.send_epoch == 2
 
 
 def test_who_does_not_use_the_newer_key_is_known_at_each_stage() -> None:
     rotation = fresh(1)
-    assert rotation.behind(UP) == ()
+    assert rotation.lagging_peers(UP) == ()
     rotation.reload((2, 1), UP, 0)
     rotation.on_packet(3, 103, 2, True)
-    assert rotation.behind(UP) == (2,) and rotation.behind(()) == (2,)  # away, it needs the file all the same
+    assert rotation.lagging_peers(UP) == (2,) and rotation.lagging_peers(()) == (
+        2,
+    )  # away, it needs the file all the same
     rotation.on_packet(2, 102, 2, True)
     rotation.tick(UP, SECOND)
     rotation.on_packet(2, 102, 2, False)
-    assert rotation.behind(UP) == (3,) and rotation.behind((2,)) == ()
+    assert rotation.lagging_peers(UP) == (3,) and rotation.lagging_peers((2,)) == ()
     rotation.on_packet(3, 103, 2, False)
-    assert rotation.behind(UP) == ()
+    assert rotation.lagging_peers(UP) == ()
 
 
 def test_the_end_waits_for_those_who_still_send_with_the_older() -> None:
     rotation = fresh(2, 1)
     for peer in PEERS:
         rotation.on_packet(peer, 100 + peer, 2, True)
-    assert rotation.reload((2,), UP, 0) == "" and rotation.accepts == (2, 1)
+    assert rotation.reload((2,), UP, 0) == "" and rotation.accepted_epochs == (2, 1)
     rotation.on_packet(2, 102, 2, False)
     (told,) = rotation.tick(UP, REMINDER_NS)
     assert told.code == "key-old" and told.fields == {"epoch": "1", "nodes": "n3"}
     rotation.on_packet(3, 103, 2, False)
     (told,) = rotation.tick(UP, REMINDER_NS + SECOND)
-    assert told.code == "key-dropped" and rotation.accepts == (2,) and not rotation.is_in_progress
+    assert told.code == "key-dropped" and rotation.accepted_epochs == (2,) and not rotation.is_in_progress
 
 
 def test_after_the_end_nobody_is_told_to_end_it_again() -> None:
@@ -112,14 +114,14 @@ def test_a_file_that_would_part_the_nodes_is_refused(
     running: tuple[int, ...], found: tuple[int, ...], said: str
 ) -> None:
     rotation = fresh(*running)
-    before = (rotation.sends, rotation.accepts)
+    before = (rotation.send_epoch, rotation.accepted_epochs)
     assert said in rotation.reload(found, UP, 0)
-    assert (rotation.sends, rotation.accepts) == before
+    assert (rotation.send_epoch, rotation.accepted_epochs) == before
 
 
 def test_who_hears_nobody_takes_any_file() -> None:
     rotation = Rotation(PEERS, (1,))
-    assert rotation.reload((2,), (), 0) == "" and (rotation.sends, rotation.accepts) == (2, (2,))
+    assert rotation.reload((2,), (), 0) == "" and (rotation.send_epoch, rotation.accepted_epochs) == (2, (2,))
 
 
 def test_nobody_goes_back() -> None:
@@ -127,18 +129,18 @@ def test_nobody_goes_back() -> None:
     for peer in PEERS:
         rotation.on_packet(peer, 100 + peer, 2, True)
     rotation.tick(UP, 0)
-    assert "lacks epoch 2" in rotation.reload((1,), UP, 0) and rotation.sends == 2
+    assert "lacks epoch 2" in rotation.reload((1,), UP, 0) and rotation.send_epoch == 2
     rotation.on_packet(2, 102, 2, False)
-    assert rotation.is_past(2, 102, 1) and not rotation.is_past(2, 102, 2)
-    assert not rotation.is_past(2, 555, 1), "another run begins anew"
-    assert not rotation.is_past(3, 103, 1)
+    assert rotation.is_superseded(2, 102, 1) and not rotation.is_superseded(2, 102, 2)
+    assert not rotation.is_superseded(2, 555, 1), "another run begins anew"
+    assert not rotation.is_superseded(3, 103, 1)
 
 
 def test_a_change_may_be_given_up_while_nobody_sends_with_the_newer() -> None:
     rotation = fresh(2, 1)
-    assert rotation.reload((1,), UP, 0) == "" and rotation.sends == 1
+    assert rotation.reload((1,), UP, 0) == "" and rotation.send_epoch == 1
     (told,) = rotation.tick(UP, 0)
-    assert told.code == "key-dropped" and rotation.accepts == (1,)
+    assert told.code == "key-dropped" and rotation.accepted_epochs == (1,)
 
 
 def test_a_restarted_peer_is_seen_anew() -> None:
@@ -146,7 +148,7 @@ def test_a_restarted_peer_is_seen_anew() -> None:
     for peer in PEERS:
         rotation.on_packet(peer, 100 + peer, 2, True)
     rotation.on_packet(3, 900, 1, False)
-    assert rotation.tick(UP, 0) == [] and rotation.sends == 1
+    assert rotation.tick(UP, 0) == [] and rotation.send_epoch == 1
     lines = format_status(rotation.status(UP))
     assert lines[0] == "this node sends with epoch 1 and accepts 2 and 1"
     assert "n3 sends with epoch 1; epoch 2 has not been seen on it" in lines and "copy the key file" in lines[-1]
@@ -156,22 +158,22 @@ def test_epochs_go_round() -> None:
     assert authkey.next_epoch(255) == 1 and authkey.is_newer(1, 255) and not authkey.is_newer(255, 1)
     assert authkey.is_newer(2, 1) and not authkey.is_newer(1, 1)
     keys = [authkey.AuthKey(epoch=epoch, secret=bytes([epoch]) * 32) for epoch in (255, 1)]
-    assert [key.epoch for key in authkey.parse(authkey.render(keys), "f")] == [1, 255]
+    assert [key.epoch for key in authkey.parse(authkey.format_key_file(keys), "f")] == [1, 255]
 
 
 OLD, NEW = (authkey.AuthKey(epoch=epoch, secret=bytes([epoch]) * 32) for epoch in (1, 2))
 
 
-def opened(seal: Seal, datagram: bytes) -> bytes:
+def opened(seal: PacketCipher, datagram: bytes) -> bytes:
     return seal.open(wire.unpack_header(datagram), datagram, 0)
 
 
 def test_sequences_go_on_across_keys_so_one_window_covers_both() -> None:
-    sender, receiver = Seal((OLD,), "c", 1, 7), Seal((NEW, OLD), "c", 2, 8)
+    sender, receiver = PacketCipher((OLD,), "c", 1, 7), PacketCipher((NEW, OLD), "c", 2, 8)
     first = sender.seal(0, b"first")
-    sender.accept((NEW, OLD), (2, 1))
+    sender.set_accepted_epochs((NEW, OLD), (2, 1))
     probe = sender.seal(0, b"probe", epoch=2)
-    sender.send_with(2)
+    sender.set_send_epoch(2)
     second = sender.seal(0, b"second")
     headers = [wire.unpack_header(each) for each in (first, probe, second)]
     assert [header.sequence for header in headers] == [1, 2, 3] and [header.key_epoch for header in headers] == [
@@ -183,31 +185,31 @@ def test_sequences_go_on_across_keys_so_one_window_covers_both() -> None:
 
 
 def test_a_dropped_key_opens_nothing_even_of_an_admitted_run() -> None:
-    sender, receiver = Seal((OLD,), "c", 1, 7), Seal((NEW, OLD), "c", 2, 8)
+    sender, receiver = PacketCipher((OLD,), "c", 1, 7), PacketCipher((NEW, OLD), "c", 2, 8)
     old = sender.seal(0, b"x")
     assert opened(receiver, old) == b"x"
     receiver.admit(wire.unpack_header(old))
-    receiver.accept((), (2,))
-    with pytest.raises(SealBroken) as caught:
+    receiver.set_accepted_epochs((), (2,))
+    with pytest.raises(DecryptionError) as caught:
         opened(receiver, old)
     assert caught.value.code == "key-epoch" and receiver.secrets == {2: NEW.secret}
 
 
 def test_an_admitted_run_keeps_its_place_under_its_new_key() -> None:
-    sender, receiver = Seal((NEW, OLD), "c", 1, 7), Seal((NEW, OLD), "c", 2, 8)
-    sender.send_with(1)
+    sender, receiver = PacketCipher((NEW, OLD), "c", 1, 7), PacketCipher((NEW, OLD), "c", 2, 8)
+    sender.set_send_epoch(1)
     first = sender.seal(0, b"x")
     opened(receiver, first)
     receiver.admit(wire.unpack_header(first))
-    sender.send_with(2)
+    sender.set_send_epoch(2)
     opened(receiver, sender.seal(0, b"y"))
-    strangers = Seal((NEW,), "c", 3, 1)
+    strangers = PacketCipher((NEW,), "c", 3, 1)
     for incarnation in range(100):  # a flood of invented runs
-        strangers = Seal((NEW,), "c", 3, incarnation + 1)
+        strangers = PacketCipher((NEW,), "c", 3, incarnation + 1)
         opened(receiver, strangers.seal(0, b"z"))
     for _ in range(200):
         try:
-            opened(receiver, Seal((NEW,), "c", 3, 1000 + _).seal(0, b"z"))
-        except SealBroken:
+            opened(receiver, PacketCipher((NEW,), "c", 3, 1000 + _).seal(0, b"z"))
+        except DecryptionError:
             break
     assert opened(receiver, sender.seal(0, b"still")) == b"still"

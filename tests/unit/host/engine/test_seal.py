@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.host.engine.seal import Seal, SealBroken
+from quorate.host.engine.seal import DecryptionError, PacketCipher
 from quorate.model.engine import wire
 from quorate.model.files.authkey import AuthKey
 from quorate.model.ids import SECOND
@@ -14,16 +14,16 @@ OTHER = AuthKey(epoch=1, secret=bytes(32))
 NEXT = AuthKey(epoch=2, secret=b"n" * 32)
 
 
-def seal(keys: tuple[AuthKey, ...] = (KEY,), cluster: str = "c", node: int = 1, incarnation: int = 7) -> Seal:
-    return Seal(keys, cluster, node, incarnation)
+def seal(keys: tuple[AuthKey, ...] = (KEY,), cluster: str = "c", node: int = 1, incarnation: int = 7) -> PacketCipher:
+    return PacketCipher(keys, cluster, node, incarnation)
 
 
-def opened(by: Seal, datagram: bytes, now: int = 0) -> bytes:
+def opened(by: PacketCipher, datagram: bytes, now: int = 0) -> bytes:
     return by.open(wire.unpack_header(datagram), datagram, now)
 
 
-def refusal(by: Seal, datagram: bytes, now: int = 0) -> str:
-    with pytest.raises(SealBroken) as caught:
+def refusal(by: PacketCipher, datagram: bytes, now: int = 0) -> str:
+    with pytest.raises(DecryptionError) as caught:
         opened(by, datagram, now)
     return caught.value.code
 
@@ -46,9 +46,9 @@ def test_any_damaged_byte_is_found(position: int) -> None:
     datagram[position] ^= 1
     try:
         header = wire.unpack_header(bytes(datagram))
-    except wire.HeaderFault:
+    except wire.HeaderError:
         return
-    with pytest.raises(SealBroken):
+    with pytest.raises(DecryptionError):
         seal(node=2).open(header, bytes(datagram), 0)
 
 

@@ -19,7 +19,7 @@ from quorate.base import frames
 from quorate.core import effects, events
 from quorate.host.log import Log
 from quorate.host.manager.engine_client import EngineClient
-from quorate.host.manager.scheduler_client import KILLED_INPUTS_MAX, KilledInputs, SchedulerClient
+from quorate.host.manager.scheduler_client import KILLED_INPUTS_MAX, CrashInputStore, SchedulerClient
 from quorate.host.scheduler import worker
 from quorate.host.sockets import listen
 from quorate.model.cib import Cib
@@ -159,10 +159,10 @@ class Scheduling:
 
     def __init__(self, path: Path, limit: float = PATIENCE_SECONDS) -> None:
         """A worker that needs longer is killed; in some tests it is a thread of the test itself."""
-        self.killed = KilledInputs(path.parent / "pengine", self.tell)
+        self.killed = CrashInputStore(path.parent / "pengine", self.tell)
         self.posted: list[events.Event] = []
         self.told: list[tuple[str, str, dict[str, str]]] = []
-        self.client = SchedulerClient(path, self.posted.append, self.tell, limit, keep=self.killed.keep)
+        self.client = SchedulerClient(path, self.posted.append, self.tell, limit, save_input=self.killed.save)
 
     def tell(self, severity: str, code: str, fields: dict[str, str]) -> None:
         self.told.append((severity, code, fields))
@@ -173,7 +173,7 @@ class Scheduling:
 
 def start_worker(path: Path, directory: Path, schedule: worker.Schedule) -> None:
     listener = listen(path)
-    inputs = worker.Inputs(directory / "pengine")
+    inputs = worker.InputArchive(directory / "pengine")
     threading.Thread(
         target=worker.serve, args=(listener, schedule, inputs, Log("n", "s", str(directory / "log"))), daemon=True
     ).start()
@@ -270,18 +270,18 @@ def test_a_worker_that_dies_in_a_run_is_an_error_and_the_next_run_waits_for_a_ne
 
 def test_inputs_are_numbered_round_and_go_on_after_a_restart(tmp_path: Path, monkeypatch) -> None:  # type: ignore[no-untyped-def]
     monkeypatch.setattr(worker, "INPUTS_MAX", 3)
-    inputs = worker.Inputs(tmp_path)
+    inputs = worker.InputArchive(tmp_path)
     for number in range(4):
-        inputs.keep(b"%d" % number)
+        inputs.save(b"%d" % number)
     inputs.wait()
     assert sorted(os.listdir(tmp_path)) == ["pe-input-0.bz2", "pe-input-1.bz2", "pe-input-2.bz2", "pe-input.last"]
-    assert worker.Inputs(tmp_path).name() == str(tmp_path / "pe-input-1.bz2")
+    assert worker.InputArchive(tmp_path).next_file_name() == str(tmp_path / "pe-input-1.bz2")
 
 
 def test_the_last_inputs_that_ended_the_worker_are_kept(tmp_path: Path) -> None:
     told: list[str] = []
-    killed = KilledInputs(tmp_path / "pengine", lambda severity, code, fields: told.append(fields["what"]))
-    names = {killed.keep(b"%d" % number) for number in (*range(KILLED_INPUTS_MAX + 2), 0)}
+    killed = CrashInputStore(tmp_path / "pengine", lambda severity, code, fields: told.append(fields["what"]))
+    names = {killed.save(b"%d" % number) for number in (*range(KILLED_INPUTS_MAX + 2), 0)}
     assert len(names) == KILLED_INPUTS_MAX + 2  # the same input has the same name
     for thread in threading.enumerate():
         if thread.name == "killed-input":
@@ -290,7 +290,7 @@ def test_the_last_inputs_that_ended_the_worker_are_kept(tmp_path: Path) -> None:
     assert 0 < len(files) <= KILLED_INPUTS_MAX and not told
     assert all(each.stat().st_mode & 0o007 == 0 for each in files)
     (tmp_path / "file").touch()
-    KilledInputs(tmp_path / "file", lambda severity, code, fields: told.append(fields["what"]))._write(
+    CrashInputStore(tmp_path / "file", lambda severity, code, fields: told.append(fields["what"]))._write(
         tmp_path / "file" / "x.bz2", b""
     )
     assert told == ["The scheduler's last input"]
@@ -298,15 +298,15 @@ def test_the_last_inputs_that_ended_the_worker_are_kept(tmp_path: Path) -> None:
 
 def test_a_disk_that_hangs_fills_no_memory_with_inputs(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     is_back = threading.Event()
-    monkeypatch.setattr(KilledInputs, "_write", lambda *_: is_back.wait(PATIENCE_SECONDS))
-    killed = KilledInputs(tmp_path, lambda *_: None)
+    monkeypatch.setattr(CrashInputStore, "_write", lambda *_: is_back.wait(PATIENCE_SECONDS))
+    killed = CrashInputStore(tmp_path, lambda *_: None)
     for number in range(10 * KILLED_INPUTS_MAX):
-        killed.keep(b"%d" % number)
+        killed.save(b"%d" % number)
     writers = [thread for thread in threading.enumerate() if thread.name == "killed-input"]
-    assert len(writers) == 1 and len(killed._waiting) <= KILLED_INPUTS_MAX
+    assert len(writers) == 1 and len(killed._unwritten) <= KILLED_INPUTS_MAX
     is_back.set()
     writers[0].join(PATIENCE_SECONDS)
-    assert not killed._waiting
+    assert not killed._unwritten
 
 
 def test_work_and_outcome_survive_the_pipe() -> None:

@@ -214,7 +214,7 @@ def test_timers_fire_in_order_and_cancelled_ones_do_not(tmp_path: Path, monkeypa
 
 @pytest.mark.parametrize(
     ("how", "is_emptied", "code"),
-    [("left", True, daemon.EXIT_LEFT), ("left", False, daemon.EXIT_NOT_EMPTIED), ("exit", False, daemon.EXIT_AGAIN)],
+    [("left", True, daemon.EXIT_LEFT), ("left", False, daemon.EXIT_NOT_DRAINED), ("exit", False, daemon.EXIT_RESTART)],
 )
 def test_the_manager_ends_with_the_code_that_the_supervisor_knows(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, how: str, is_emptied: bool, code: int
@@ -231,7 +231,7 @@ def test_self_fencing_runs_the_configured_command(tmp_path: Path, monkeypatch: p
     async def test(house: House) -> None:
         house.script.replies[events.Started] = [effects.StopNode(how="reboot", cause="no quorum")]
         house.daemon.start(NOTHING_STORED)
-        assert await house.code() == daemon.EXIT_NODE
+        assert await house.code() == daemon.EXIT_SELF_FENCE
         assert (tmp_path / "fenced").read_text() == "reboot\n"
         assert "This node ends itself (reboot): no quorum" in house.log.read_text()
 
@@ -258,8 +258,8 @@ def test_signals_ask_to_stop_cleanly_then_at_once(tmp_path: Path, monkeypatch: p
         house.daemon.start(NOTHING_STORED)
         for count in (1, 2):
             os.kill(os.getpid(), 15)
-            await house.until(lambda n=count: len(house.script.seen(events.StopAsked)) == n)  # type: ignore
-        asked = house.script.seen(events.StopAsked)
+            await house.until(lambda n=count: len(house.script.seen(events.StopRequested)) == n)  # type: ignore
+        asked = house.script.seen(events.StopRequested)
         assert [(event.at_once, event.signal.name) for event in asked] == [(False, "SIGTERM"), (True, "SIGTERM")]
 
     inside(test, tmp_path, monkeypatch)
@@ -365,7 +365,7 @@ def test_many_events_do_not_keep_the_loop_from_its_turns(tmp_path: Path, monkeyp
             handled.append(len(house.script.seen(events.ClientGone)))
         assert {1, 2, 3} <= set(handled)
 
-    monkeypatch.setattr(daemon, "_TURN_NS", 0)
+    monkeypatch.setattr(daemon, "_BATCH_TIME_LIMIT_NS", 0)
     inside(test, tmp_path, monkeypatch)
 
 

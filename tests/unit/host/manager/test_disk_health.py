@@ -9,10 +9,10 @@ from typing import Any
 import pytest
 
 from quorate.core import events
-from quorate.host.manager.disk_health import FROZEN_NS, DiskHealth, DiskProblem, Disks, colour
+from quorate.host.manager.disk_health import FROZEN_NS, DiskChecker, DiskHealth, DiskProblem, health_colour
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
-from quorate.model.mounts import mount_of, on_disks
+from quorate.model.mounts import disk_mounts, mount_of
 
 TABLE = """\
 22 1 254:0 / / rw,relatime - ext4 /dev/vda1 rw,discard
@@ -49,37 +49,37 @@ def machine(tmp_path: Path) -> Machine:
 
 
 @pytest.fixture
-def disks(machine: Machine) -> Disks:
-    return Disks(("/var/lib/quorate",), machine.root)
+def disks(machine: Machine) -> DiskChecker:
+    return DiskChecker(("/var/lib/quorate",), machine.root)
 
 
-def test_a_disk_that_answers_nothing_for_half_a_minute_is_frozen(machine: Machine, disks: Disks) -> None:
+def test_a_disk_that_answers_nothing_for_half_a_minute_is_frozen(machine: Machine, disks: DiskChecker) -> None:
     machine.stat("253:2", waiting=3)
     found = [disks.check(("/srv/db",), second * SECOND) for second in (0, 10, 20, 31)]
-    assert found == [[], [], [], [DiskProblem(place="/srv/db", what="frozen", is_needed=True)]]
+    assert found == [[], [], [], [DiskProblem(mount_point="/srv/db", condition="frozen", is_needed=True)]]
     machine.stat("253:2", answered=11, waiting=3)
     assert disks.check(("/srv/db",), 41 * SECOND) == []
 
 
-def test_a_disk_that_has_much_to_do_is_not(machine: Machine, disks: Disks) -> None:
+def test_a_disk_that_has_much_to_do_is_not(machine: Machine, disks: DiskChecker) -> None:
     for second in range(0, 200, 10):
         machine.stat("254:0", answered=second, waiting=200)
         assert disks.check((), second * SECOND) == []
 
 
-def test_a_suspended_disk_needs_no_requests(machine: Machine, disks: Disks) -> None:
+def test_a_suspended_disk_needs_no_requests(machine: Machine, disks: DiskChecker) -> None:
     machine.stat("253:2", suspended=True)
     assert disks.check((), 0) == []
-    assert disks.check((), FROZEN_NS) == [DiskProblem(place="/srv/db", what="suspended", is_needed=False)]
+    assert disks.check((), FROZEN_NS) == [DiskProblem(mount_point="/srv/db", condition="suspended", is_needed=False)]
 
 
 @pytest.mark.parametrize("told", ["ro,errors=remount-ro", "rw,emergency_ro", "rw,shutdown"])
-def test_a_file_system_that_an_error_has_made_read_only(machine: Machine, disks: Disks, told: str) -> None:
+def test_a_file_system_that_an_error_has_made_read_only(machine: Machine, disks: DiskChecker, told: str) -> None:
     machine.mounts(TABLE.replace("/dev/vda1 rw,discard", f"/dev/vda1 {told}"))
-    assert disks.check((), 0) == [DiskProblem(place="/", what="read-only", is_needed=True)]
+    assert disks.check((), 0) == [DiskProblem(mount_point="/", condition="read-only", is_needed=True)]
 
 
-def test_one_that_an_administrator_has_made_read_only_is_well(machine: Machine, disks: Disks) -> None:
+def test_one_that_an_administrator_has_made_read_only_is_well(machine: Machine, disks: DiskChecker) -> None:
     machine.mounts(
         TABLE.replace("/srv/db rw,relatime - xfs /dev/mapper/db rw", "/srv/db ro,relatime - xfs /dev/mapper/db ro")
     )
@@ -93,21 +93,23 @@ def remounted(*more: str) -> str:
     ) + "".join(more)
 
 
-def test_another_mount_of_what_an_administrator_has_made_read_only(machine: Machine, disks: Disks) -> None:
+def test_another_mount_of_what_an_administrator_has_made_read_only(machine: Machine, disks: DiskChecker) -> None:
     for top in ("/", "/data"):
         machine.mounts(remounted(f"40 22 253:2 {top} /home/db rw,relatime - xfs /dev/mapper/db ro\n"))
         assert disks.check((), 0) == []
 
 
-def test_a_part_that_was_read_only_already_hides_no_error(machine: Machine, disks: Disks) -> None:
+def test_a_part_that_was_read_only_already_hides_no_error(machine: Machine, disks: DiskChecker) -> None:
     """A container has a directory of the disk that it may only read."""
     part = "40 22 254:0 /srv/www /var/lib/container/www ro,relatime - ext4 /dev/vda1 ro,discard\n"
     machine.mounts(TABLE.replace("/dev/vda1 rw,discard", "/dev/vda1 ro,discard") + part)
-    assert disks.check((), 0) == [DiskProblem(place="/", what="read-only", is_needed=True)]
+    assert disks.check((), 0) == [DiskProblem(mount_point="/", condition="read-only", is_needed=True)]
 
 
 @pytest.mark.parametrize("part", ["/@snap /mnt/snap", "/@ /mnt/read"])
-def test_a_mount_that_was_read_only_before_the_error_hides_it_not(machine: Machine, disks: Disks, part: str) -> None:
+def test_a_mount_that_was_read_only_before_the_error_hides_it_not(
+    machine: Machine, disks: DiskChecker, part: str
+) -> None:
     """A subvolume, or the whole once more."""
     later = "41 22 254:0 /@old /mnt/old ro - ext4 /dev/vda1 ro,discard\n"  # somebody looks for what can be saved
     well = TABLE.replace("254:0 / /", "254:0 /@ /") + f"40 22 254:0 {part} ro,relatime - ext4 /dev/vda1 rw,discard\n"
@@ -115,12 +117,12 @@ def test_a_mount_that_was_read_only_before_the_error_hides_it_not(machine: Machi
     assert disks.check((), 0) == []
     for second, more in ((10, ""), (20, ""), (30, later), (40, later)):
         machine.mounts(well.replace("/dev/vda1 rw,discard", "/dev/vda1 ro,discard") + more)
-        assert disks.check((), second * SECOND) == [DiskProblem(place="/", what="read-only", is_needed=True)]
+        assert disks.check((), second * SECOND) == [DiskProblem(mount_point="/", condition="read-only", is_needed=True)]
     machine.mounts(well)
     assert disks.check((), 50 * SECOND) == []
 
 
-def test_an_administrators_remount_beside_a_mount_that_was_read_only(machine: Machine, disks: Disks) -> None:
+def test_an_administrators_remount_beside_a_mount_that_was_read_only(machine: Machine, disks: DiskChecker) -> None:
     more = (
         "40 22 253:2 /@snap /mnt/snap ro - xfs /dev/mapper/db {0}\n41 22 253:2 / /home/db rw - xfs /dev/mapper/db {0}\n"
     )
@@ -131,16 +133,16 @@ def test_an_administrators_remount_beside_a_mount_that_was_read_only(machine: Ma
 
 
 def test_a_machine_that_tells_nothing(tmp_path: Path) -> None:
-    assert Disks((), tmp_path).check((), 0) == []
+    assert DiskChecker((), tmp_path).check((), 0) == []
     Machine(tmp_path).stat("254:0")
     (tmp_path / "sys/dev/block/254:0/stat").write_text("?")
-    assert Disks((), tmp_path).check((), 0) == []
+    assert DiskChecker((), tmp_path).check((), 0) == []
 
 
 def test_places_with_blanks_and_what_holds_a_path() -> None:
-    mounts = list(on_disks(TABLE))
-    assert [each.place for each in mounts] == ["/", "/srv/db", "/mnt/back up", "/mnt/archive"]
-    assert [found.place for path in ("/srv/db/x", "/srv/dbx", "/") if (found := mount_of(mounts, path))] == [
+    mounts = list(disk_mounts(TABLE))
+    assert [each.mount_point for each in mounts] == ["/", "/srv/db", "/mnt/back up", "/mnt/archive"]
+    assert [found.mount_point for path in ("/srv/db/x", "/srv/dbx", "/") if (found := mount_of(mounts, path))] == [
         "/srv/db",
         "/",
         "/",
@@ -148,8 +150,10 @@ def test_places_with_blanks_and_what_holds_a_path() -> None:
 
 
 def test_only_disks_that_are_needed_make_a_node_red() -> None:
-    spare, needed = (DiskProblem(place="/", what="frozen", is_needed=is_needed) for is_needed in (False, True))
-    assert [colour([]), colour([spare]), colour([spare, needed])] == [None, "yellow", "red"]
+    spare, needed = (
+        DiskProblem(mount_point="/", condition="frozen", is_needed=is_needed) for is_needed in (False, True)
+    )
+    assert [health_colour([]), health_colour([spare]), health_colour([spare, needed])] == [None, "yellow", "red"]
 
 
 class Turns:
@@ -160,7 +164,7 @@ class Turns:
         pass
 
 
-def test_the_cluster_and_the_log_hear_of_it_once(disks: Disks) -> None:
+def test_the_cluster_and_the_log_hear_of_it_once(disks: DiskChecker) -> None:
     posted: list[str | None] = []
     logged: list[tuple[str, str]] = []
 
@@ -170,7 +174,7 @@ def test_the_cluster_and_the_log_hear_of_it_once(disks: Disks) -> None:
         posted.append(event.request.value)
 
     look = DiskHealth(Turns(), disks, dict, post, lambda severity, code, fields: logged.append((code, fields["place"])))
-    trouble = [DiskProblem(place="/srv/db", what="frozen", is_needed=True)]
+    trouble = [DiskProblem(mount_point="/srv/db", condition="frozen", is_needed=True)]
     for found in ([], trouble, trouble, []):
         look.on_result(found)
     assert posted == [None, "red", None]

@@ -5,9 +5,9 @@ import asyncio
 from quorate.core import effects, events
 from quorate.host import kept_settings, places
 from quorate.host.manager import settings_follower
-from quorate.host.wanted_engine import NAME
+from quorate.host.wanted_engine import FILE_NAME
 from quorate.model.settings.agreed import Agreed
-from quorate.model.settings.changes import options_set
+from quorate.model.settings.changes import set_options
 from tests.waiting import PATIENCE_SECONDS
 
 TEXT = 'cluster = "web"\nnode = "n1"\nstate_dir = "{0}"\nrun_dir = "{0}/run"\n[[nodes]]\nname = "n1"\nid = 1\n'
@@ -30,7 +30,7 @@ def test_only_what_a_person_has_written_is_a_proposal(tmp_path, monkeypatch):
         )
         async with asyncio.timeout(PATIENCE_SECONDS):
             for ms in range(2000, 2040):  # looks fall between the writing of the file and the next settings
-                made.store(options_set(first, {"token_ms": str(ms)}))
+                made.store(set_options(first, {"token_ms": str(ms)}))
                 assert await worked.get() == ms
                 await asyncio.sleep(0.005)
             assert told == []
@@ -79,23 +79,23 @@ def test_an_engine_is_changed_when_the_disk_has_what_a_next_start_must_know(tmp_
         made = settings_follower.SettingsFollower(
             str(config), where, lambda by: None, lambda event: None, lambda *told: problems.append(told)
         )
-        made.switch_engine(effects.SwitchEngine(engine=engine, at=1, between=open_))
+        made.switch_engine(effects.SwitchEngine(engine=engine, at=1, engine_change=open_))
         await made.close()
 
     asyncio.run(switch("corosync", between))
     assert (kept_settings.load_engine_switch(where.state), problems) == (between, [])
-    assert b"corosync" in (where.run / NAME).read_bytes()
+    assert b"corosync" in (where.run / FILE_NAME).read_bytes()
     asyncio.run(switch("corosync", ()))
     assert kept_settings.load_engine_switch(where.state) == ()
-    (where.state / kept_settings.ENGINE_SWITCH).mkdir()  # nothing can be written there
-    (where.run / NAME).unlink()
+    (where.state / kept_settings.ENGINE_SWITCH_FILE).mkdir()  # nothing can be written there
+    (where.run / FILE_NAME).unlink()
     asyncio.run(switch("heartbeat", between))
-    assert [severity for severity, *_ in problems] == ["error"] and not (where.run / NAME).exists()
+    assert [severity for severity, *_ in problems] == ["error"] and not (where.run / FILE_NAME).exists()
 
 
 def test_damaged_words_about_engines_count_for_nothing(tmp_path):
     for text in (b"", b"heartbeat", b"heartbeat heartbeat", b"\xff\x00 corosync"):
-        (tmp_path / kept_settings.ENGINE_SWITCH).write_bytes(text)
+        (tmp_path / kept_settings.ENGINE_SWITCH_FILE).write_bytes(text)
         assert kept_settings.load_engine_switch(tmp_path) == ()
 
 
@@ -112,12 +112,12 @@ def test_a_change_of_the_engine_stays_open_while_the_disk_lacks_what_was_agreed(
         made = settings_follower.SettingsFollower(
             str(config), where, lambda by: None, lambda event: None, lambda *told: problems.append(told[1])
         )
-        made.switch_engine(effects.SwitchEngine(engine="corosync", at=1, between=between))
+        made.switch_engine(effects.SwitchEngine(engine="corosync", at=1, engine_change=between))
         made.store(Agreed.from_settings(chosen))
         made.switch_engine(effects.SwitchEngine(engine="corosync", at=1))
         await made.close()
 
-    obstacle = where.state / kept_settings.NAME
+    obstacle = where.state / kept_settings.AGREED_FILE
     obstacle.mkdir()
     asyncio.run(agree())
     assert kept_settings.load_engine_switch(where.state) == between and problems[-1] == "settings-not-kept"

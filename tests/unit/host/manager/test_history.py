@@ -15,7 +15,7 @@ from quorate.model.cib import Cib
 from quorate.model.entries import Position
 from quorate.model.sentences import say
 from quorate.model.state import history as lineages
-from quorate.model.state.history import HistorySnapshot, HistoryStep, Record, Unreadable, frame, records
+from quorate.model.state.history import HistorySnapshot, HistoryStep, Record, Unreadable, encode_frame, read_records
 
 NOW = 1_800_000_000
 
@@ -35,18 +35,18 @@ def stored(number: int, note: str = "") -> bytes:
     if note:
         cib.configuration.set("note", note)
     behind = lineages.with_change((), Position(1, number), "first") if number else ()
-    return cib.serialize() + lineages.format_reaches_comment(behind)
+    return cib.serialize() + lineages.format_lineages_comment(behind)
 
 
 def kept(directory: Path) -> list[Record | Unreadable]:
-    return [record for path in sorted(directory.iterdir()) for record in records(path.read_bytes())]
+    return [record for path in sorted(directory.iterdir()) for record in read_records(path.read_bytes())]
 
 
 def test_changes_follow_a_whole_configuration_without_status(tmp_path: Path) -> None:
     book = History(tmp_path / "history")
-    book.keep_changes([(Position(1, 1), change(1))])  # nothing that it could follow from
-    book.keep_state(Position(1, 1), stored(1), b"", "", NOW)
-    book.keep_changes([(Position(1, 2), change(2)), (Position(1, 3), change(3))])
+    book.add_changes([(Position(1, 1), change(1))])  # nothing that it could follow from
+    book.add_snapshot(Position(1, 1), stored(1), b"", "", NOW)
+    book.add_changes([(Position(1, 2), change(2)), (Position(1, 3), change(3))])
     whole, *steps = kept(tmp_path / "history")
     assert isinstance(whole, HistorySnapshot) and b"status" not in whole.document and b"dc-uuid" not in whole.document
     assert [step.position.index for step in steps if isinstance(step, HistoryStep)] == [2, 3]
@@ -57,14 +57,14 @@ def test_changes_follow_a_whole_configuration_without_status(tmp_path: Path) -> 
 @pytest.mark.parametrize("known", [0, 3])
 def test_a_manager_that_starts_again_and_again_adds_nothing(tmp_path: Path, known: int) -> None:
     for _ in range(3):
-        History(tmp_path).keep_state(Position(1, known), stored(known), b"", "", NOW)
+        History(tmp_path).add_snapshot(Position(1, known), stored(known), b"", "", NOW)
     assert len(kept(tmp_path)) == 1
 
 
 def test_what_took_the_place_of_a_fork_is_always_kept(tmp_path: Path) -> None:
     book = History(tmp_path)
-    book.keep_state(Position(1, 3), stored(3), b"", "", NOW)
-    book.keep_state(Position(1, 3), stored(3, "another"), b"", "fork-1-3-x", NOW)
+    book.add_snapshot(Position(1, 3), stored(3), b"", "", NOW)
+    book.add_snapshot(Position(1, 3), stored(3, "another"), b"", "fork-1-3-x", NOW)
     *_, last = kept(tmp_path)
     assert isinstance(last, HistorySnapshot) and last.fork == "fork-1-3-x"
 
@@ -76,29 +76,29 @@ def test_it_is_bounded_by_size_and_age_and_the_newest_file_stays(
     monkeypatch.setattr(manager_history, "HISTORY_BYTES_MAX", 3_000)
     book = History(tmp_path)
     for number in range(1, 30):
-        book.keep_state(Position(1, number), stored(number), change(number), "", NOW)
+        book.add_snapshot(Position(1, number), stored(number), change(number), "", NOW)
     sizes = [path.stat().st_size for path in tmp_path.iterdir()]
     assert 2 < len(sizes) < 29 and sum(sizes) < 3_000 + 2 * max(sizes)
     for path in tmp_path.iterdir():
         os.utime(path, (NOW, NOW))
     later = NOW + manager_history.HISTORY_AGE_S_MAX + 1
-    book.keep_state(Position(1, 30), stored(30), change(30), "", later)
+    book.add_snapshot(Position(1, 30), stored(30), change(30), "", later)
     assert len(list(tmp_path.iterdir())) == 2  # the new one, and the one that it follows from
 
 
 def test_a_full_disk_costs_what_came_meanwhile_and_no_more(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     book = History(tmp_path)
-    book.keep_state(Position(1, 1), stored(1), b"", "", NOW)
+    book.add_snapshot(Position(1, 1), stored(1), b"", "", NOW)
 
     def fails(record: Record) -> bytes:
         raise OSError("no space left on device")
 
     with monkeypatch.context() as full:
-        full.setattr(manager_history, "frame", fails)
+        full.setattr(manager_history, "encode_frame", fails)
         with pytest.raises(OSError):
-            book.keep_changes([(Position(1, 2), change(2))])
-    book.keep_changes([(Position(1, 3), change(3))])  # would not follow
-    book.keep_state(Position(1, 4), stored(4), change(4), "", NOW)
+            book.add_changes([(Position(1, 2), change(2))])
+    book.add_changes([(Position(1, 3), change(3))])  # would not follow
+    book.add_snapshot(Position(1, 4), stored(4), change(4), "", NOW)
     assert [record.position.index for record in kept(tmp_path) if not isinstance(record, Unreadable)] == [1, 4]
 
 
@@ -107,11 +107,11 @@ class Later(msgspec.Struct, tag="later"):
 
 
 def test_a_damaged_record_and_one_of_a_later_release_cost_themselves_alone() -> None:
-    steps = [frame(HistoryStep(position=Position(1, number), change=change(number))) for number in (1, 2, 3, 4)]
+    steps = [encode_frame(HistoryStep(position=Position(1, number), change=change(number))) for number in (1, 2, 3, 4)]
     damaged = bytearray(steps[1])
     damaged[-3] ^= 0xFF
-    later = frame(Later(7))  # type: ignore[arg-type]
-    found = list(records(steps[0] + bytes(damaged) + steps[2] + later + steps[3] + steps[0][:-5]))
+    later = encode_frame(Later(7))  # type: ignore[arg-type]
+    found = list(read_records(steps[0] + bytes(damaged) + steps[2] + later + steps[3] + steps[0][:-5]))
     assert [record.position.index if isinstance(record, HistoryStep) else record for record in found] == [
         1,
         Unreadable(say("history.damaged")),
@@ -119,14 +119,14 @@ def test_a_damaged_record_and_one_of_a_later_release_cost_themselves_alone() -> 
         Unreadable(say("history.later-release")),
         4,
     ]
-    assert list(records(b"no history at all")) == [Unreadable(say("history.damaged"))]
+    assert list(read_records(b"no history at all")) == [Unreadable(say("history.damaged"))]
 
 
 def test_what_a_power_cut_left_unfinished_is_cut_off(tmp_path: Path) -> None:
-    History(tmp_path).keep_state(Position(1, 1), stored(1), b"", "", NOW)
+    History(tmp_path).add_snapshot(Position(1, 1), stored(1), b"", "", NOW)
     (path,) = tmp_path.iterdir()
     path.write_bytes(path.read_bytes() + b"\xffQH1 half")
     book = History(tmp_path)
-    book.keep_state(Position(1, 1), stored(1), b"", "", NOW)
-    book.keep_changes([(Position(1, 2), change(2))])
+    book.add_snapshot(Position(1, 1), stored(1), b"", "", NOW)
+    book.add_changes([(Position(1, 2), change(2))])
     assert [type(record) for record in kept(tmp_path)] == [HistorySnapshot, HistoryStep]

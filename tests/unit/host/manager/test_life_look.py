@@ -7,8 +7,8 @@ from collections.abc import Collection
 
 from quorate.core import events as ev
 from quorate.core.manager.engine_restarts import REFUSED
-from quorate.core.manager.signs_of_life import ATTRIBUTE, Sign, decode_signs
-from quorate.host.manager.absent_nodes import PACKETS_NS, REPUBLISH_NS, STEADY_NS, AbsentNodeWatch
+from quorate.core.manager.signs_of_life import ATTRIBUTE, SignOfLife, decode_signs
+from quorate.host.manager.absent_nodes import PACKET_LIFETIME_NS, REPUBLISH_NS, SETTLE_DELAY_NS, AbsentNodeWatch
 from quorate.model.engine import group
 from quorate.model.ids import NodeId, ViewId
 from quorate.model.messages import protocol
@@ -25,7 +25,7 @@ devices = { n1 = "/dev/ttyS0", n2 = "/dev/ttyS0" }
 
 class LifeLookRig:
     def __init__(self) -> None:
-        self.said: list[list[Sign]] = []
+        self.said: list[list[SignOfLife]] = []
         self.answering: set[str] = set()
         self.asked: list[str] = []
         self.now = 10**12
@@ -44,7 +44,7 @@ class LifeLookRig:
     def view(self, *members: int) -> None:
         view = group.View(id=ViewId(1, 1), nodes=members, members=members, transitional=members)
         self.look.on_event(group.ViewChanged(view=view))
-        self.now += STEADY_NS
+        self.now += SETTLE_DELAY_NS
 
     def kinds(self) -> list[tuple[str, str]]:
         """Of what was said last."""
@@ -96,7 +96,7 @@ def test_packets_that_cannot_be_used_tell_whose_they_are_by_their_address_and_fo
     rig.look.on_event(group.Diagnosis(code="wrong-key", peer=None, link=link.name, fields={"source": "10.9.9.9"}))
     rig.look.on_event(group.Diagnosis(code="send-error", peer=NodeId(2), link=link.name, fields={}))
     assert rig.kinds() == [("key", "n2")]
-    rig.now += PACKETS_NS
+    rig.now += PACKET_LIFETIME_NS
     assert rig.kinds() == []
     rig.look.on_event(group.Diagnosis(code=REFUSED, peer=NodeId(2), link=link.name, fields={}))
     rig.look.on_event(group.LinkChanged(peer=NodeId(2), link=link.name, up=True, cause="heard"))

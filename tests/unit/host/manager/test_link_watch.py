@@ -9,7 +9,7 @@ import pytest
 
 from quorate.core.membership.causes import LinkEvidence
 from quorate.host.manager import link_watch
-from quorate.host.manager.link_watch import LinkWatch
+from quorate.host.manager.link_watch import LinkDiagnoser
 from quorate.host.probes import ProbeError, interface, neighbour
 from quorate.model.engine import group
 from quorate.model.ids import SECOND, NodeId
@@ -26,7 +26,7 @@ kind = "serial"
 devices = { n1 = "/dev/ttyS0", n2 = "/dev/ttyS0" }
 """
 )
-SILENT = LinkEvidence(is_heard=False, carrier=True, peer_macs=frozenset(), echo=False)
+SILENT = LinkEvidence(is_heard=False, carrier=True, peer_macs=frozenset(), answers_ping=False)
 
 
 class LinkWatchRig:
@@ -39,7 +39,7 @@ class LinkWatchRig:
         self._waiting: list[asyncio.Future[None]] = []
         settings = Settings.parse(TEXT, "quorate.toml")
         self.now = 10**12
-        self.watch = LinkWatch(
+        self.watch = LinkDiagnoser(
             settings, lambda severity, code, fields: self.told.append((code, fields)), self._sleep, lambda: self.now
         )
 
@@ -118,20 +118,20 @@ def test_one_way_is_looked_at_while_the_engine_says_so_and_told_again_when_it_is
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     async def act(rig: LinkWatchRig) -> None:
-        rig.sight = LinkEvidence(is_heard=True, carrier=True, echo=False)
+        rig.sight = LinkEvidence(is_heard=True, carrier=True, answers_ping=False)
         rig.link(True)
         for _ in range(3):  # the engine's word every ten seconds, a look every minute
             rig.one_way()
             rig.now += 10 * SECOND
         await rig.turn()
         rig.sight = LinkEvidence(
-            is_heard=True, carrier=True, echo=True
+            is_heard=True, carrier=True, answers_ping=True
         )  # mended: nothing is said, and the link was up all the time
         rig.now += 60 * SECOND
         for _ in range(3):
             await rig.turn()
         assert (rig.looks, [code for code, _ in rig.told]) == (1, ["cause-one-way-loss"])
-        rig.sight = LinkEvidence(is_heard=True, carrier=True, echo=False)
+        rig.sight = LinkEvidence(is_heard=True, carrier=True, answers_ping=False)
         rig.one_way()
         await rig.turn()
         rig.now += 30 * SECOND  # mended and broken again, before the next look was due
@@ -159,12 +159,12 @@ def test_an_own_address_used_twice_is_told_once_while_it_lasts(monkeypatch: pyte
     async def macs(address: str, card: str) -> frozenset[str] | None:
         return found if address == "10.0.0.1" else None
 
-    monkeypatch.setattr(link_watch, "_macs", macs)
+    monkeypatch.setattr(link_watch, "_probe_macs", macs)
     monkeypatch.setattr(link_watch, "_nic_of", lambda own: "eth0")
 
     async def act(rig: LinkWatchRig) -> None:
         nonlocal found
-        rig.watch.begin()
+        rig.watch.start()
         for _ in range(3):
             await rig.turn()
             await come(lambda: rig.told)  # the card is looked for in a thread
@@ -183,7 +183,10 @@ def test_an_own_address_used_twice_is_told_once_while_it_lasts(monkeypatch: pyte
 
 def test_a_card_that_goes_while_it_is_asked_ends_a_look_and_not_the_manager() -> None:
     """What a look does not expect reaches the manager's loop, which ends with it."""
-    look = object.__new__(neighbour._Discovery)
-    look._address, look._state = "fe80::1", interface.Interface(name="gone", mac=bytes(6), is_up=True, has_carrier=True)
+    look = object.__new__(neighbour._NeighbourDiscoveryProbe)
+    look._address, look._interface = (
+        "fe80::1",
+        interface.Interface(name="gone", mac=bytes(6), is_up=True, has_carrier=True),
+    )
     with pytest.raises(ProbeError, match="interface gone"):
         look.send()

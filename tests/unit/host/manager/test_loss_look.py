@@ -21,7 +21,7 @@ def said(posted: list[events.Event]) -> list[str | None]:
 
 def look_at(look: LostChangesCheck) -> None:
     """One reading, and what follows from it."""
-    look._next_at = 0
+    look._next_check_at = 0
     look.check(1)
     assert look._reader is not None
     look._reader.join(PATIENCE_SECONDS)
@@ -44,7 +44,7 @@ def test_it_is_told_until_somebody_has_looked(tmp_path: Path) -> None:
     look_at(look)
     assert said(posted) == 2 * ["fork-1-2-ab"]
     del posted[1]
-    note.write_bytes(encode_note(LossNote(at=1, seen_by="root")))
+    note.write_bytes(encode_note(LossNote(at=1, reviewed_by="root")))
     look_at(look)
     assert said(posted) == ["fork-1-2-ab", None]
     look_at(

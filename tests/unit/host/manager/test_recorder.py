@@ -67,7 +67,7 @@ def until(ready: object) -> None:
 
 @pytest.fixture
 def quick(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(recorder, "_EVERY_S", 0.01)
+    monkeypatch.setattr(recorder, "_WRITE_INTERVAL_S", 0.01)
 
 
 def test_all_that_was_heard_stands_behind_a_checkpoint(tmp_path: Path) -> None:
@@ -170,8 +170,8 @@ def test_what_the_node_tells_of_is_flushed(tmp_path: Path, quick: None, monkeypa
 
 def test_a_disk_that_hangs_fills_no_memory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     hangs, gate, write = threading.Event(), threading.Event(), os.write
-    monkeypatch.setattr(recorder, "WAITING_MAX", 50)
-    monkeypatch.setattr(recorder, "_EVERY_S", 0.3)
+    monkeypatch.setattr(recorder, "QUEUED_EVENTS_MAX", 50)
+    monkeypatch.setattr(recorder, "_WRITE_INTERVAL_S", 0.3)
     monkeypatch.setattr(
         recorder.os, "write", lambda *given: (hangs.set(), gate.wait(PATIENCE_SECONDS), write(*given))[2]
     )
@@ -182,7 +182,7 @@ def test_a_disk_that_hangs_fills_no_memory(tmp_path: Path, monkeypatch: pytest.M
     for _ in range(200):
         house.hear(ev.TimerFired(name="node-options"))
     assert [code for _, code, _ in house.told] == ["recording-ended"]
-    assert not house.recorder._waiting
+    assert not house.recorder._queue
     gate.set()
     house.recorder.close()
     assert not house.recorder.guard.is_disabled  # it goes on when the disk has answered

@@ -5,9 +5,9 @@ from __future__ import annotations
 from pathlib import Path
 
 from quorate.host.manager.fencing_record import FencingRecord
-from quorate.host.manager.link_faults import KEPT_MAX, WIRE_NS, LinkFaultsReport, NetworkProblems
+from quorate.host.manager.link_faults import DIAGNOSIS_LIFETIME_NS, PROBLEMS_MAX, LinkFaultsReport, NetworkProblems
 from quorate.model.state import link_faults
-from quorate.model.state.fencings import NAME, FencingAttempts, parse
+from quorate.model.state.fencings import FILE_NAME, FencingAttempts, parse
 
 LINK = {"peer": "n2", "link": "net"}
 
@@ -24,25 +24,25 @@ def test_a_cause_lasts_until_the_link_is_up_and_a_diagnosis_as_long_as_it_is_rep
     assert seen(troubles) == ["cause-no-answer", "wire-wrong-key"]
     assert "quorate key reload" in troubles.current(0)[1].text and troubles.current(0)[1].at == 7
     troubles.on_report("cause-blocked", {**LINK, "address": "a", "own": "b", "port": "1"}, 5, 8)
-    assert seen(troubles, WIRE_NS + 1) == ["cause-blocked"]
+    assert seen(troubles, DIAGNOSIS_LIFETIME_NS + 1) == ["cause-blocked"]
     troubles.on_report("link-up", LINK, 9, 9)
-    assert seen(troubles, WIRE_NS + 1) == []
+    assert seen(troubles, DIAGNOSIS_LIFETIME_NS + 1) == []
 
 
 def test_an_address_used_twice_lasts_until_it_is_single() -> None:
     troubles = NetworkProblems()
     troubles.on_report("cause-own-address-twice", {"link": "net", "own": "a", "macs": "m"}, 0, 0)
     troubles.on_report("link-up", LINK, 0, 0)
-    assert seen(troubles, 2 * WIRE_NS) == ["cause-own-address-twice"]
+    assert seen(troubles, 2 * DIAGNOSIS_LIFETIME_NS) == ["cause-own-address-twice"]
     troubles.on_report("address-single", {"link": "net", "own": "a"}, 0, 0)
     assert seen(troubles) == []
 
 
 def test_there_is_a_bound() -> None:
     troubles = NetworkProblems()
-    for number in range(2 * KEPT_MAX):
+    for number in range(2 * PROBLEMS_MAX):
         troubles.on_report("wire-garbage", {"link": f"l{number}"}, 0, 0)
-    assert len(troubles.current(0)) == KEPT_MAX
+    assert len(troubles.current(0)) == PROBLEMS_MAX
 
 
 def test_fencings_are_kept_with_the_last_success_and_the_last_failure(tmp_path: Path) -> None:
@@ -56,19 +56,21 @@ def test_fencings_are_kept_with_the_last_success_and_the_last_failure(tmp_path: 
     heard("fenced", 40, device="watchdog")
     heard("fenced", 50, action="on")
     heard("link-up", 60)
-    kept = parse((tmp_path / NAME).read_bytes())
-    assert kept == {"n2": FencingAttempts(worked_at=10, device="power", took_s=3, failed_at=20, reason="no route")}
-    (tmp_path / NAME).write_bytes(b"rubbish")
+    kept = parse((tmp_path / FILE_NAME).read_bytes())
+    assert kept == {"n2": FencingAttempts(succeeded_at=10, device="power", took_s=3, failed_at=20, reason="no route")}
+    (tmp_path / FILE_NAME).write_bytes(b"rubbish")
     heard("fenced", 70)
-    assert parse((tmp_path / NAME).read_bytes()) == {"n2": FencingAttempts(worked_at=70, device="power", took_s=3)}
+    assert parse((tmp_path / FILE_NAME).read_bytes()) == {
+        "n2": FencingAttempts(succeeded_at=70, device="power", took_s=3)
+    }
 
 
 def test_a_new_manager_withdraws_the_faults_of_the_former_only_when_the_engine_has_not_repeated_them() -> None:
     posted = []
     report = LinkFaultsReport(NetworkProblems(), posted.append, 0)
-    report.check(WIRE_NS - 1)
+    report.check(DIAGNOSIS_LIFETIME_NS - 1)
     assert not posted
-    report.check(WIRE_NS)
+    report.check(DIAGNOSIS_LIFETIME_NS)
     assert [event.request.value for event in posted] == [None]
 
 

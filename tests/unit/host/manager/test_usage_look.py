@@ -13,9 +13,9 @@ import pytest
 
 from quorate.core import events
 from quorate.host import clock
-from quorate.host.manager.own_attributes import HOUR_NS, Peak, UsageLook
+from quorate.host.manager.own_attributes import HOUR_NS, DailyPeak, UsageMonitor
 from quorate.host.services import usage
-from quorate.host.services.usage import ServiceLocation, Usage, machine_memory, usage_of
+from quorate.host.services.usage import ServiceLocation, Usage, machine_memory, measure_usage
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.model.state.usage import NodeUsage, ServiceUsage, format_usage, parse_usage
@@ -33,19 +33,19 @@ def hungry() -> Iterator[subprocess.Popen[str]]:
 
 
 def test_memory_of_a_process(hungry: subprocess.Popen[str]) -> None:
-    found = usage_of(ServiceLocation(first=(hungry.pid,)))
+    found = measure_usage(ServiceLocation(main_pids=(hungry.pid,)))
     assert found is not None and 100 <= found.memory_mib < 130
     assert found.cpu_s < 10
 
 
 def test_the_children_count(hungry: subprocess.Popen[str]) -> None:
-    found = usage_of(ServiceLocation(first=(os.getpid(),)))
+    found = measure_usage(ServiceLocation(main_pids=(os.getpid(),)))
     assert found is not None and found.memory_mib > 100
 
 
 def test_a_place_without_processes_has_no_usage() -> None:
-    assert usage_of(ServiceLocation()) is None
-    assert usage_of(ServiceLocation(group="/sys/fs/cgroup/nothing", first=(2**22 + 1,))) is None
+    assert measure_usage(ServiceLocation()) is None
+    assert measure_usage(ServiceLocation(group="/sys/fs/cgroup/nothing", main_pids=(2**22 + 1,))) is None
 
 
 def test_a_group_whose_memory_the_kernel_counts(tmp_path: Path) -> None:
@@ -54,7 +54,7 @@ def test_a_group_whose_memory_the_kernel_counts(tmp_path: Path) -> None:
     (tmp_path / "memory.stat").write_text(f"anon {300 << 20}\nfile {900 << 20}\nshmem {50 << 20}\n")
     (tmp_path / "memory.swap.current").write_text(f"{10 << 20}\n")
     (tmp_path / "cpu.stat").write_text("usage_usec 2500000\nuser_usec 1\n")
-    assert usage_of(ServiceLocation(group=str(tmp_path))) == Usage(memory_mib=360, cpu_s=2.5)
+    assert measure_usage(ServiceLocation(group=str(tmp_path))) == Usage(memory_mib=360, cpu_s=2.5)
 
 
 def test_huge_pages_are_in_no_group_and_count_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -65,7 +65,7 @@ def test_huge_pages_are_in_no_group_and_count_once(tmp_path: Path, monkeypatch: 
         "/proc/8/status": b"RssAnon:\t 900 kB\nHugetlbPages:\t 2097152 kB\n",
     }
     monkeypatch.setattr(usage, "_read", lambda path: files.get(path, b""))
-    found = usage_of(ServiceLocation(group=str(tmp_path)))
+    found = measure_usage(ServiceLocation(group=str(tmp_path)))
     assert found is not None and found.memory_mib == 4097
 
 
@@ -108,7 +108,7 @@ def told() -> list[NodeUsage]:
 
 
 @pytest.fixture
-def look(told: list[NodeUsage]) -> UsageLook:
+def look(told: list[NodeUsage]) -> UsageMonitor:
     def post(event: events.Event) -> None:
         assert (
             isinstance(event, events.Asked)
@@ -119,43 +119,43 @@ def look(told: list[NodeUsage]) -> UsageLook:
         assert found is not None
         told.append(found)
 
-    return UsageLook(Turns(), dict, post)
+    return UsageMonitor(Turns(), dict, post)
 
 
-def test_it_is_said_again_only_when_something_has_changed(look: UsageLook, told: list[NodeUsage]) -> None:
-    look.measured({"db": Usage(memory_mib=2000, cpu_s=0)}, 8000, 3000)
-    look.measured({"db": Usage(memory_mib=2100, cpu_s=0)}, 8000, 3100)
-    look.measured({"db": Usage(memory_mib=2300, cpu_s=0)}, 8000, 3300)
+def test_it_is_said_again_only_when_something_has_changed(look: UsageMonitor, told: list[NodeUsage]) -> None:
+    look.on_measurement({"db": Usage(memory_mib=2000, cpu_s=0)}, 8000, 3000)
+    look.on_measurement({"db": Usage(memory_mib=2100, cpu_s=0)}, 8000, 3100)
+    look.on_measurement({"db": Usage(memory_mib=2300, cpu_s=0)}, 8000, 3300)
     assert [(each.others_mib, each.services[0].memory_mib) for each in told] == [(1000, 2000), (1000, 2300)]
     look.forget()  # the view has changed
-    look.measured({"db": Usage(memory_mib=2300, cpu_s=0)}, 8000, 3300)
+    look.on_measurement({"db": Usage(memory_mib=2300, cpu_s=0)}, 8000, 3300)
     assert len(told) == 3 and told[2] == told[1]
 
 
 def test_a_service_that_has_left_is_told_of_with_what_it_needed(
-    look: UsageLook, told: list[NodeUsage], monkeypatch: pytest.MonkeyPatch
+    look: UsageMonitor, told: list[NodeUsage], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    look.measured({"db": Usage(memory_mib=2000, cpu_s=0)}, 8000, 3000)
-    look.measured({}, 8000, 1000)
+    look.on_measurement({"db": Usage(memory_mib=2000, cpu_s=0)}, 8000, 3000)
+    look.on_measurement({}, 8000, 1000)
     assert told[-1].services == (ServiceUsage(name="db", memory_mib=0, peak_mib=2000),) and told[-1].others_mib == 1000
     now = clock.now()
     monkeypatch.setattr(clock, "now", lambda: now + 25 * HOUR_NS)
-    look.measured({}, 8000, 1000)
+    look.on_measurement({}, 8000, 1000)
     assert told[-1].services == ()
 
 
 def test_processor_time_becomes_a_percentage(
-    look: UsageLook, told: list[NodeUsage], monkeypatch: pytest.MonkeyPatch
+    look: UsageMonitor, told: list[NodeUsage], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     now = clock.now()
     for minute, spent in enumerate((100, 130, 160)):
         monkeypatch.setattr(clock, "now", lambda minute=minute: now + minute * 60 * SECOND)
-        look.measured({"db": Usage(memory_mib=2000, cpu_s=spent)}, 8000, 3000)
+        look.on_measurement({"db": Usage(memory_mib=2000, cpu_s=spent)}, 8000, 3000)
     assert told[-1].services[0].cpu_percent == 50
 
 
 def test_the_most_of_a_day() -> None:
-    peak = Peak()
+    peak = DailyPeak()
     assert [
         peak.update(value, hour * HOUR_NS) for hour, value in ((0, 5), (0, 9), (1, 3), (23, 1), (24, 1), (25, 2))
     ] == [5, 9, 9, 9, 3, 2]

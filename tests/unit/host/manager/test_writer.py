@@ -113,12 +113,12 @@ class FakeBook:
         self.calls: list[tuple[object, ...]] = []
         self.fails = False
 
-    def keep_state(self, position: Position, document: bytes, change: bytes, fork: str, at: int) -> None:
+    def add_snapshot(self, position: Position, document: bytes, change: bytes, fork: str, at: int) -> None:
         if self.fails:
             raise OSError("no room for the history")
         self.calls.append(("state", change, fork))
 
-    def keep_changes(self, changes: Sequence[tuple[Position, bytes]]) -> None:
+    def add_changes(self, changes: Sequence[tuple[Position, bytes]]) -> None:
         self.calls.append(("changes", *(data for _, data in changes)))
 
 

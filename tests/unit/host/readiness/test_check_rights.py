@@ -68,14 +68,14 @@ def test_the_test_runs_as_the_user_of_the_service_and_leaves_nothing(home: Path)
     for path in (home / "bin", home / "bin/haproxy"):
         shutil.chown(path, USER)
     report = check(home, user=USER)
-    assert (results(report), report.unseen) == ({"agent-says": "0", "test-says": f"1 uid {UID}"}, ())
+    assert (results(report), report.not_inspected) == ({"agent-says": "0", "test-says": f"1 uid {UID}"}, ())
     assert not (home / "bin/left").exists() and not shared.exists()
 
 
 def test_root_runs_what_only_root_can_write(home: Path) -> None:
     write_script(home / "agent", f"touch {home}/left")
     report = check(home)
-    assert (results(report), report.unseen) == ({"agent-says": "0", "test-says": "1 uid 0"}, ())
+    assert (results(report), report.not_inspected) == ({"agent-says": "0", "test-says": "1 uid 0"}, ())
     assert not (home / "left").exists()
 
 
@@ -86,7 +86,7 @@ def test_a_service_of_root_is_not_checked_if_another_user_can_change_it(home: Pa
     assert results(report) == {}
     assert any(
         f"not run as root, because {home / name} belongs to the user {USER}" in in_words(reason)
-        for reason in report.unseen
+        for reason in report.not_inspected
     )
 
 
@@ -96,7 +96,7 @@ def test_an_agent_does_not_run_the_program_of_a_user_as_root(home: Path) -> None
     assert results(check(home, "custom", user=USER)) == {"agent-says": "0"}
     write_script(home / "agent", '[ "$(id -u)" = 0 ]')
     report = check(home, "custom", user=USER)
-    assert results(report) == {} and "was not run as root" in in_words(report.unseen[0])
+    assert results(report) == {} and "was not run as root" in in_words(report.not_inspected[0])
 
 
 def test_the_database_reads_its_configuration_as_its_own_user(home: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -113,7 +113,7 @@ def test_ldd_does_not_run_as_root(home: Path, monkeypatch: pytest.MonkeyPatch) -
     for user, expected in ((USER, {f"uid{UID}"}), ("root", set())):
         report = check(home, binfile=f"{home}/bin/server", user=user)
         assert {fact.name for fact in report.facts if fact.kind == "library"} == expected
-    assert any("ldd was not run as root" in in_words(reason) for reason in report.unseen)
+    assert any("ldd was not run as root" in in_words(reason) for reason in report.not_inspected)
 
 
 def test_the_name_of_a_mount_need_not_be_utf8(home: Path) -> None:
@@ -147,4 +147,6 @@ def test_each_file_of_a_configuration_directory_counts(home: Path) -> None:
     shutil.chown(home / "conf.d/site.cfg", USER)
     report = check(home, cmdline_options=f"-f {home}/conf.d")
     assert "test-says" not in results(report)
-    assert any(f"{home}/conf.d/site.cfg belongs to the user {USER}" in in_words(reason) for reason in report.unseen)
+    assert any(
+        f"{home}/conf.d/site.cfg belongs to the user {USER}" in in_words(reason) for reason in report.not_inspected
+    )

@@ -12,7 +12,7 @@ import pytest
 
 from quorate.core.readiness import find_problems, follow_up_questions
 from quorate.model.readiness import Readiness, decode_readiness
-from quorate.model.state.drills import Lack
+from quorate.model.state.drills import ReadinessProblem
 from quorate.model.words import in_words
 
 pytestmark = pytest.mark.namespaces
@@ -45,7 +45,7 @@ def machine(name: str, also: dict[str, tuple[tuple[str, str], ...]] | None = Non
     return decode_readiness(done.stdout)
 
 
-def found(*machines: Readiness) -> tuple[Lack, ...]:
+def found(*machines: Readiness) -> tuple[ReadinessProblem, ...]:
     """As the command does it: what differs is asked for once more."""
     answers = {f"n{number}": each for number, each in enumerate(machines, start=1)}
     details = {name: machine(name, also) for name, also in follow_up_questions(answers).items()}
@@ -66,5 +66,5 @@ def test_every_planted_defect_is_named(healthy: Readiness) -> None:
 
 
 def test_a_machine_has_no_lack_against_itself(healthy: Readiness) -> None:
-    assert healthy.services["planted"].unseen == ()
+    assert healthy.services["planted"].not_inspected == ()
     assert found(healthy) == () and found(healthy, healthy) == ()

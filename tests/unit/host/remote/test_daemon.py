@@ -21,8 +21,8 @@ from quorate.host.manager.daemon import Daemon as ManagerDaemon
 from quorate.host.manager.inbox import Inbox
 from quorate.host.remote import daemon
 from quorate.host.remote.calls import Calls
-from quorate.host.remote.daemon import CALLERS_MAX, Daemon
-from quorate.host.remote.link import ClusterSide, LinkBroken, RemoteLink
+from quorate.host.remote.daemon import UNAUTHENTICATED_MAX, Daemon
+from quorate.host.remote.link import ClusterHandshake, LinkBroken, RemoteLink
 from quorate.host.secrets import SecretStore
 from quorate.model.entries import ActionRequest
 from quorate.model.files import authkey, remote_key
@@ -43,8 +43,8 @@ class World:
         self.heard: list[events.Outer] = []
         self.port = free_port()
         self.key_file = place / "remotekey"
-        self.write(self.key_file, remote_key.render(remote_key.derive(CLUSTER[1:], "shop", "far")))
-        self.write(place / "authkey", authkey.render(CLUSTER))
+        self.write(self.key_file, remote_key.render(remote_key.derive_remote_key(CLUSTER[1:], "shop", "far")))
+        self.write(place / "authkey", authkey.format_key_file(CLUSTER))
         settings: Any = SimpleNamespace(engine="heartbeat", key_file=str(place / "authkey"), cluster="shop")
         self.calls = Calls(settings, place / "secrets", self.heard.append)
         (place / "run").mkdir()
@@ -72,10 +72,10 @@ class World:
         for call in range(1, 200):
             self.calls.perform(effects.CallRemote(node="far", call=call, address="127.0.0.1", port=self.port))
             await self.until(lambda: self.heard)
-            if self.messages(remote.Here):
+            if self.messages(remote.RemoteHello):
                 break
             self.heard.clear()  # it does not listen yet
-        self.say(remote.Begin(version=1, host="n1", token=1, how=remote.How.START))
+        self.say(remote.Begin(version=1, host="n1", token=1, start_kind=remote.SessionStart.START))
         await self.until(lambda: self.messages(remote.Ready))
         self.say(remote.Allowed(token=1, keep=True, take_over=True))
 
@@ -135,10 +135,10 @@ def test_what_a_remote_node_says_is_read_no_faster_than_it_is_handled() -> None:
         def __init__(self) -> None:
             pass
 
-        async def receive(self, seconds: float, longest: int = 0) -> bytes:
+        async def receive(self, seconds: float, max_bytes: int = 0) -> bytes:
             return b"question"
 
-        async def _poke(self, data: bytes) -> None:
+        async def _send_keepalives(self, data: bytes) -> None:
             pass
 
         def close(self) -> None:
@@ -218,7 +218,7 @@ def test_a_wrong_key_is_told_as_such(tmp_path: Path) -> None:
     async def case(world: World) -> None:
         await world.connect()
         world.heard.clear()
-        world.write(tmp_path / "authkey", authkey.render((authkey.AuthKey(epoch=1, secret=bytes(31) + b"x"),)))
+        world.write(tmp_path / "authkey", authkey.format_key_file((authkey.AuthKey(epoch=1, secret=bytes(31) + b"x"),)))
         world.calls.perform(effects.CallRemote(node="far", call=500, address="127.0.0.1", port=world.port))
         (lost,) = await world.until(lambda: [each for each in world.heard if isinstance(each, events.RemoteLost)])
         assert "with the key file of this node" in lost.cause
@@ -227,7 +227,7 @@ def test_a_wrong_key_is_told_as_such(tmp_path: Path) -> None:
 
 
 def test_it_says_what_is_in_the_way(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("quorate.host.builds.pin", lambda: "")  # it would pin the process that runs the tests
+    monkeypatch.setattr("quorate.host.builds.pin_to_copy", lambda: "")  # it would pin the process that runs the tests
     key = tmp_path / "remotekey"
     command = ["--key", str(key), "--run-dir", str(tmp_path / "run"), "--address", "127.0.0.1"]
 
@@ -236,7 +236,7 @@ def test_it_says_what_is_in_the_way(tmp_path: Path, monkeypatch: pytest.MonkeyPa
         return done.return_value, done.output
 
     assert said()[0] == 78 and "quorate remote-key NAME" in said()[1]
-    key.write_text(remote_key.render(remote_key.derive(CLUSTER, "shop", "far")))
+    key.write_text(remote_key.render(remote_key.derive_remote_key(CLUSTER, "shop", "far")))
     key.chmod(0o644)
     assert said()[0] == 78 and "chmod 600" in said()[1]
     key.chmod(0o600)
@@ -303,7 +303,7 @@ def test_a_host_that_was_followed_by_another_has_no_more_say(tmp_path: Path) -> 
         links: list[Any] = [Slow(), Slow()]
         serving = []
         for link, host in zip(links, ("n1", "n2"), strict=True):
-            begin = remote.Begin(version=1, host=host, token=1, how=remote.How.MOVE)
+            begin = remote.Begin(version=1, host=host, token=1, start_kind=remote.SessionStart.MOVE)
             serving.append(asyncio.get_running_loop().create_task(world.daemon._serve(link, begin)))
             await asyncio.sleep(0)
         links[0].arrives.set()
@@ -329,7 +329,7 @@ def test_a_crowd_from_one_address_ends_no_greeting_from_another(tmp_path: Path) 
     async def case(world: World) -> None:
         await world.until(lambda: is_heard(world.port))
         slow, writer = await asyncio.open_connection("127.0.0.1", world.port, local_addr=("127.0.0.2", 0))
-        crowd = [await asyncio.open_connection("127.0.0.1", world.port) for _ in range(2 * CALLERS_MAX)]
+        crowd = [await asyncio.open_connection("127.0.0.1", world.port) for _ in range(2 * UNAUTHENTICATED_MAX)]
         assert await crowd[0][0].read() == b""
         assert not slow.at_eof()
         for each in (writer, *(writer for _, writer in crowd)):
@@ -343,7 +343,7 @@ def test_strangers_who_say_nothing_keep_the_cluster_out_neither_before_nor_durin
         held: list[asyncio.StreamWriter] = []
 
         async def crowd() -> None:
-            for _ in range(2 * CALLERS_MAX):
+            for _ in range(2 * UNAUTHENTICATED_MAX):
                 held.append((await asyncio.open_connection("127.0.0.1", world.port))[1])
 
         await world.until(lambda: is_heard(world.port))
@@ -363,9 +363,9 @@ def test_little_is_read_of_who_repeats_a_recorded_greeting(tmp_path: Path, monke
 
     async def case(world: World) -> None:
         await world.until(lambda: is_heard(world.port))
-        (key,) = remote_key.derive(CLUSTER[1:], "shop", "far").keys
+        (key,) = remote_key.derive_remote_key(CLUSTER[1:], "shop", "far").keys
         reader, writer = await asyncio.open_connection("127.0.0.1", world.port)
-        writer.write(ClusterSide(key).hello + (2**20).to_bytes(4, "big"))
+        writer.write(ClusterHandshake(key).hello + (2**20).to_bytes(4, "big"))
         await asyncio.wait_for(reader.read(), PATIENCE_S)
         assert reader.at_eof(), "it was cut off before it had sent so much"
         writer.close()

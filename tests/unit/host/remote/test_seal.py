@@ -5,16 +5,16 @@ from __future__ import annotations
 import pytest
 
 from quorate.base.handshake import HELLO_BYTES, AuthenticationError
-from quorate.host.remote.link import ClusterSide, respond_to_hello
+from quorate.host.remote.link import ClusterHandshake, respond_to_hello
 from quorate.model.files import remote_key
 from quorate.model.files.authkey import AuthKey, AuthKeyError
 
 CLUSTER = (AuthKey(epoch=2, secret=bytes(range(32))), AuthKey(epoch=1, secret=bytes(32)))
-FAR = remote_key.derive(CLUSTER, "shop", "far")
+FAR = remote_key.derive_remote_key(CLUSTER, "shop", "far")
 
 
 def test_both_sides_read_each_other() -> None:
-    caller = ClusterSide(FAR.keys[0])
+    caller = ClusterHandshake(FAR.keys[0])
     assert len(caller.hello) == HELLO_BYTES
     reply, there = respond_to_hello(caller.hello, FAR.keys)
     assert len(reply) == HELLO_BYTES
@@ -26,10 +26,10 @@ def test_both_sides_read_each_other() -> None:
 
 @pytest.mark.parametrize("name", ["near", "Far"])
 def test_another_remote_nodes_key_is_good_for_nothing_here(name: str) -> None:
-    other = remote_key.derive(CLUSTER, "shop", name)
+    other = remote_key.derive_remote_key(CLUSTER, "shop", name)
     with pytest.raises(AuthenticationError):
-        respond_to_hello(ClusterSide(other.keys[0]).hello, FAR.keys)
-    caller = ClusterSide(FAR.keys[0])
+        respond_to_hello(ClusterHandshake(other.keys[0]).hello, FAR.keys)
+    caller = ClusterHandshake(FAR.keys[0])
     honest, _ = respond_to_hello(caller.hello, FAR.keys)
     forged = honest[:-32] + bytes(32)
     with pytest.raises(AuthenticationError):
@@ -38,11 +38,11 @@ def test_another_remote_nodes_key_is_good_for_nothing_here(name: str) -> None:
 
 def test_a_key_that_is_not_here_is_named() -> None:
     with pytest.raises(AuthenticationError, match="epoch 2.*remote-key"):
-        respond_to_hello(ClusterSide(FAR.keys[0]).hello, FAR.keys[1:])
+        respond_to_hello(ClusterHandshake(FAR.keys[0]).hello, FAR.keys[1:])
 
 
 def test_what_is_changed_repeated_or_left_out_does_not_open() -> None:
-    caller = ClusterSide(FAR.keys[0])
+    caller = ClusterHandshake(FAR.keys[0])
     reply, there = respond_to_hello(caller.hello, FAR.keys)
     here = caller.finish(reply)
     first, second = here.seal(b"first"), here.seal(b"second")
@@ -64,7 +64,10 @@ def test_the_key_file_comes_back_as_it_was() -> None:
         ("", "there is no key"),
         ("key 1 AAAA 0000\n", "the key of a whole cluster"),
         (remote_key.render(FAR).replace("far", "fax"), "damaged"),
-        (remote_key.render(FAR) + remote_key.render(remote_key.derive(CLUSTER, "shop", "near")), "one remote node"),
+        (
+            remote_key.render(FAR) + remote_key.render(remote_key.derive_remote_key(CLUSTER, "shop", "near")),
+            "one remote node",
+        ),
     ],
 )
 def test_a_file_that_is_none_is_refused_with_the_remedy(text: str, says: str) -> None:

@@ -13,17 +13,17 @@ from quorate.host.scheduler import worker
 
 
 def test_as_many_inputs_are_kept_as_the_option_says(tmp_path: Path) -> None:
-    inputs = worker.Inputs(tmp_path)
+    inputs = worker.InputArchive(tmp_path)
     for _ in range(5):
-        inputs.keep(b"", -1)
+        inputs.save(b"", -1)
     inputs.wait()
     assert len(os.listdir(tmp_path)) == 6
-    inputs.keep(b"", 2)
+    inputs.save(b"", 2)
     inputs.wait()
     assert sorted(os.listdir(tmp_path)) == ["pe-input-0.bz2", "pe-input-1.bz2", "pe-input.last"]
-    inputs.keep(b"", 0)
+    inputs.save(b"", 0)
     inputs.wait()
-    assert os.listdir(tmp_path) == ["pe-input.last"] and inputs.name(0) == ""
+    assert os.listdir(tmp_path) == ["pe-input.last"] and inputs.next_file_name(0) == ""
 
 
 def test_the_next_run_does_not_wait_until_an_input_is_packed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -31,11 +31,11 @@ def test_the_next_run_does_not_wait_until_an_input_is_packed(tmp_path: Path, mon
     may_pack = threading.Event()
     pack = bz2.compress
     monkeypatch.setattr("bz2.compress", lambda data, level: may_pack.wait(60) and pack(data, level))
-    inputs = worker.Inputs(tmp_path)
+    inputs = worker.InputArchive(tmp_path)
     names = []
     for number in range(3):
-        names.append(Path(inputs.name()))
-        inputs.keep(b"%d" % number)
+        names.append(Path(inputs.next_file_name()))
+        inputs.save(b"%d" % number)
     assert not any(name.exists() for name in names)
     may_pack.set()
     inputs.wait()

@@ -36,7 +36,7 @@ def stranger(monkeypatch: pytest.MonkeyPatch) -> None:
     """Whoever connects is another user than the manager's, in the groups FIRST, SECOND and one without a name."""
     monkeypatch.setattr(ipc, "peer_of", lambda connection: (os.getpid(), 4_711, FIRST.gr_gid))
     monkeypatch.setattr(ipc, "is_in_group", lambda *_: True)
-    monkeypatch.setattr(ipc, "groups_of", lambda connection: (SECOND.gr_gid, NOBODYS))
+    monkeypatch.setattr(ipc, "peer_groups", lambda connection: (SECOND.gr_gid, NOBODYS))
 
 
 def test_a_users_supplementary_groups_count(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -83,7 +83,7 @@ def test_a_directory_service_that_hangs_holds_up_nobody_else(tmp_path: Path, mon
 
 def test_who_is_not_known_in_time_is_cut(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     stranger(monkeypatch)
-    monkeypatch.setattr(ipc.Callers, "_look_up", lambda *_: None)  # nobody answers
+    monkeypatch.setattr(ipc.CallerCache, "_look_up", lambda *_: None)  # nobody answers
 
     async def test(house: House) -> None:
         client = house.client()
@@ -100,7 +100,7 @@ def test_the_number_of_a_user_who_is_gone_has_his_rights_no_more(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     stranger(monkeypatch)
-    names: list[str | type[Exception]] = ["maria", accounts.Silent, "rita", accounts.Gone]
+    names: list[str | type[Exception]] = ["maria", accounts.DirectoryUnavailable, "rita", accounts.NoSuchUser]
 
     def name_of(uid: int) -> str:
         found = names.pop(0)

@@ -64,7 +64,7 @@ def test_members_of_the_group_may_ask_under_their_own_name_only(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async def test(house: House) -> None:
-        house.server._group.id = 999
+        house.server._group.gid = 999
         monkeypatch.setattr(ipc, "peer_of", lambda connection: (1, 4242, 999))
         client = house.client()
         client.ask(protocol.StatusQuery(serial=1, user="root"))
@@ -192,7 +192,7 @@ def test_who_may_not_ask_does_not_even_connect(tmp_path: Path) -> None:
 
     async def test(house: House) -> None:
         mode = house.path.stat().st_mode & 0o777
-        shared = ipc.group_id(ipc.GROUP)
+        shared = ipc.group_id(ipc.CLIENT_GROUP)
         if os.geteuid() == 0 and shared is not None:
             assert mode == 0o660 and house.path.stat().st_gid == shared
         else:
@@ -206,7 +206,7 @@ class Others:
 
     def __init__(self, house: House, monkeypatch: pytest.MonkeyPatch) -> None:
         self._house, self._uid = house, os.geteuid()
-        house.server._group.id = 999
+        house.server._group.gid = 999
         monkeypatch.setattr(ipc, "peer_of", lambda connection: (1, self._uid, 999))
 
     async def dial(self, uid: int) -> Client:
@@ -233,8 +233,8 @@ async def begin(house: House, client: Client, size: int) -> None:
 
 def test_half_sent_requests_do_not_fill_the_memory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Who has sent most goes; neither root nor another user is kept out."""
-    monkeypatch.setattr(ipc, "_OTHERS_BYTES_MAX", 4 << 20)
-    monkeypatch.setattr(ipc, "_ROOTS_BYTES_MAX", 8 << 20)
+    monkeypatch.setattr(ipc, "_NON_ROOT_REQUEST_BYTES_MAX", 4 << 20)
+    monkeypatch.setattr(ipc, "_ROOT_REQUEST_BYTES_MAX", 8 << 20)
 
     async def test(house: House) -> None:
         others = Others(house, monkeypatch)
@@ -256,7 +256,7 @@ def test_half_sent_requests_do_not_fill_the_memory(tmp_path: Path, monkeypatch: 
 
 
 def test_what_is_not_answered_holds_room_too(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(ipc, "_OTHERS_BYTES_MAX", 1 << 20)
+    monkeypatch.setattr(ipc, "_NON_ROOT_REQUEST_BYTES_MAX", 1 << 20)
 
     async def test(house: House) -> None:
         client = await Others(house, monkeypatch).dial(4242)
@@ -334,7 +334,7 @@ def test_a_user_with_many_connections_makes_room_for_another(tmp_path: Path, mon
 def test_a_user_who_does_not_read_makes_room_for_the_replies_of_another(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(ipc, "_OTHERS_REPLIES_BYTES_MAX", 8 << 20)
+    monkeypatch.setattr(ipc, "_NON_ROOT_REPLY_BYTES_MAX", 8 << 20)
 
     async def test(house: House) -> None:
         others = Others(house, monkeypatch)
@@ -352,7 +352,7 @@ def test_a_user_who_does_not_read_makes_room_for_the_replies_of_another(
 def test_unanswered_requests_of_one_user_take_no_room_from_another(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(ipc, "_OTHERS_BYTES_MAX", 4 << 20)
+    monkeypatch.setattr(ipc, "_NON_ROOT_REQUEST_BYTES_MAX", 4 << 20)
 
     async def test(house: House) -> None:
         others = Others(house, monkeypatch)

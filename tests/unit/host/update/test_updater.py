@@ -43,7 +43,7 @@ class Machine:
         self, task: Task, survey: Survey | None = None, options: Options | None = None, kernel: str = ""
     ) -> TaskResult:
         job = UpdateJob(survey=survey, options=options or Options(), kernel=kernel)
-        return service.Tasks("n1", "quorate", self.root / "output.log", {}, lambda: None).do(task, job)
+        return service.TaskExecutor("n1", "quorate", self.root / "output.log", {}, lambda: None).run_task(task, job)
 
     def call(self, word: str) -> str:
         return [line for line in (self.root / "calls").read_text().splitlines() if word in line][-1]

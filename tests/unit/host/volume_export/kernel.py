@@ -82,7 +82,7 @@ class FakeSystem(System):
             if command[4] not in lent:
                 raise StepFailed("no such target")
             session.mkdir(parents=True)
-            self.make("/sys/class/scsi_host/host3/device/session1")
+            self.make_directory("/sys/class/scsi_host/host3/device/session1")
             (session / "targetname").write_text(command[4])
             (session / "state").write_text("LOGGED_IN")
             if "node.session.scan = manual" not in record.read_text():
@@ -97,17 +97,17 @@ class FakeSystem(System):
     def _scan(self) -> None:
         """The kernel finds the lent disk, and reads its partition table."""
         self.log.append("read sdz")
-        self.make("/sys/class/iscsi_session/session1/device/target3:0:0/3:0:0:0/block/sdz")
+        self.make_directory("/sys/class/iscsi_session/session1/device/target3:0:0/3:0:0:0/block/sdz")
         self.add_block("sdz")
 
     def targets(
-        self, address: str, port: int, initiator: str, reach_seconds: float, seconds: float
+        self, address: str, port: int, initiator: str, connect_seconds: float, response_seconds: float
     ) -> list[str] | None:
         return None if self.peer is None else self.peer.list("/sys/kernel/config/target/iscsi")
 
     def write(self, name: str, value: str) -> None:
         """The kernel has made the folders of an object."""
-        self.make(name.rpartition("/")[0])
+        self.make_directory(name.rpartition("/")[0])
         super().write(name, value)
         if name == "/sys/class/scsi_host/host3/scan":
             self._scan()

@@ -15,7 +15,7 @@ from .keeper_helpers import Node, node  # noqa: F401
 from .kernel import FakeSystem
 from .operations_helpers import LIO, VOLUME, take
 
-GROUP = f"{LIO}/iscsi/{VOLUME.target_of('c1')}/tpgt_1"
+GROUP = f"{LIO}/iscsi/{VOLUME.target_name('c1')}/tpgt_1"
 ONE, OTHER = "iqn.1993-08.org.debian:one", "iqn.1993-08.org.debian:other"
 
 

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from quorate.host.volume_export.discovery import NoAnswer, targets
+from quorate.host.volume_export.discovery import NoAnswer, discover_targets
 from tests.waiting import PATIENCE_SECONDS
 
 NAMES = [f"iqn.2003-01.org.linux-iscsi:lent-md11-lun.c{number}" for number in (1, 2)]
@@ -58,7 +58,7 @@ def target() -> Iterator[Target]:
 
 
 def test_all_targets_are_told(target: Target) -> None:
-    assert targets("127.0.0.1", target.port, "iqn.x:borrower", PATIENCE_SECONDS, PATIENCE_SECONDS) == NAMES
+    assert discover_targets("127.0.0.1", target.port, "iqn.x:borrower", PATIENCE_SECONDS, PATIENCE_SECONDS) == NAMES
     assert (
         target.heard[:2] == ["InitiatorName=iqn.x:borrower", "SessionType=Discovery"]
         and target.heard[-1] == "SendTargets=All"
@@ -68,11 +68,11 @@ def test_all_targets_are_told(target: Target) -> None:
 def test_a_login_that_is_refused() -> None:
     refusing = Target(refuses=True)
     with pytest.raises(NoAnswer, match="status 0201"):
-        targets("127.0.0.1", refusing.port, "iqn.x:borrower", PATIENCE_SECONDS, PATIENCE_SECONDS)
+        discover_targets("127.0.0.1", refusing.port, "iqn.x:borrower", PATIENCE_SECONDS, PATIENCE_SECONDS)
     refusing.close()
 
 
 def test_nobody_is_there() -> None:
     with socket.socket() as silent, pytest.raises(ConnectionRefusedError):
         silent.bind(("127.0.0.1", 0))
-        targets("127.0.0.1", silent.getsockname()[1], "iqn.x:borrower", PATIENCE_SECONDS, PATIENCE_SECONDS)
+        discover_targets("127.0.0.1", silent.getsockname()[1], "iqn.x:borrower", PATIENCE_SECONDS, PATIENCE_SECONDS)

@@ -10,9 +10,9 @@ import pytest
 
 from quorate.core.volume_export import interface
 from quorate.core.volume_export.interface import Table
-from quorate.host.sockets.connections import connections
+from quorate.host.sockets.connections import established_connections
 from quorate.host.volume_export.device import path_states
-from quorate.host.volume_export.operations import Journal, Operations
+from quorate.host.volume_export.operations import Operations, RaidJournal
 from quorate.host.volume_export.requests import Volume
 from quorate.host.volume_export.system import StepFailed, System
 
@@ -32,10 +32,10 @@ def test_a_volume_is_served_and_lent_and_borrowed(pair: tuple[FakeSystem, FakeSy
     first, second = Operations(one, VOLUME, "c1"), Operations(other, VOLUME, "c2")
     one.add_block("dm-5", mapped="vmd11-lun")
     one.add_block("253:5", mapped="vmd11-lun")
-    real = interface.Put(table=Table.REAL)
-    take(first, interface.Create(), real, interface.Prefer(node="c1"), interface.OpenSessions(), interface.Lend())
+    real = interface.LoadTable(table=Table.REAL)
+    take(first, interface.Create(), real, interface.PreferPath(node="c1"), interface.OpenSessions(), interface.Lend())
     facts = first.facts()
-    assert (facts.table, facts.is_open, facts.lends, facts.best) == (Table.REAL, True, True, "c1")
+    assert (facts.table, facts.is_open, facts.is_lending, facts.preferred_node) == (Table.REAL, True, True, "c1")
     assert one.tables["front-md11-lun"].startswith(
         "0 1048576 multipath 3 queue_if_no_path queue_mode bio 0 1 1 round-robin"
     )
@@ -49,12 +49,12 @@ def test_a_volume_is_served_and_lent_and_borrowed(pair: tuple[FakeSystem, FakeSy
     take(
         second,
         interface.Create(),
-        interface.Find(owner="c1"),
+        interface.FindLender(owner="c1"),
         interface.LogIn(owner="c1"),
-        interface.Put(table=Table.REMOTE),
+        interface.LoadTable(table=Table.REMOTE),
     )
     facts = second.facts()
-    assert (facts.table, facts.session, facts.session_works, facts.is_open) == (Table.REMOTE, "c1", True, False)
+    assert (facts.table, facts.session_node, facts.session_works, facts.is_open) == (Table.REMOTE, "c1", True, False)
 
     (lent,) = (name for name in one.list(f"{LIO}/iscsi") if "lent" in name)
     assert one.list(f"{LIO}/iscsi/{lent}/tpgt_1/acls") == ["iqn.2003-01.org.linux-iscsi:borrower.c2"]
@@ -62,11 +62,13 @@ def test_a_volume_is_served_and_lent_and_borrowed(pair: tuple[FakeSystem, FakeSy
     assert any(line.endswith("iface.initiatorname -v iqn.2003-01.org.linux-iscsi:borrower.c2") for line in other.log)
     assert any(" -o update -n node.startup -v manual " in line for line in other.log)
 
-    take(first, interface.TakeBack(), interface.Put(table=Table.WAIT))
-    assert not first.facts().lends and first.facts().table is Table.WAIT
+    take(first, interface.StopLending(), interface.LoadTable(table=Table.WAIT))
+    assert not first.facts().is_lending and first.facts().table is Table.WAIT
     with pytest.raises(StepFailed, match="does not lend"):
-        second.execute(interface.Find(owner="c1"), lambda: False)
-    take(second, interface.CloseSessions(), interface.Put(table=Table.FAIL), interface.LogOut(), interface.Remove())
+        second.execute(interface.FindLender(owner="c1"), lambda: False)
+    take(
+        second, interface.CloseSessions(), interface.LoadTable(table=Table.FAIL), interface.LogOut(), interface.Remove()
+    )
     assert not second.facts().exists and other.list(f"{LIO}/iscsi") == []
 
 
@@ -80,11 +82,11 @@ def test_what_the_other_controller_lends_is_looked_at_again_when_it_has_its_volu
     assert not first.facts().is_sized
     one.add_block("dm-5", mapped="vmd11-lun")
     one.add_block("253:5", mapped="vmd11-lun")
-    take(first, interface.Put(table=Table.REAL), interface.Lend())
+    take(first, interface.LoadTable(table=Table.REAL), interface.Lend())
     assert first.facts().is_sized
-    take(second, interface.Create(), interface.Find(owner="c1"), interface.LogIn(owner="c1"))
+    take(second, interface.Create(), interface.FindLender(owner="c1"), interface.LogIn(owner="c1"))
     assert other.read("/sys/class/block/sdz/device/rescan") == ""
-    take(second, interface.Put(table=Table.REMOTE))
+    take(second, interface.LoadTable(table=Table.REMOTE))
     assert other.read("/sys/class/block/sdz/device/rescan") == "1"
 
 
@@ -93,10 +95,10 @@ def test_nothing_is_read_from_a_lender_before_requests_go_there(pair: tuple[Fake
     front, for which the promotion waits: a controller that goes into standby would be fenced."""
     one, other = pair
     first, second = Operations(one, VOLUME, "c1"), Operations(other, VOLUME, "c2")
-    take(first, interface.Create(), interface.Put(table=Table.WAIT), interface.Lend())
-    take(second, interface.Create(), interface.Find(owner="c1"), interface.LogIn(owner="c1"))
+    take(first, interface.Create(), interface.LoadTable(table=Table.WAIT), interface.Lend())
+    take(second, interface.Create(), interface.FindLender(owner="c1"), interface.LogIn(owner="c1"))
     assert second.facts().session_works and "read sdz" not in other.log
-    take(second, interface.Put(table=Table.REMOTE), interface.Put(table=Table.REMOTE))
+    take(second, interface.LoadTable(table=Table.REMOTE), interface.LoadTable(table=Table.REMOTE))
     assert second.facts().table is Table.REMOTE and other.log.count("read sdz") == 1
 
 
@@ -106,10 +108,10 @@ def test_what_another_machine_calls_its_target_is_no_path(
 ) -> None:
     """Anybody in the network between the controllers may answer, and iscsiadm's records are called as the target."""
     _, other = pair
-    told = [VOLUME.lending_of("c1") + more]
+    told = [VOLUME.lending_target_name("c1") + more]
     monkeypatch.setattr(other, "targets", lambda *asked: told)
     with pytest.raises(StepFailed, match="does not lend"):
-        Operations(other, VOLUME, "c2").execute(interface.Find(owner="c1"), lambda: False)
+        Operations(other, VOLUME, "c2").execute(interface.FindLender(owner="c1"), lambda: False)
 
 
 def test_a_login_takes_one_command(pair: tuple[FakeSystem, FakeSystem]) -> None:
@@ -120,13 +122,13 @@ def test_a_login_takes_one_command(pair: tuple[FakeSystem, FakeSystem]) -> None:
     take(second, interface.Create())
     for _ in range(2):
         other.log.clear()
-        take(second, interface.Find(owner="c1"), interface.LogIn(owner="c1"))
-        assert second.facts().session == "c1"
+        take(second, interface.FindLender(owner="c1"), interface.LogIn(owner="c1"))
+        assert second.facts().session_node == "c1"
         assert [line.rpartition(" ")[2] for line in other.log if line.startswith("iscsiadm")] == ["--login"]
         take(second, interface.LogOut())
-        take(first, interface.TakeBack(), interface.Lend())
-    take(second, interface.Find(owner="c1"), interface.LogIn(owner="c1"))
-    take(second, interface.LogOut(), interface.Find(owner="c1"))
+        take(first, interface.StopLending(), interface.Lend())
+    take(second, interface.FindLender(owner="c1"), interface.LogIn(owner="c1"))
+    take(second, interface.LogOut(), interface.FindLender(owner="c1"))
     other.broken = ("iscsiadm -m node",)
     for _ in range(2):  # the second time all is written anew
         with pytest.raises(StepFailed):
@@ -151,7 +153,7 @@ def test_each_lending_has_a_name_of_its_own(pair: tuple[FakeSystem, FakeSystem])
     for _ in range(3):
         take(first, interface.Create(), interface.Lend())
         names |= {name for name in one.list(f"{LIO}/iscsi") if "lent" in name}
-        take(first, interface.TakeBack())
+        take(first, interface.StopLending())
     assert len(names) == 3
 
 
@@ -159,8 +161,8 @@ def test_what_waits_stays_where_a_client_was_lost(pair: tuple[FakeSystem, FakeSy
     one, _ = pair
     first = Operations(one, VOLUME, "c1")
     one.add_block("dm-5", mapped="vmd11-lun")
-    take(first, interface.Create(), interface.Put(table=Table.WAIT))
-    assert not first.execute(interface.Put(table=Table.REAL, checked=True), lambda: True)
+    take(first, interface.Create(), interface.LoadTable(table=Table.WAIT))
+    assert not first.execute(interface.LoadTable(table=Table.REAL, checked=True), lambda: True)
     assert first.facts().table is Table.WAIT and one.log[-3].startswith("clear")
 
 
@@ -169,11 +171,11 @@ def test_a_table_that_cannot_be_loaded_leaves_the_device_running(pair: tuple[Fak
     first = Operations(one, VOLUME, "c1")
     take(first, interface.Create())
     with pytest.raises(StepFailed, match="volume vmd11-lun is not active"):
-        first.execute(interface.Put(table=Table.REAL), lambda: False)
+        first.execute(interface.LoadTable(table=Table.REAL), lambda: False)
     assert not any(line.startswith("suspend") for line in one.log)
     one.broken = ("load",)
     with pytest.raises(StepFailed):
-        first.execute(interface.Put(table=Table.WAIT), lambda: False)
+        first.execute(interface.LoadTable(table=Table.WAIT), lambda: False)
     assert one.log[-1].startswith("resume")
 
 
@@ -184,9 +186,9 @@ def test_disks_with_large_sectors_are_not_served(pair: tuple[FakeSystem, FakeSys
     take(first, interface.Create())
     one.write("/sys/class/block/dm-5/queue/logical_block_size", "4096\n")
     with pytest.raises(StepFailed, match="vmd11-lun have sectors of 4096 bytes, and clients can be given 512 only"):
-        first.execute(interface.Put(table=Table.REAL), lambda: False)
+        first.execute(interface.LoadTable(table=Table.REAL), lambda: False)
     one.write("/sys/class/block/dm-5/queue/logical_block_size", "512\n")
-    take(first, interface.Put(table=Table.REAL))
+    take(first, interface.LoadTable(table=Table.REAL))
 
 
 def test_a_keeper_that_died_within_a_change_leaves_no_table_that_nobody_approved(
@@ -194,7 +196,7 @@ def test_a_keeper_that_died_within_a_change_leaves_no_table_that_nobody_approved
 ) -> None:
     one, _ = pair
     first = Operations(one, VOLUME, "c1")
-    take(first, interface.Create(), interface.Put(table=Table.WAIT))
+    take(first, interface.Create(), interface.LoadTable(table=Table.WAIT))
     one.loaded["front-md11-lun"] = "0 2048 multipath 3 queue_if_no_path queue_mode bio 0 1 1 round-robin 0 1 1 253:5 1"
     Operations(one, VOLUME, "c1").recover()
     assert first.facts().table is Table.WAIT and one.log[-2].startswith("resume")
@@ -254,11 +256,11 @@ def test_the_state_of_a_path(pair: tuple[FakeSystem, FakeSystem], monkeypatch: p
 )
 def test_good_copies_of_a_journal(tmp_path: Path, said: str, copies: int | None) -> None:
     system = System(tmp_path)
-    journal = Journal(system, "md11")
+    journal = RaidJournal(system, "md11")
     assert journal.copies() is None
-    system.make("/sys/block/md11/md")
-    system.make("/sys/block/md11/slaves/drbd11")
-    system.make("/proc")
+    system.make_directory("/sys/block/md11/md")
+    system.make_directory("/sys/block/md11/slaves/drbd11")
+    system.make_directory("/proc")
     system.write("/sys/block/md11/md/journal_mode", "[write-through] write-back\n")
     states = f"version: 8.4.11\n 11: cs:Connected ro:Primary/Secondary ds:{said} C r-----\n"
     system.write("/proc/drbd", states if said else "version: 9.2.8\n")
@@ -282,12 +284,12 @@ def test_connections_of_this_machine() -> None:
         with socket.create_connection(("127.0.0.1", port)) as client:
             accepted, _ = server.accept()
             with accepted:
-                found = connections({port})
+                found = established_connections({port})
                 assert [each.peer for each in found] == [f"127.0.0.1 {client.getsockname()[1]}"]
                 assert found[0].silent_ns < 60 * 10**9
-        assert connections({port}) == []
+        assert established_connections({port}) == []
 
 
 def test_strict_names_are_those_of_the_standard_and_others_stay() -> None:
-    assert Volume(set="md11", volume="Data_1", strict_names=True).target_of("C1").endswith(":md11-data-1.c1")
-    assert Volume(set="md11", volume="Data_1").target_of("C1").endswith(":md11-Data_1.C1")
+    assert Volume(set="md11", volume="Data_1", strict_names=True).target_name("C1").endswith(":md11-data-1.c1")
+    assert Volume(set="md11", volume="Data_1").target_name("C1").endswith(":md11-Data_1.C1")

@@ -14,11 +14,11 @@ from pathlib import Path
 import pytest
 
 from quorate.host import clock
-from quorate.host.manager.own_attributes import GUARD_EVERY_NS, DiskGuardCheck, WatchdogCheck
+from quorate.host.manager.own_attributes import DISK_GUARD_INTERVAL_NS, DiskGuardCheck, WatchdogCheck
 from quorate.host.shared_record import RecordWriter
-from quorate.host.spare import GO, WAIT, is_ready
+from quorate.host.spare import START_SIGNAL, WAIT, is_ready
 from quorate.host.stamp import ARMED, StampReader, StampWriter
-from quorate.host.watchdog.device import HAND_OVER, KernelWatchdog, WatchdogError, open_watchdog
+from quorate.host.watchdog.device import HANDOVER_SIGNAL, KernelWatchdog, WatchdogError, open_watchdog
 from quorate.model.ids import SECOND
 from quorate.model.promises import NOTHING, FeederTerms
 from quorate.model.sentences import Sentence, unpack_remedy
@@ -195,10 +195,10 @@ def test_the_next_process_takes_the_armed_watchdog_over_and_it_is_never_closed(t
     following = process.start(WAIT)
     try:
         process.until_armed(device)
-        process.popen.send_signal(HAND_OVER)  # nobody may be listening yet: it feeds on
+        process.popen.send_signal(HANDOVER_SIGNAL)  # nobody may be listening yet: it feeds on
         until(lambda: is_ready(following.pid), pause=0.001)
         process.manager.stamp(clock.now())
-        process.popen.send_signal(HAND_OVER)
+        process.popen.send_signal(HANDOVER_SIGNAL)
         until(lambda: process.manager.stamp(clock.now()) or process.popen.poll() is not None)
         fed = device.fed
         until(lambda: process.manager.stamp(clock.now()) or device.fed > fed + 3)
@@ -221,7 +221,7 @@ def test_where_the_former_feeder_has_ended_the_next_one_arms_the_watchdog(tmp_pa
     try:
         until(lambda: is_ready(process.popen.pid), pause=0.001)
         assert not device.armed
-        process.popen.send_signal(GO)
+        process.popen.send_signal(START_SIGNAL)
         process.until_armed(device)
     finally:
         process.popen.kill()
@@ -252,7 +252,7 @@ def test_what_a_driver_cannot_do_is_told_by_check(
 
 
 def test_what_a_driver_cannot_do_is_a_code() -> None:
-    known = DriverLimits(least_s=10, most_s=20, is_for_good=True)
+    known = DriverLimits(min_timeout_s=10, max_timeout_s=20, is_nowayout=True)
     found = [timeout_problem(known, 5_000), timeout_problem(known, 25_000), nowayout_problem(known, 15_000)]
     codes = [what.code for what, _ in map(unpack_remedy, found) if isinstance(what, Sentence)]
     assert codes == ["watchdog.time-short", "watchdog.time-long", "watchdog.not-disarmed"]
@@ -261,7 +261,7 @@ def test_what_a_driver_cannot_do_is_a_code() -> None:
 
 def test_a_driver_that_cannot_do_the_time_is_not_opened(tmp_path: Path) -> None:
     with pytest.raises(WatchdogError, match="waits 10 s at least"):
-        KernelWatchdog(tmp_path / "none", 5_000, DriverLimits(least_s=10))
+        KernelWatchdog(tmp_path / "none", 5_000, DriverLimits(min_timeout_s=10))
 
 
 def test_a_node_whose_disks_may_be_taken_away_says_when_nothing_looks_for_that(tmp_path: Path) -> None:
@@ -277,12 +277,12 @@ def test_a_node_whose_disks_may_be_taken_away_says_when_nothing_looks_for_that(t
     scripts.mkdir(parents=True)
     (scripts / "fence_scsi_check").write_text("#!/bin/sh\n")
     (scripts / "fence_scsi_check").chmod(0o755)
-    looking.check(1 + GUARD_EVERY_NS)
+    looking.check(1 + DISK_GUARD_INTERVAL_NS)
     assert told == ["fence_mpath fence_scsi"]  # the daemon that would run the script does not run
     (tmp_path / "run").mkdir()
     (tmp_path / "run/watchdog.pid").write_text(f"{os.getpid()}\n")
-    looking.check(1 + 2 * GUARD_EVERY_NS)
+    looking.check(1 + 2 * DISK_GUARD_INTERVAL_NS)
     assert told == ["fence_mpath fence_scsi", "fence_mpath"]
     looking.forget()  # the view has changed
-    looking.check(1 + 3 * GUARD_EVERY_NS)
+    looking.check(1 + 3 * DISK_GUARD_INTERVAL_NS)
     assert told[2:] == ["fence_mpath"]

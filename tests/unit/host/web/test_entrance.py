@@ -139,7 +139,7 @@ def test_who_says_nothing_is_sent_away_and_who_has_asked_stays(monkeypatch: pyte
                 assert (await asyncio.wait_for(asking[0].readuntil(b"hello"), PATIENCE_SECONDS)).startswith(
                     b"HTTP/1.1 200"
                 )
-                monkeypatch.setattr(entrances, "SILENT_NS", 0)
+                monkeypatch.setattr(entrances, "SILENCE_TIMEOUT_NS", 0)
                 assert await asyncio.wait_for(silent[0].read(), PATIENCE_SECONDS) == b""
             assert [guest.client for guest in listening._open_connections()] == ["anna"]
             for _, writer in (asking, silent):

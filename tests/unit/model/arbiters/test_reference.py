@@ -42,10 +42,10 @@ def test_addresses_of_both_families_and_how_many_must_answer() -> None:
 
 
 def faked(monkeypatch: pytest.MonkeyPatch, outcome: dict[str, int | None] | ProbeError, own: str = "") -> None:
-    async def ask(addresses: list[str], timeout_s: float, *, enough: int, interface: str) -> dict[str, echo.Echo]:
+    async def ask(addresses: list[str], timeout_s: float, *, enough: int, interface: str) -> dict[str, echo.PingResult]:
         if isinstance(outcome, ProbeError):
             raise outcome
-        return {a: echo.Echo(address=a, answered_us=outcome[a]) for a in addresses}
+        return {a: echo.PingResult(address=a, answered_us=outcome[a]) for a in addresses}
 
     monkeypatch.setattr(echo, "ask", ask)
     monkeypatch.setattr(echo, "is_own", lambda address: address == own)

@@ -29,7 +29,7 @@ def test_a_fence_device_has_the_known_digests() -> None:
     assert operation_digest(IPMI, interval_ms=60_000) == "7a557a7eff20453404b0e464e5f83f4a"
     declared = [name for name in IPMI if not name.startswith("pcmk_")]
     for private in (["passwd", "password"], ["passwd"]):
-        assert secure_digest(IPMI, private, declared=declared) == "dd2f06ba4e4b068af99defcb12eeac50"
+        assert secure_digest(IPMI, private, declared_names=declared) == "dd2f06ba4e4b068af99defcb12eeac50"
 
 
 def test_restart_covers_the_named_parameters_only() -> None:

@@ -129,7 +129,7 @@ def test_find_id_survives_changes_behind_its_back() -> None:
     assert cib.find_id("other") is found
     left = cib.find_id("fence")
     assert left is None or left.tag == "resource_ref"
-    cib.touch()
+    cib.invalidate_caches()
     assert list(cib.ids()["other"]) == [found]
 
 

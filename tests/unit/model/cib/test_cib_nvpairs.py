@@ -13,7 +13,7 @@ from quorate.model.cib.nvpairs import (
     resource_location,
     sanitize_id,
     set_pair,
-    values,
+    values_at,
 )
 from quorate.model.reports import ExitCode
 
@@ -44,7 +44,7 @@ def test_a_pair_is_set_and_changed_in_each_place(place: PairLocation, name: str,
     for value in ("1", "2", "a'<>&\""):
         outcome = apply(cib, set_pair(cib, place, name, value))
         assert outcome.rc == 0, outcome
-        assert values(cib, place) == {name: value}
+        assert values_at(cib, place) == {name: value}
         assert [pair.get("id") for pair in find_pairs(cib, place, name)] == [id]
     assert outcome.config_changed
 
@@ -55,7 +55,7 @@ def test_a_pair_stays_where_it_is() -> None:
     apply(cib, set_pair(cib, cluster_options_location(), "a", "2"))
     found = cib.find_id("odd")
     assert found is not None and found.get("value") == "2"
-    assert values(cib, cluster_options_location()) == {"a": "2"}
+    assert values_at(cib, cluster_options_location()) == {"a": "2"}
 
 
 def test_an_option_is_found_under_every_name() -> None:
@@ -84,10 +84,10 @@ def test_the_bootstrap_set_and_then_the_score_decide() -> None:
         found = cib.find_id(set_id)
         assert found is not None
         found.set("score", rank)
-    cib.touch()
+    cib.invalidate_caches()
     assert options_at(cib, 0).batch_limit == 3
     section.remove(section[2])
-    cib.touch()
+    cib.invalidate_caches()
     assert options_at(cib, 0).batch_limit == 2
 
 

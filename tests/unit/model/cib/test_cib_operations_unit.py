@@ -22,7 +22,7 @@ from quorate.model.cib import (
 from quorate.model.cib.nvpairs import cluster_options_location, set_pair
 from quorate.model.reports import ExitCode
 from quorate.model.sentences import say
-from quorate.model.values import expand_score, score
+from quorate.model.values import expand_score, score_or_zero
 from tests import REPO_ROOT
 
 RICH = (REPO_ROOT / "tests" / "golden" / "cib" / "rich.xml").read_bytes()
@@ -182,7 +182,7 @@ def test_a_score_is_expanded_from_its_old_value(old: str | None, value: str, exp
 
 
 def test_words_and_large_numbers_are_read_as_scores() -> None:
-    assert [score(text) for text in ("INFINITY", "-INFINITY", "red", "7", "-7", "+7", "9999999", "", "x")] == [
+    assert [score_or_zero(text) for text in ("INFINITY", "-INFINITY", "red", "7", "-7", "+7", "9999999", "", "x")] == [
         1_000_000,
         -1_000_000,
         -1_000_000,

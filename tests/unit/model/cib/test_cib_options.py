@@ -12,12 +12,12 @@ from quorate.model import options
 from quorate.model.cib import Cib, apply, options_at
 from quorate.model.cib.nvpairs import cluster_options_location, set_pair
 from quorate.model.options import (
-    CLUSTER,
+    CLUSTER_BY_NAME,
     CLUSTER_OPTIONS,
     FENCING_OPTIONS,
-    OPERATION,
+    OPERATION_BY_NAME,
     OPERATION_OPTIONS,
-    RESOURCE,
+    RESOURCE_BY_NAME,
     RESOURCE_OPTIONS,
     check_cluster_options,
     option_value,
@@ -41,7 +41,7 @@ def test_names_are_unique_and_defaults_are_valid(table: tuple[options.Option, ..
     names = [name for option in table for name in option.names]
     assert len(names) == len(set(names))
     for option in table:
-        assert option.short and not option.short.endswith(".")
+        assert option.summary and not option.summary.endswith(".")
         assert option.default is None or option.default_value is not None
         assert all(value in option.values for _, value in option.synonyms)
 
@@ -55,13 +55,13 @@ def test_options_are_read_as_values_of_their_type() -> None:
 
 
 def test_newer_names_win_and_older_ones_count_last() -> None:
-    option = CLUSTER["stonith-enabled"]
-    assert option is CLUSTER["fencing-enabled"]
+    option = CLUSTER_BY_NAME["stonith-enabled"]
+    assert option is CLUSTER_BY_NAME["fencing-enabled"]
     assert option_value(option, {"fencing-enabled": "false", "stonith-enabled": "true"}) is False
     assert option_value(option, {"stonith_enabled": "false"}) is False
-    assert option_value(RESOURCE["promoted-max"], {"master-max": "2"}) == 2
-    assert option_value(RESOURCE["target-role"], {"target-role": "Master"}) == "Promoted"
-    assert option_value(OPERATION["timeout"], {"timeout": "PT1M"}) == 60_000
+    assert option_value(RESOURCE_BY_NAME["promoted-max"], {"master-max": "2"}) == 2
+    assert option_value(RESOURCE_BY_NAME["target-role"], {"target-role": "Master"}) == "Promoted"
+    assert option_value(OPERATION_BY_NAME["timeout"], {"timeout": "PT1M"}) == 60_000
 
 
 def test_a_value_that_is_not_valid_falls_back_and_is_reported() -> None:
@@ -85,7 +85,7 @@ def test_a_value_that_is_not_valid_falls_back_and_is_reported() -> None:
 )
 def test_refused_values_name_the_option(name: str, text: str) -> None:
     with pytest.raises(ValueError, match=name):
-        CLUSTER[name].parse(text)
+        CLUSTER_BY_NAME[name].parse(text)
 
 
 def test_the_reference_page_is_current() -> None:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from quorate.model.cib import Cib, Operation, apply, validate
-from quorate.model.cib.schema import generation
+from quorate.model.cib.schema import schema_version
 
 OLD = b"""<cib validate-with="pacemaker-1.3" epoch="3" num_updates="2" admin_epoch="0"><configuration>
 <crm_config><cluster_property_set id="s"><nvpair id="s-1" name="no_quorum_policy" value="stop"/></cluster_property_set></crm_config>
@@ -47,4 +47,4 @@ def test_what_is_not_upgraded() -> None:
         cib = Cib.empty("3.20.1")
         cib.root.set("validate-with", schema)
         assert not apply(cib, Operation(kind="upgrade", force=True)).changed
-    assert generation("pacemaker-2.10") == (2, 10)
+    assert schema_version("pacemaker-2.10") == (2, 10)

@@ -1,7 +1,7 @@
 """A node's name in the configuration: where it stands, and a new one."""
 
 from quorate.model.cib import Cib
-from quorate.model.cib.node_names import Mention, mentions, rename_node
+from quorate.model.cib.node_names import NodeReference, node_references, rename_node
 from quorate.model.fencing.devices import read_devices
 from quorate.model.sentences import say
 
@@ -31,21 +31,21 @@ BEFORE = """
 
 
 def test_where_a_node_is_named():
-    assert mentions(Cib.parse(BEFORE.encode()), "n2") == (
-        Mention(id="power", what=say("configuration.a-device", parameter="pcmk_host_list")),
-        Mention(id="power", what=say("configuration.a-device", parameter="pcmk_delay_base")),
-        Mention(id="ipmi", what=say("configuration.a-device", parameter="pcmk_host_map")),
-        Mention(id="db", what="peers=n2:5432,n20:5432", is_meant=False),
-        Mention(id="here", what=say("configuration.a-constraint")),
-        Mention(id="there", what=say("configuration.a-constraint")),
-        Mention(id="f", what=say("configuration.a-level")),
+    assert node_references(Cib.parse(BEFORE.encode()), "n2") == (
+        NodeReference(id="power", what=say("configuration.a-device", parameter="pcmk_host_list")),
+        NodeReference(id="power", what=say("configuration.a-device", parameter="pcmk_delay_base")),
+        NodeReference(id="ipmi", what=say("configuration.a-device", parameter="pcmk_host_map")),
+        NodeReference(id="db", what="peers=n2:5432,n20:5432", is_certain=False),
+        NodeReference(id="here", what=say("configuration.a-constraint")),
+        NodeReference(id="there", what=say("configuration.a-constraint")),
+        NodeReference(id="f", what=say("configuration.a-level")),
     )
 
 
 def test_a_new_name_and_the_outlet_stays_the_same():
     cib = Cib.parse(BEFORE.encode())
     rename_node(cib, "n2", "m2")
-    assert mentions(cib, "n2") == (Mention(id="db", what="peers=n2:5432,n20:5432", is_meant=False),)
+    assert node_references(cib, "n2") == (NodeReference(id="db", what="peers=n2:5432,n20:5432", is_certain=False),)
     devices = {device.id: device for device in read_devices(cib)}
     assert dict(devices["power"].hosts) == {"m2": "n2", "n1": "n1", "n20": "n20"}
     assert dict(devices["ipmi"].hosts) == {"m2": "7", "n20": "8"}

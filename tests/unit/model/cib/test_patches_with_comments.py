@@ -108,7 +108,7 @@ def test_who_may_write_may_take_comments_away_with_the_elements_between_them() -
             '<cluster_property_set id="o"><nvpair id="o1" name="enable-acl" value="true"/></cluster_property_set>'
         )
     )
-    cib.touch()
+    cib.invalidate_caches()
     outcome = apply(cib, Operation(kind="replace", section="nodes", xml=b"<nodes/>", user="ann"))
     assert outcome.rc == 0, outcome.message
 

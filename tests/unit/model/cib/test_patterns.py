@@ -19,7 +19,7 @@ def test_every_constant_pattern_compiles() -> None:
         if module.name.endswith("__main__"):
             continue
         for name, value in vars(importlib.import_module(module.name)).items():
-            if isinstance(value, patterns._Pattern):
+            if isinstance(value, patterns._LazyPattern):
                 found += 1
                 assert re.compile(value.pattern, value._flags), (module.name, name)
     assert found > 50

@@ -91,7 +91,7 @@ def test_what_grew_with_the_square_of_the_document_does_not_any_more() -> None:
 def test_a_change_names_what_was_found_by_ids_and_by_what_was_asked() -> None:
     cib = Cib.parse(CIB)
     search = "//nvpair[@name='x' and @value='1']"
-    path = paths.path_to(paths.affected_matches("modify", found(cib, search)), search)
+    path = paths.single_match_path(paths.affected_matches("modify", found(cib, search)), search)
     group = "/cib/configuration/resources/group[@id='g']/primitive[@id='a']"
     assert path == f"{group}/meta_attributes[@id='am']/nvpair[@id='x'][@name='x'][@value='1']"
     change = Operation(kind="modify", xpath=path, xml=b'<nvpair id="x" value="2"/>')
@@ -104,7 +104,7 @@ def test_a_change_names_what_was_found_by_ids_and_by_what_was_asked() -> None:
 )
 def test_deletions_take_away_what_was_found(search: str) -> None:
     ours, theirs = Cib.parse(CIB), Cib.parse(CIB)
-    deletions = paths.deletions(paths.affected_matches("delete-all", found(ours, search)), search)
+    deletions = paths.deletion_patch(paths.affected_matches("delete-all", found(ours, search)), search)
     assert all(paths.is_path(each.get("path", "")) for each in etree.fromstring(deletions))
     assert apply(ours, Operation(kind="patch", xml=deletions), validate=False).rc == 0
     assert apply(theirs, Operation(kind="delete-all", xpath=search), validate=False).rc == 0

@@ -6,10 +6,10 @@ import stat
 
 import pytest
 
-from quorate.model.files.authkey import AuthKey, AuthKeyError, accept, parse, render
+from quorate.model.files.authkey import AuthKey, AuthKeyError, check_and_parse, format_key_file, parse
 
 KEY = AuthKey(epoch=3, secret=bytes(range(32)))
-TEXT = render([KEY])
+TEXT = format_key_file([KEY])
 
 
 def test_what_is_written_is_read() -> None:
@@ -18,7 +18,7 @@ def test_what_is_written_is_read() -> None:
 
 def test_the_highest_epoch_comes_first() -> None:
     older = AuthKey(epoch=2, secret=bytes(32))
-    assert [key.epoch for key in parse(render([older, KEY]), "authkey")] == [3, 2]
+    assert [key.epoch for key in parse(format_key_file([older, KEY]), "authkey")] == [3, 2]
 
 
 def test_a_key_is_never_shown() -> None:
@@ -53,7 +53,7 @@ def test_too_many_keys_and_the_same_epoch_twice() -> None:
         parse(TEXT + TEXT, "authkey")
     many = [AuthKey(epoch=epoch, secret=bytes(32)) for epoch in (1, 2, 3)]
     with pytest.raises(AuthKeyError, match="3 keys are more than the 2"):
-        parse(render(many), "authkey")
+        parse(format_key_file(many), "authkey")
 
 
 @pytest.mark.parametrize(
@@ -67,14 +67,16 @@ def test_too_many_keys_and_the_same_epoch_twice() -> None:
 )
 def test_who_may_have_it(mode: int, owner: int, words: str) -> None:
     with pytest.raises(AuthKeyError, match=words):
-        accept(TEXT.encode(), mode=mode, owner=owner, reader=1000, source="authkey")
+        check_and_parse(TEXT.encode(), mode=mode, owner_uid=owner, reader_uid=1000, source="authkey")
 
 
 def test_the_readers_own_and_roots_files_are_accepted() -> None:
     for owner in (0, 1000):
-        assert accept(TEXT.encode(), mode=stat.S_IFREG | 0o600, owner=owner, reader=1000, source="k") == (KEY,)
+        assert check_and_parse(
+            TEXT.encode(), mode=stat.S_IFREG | 0o600, owner_uid=owner, reader_uid=1000, source="k"
+        ) == (KEY,)
 
 
 def test_a_huge_file_is_refused() -> None:
     with pytest.raises(AuthKeyError, match="too long"):
-        accept(b"#" * 5000, mode=stat.S_IFREG | 0o600, owner=0, reader=0, source="authkey")
+        check_and_parse(b"#" * 5000, mode=stat.S_IFREG | 0o600, owner_uid=0, reader_uid=0, source="authkey")

@@ -6,7 +6,7 @@ from lxml import etree
 
 from quorate.core.scheduler import schedule, unpack
 from quorate.model.cib import Cib, status
-from quorate.model.fencing.devices import topology
+from quorate.model.fencing.devices import fencing_levels
 from quorate.tools.commands.attributes import Selection
 from quorate.tools.monitor.status import located_resources
 from tests import build
@@ -57,8 +57,8 @@ def test_what_is_no_pattern_is_said_and_passed_over() -> None:
 
 
 def test_in_a_fencing_level() -> None:
-    assert topology(with_patterns("", NAME), NAME, {}) == ()
-    assert topology(with_patterns(""), "n1", {}) == (("e",),)  # whatever the case, as in Pacemaker
+    assert fencing_levels(with_patterns("", NAME), NAME, {}) == ()
+    assert fencing_levels(with_patterns(""), "n1", {}) == (("e",),)  # whatever the case, as in Pacemaker
 
 
 def test_in_the_names_of_attributes() -> None:

@@ -6,7 +6,14 @@ import pytest
 from quorate.model.cib import Cib
 from quorate.model.messages import settings as protocol
 from quorate.model.settings import Settings, SettingsError
-from quorate.model.settings.agreed import NAME, SET, Agreed, AgreedError, agreed_settings, differences
+from quorate.model.settings.agreed import (
+    SETTINGS_PAIR_NAME,
+    SETTINGS_SET_ID,
+    Agreed,
+    AgreedError,
+    agreed_settings,
+    differences,
+)
 from quorate.model.words import in_words
 
 FILE = """
@@ -51,8 +58,10 @@ def test_settings_survive_the_way_through_the_cib():
     cib = Cib.empty(feature_set="3.16.1", cluster_name="demo")
     assert agreed_settings(cib) is None
     options = cib.section("crm_config")
-    holder = options.makeelement("cluster_property_set", {"id": SET})
-    holder.append(holder.makeelement("nvpair", {"id": f"{SET}-1", "name": NAME, "value": agreed.text}))
+    holder = options.makeelement("cluster_property_set", {"id": SETTINGS_SET_ID})
+    holder.append(
+        holder.makeelement("nvpair", {"id": f"{SETTINGS_SET_ID}-1", "name": SETTINGS_PAIR_NAME, "value": agreed.text})
+    )
     options.append(holder)
     assert agreed_settings(Cib.parse(cib.serialize())) == agreed
 
@@ -96,6 +105,6 @@ def test_requests_about_settings_survive_the_socket():
     asked = protocol.SettingsChange(serial=1, request="a", next=agreed)
     assert msgspec.msgpack.decode(msgspec.msgpack.encode(asked), type=protocol.SettingsChange) == asked
     told = protocol.SettingsReply(
-        serial=1, agreed=agreed, nodes=(protocol.NodeSettings(node="n1", is_here=True, epoch=1, file=agreed),)
+        serial=1, agreed=agreed, nodes=(protocol.NodeSettings(node="n1", is_member=True, epoch=1, file=agreed),)
     )
     assert msgspec.msgpack.decode(msgspec.msgpack.encode(told), type=protocol.SettingsReply) == told

@@ -31,14 +31,18 @@ def test_an_arbiter_with_its_options() -> None:
     arbiter = read(WHOLE + LOCK).arbiters[0]
     assert (arbiter.name, arbiter.kind, arbiter.nature, arbiter.weight) == ("office", "lock", Nature.VOTE, 1)
     assert (arbiter.option("url"), arbiter.option("token_file")) == ("http://10.0.0.9:7410", "/etc/quorate/t")
-    assert arbiter.counted_ms == 8000 - 80 - 1
+    assert arbiter.valid_ms == 8000 - 80 - 1
 
 
 def test_lists_numbers_and_switches_become_text() -> None:
     options = 'options = { addresses = ["10.0.0.254", "10.1.0.254"], need = 2, reboot = true }'
     text = f'[[arbiters]]\nname = "gate"\nkind = "reference"\n{options}\n'
     gate = read(WHOLE + text).arbiters[0]
-    assert (gate.option("addresses"), gate.number("need"), gate.switch("reboot")) == ("10.0.0.254 10.1.0.254", 2, True)
+    assert (gate.option("addresses"), gate.int_option("need"), gate.bool_option("reboot")) == (
+        "10.0.0.254 10.1.0.254",
+        2,
+        True,
+    )
     assert gate.option("method") == "icmp" and gate.weight == 0
 
 

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.host.web.names import names_of
+from quorate.host.web.names import console_names
 from quorate.model.settings import Settings, SettingsError
 from quorate.tools.setup import check
 from tests import build
@@ -20,9 +20,9 @@ def parsed(table: str) -> Settings:
 def test_addresses_and_names_are_read_from_the_table() -> None:
     chosen = parsed('listen = "0.0.0.0:7480"\nnames = ["db1.example.org"]\nmetrics_listen = "[::1]:9664"')
     assert (chosen.console.listen, chosen.console.metrics) == (("0.0.0.0", 7480), ("::1", 9664))
-    assert chosen.console.is_enabled and not chosen.console.is_plain
-    assert names_of(chosen)[:3] == ("db1.example.org", "10.0.0.1", "n1")
-    assert parsed('listen = "127.0.0.1:7480"').console.is_plain
+    assert chosen.console.is_enabled and not chosen.console.is_plain_http
+    assert console_names(chosen)[:3] == ("db1.example.org", "10.0.0.1", "n1")
+    assert parsed('listen = "127.0.0.1:7480"').console.is_plain_http
     assert not parsed("").console.is_enabled
 
 
@@ -42,7 +42,7 @@ def test_addresses_and_names_are_read_from_the_table() -> None:
 def test_a_mistake_in_the_table_is_named_once(line: str, said: str) -> None:
     with pytest.raises(SettingsError) as raised:
         parsed(line)
-    assert said in str(raised.value) and len(raised.value.mistakes) == 1
+    assert said in str(raised.value) and len(raised.value.problems) == 1
 
 
 def test_check_looks_whether_the_machine_fits(tmp_path: Path) -> None:

@@ -11,7 +11,7 @@ from quorate.model.arbiters import Arbiter
 from quorate.model.sentences import say
 from quorate.model.settings import ConfiguredNode, Quorum, Settings, UdpLink
 from quorate.model.settings import corosync as corosync_conf
-from quorate.model.settings.corosync_change import plan, update_pings
+from quorate.model.settings.corosync_change import plan_reloads, update_pings
 
 from .corosync_conf_helpers import parsed
 
@@ -39,7 +39,7 @@ FILE = corosync_conf.format_conf(parsed()) + EXTRA
 
 
 def test_what_is_so_already_is_left_alone() -> None:
-    assert plan(FILE, parsed(), parsed()).steps == ()
+    assert plan_reloads(FILE, parsed(), parsed()).steps == ()
 
 
 def test_nodes_links_and_times_are_written_and_the_rest_stays() -> None:
@@ -48,12 +48,12 @@ def test_nodes_links_and_times_are_written_and_the_rest_stays() -> None:
         nodes=(*parsed().nodes, ConfiguredNode(name="d", id=4)),
         links=(msgspec.structs.replace(NET0, addresses={**NET0.addresses, "d": "10.0.0.4"}),),
     )
-    made = plan(FILE, parsed(), four)
+    made = plan_reloads(FILE, parsed(), four)
     assert made.steps == (made.final,) and made.problem is None
     assert corosync_conf.check(made.final, four) == []
     assert "model: net" in made.final and "# of the house" in made.final and "crypto_hash: sha256" in made.final
     assert made.final.count("token:") == 1 and made.final.count("Together") == 1 and "ring1_addr" not in made.final
-    assert plan(made.final, four, four).steps == ()
+    assert plan_reloads(made.final, four, four).steps == ()
 
 
 def test_an_arbiter_takes_the_veto_from_votequorum() -> None:
@@ -61,22 +61,22 @@ def test_an_arbiter_takes_the_veto_from_votequorum() -> None:
     alone = msgspec.structs.replace(parsed(links=1), nodes=parsed().nodes[:2], quorum=Quorum())
     helped = msgspec.structs.replace(alone, arbiters=(Arbiter(name="q", kind="lock"),))
     file = corosync_conf.format_conf(alone)
-    (made,) = plan(file, alone, helped).steps
-    assert "two_node: 1" not in file and "two_node: 1" in made and plan(made, helped, helped).steps == ()
-    (back,) = plan(made, helped, alone).steps
+    (made,) = plan_reloads(file, alone, helped).steps
+    assert "two_node: 1" not in file and "two_node: 1" in made and plan_reloads(made, helped, helped).steps == ()
+    (back,) = plan_reloads(made, helped, alone).steps
     assert "two_node: 1" not in back
 
 
 def test_a_link_with_other_addresses_goes_and_comes_while_another_stays() -> None:
     following = with_links(moved(NET0), NET1)
-    first, last = plan(FILE, parsed(), following).steps
+    first, last = plan_reloads(FILE, parsed(), following).steps
     assert "ring0_addr" not in first and "ring1_addr: 10.1.0.1" in first and "expected_votes: 3" in first
     assert corosync_conf.check(last, following) == [] and "expected_votes" not in last
 
 
 @pytest.mark.parametrize("following", [with_links(moved(NET0), moved(NET1)), with_links(moved(NET0))])
 def test_without_another_link_it_waits_for_the_next_start(following: Settings) -> None:
-    made = plan(FILE, parsed(), following)
+    made = plan_reloads(FILE, parsed(), following)
     assert made.steps == () and made.problem == say(
         "conf.link-moved", links=tuple(link.name for link in following.links)
     )
@@ -85,14 +85,14 @@ def test_without_another_link_it_waits_for_the_next_start(following: Settings) -
 
 def test_link_0_cannot_go() -> None:
     with pytest.raises(ValueError, match="cannot start without its link 0"):
-        plan(FILE, parsed(), with_links(NET1))
+        plan_reloads(FILE, parsed(), with_links(NET1))
 
 
 def test_the_users_own_times_stay_while_the_token_does() -> None:
     own = FILE.replace("token: 454", "token: 700")
-    made = plan(own, parsed(), with_links(NET0))
+    made = plan_reloads(own, parsed(), with_links(NET0))
     assert "token: 700" in made.final
-    assert "token: 700" not in plan(own, parsed(), msgspec.structs.replace(parsed(), token_ms=3000)).final
+    assert "token: 700" not in plan_reloads(own, parsed(), msgspec.structs.replace(parsed(), token_ms=3000)).final
 
 
 def former(token_ms: int = 1000, links: int = 2) -> str:
@@ -114,7 +114,9 @@ def test_the_times_of_an_earlier_version_are_corrected(token_ms: int, links: int
         "link_mode: active" in text and "model: net" in text and "# of the house" in text and text.count(" token:") == 1
     )
     assert update_pings(text, chosen) == text
-    assert plan(former(token_ms, links), chosen, chosen).final == text, "and with the next change of the settings"
+    assert plan_reloads(former(token_ms, links), chosen, chosen).final == text, (
+        "and with the next change of the settings"
+    )
 
 
 def test_times_of_a_person_stay_at_a_start() -> None:
@@ -126,29 +128,33 @@ def test_times_of_a_person_stay_at_a_start() -> None:
 
 
 def test_pings_fit_the_number_of_links() -> None:
-    one = plan(FILE, parsed(), parsed(links=1)).final
+    one = plan_reloads(FILE, parsed(), parsed(links=1)).final
     assert "knet_ping_timeout: 2000" in one
-    two = plan(one, parsed(links=1), parsed()).final
+    two = plan_reloads(one, parsed(links=1), parsed()).final
     assert two.count("knet_ping_timeout: 700") == 2
     own = FILE.replace("knet_ping_timeout: 700", "knet_ping_timeout: 600")
     longer = parsed(3000)
-    assert plan(own, parsed(), longer).final.count("knet_ping_timeout: 600") == 2, "a person's own serve as well"
-    assert "knet_ping_timeout: 400" not in plan(own.replace("600", "400"), parsed(), longer).final
+    assert plan_reloads(own, parsed(), longer).final.count("knet_ping_timeout: 600") == 2, (
+        "a person's own serve as well"
+    )
+    assert "knet_ping_timeout: 400" not in plan_reloads(own.replace("600", "400"), parsed(), longer).final
 
 
 def test_corosync_is_found_among_the_sockets() -> None:
     line = "0000000007cec385: 00000002 00000000 00010000 0001 01 3669916 "
-    assert corosync_conf.answers(["Num RefCount", line + "@cmap"]) and corosync_conf.answers([line + "@cmap@@@@@@"])
-    assert not corosync_conf.answers([line + "@cpg@@@@", line])
+    assert corosync_conf.has_cmap_socket(["Num RefCount", line + "@cmap"]) and corosync_conf.has_cmap_socket(
+        [line + "@cmap@@@@@@"]
+    )
+    assert not corosync_conf.has_cmap_socket([line + "@cpg@@@@", line])
 
 
 @pytest.mark.parametrize("place", ["/tmp", "/run", "/var/run", "/my run"])
 def test_corosync_is_found_where_its_sockets_are_files(place: str) -> None:
     line = "00000000f942426: 00000002 00000000 00010000 0001 01 13561609 "
-    assert corosync_conf.answers([line + "/tmp/cfg", f"{line}{place}/cmap"])
+    assert corosync_conf.has_cmap_socket([line + "/tmp/cfg", f"{line}{place}/cmap"])
     others = ["/tmp/cmap.old", "/tmp/mycmap", "cmap", "/cmap/x"]
-    assert not corosync_conf.answers([line + other for other in others])
-    assert not corosync_conf.answers([line.replace("00010000", "00000000") + "/tmp/cmap"]), "a connection to it"
+    assert not corosync_conf.has_cmap_socket([line + other for other in others])
+    assert not corosync_conf.has_cmap_socket([line.replace("00010000", "00000000") + "/tmp/cmap"]), "a connection to it"
 
 
 def pair(quorum: Quorum) -> Settings:
@@ -166,10 +172,13 @@ def test_votequorum_takes_nothing_from_one_of_two_nodes_whose_quorum_others_deci
     after = pair(Quorum(auto_tie_breaker=decides == "tie breaker", wait_for_all=False))
     if decides == "arbiter":
         after = msgspec.structs.replace(after, arbiters=(Arbiter(name="office", kind="lock"),))
-    for text in (corosync_conf.format_conf(after), plan(corosync_conf.format_conf(before), before, after).final):
+    for text in (
+        corosync_conf.format_conf(after),
+        plan_reloads(corosync_conf.format_conf(before), before, after).final,
+    ):
         assert text.count("two_node: 1") == 1 and text.count("wait_for_all: 0") == 1 and "wait_for_all: 1" not in text
         assert corosync_conf.check(text, after) == []
     (told,) = corosync_conf.check(corosync_conf.format_conf(after).replace("two_node: 1", ""), after)
     assert told.what == say("conf.two-node-decided")
-    with_device = plan(corosync_conf.format_conf(pair(Quorum())) + EXTRA, pair(Quorum()), after).final
+    with_device = plan_reloads(corosync_conf.format_conf(pair(Quorum())) + EXTRA, pair(Quorum()), after).final
     assert "two_node" not in with_device, "Corosync refuses both"

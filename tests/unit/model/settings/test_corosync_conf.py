@@ -41,7 +41,7 @@ def test_times_are_possible_for_libknet_and_corosync(token_ms: int, links: int) 
     """libknet asks at its links every 200 ms, whatever it is told, and from 1.27 on takes no shorter time-out; Corosync sends a token
     again after 30 ms or later (totemconfig.c, MINIMUM_TIMEOUT)."""
     totem = corosync_conf.parse(corosync_conf.format_conf(parsed(token_ms, links)), "").merged_section("totem")
-    for interface in totem.all("interface"):
+    for interface in totem.subsections("interface"):
         interval, timeout = (int(interface.values[key]) for key in ("knet_ping_interval", "knet_ping_timeout"))
         lost = (timeout - 1) // 200  # answers in a row that may be missing
         assert interval == 200 and lost >= (3 if links > 1 else 9)

@@ -5,14 +5,14 @@ from __future__ import annotations
 import re
 
 from quorate.model.settings import OPTIONS, Settings
-from quorate.tools.reference.settings import page
+from quorate.tools.reference.settings import format_page
 from tests import REPO_ROOT
 
 PAGE = REPO_ROOT / "docs" / "configuration.md"
 
 
 def test_the_page_is_current() -> None:
-    assert PAGE.read_text() == page(), "write it anew: make docs"
+    assert PAGE.read_text() == format_page(), "write it anew: make docs"
 
 
 def test_every_option_is_on_it() -> None:

@@ -14,11 +14,11 @@ from urllib.parse import urlsplit
 import pytest
 
 from quorate.arbiter_servers.lock_service import etcd_store
-from quorate.arbiter_servers.witness.config import Power
-from quorate.arbiter_servers.witness.power import parameters
+from quorate.arbiter_servers.witness.config import FenceDeviceConfig
+from quorate.arbiter_servers.witness.power import resolve_parameters
 from quorate.host.arbiters.lock import read_token
-from quorate.model.escaping import invisible_names, visible
-from quorate.model.files.saved_text import secret_in, text_of
+from quorate.model.escaping import invisible_names, replace_invisible
+from quorate.model.files.saved_text import decode_configuration, secret_in
 from tests import REPO_ROOT
 
 
@@ -36,7 +36,7 @@ from tests import REPO_ROOT
     ],
 )
 def test_invisible_characters_are_read_as_what_was_meant(typed: str, meant: str):
-    assert visible(typed) == meant
+    assert replace_invisible(typed) == meant
     assert bool(invisible_names(typed)) is (typed != meant)
 
 
@@ -46,7 +46,7 @@ def test_invisible_characters_have_names():
 
 def test_a_configuration_keeps_what_stands_in_its_quotation_marks():
     written = 'a =\u00a01  # über\u00a0alles\nb = "x\u00a0y"\nc = \'x\u00a0y\'\u00a0\nd = """\n"x\u00a0y"\n"""\n'
-    assert text_of(written.encode()) == written.replace("=\u00a01", "= 1").replace("'\u00a0\n", "' \n")
+    assert decode_configuration(written.encode()) == written.replace("=\u00a01", "= 1").replace("'\u00a0\n", "' \n")
 
 
 def agent(path: str) -> ModuleType:
@@ -75,8 +75,10 @@ def read_by_the_lock(path: Path) -> str:
 READERS: dict[str, Callable[[Path], str]] = {
     "all": lambda path: secret_in(path.read_bytes()),
     "alerts": read_by_alerts,
-    "etcd": lambda path: etcd_store._password(str(path)),
-    "witness": lambda path: parameters(Power(agent="fence_ipmilan", parameters={"password": f"@{path}"}))["password"],
+    "etcd": lambda path: etcd_store._read_password(str(path)),
+    "witness": lambda path: resolve_parameters(
+        FenceDeviceConfig(agent="fence_ipmilan", parameters={"password": f"@{path}"})
+    )["password"],
 }
 
 

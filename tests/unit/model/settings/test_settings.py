@@ -24,9 +24,9 @@ WHOLE = HEAD + NODES + NET + SERIAL
 def mistakes(text: str) -> list[tuple[str, int]]:
     with pytest.raises(SettingsError) as caught:
         Settings.parse(text, "quorate.toml")
-    for mistake in caught.value.mistakes:
+    for mistake in caught.value.problems:
         assert mistake.what and mistake.remedy and mistake.source == "quorate.toml"
-    return [(mistake.key, mistake.line) for mistake in caught.value.mistakes]
+    return [(mistake.key, mistake.line) for mistake in caught.value.problems]
 
 
 def message(text: str) -> str:

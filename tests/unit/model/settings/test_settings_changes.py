@@ -67,16 +67,16 @@ def test_a_new_name_is_everywhere():
 def test_an_arbiter_that_votes_takes_the_place_of_two_node_in_one_step():
     agreed = change.add_arbiter(PAIR, "office", "lock", {**LOCK, "lease_ms": "9000"})
     assert not agreed.quorum.two_node and agreed.arbiters[0].lease_ms == 9000
-    assert effect.count_votes(agreed) == effect.Votes(total=3, needed=2, may_fail=1)
+    assert effect.count_votes(agreed) == effect.VoteCounts(total=3, needed=2, may_fail=1)
     moved = change.change_arbiter(agreed, "office", {"url": "https://other:5480"})
     assert moved.arbiters[0].option("url") == "https://other:5480"
     assert change.remove_arbiter(agreed, "office") == PAIR
 
 
 def test_what_somebody_has_chosen_stays():
-    chosen = change.options_set(PAIR, {"two_node": "false", "votes.n1": "2", "token_ms": "2000", "token_min_ms": "250"})
+    chosen = change.set_options(PAIR, {"two_node": "false", "votes.n1": "2", "token_ms": "2000", "token_min_ms": "250"})
     assert (chosen.nodes[0].votes, chosen.token_ms, chosen.token_min_ms) == (2, 2000, 250)
-    assert change.options_set(chosen, {"token_min_ms": "0"}).token_min_ms == 0
+    assert change.set_options(chosen, {"token_min_ms": "0"}).token_min_ms == 0
     with_delay = change.add_arbiter(chosen, "later", "delay", {})
     assert not with_delay.quorum.two_node
 
@@ -98,10 +98,10 @@ def test_what_somebody_has_chosen_stays():
         (lambda: change.remove_node(PAIR, "n3"), "there is no node n3; there are n1, n2"),
         (lambda: change.remove_node(change.remove_node(PAIR, "n2"), "n1"), "n1 is the last node"),
         (lambda: change.rename_node(PAIR, "n1", "n2"), "there is a node n2 already"),
-        (lambda: change.options_set(PAIR, {"tokenms": "5"}), "there is no option tokenms; did you mean token_ms"),
-        (lambda: change.options_set(PAIR, {"state_dir": "/x"}), "state_dir belongs to each machine"),
-        (lambda: change.options_set(PAIR, {"token_ms": "soon"}), "token_ms: 'soon' is not a whole number"),
-        (lambda: change.options_set(PAIR, {"votes.n9": "1"}), "there is no node n9"),
+        (lambda: change.set_options(PAIR, {"tokenms": "5"}), "there is no option tokenms; did you mean token_ms"),
+        (lambda: change.set_options(PAIR, {"state_dir": "/x"}), "state_dir belongs to each machine"),
+        (lambda: change.set_options(PAIR, {"token_ms": "soon"}), "token_ms: 'soon' is not a whole number"),
+        (lambda: change.set_options(PAIR, {"votes.n9": "1"}), "there is no node n9"),
         (
             lambda: change.remove_link(change.remove_link(change.remove_link(PAIR, "ser0"), "net1"), "net0"),
             "is the only link",
@@ -109,7 +109,7 @@ def test_what_somebody_has_chosen_stays():
         (lambda: change.change_link(PAIR, "net0", {"n1": "10.0.0.2"}, {}), "10.0.0.2 is the address of two nodes"),
         (lambda: change.change_link(PAIR, "net0", {}, {"speed": "1"}), "there is no key speed"),
         (lambda: change.change_engine(PAIR, "corosync"), "multicast is a link of the embedded engine"),
-        (lambda: change.options_set(PAIR, {"engine": "corosync"}), "`quorate engine corosync` changes it"),
+        (lambda: change.set_options(PAIR, {"engine": "corosync"}), "`quorate engine corosync` changes it"),
         (lambda: change.add_arbiter(PAIR, "x", "lock", {}), "arbiter x: url: is missing"),
         (lambda: change.add_arbiter(PAIR, "x", "oracle", {}), "'oracle' is not one of its values"),
     ],
@@ -132,7 +132,7 @@ def test_the_effect_in_words():
         "wait_for_all: true -> false",
         "votes: 3, of which 2 are needed (before: 2 of 2); any one node may fail",
     )
-    heavy = change.options_set(PAIR, {"votes.n1": "9", "two_node": "false"})
+    heavy = change.set_options(PAIR, {"votes.n1": "9", "two_node": "false"})
     assert told(PAIR, heavy)[-1].endswith("votes: 10, of which 6 are needed (before: 2 of 2); only n2 may fail")
     renamed = change.rename_node(PAIR, "n2", "db2")
     assert told(PAIR, renamed) == ("node n2 is called db2",)

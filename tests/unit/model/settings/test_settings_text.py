@@ -44,7 +44,7 @@ def agreed_by(text: str) -> Agreed:
 
 
 def test_a_new_node_and_what_stays():
-    agreed = change.options_set(change.add_node(agreed_by(FILE), "n3", ["10.0.0.3"]), {"token_ms": "2000"})
+    agreed = change.set_options(change.add_node(agreed_by(FILE), "n3", ["10.0.0.3"]), {"token_ms": "2000"})
     expected = (
         FILE.replace('"/srv/state"\n', '"/srv/state"\ntoken_ms = 2000\n')
         .replace("two_node = true ", "two_node = false ")
@@ -86,7 +86,7 @@ def test_ids_are_written_out_before_they_would_change():
     bare = FILE.replace("id = 1\n", "").replace("id = 2  # for ever\n", "")
     agreed = agreed_by(bare)
     assert agreed.nodes[0].id == (10 << 24) + 1
-    assert update_text(bare, change.options_set(agreed, {"token_ms": "2000"})).count("id =") == 0
+    assert update_text(bare, change.set_options(agreed, {"token_ms": "2000"})).count("id =") == 0
     moved = change.change_link(agreed, "net0", {"n1": "10.0.0.9"}, {})
     assert agreed_by(update_text(bare, moved)) == moved
 
@@ -102,7 +102,7 @@ need = 1
 reboot = true
 """
     agreed = agreed_by(FILE + arbiter)
-    assert update_text(FILE + arbiter, change.options_set(agreed, {"token_ms": "3000"})).endswith(arbiter)
+    assert update_text(FILE + arbiter, change.set_options(agreed, {"token_ms": "3000"})).endswith(arbiter)
     other = change.change_arbiter(agreed, "near", {"need": "2"})
     text = update_text(FILE + arbiter, other)
     assert agreed_by(text) == other and "# the gateway" in text

@@ -10,8 +10,8 @@ from quorate.model import entries
 from quorate.model.secrets import names_a_secret
 from quorate.model.settings import OPTIONS, Settings, effect
 from quorate.model.settings.agreed import Agreed, differences
-from quorate.model.settings.changes import options_set
-from quorate.model.settings.options import SETTABLE, SettingType
+from quorate.model.settings.changes import set_options
+from quorate.model.settings.options import SETTABLE_KEY_NAMES, SettingType
 from quorate.model.settings.text import update_text
 from quorate.model.shared_settings import SHARED_KEYS
 from quorate.model.words import in_words
@@ -60,7 +60,7 @@ def test_each_has_a_number_of_rules_that_nothing_else_has() -> None:
     assert of_log | set(later) == set(range(1, entries.RULES + 1)), "leave out no number"
 
 
-@pytest.mark.parametrize("name", SETTABLE)
+@pytest.mark.parametrize("name", SETTABLE_KEY_NAMES)
 def test_reports_show_its_value(name: str) -> None:
     assert not names_a_secret(name)
 
@@ -73,11 +73,11 @@ def test_during_a_change_the_declaration_says_which_value_counts(new: int, forme
     assert one.with_times_of(other).token_min_ms == meanwhile
 
 
-@pytest.mark.parametrize("name", SETTABLE)
+@pytest.mark.parametrize("name", SETTABLE_KEY_NAMES)
 def test_what_is_set_is_told_written_and_compared(name: str) -> None:
     file, value = Settings.parse(FILE, ""), other_value(name)
     former = Agreed.from_settings(file)
-    agreed = options_set(former, {name: value})
+    agreed = set_options(former, {name: value})
     assert str(getattr(agreed, name)).lower() == value
     for told in (effect.describe_change(former, agreed), differences(former, agreed)):
         assert [name in in_words(line) and value in in_words(line) for line in told] == [True]

@@ -33,7 +33,7 @@ def recorded(later: int, said: entries.Sentence | None = LATE):
         reason=in_words(said) if said else "no disk",
         said=entries.localized_field(said or ""),
     )
-    apply_entry(state, result, Rules(feature_set="3.19.0", lineage_reached=True, later=later))
+    apply_entry(state, result, Rules(feature_set="3.19.0", lineage_reached=True, version=later))
     return [record for record in state.cib.status.iter("lrm_rsc_op") if record.get("rc-code") == "1"]
 
 

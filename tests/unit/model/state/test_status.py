@@ -197,16 +197,16 @@ def test_an_old_monitor_does_not_speak_for_what_was_stopped_since(cib: Cib) -> N
     status.record_result(cib, result("monitor", 10_000))
     status.record_result(cib, result("stop"))
     status.record_pending(cib, request())
-    assert status.void_pending(cib, "a") and records(cib) == {}
+    assert status.drop_pending_records(cib, "a") and records(cib) == {}
     assert sought(cib, "a") == ["ip"]
 
 
 def test_void_pending_keeps_what_runs(cib: Cib) -> None:
     status.record_pending(cib, request(action=1, resource="other"))
     status.record_pending(cib, request("monitor", 10_000, action=2))
-    assert status.void_pending(cib, "a", {f"2:7:0:{UUID}"})
+    assert status.drop_pending_records(cib, "a", {f"2:7:0:{UUID}"})
     assert set(records(cib)) == {"ip_monitor_10000"}
-    assert status.void_pending(cib, "a") and records(cib) == {}
+    assert status.drop_pending_records(cib, "a") and records(cib) == {}
 
 
 def test_the_instance_and_the_target_are_apart_from_the_executor(cib: Cib) -> None:
@@ -275,7 +275,7 @@ def test_cleanup_of_failures_keeps_what_is_known(cib: Cib) -> None:
     status.record_result(cib, result("start"))
     assert clear_history(cib, cleared(failures_only=True))
     assert set(records(cib)) == {"ip_monitor_10000", "ip_last_0"}
-    assert status.attributes(cib, "a") == {}
+    assert status.transient_attributes(cib, "a") == {}
 
 
 def test_cleanup_of_failures_keeps_what_a_probe_has_found(cib: Cib) -> None:
@@ -297,7 +297,7 @@ def test_clearing_fail_counts_takes_the_kept_failure_only(cib: Cib) -> None:
         note(cib, result("stop", rc=1))
         note(cib, result("monitor", 10_000, rc=7))
     assert clear_history(cib, cleared(history=False, operation="monitor", interval_ms=10_000))
-    assert set(status.attributes(cib, "a")) == {"fail-count-ip#stop_0", "last-failure-ip#stop_0"}
+    assert set(status.transient_attributes(cib, "a")) == {"fail-count-ip#stop_0", "last-failure-ip#stop_0"}
     assert set(records(cib)) == {"ip_last_0"} and not clear_history(cib, cleared(history=False, resource="x"))
 
 
@@ -307,7 +307,7 @@ def test_refresh_forgets_one_resource_on_one_node(cib: Cib) -> None:
             status.record_result(cib, result(node=node, resource=resource))
     status.count_failure(cib, result("monitor", 5_000, rc=7, resource="clone:1"))
     clear_history(cib, cleared(node="a", resource="clone"))
-    assert sought(cib, "a") == ["clone:0", "clone:1"] and status.attributes(cib, "a") == {}
+    assert sought(cib, "a") == ["clone:0", "clone:1"] and status.transient_attributes(cib, "a") == {}
     assert len(cib.status.findall("node_state[@uname='a']//lrm_rsc_op")) == 2
     assert len(cib.status.findall("node_state[@uname='b']//lrm_rsc_op")) == 4
 
@@ -317,7 +317,10 @@ def test_clearing_one_operation_leaves_the_others_failures(cib: Cib) -> None:
     status.count_failure(cib, result("promote", rc=1))
     status.record_result(cib, result("monitor", 10_000, rc=7))
     clear_history(cib, cleared(failures_only=True, operation="promote", interval_ms=0))
-    assert set(status.attributes(cib, "a")) == {"fail-count-ip#monitor_10000", "last-failure-ip#monitor_10000"}
+    assert set(status.transient_attributes(cib, "a")) == {
+        "fail-count-ip#monitor_10000",
+        "last-failure-ip#monitor_10000",
+    }
     assert set(records(cib)) == {"ip_last_failure_0"}
 
 
@@ -385,8 +388,8 @@ def test_node_attributes_are_set_and_deleted(cib: Cib) -> None:
         '<instance_attributes id="mine"><nvpair id="mine-odd" name="odd" value="1"/></instance_attributes>'
         "</transient_attributes>"
     )
-    assert status.attributes(cib, "a") == {"master-de2:0": "10", "#health-cpu": "yellow", "odd": "1"}
-    assert status.attributes(cib, "a", "utilization") == {"cpu": "4"}
+    assert status.transient_attributes(cib, "a") == {"master-de2:0": "10", "#health-cpu": "yellow", "odd": "1"}
+    assert status.transient_attributes(cib, "a", "utilization") == {"cpu": "4"}
     assert status.set_attribute(cib, "a", "master-de2:0", None) and not status.set_attribute(
         cib, "a", "master-de2:0", None
     )
@@ -396,7 +399,7 @@ def test_attributes_are_deleted_by_a_pattern(cib: Cib) -> None:
     for name in ("fail-count-ip#monitor_10000", "last-failure-ip#monitor_10000", "fail-count-ip2#start_0", "x"):
         status.set_attribute(cib, "a", name, "1")
     assert status.delete_attributes(cib, "a", r"^(fail-count|last-failure)-ip(#.+_[0-9]+)?$")
-    assert set(status.attributes(cib, "a")) == {"fail-count-ip2#start_0", "x"}
+    assert set(status.transient_attributes(cib, "a")) == {"fail-count-ip2#start_0", "x"}
     assert not status.delete_attributes(cib, "a", "(") and not status.delete_attributes(cib, "nobody", ".")
 
 

@@ -88,7 +88,7 @@ def steps(draw: st.DrawFn) -> Step:
             pattern = draw(st.sampled_from(["^fail-count", "", "[", "a|b"]))
             return lambda cib: status.delete_attributes(cib, node, pattern)
         case "void":
-            return lambda cib: status.void_pending(cib, node, {key})
+            return lambda cib: status.drop_pending_records(cib, node, {key})
         case _:
             return lambda cib: status.erase_node(cib, node)
 

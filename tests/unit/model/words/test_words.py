@@ -10,9 +10,9 @@ from pathlib import Path
 import pytest
 
 import quorate
-from quorate.core.doctor import CODES, meaning
+from quorate.core.doctor import CODES, explanation_of
 from quorate.model import words
-from quorate.model.options import CLUSTER
+from quorate.model.options import CLUSTER_BY_NAME
 from quorate.model.options.option import OptionError
 from quorate.model.sentences import map_texts, say
 from quorate.model.words import LANGUAGES, can_localize, fields_of, in_words, problem_and_remedy, table
@@ -152,7 +152,7 @@ def test_each_language_has_the_same_tables_andfields_of(language: str) -> None:
 
 def test_every_finding_of_the_doctor_has_a_meaning() -> None:
     assert set(CODES) == set(table("english", "findings")) and "more than 180 days ago" in in_words(
-        meaning("fencing-test-old")
+        explanation_of("fencing-test-old")
     )
 
 
@@ -223,7 +223,7 @@ def test_texts_within_a_sentence_can_be_changed() -> None:
 
 def test_why_a_text_is_no_value_of_an_option_is_told_in_every_language() -> None:
     with pytest.raises(OptionError) as refused:
-        CLUSTER["stonith-enabled"].parse("perhaps")
+        CLUSTER_BY_NAME["stonith-enabled"].parse("perhaps")
     assert str(refused.value) == "stonith-enabled='perhaps': must be true or false"
     assert in_words(refused.value.said, "chinese") == "stonith-enabled='perhaps'：必须是 true 或 false"
 

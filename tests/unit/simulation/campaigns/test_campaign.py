@@ -50,7 +50,7 @@ def test_a_campaign_over_named_defences_has_these_and_tells_how_to_replay(
 ) -> None:
     Recorded.plans = []
     monkeypatch.setattr(campaign, "PlannedCluster", Recorded)
-    monkeypatch.setattr(campaign, "play", Recorded.run)
+    monkeypatch.setattr(campaign, "run_plan", Recorded.run)
     chosen = ["--recipes", "lock,disk-lapse", "--faults", "partition,power-cut"]
     assert main(["--jobs", "1", "--seeds", "4", *chosen]) == 1
     plans, Recorded.plans = Recorded.plans, []
@@ -67,7 +67,7 @@ def test_a_planted_bug_is_shown_again_by_the_seed_that_has_caught_it(
 ) -> None:
     Recorded.plans = []
     monkeypatch.setattr(campaign, "PlannedCluster", Recorded)
-    monkeypatch.setattr(campaign, "play", Recorded.run)
+    monkeypatch.setattr(campaign, "run_plan", Recorded.run)
     planted = ["--jobs", "1", "--mutant", "lease-from-answer"]
     assert main([*planted, "--first", "5", "--seeds", "3"]) == 0
     assert "caught by seed    5" in capsys.readouterr().out

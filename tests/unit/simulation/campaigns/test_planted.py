@@ -12,7 +12,7 @@ from quorate.simulation.campaigns.random_faults.mutants import MUTANTS
 from quorate.simulation.campaigns.storage import mutants as storage
 
 BUGS = {
-    f"{place} {name}": bug.plant
+    f"{place} {name}": bug.make_patches
     for place, bugs in {"whole": MUTANTS, "daily": daily.BUGS, "life": life.BUGS, "storage": storage.BUGS}.items()
     for name, bug in bugs.items()
 }

@@ -15,7 +15,7 @@ from quorate.model.messages.peer_requests import Fitness
 from quorate.model.messages.settings import NodeSettings, SettingsChange, SettingsQuery, SettingsReply
 from quorate.model.settings import Settings
 from quorate.model.settings.agreed import Agreed
-from quorate.tools.changes.cluster import ChangedCluster, FitnessReports
+from quorate.tools.changes.cluster import FitnessReports, SettingsClient
 from tests.unit.tools.fake_manager import FakeManager
 
 from .desk import CIB, SETTINGS, WEB, Desk, document
@@ -65,8 +65,8 @@ class Manager(FakeManager):
             self.agreed = request.next
         if isinstance(request, SettingsChange | SettingsQuery):
             nodes = (
-                NodeSettings(node="node1", is_here=True),
-                NodeSettings(node="node2", is_here=self.presence == "online"),
+                NodeSettings(node="node1", is_member=True),
+                NodeSettings(node="node2", is_member=self.presence == "online"),
             )
             return SettingsReply(serial=request.serial, agreed=self.agreed, nodes=nodes)
         return super()._work(request)
@@ -87,7 +87,7 @@ def manager(desk: Desk, monkeypatch: pytest.MonkeyPatch, tmp_path_factory: pytes
     desk.config.parent.mkdir()
     desk.config.write_text('node = "node1"\n' + SETTINGS)
     with Manager(run) as made:
-        monkeypatch.setattr(ChangedCluster, "query_fitness", lambda _, agreed: made.query_fitness(agreed))
+        monkeypatch.setattr(SettingsClient, "query_fitness", lambda _, agreed: made.query_fitness(agreed))
         yield made
 
 

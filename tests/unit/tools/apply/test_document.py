@@ -8,7 +8,7 @@ import tomllib
 import pytest
 
 from quorate.model.settings import SettingsError
-from quorate.tools.apply.document import read
+from quorate.tools.apply.document import parse_document
 
 from .desk import SETTINGS, WEB, Desk, document
 
@@ -112,4 +112,4 @@ def test_files_as_people_save_them_say_the_same(desk: Desk, saved: bytes) -> Non
 @pytest.mark.parametrize("text", ["\x85", "\u00a0\n", "# a comment with a control character: \x01\n"])
 def test_a_faulty_file_without_any_statement_is_refused(text: str) -> None:
     with pytest.raises(SettingsError):
-        read(text.encode(), "cluster.toml")
+        parse_document(text.encode(), "cluster.toml")

@@ -18,9 +18,9 @@ from quorate.tools.failure import CommandFailed, Exit
 SETTINGS = Settings.parse(
     format_initial_config(
         cluster="demo",
-        this="n1",
+        local_node="n1",
         members=[("n1", ["10.0.0.1"]), ("n2", ["10.0.0.2"])],
-        cables=[],
+        serial_links=[],
         port=5405,
         token_ms=1000,
         baud=115200,
@@ -53,7 +53,7 @@ def asked(
 
 @pytest.mark.parametrize("why", [peer_requests.NOT_UP, peer_requests.WENT_AWAY])
 def test_a_node_whose_courier_is_away_is_asked_again(monkeypatch: pytest.MonkeyPatch, why: Sentence) -> None:
-    away = peer_requests.PeerAnswers(answers={"n1": HERE, "n2": peer_requests.refusal(why)})
+    away = peer_requests.PeerAnswers(answers={"n1": HERE, "n2": peer_requests.refusal_answer(why)})
     both = peer_requests.PeerAnswers(answers={"n1": HERE, "n2": HERE})
     assert asked(monkeypatch, away, away, both) == both
 
@@ -70,7 +70,7 @@ def test_so_is_this_node_and_what_is_no_passing_trouble_ends_it(monkeypatch: pyt
 def test_a_change_waits_for_a_manager_that_is_absent_for_a_moment(monkeypatch: pytest.MonkeyPatch) -> None:
     told = [["online", "graced"], ["online", "joining"], ["online", "left"]]
     monkeypatch.setattr(cluster, "_POLL_SECONDS", 0)
-    asking = cluster.ChangedCluster.__new__(cluster.ChangedCluster)
+    asking = cluster.SettingsClient.__new__(cluster.SettingsClient)
     monkeypatch.setattr(
         asking, "status", lambda: SimpleNamespace(nodes=[SimpleNamespace(presence=each) for each in told.pop(0)])
     )

@@ -36,9 +36,9 @@ class Standing:
     def __init__(self, home: Path) -> None:
         text = format_initial_config(
             cluster="demo",
-            this="n1",
+            local_node="n1",
             members=[("n1", ["10.0.0.1"]), ("n2", ["10.0.0.2"])],
-            cables=[],
+            serial_links=[],
             port=5405,
             token_ms=1000,
             baud=115200,
@@ -61,7 +61,7 @@ class Standing:
 
     def status(self) -> protocol.StatusReply:
         nodes = tuple(
-            protocol.NodeFacts(
+            protocol.NodeInfo(
                 id=node.id,
                 name=node.name,
                 in_view=node.name in self.up,
@@ -77,7 +77,7 @@ class Standing:
 
     def query_fitness(self, agreed: Agreed) -> FitnessReports:
         now = time.time() * 1000
-        own = Fitness(keys=("k",), file=self.agreed.bare, wall_ms=int(now))
+        own = Fitness(keys=("k",), file=self.agreed.without_bookkeeping, wall_ms=int(now))
         found = {name: self.says.get(name, own) for name in self.up if name not in self.silent}
         return FitnessReports(by_node=found, problems=self.silent, start_ms=now - 5, end_ms=now + 5)
 
@@ -86,7 +86,7 @@ class Standing:
             raise CommandFailed(Exit.QUORUM, self.refusal)
         self.did.append("change")
         self.agreed = msgspec.structs.replace(agreed, epoch=agreed.epoch + 1)
-        nodes = tuple(NodeSettings(node=node.name, is_here=node.name in self.up) for node in agreed.nodes)
+        nodes = tuple(NodeSettings(node=node.name, is_member=node.name in self.up) for node in agreed.nodes)
         return SettingsReply(serial=0, agreed=self.agreed, nodes=nodes)
 
     def check_replaceable(self, name: str, force: bool) -> None:
@@ -106,7 +106,7 @@ def cluster(tmp_path, monkeypatch) -> Standing:
     made = Standing(tmp_path)
     for module in (proposal, tables):
         monkeypatch.setattr(module, "ChangedCluster", lambda config: made)
-    monkeypatch.setattr("quorate.cli.settings.ChangedCluster", lambda config: made)
+    monkeypatch.setattr("quorate.cli.settings.SettingsClient", lambda config: made)
     return made
 
 
@@ -149,7 +149,7 @@ def test_one_objection_ends_it_for_all(cluster):
     told = refused("link change net0 n2=10.0.0.9 --yes")
     assert told == f"error: n2: {strange}\nerror: nothing was changed\n"
     cluster.says["n2"] = Fitness(
-        keys=("other",), file=cluster.agreed.bare, wall_ms=int(time.time() * 1000) - 5 * 31_556_952_000
+        keys=("other",), file=cluster.agreed.without_bookkeeping, wall_ms=int(time.time() * 1000) - 5 * 31_556_952_000
     )
     told = refused("set token_ms=2000 --yes")
     assert "n2: its clock is 5 years off" in told and "n2: it has another key than n1" in told
@@ -163,7 +163,7 @@ def test_an_arbiter_that_a_node_cannot_ask_is_not_counted_on(cluster):
         arbiters={"office": "nobody answers"},
         warnings=("arbiter office: nobody answers",),
         keys=("k",),
-        file=cluster.agreed.bare,
+        file=cluster.agreed.without_bookkeeping,
         wall_ms=int(time.time() * 1000),
     )
     cluster.says = {"n1": silent, "n2": silent}
@@ -176,7 +176,7 @@ def test_an_arbiter_that_a_node_cannot_ask_is_not_counted_on(cluster):
 
 
 def test_a_file_that_was_edited_by_hand_comes_first(cluster):
-    other = msgspec.structs.replace(cluster.agreed.bare, token_ms=500)
+    other = msgspec.structs.replace(cluster.agreed.without_bookkeeping, token_ms=500)
     cluster.says["n2"] = Fitness(keys=("k",), file=other, wall_ms=int(time.time() * 1000))
     told = refused("node remove n2 --stop --yes")
     assert "edited by hand (token_ms is 500 instead of 1000); first `quorate settings adopt n2`" in told
@@ -188,7 +188,7 @@ def test_a_file_that_was_edited_by_hand_comes_first(cluster):
 
 
 def test_a_file_that_is_about_to_be_written_is_not_edited(cluster):
-    other = msgspec.structs.replace(cluster.agreed.bare, token_ms=500)
+    other = msgspec.structs.replace(cluster.agreed.without_bookkeeping, token_ms=500)
     cluster.says["n2"] = Fitness(keys=("k",), file=other, is_behind=True, wall_ms=int(time.time() * 1000))
     assert quorate("settings diff").return_value == 0
     assert quorate("set token_ms=2000 --dry-run").return_value == 0
@@ -303,7 +303,7 @@ def test_nobody_is_there_to_see_this_node_out(cluster):
 
 
 def test_another_node_is_seen_out(cluster, monkeypatch):
-    monkeypatch.setattr(leave, "ChangedCluster", lambda config: cluster)
+    monkeypatch.setattr(leave, "SettingsClient", lambda config: cluster)
     assert leave.remove_leaving_node(cluster.path, "n2") == ""
     assert cluster.did == ["stop n2", "change"] and [node.name for node in cluster.agreed.nodes] == ["n1"]
     assert "n1 is the last node" in leave.remove_leaving_node(cluster.path, "n1")

@@ -26,7 +26,7 @@ from tests.ports import free_port
 def home(tmp_path):
     """n2 of a cluster, with a key."""
     key = tmp_path / "authkey"
-    key.write_text(authkey.render([authkey.AuthKey(epoch=1, secret=b"s" * 32)]))
+    key.write_text(authkey.format_key_file([authkey.AuthKey(epoch=1, secret=b"s" * 32)]))
     key.chmod(0o600)
     (tmp_path / "quorate.toml").write_text(
         f"""
@@ -131,7 +131,7 @@ def test_another_engine_needs_its_program_file_and_key(home, monkeypatch):
     assert check_fitness(config, wanted).objections == (
         f"{home}/corosync.conf: there is no such file; `quorate engine corosync --files` writes Corosync's file and key for all nodes",
     )
-    assert corosync.write(wanted.apply_to(Settings.parse(config.read_text(), "")), None, False) == 0
+    assert corosync.write_corosync_files(wanted.apply_to(Settings.parse(config.read_text(), "")), None, False) == 0
     found = check_fitness(config, wanted)
     assert (found.objections, len(found.keys)) == ((), 1)
     assert found.keys != check_fitness(config, present(home)).keys

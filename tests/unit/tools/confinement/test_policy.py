@@ -34,7 +34,7 @@ def machine(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
         (tmp_path / file).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / file).touch()
     monkeypatch.setattr(policy, "PROGRAM_SEARCH_PATH", str(tmp_path))
-    monkeypatch.setattr(policy, "PROFILES", tmp_path / "apparmor.d")
+    monkeypatch.setattr(policy, "APPARMOR_DIR", tmp_path / "apparmor.d")
     monkeypatch.setattr(policy, "SELINUX_CONFIG", tmp_path / "selinux/config")
     monkeypatch.setattr(policy, "prefix", lambda: REPO_ROOT)
     monkeypatch.setattr(policy, "_is_live", lambda module: False)
@@ -49,7 +49,7 @@ def test_in_an_image_it_is_installed_and_no_kernel_gets_it(machine: Path) -> Non
 
 
 def test_a_domain_in_which_a_process_runs_is_never_removed(machine: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    engine = ConfinedProcess(role="engine", id=1, began=0, label="", is_confined=True, is_enforced=True)
+    engine = ConfinedProcess(role="engine", pid=1, started_at=0, label="", is_confined=True, is_enforced=True)
     monkeypatch.setattr(policy, "_is_live", lambda module: module == SELINUX)
     monkeypatch.setattr(problems, "running_processes", lambda module: [engine])
     assert not policy.remove()
@@ -78,7 +78,7 @@ def test_a_package_renews_only_a_policy_that_somebody_has_switched_on(
     installed: list[str] = []
     monkeypatch.setattr(confinement, "OFF_FILE", str(machine / "unconfined"))
     monkeypatch.setattr(confinement.os, "geteuid", lambda: 0)
-    monkeypatch.setattr(policy, "_modules", lambda: ["base", *installed[:1]])
+    monkeypatch.setattr(policy, "_selinux_modules", lambda: ["base", *installed[:1]])
     monkeypatch.setattr(policy, "install", lambda: installed.append("quorate") or [SELINUX])
     for word, count in (("install", 0), ("on", 1), ("install", 2)):
         assert CliRunner().invoke(confinement.confinement, [word]).exception is None

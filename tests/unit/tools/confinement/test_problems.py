@@ -39,7 +39,13 @@ def process(
     role: str, outside: Unconfined | None = None, *, is_confined: bool = False, began: float = 0
 ) -> ConfinedProcess:
     return ConfinedProcess(
-        role=role, id=1, began=began, label="", is_confined=is_confined, is_enforced=True, outside=outside
+        role=role,
+        pid=1,
+        started_at=began,
+        label="",
+        is_confined=is_confined,
+        is_enforced=True,
+        unconfined_reason=outside,
     )
 
 
@@ -92,7 +98,7 @@ def test_processes_with_one_reason_are_one_piece_of_advice() -> None:
     ]
     assert finding.severity == Severity.ADVICE
     assert finding.lines == ("quorate confinement on", "quorate reload", "systemctl restart quorate-arbiter")
-    assert all("quorate-console" in in_words(finding.what, language) for language in LANGUAGES)
+    assert all("quorate-console" in in_words(finding.problem, language) for language in LANGUAGES)
 
 
 def test_it_says_when_somebody_has_switched_it_off(tmp_path: Path) -> None:
@@ -164,5 +170,5 @@ def test_only_the_processes_of_this_machine_that_face_a_network_count(tmp_path: 
     put(14, "quorate-arbiter", "unconfined\n", "quorate-arbiter\0check\0")
     put(15, "quorate-witness", "unconfined\n", "quorate-witness\0run\0")
     put(16, "quorated", "unconfined\n")
-    found = [(each.id, each.is_confined, each.is_enforced) for each in running_processes(APPARMOR, tmp_path)]
+    found = [(each.pid, each.is_confined, each.is_enforced) for each in running_processes(APPARMOR, tmp_path)]
     assert found == [(10, True, False), (15, False, True)]

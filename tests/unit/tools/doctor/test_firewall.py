@@ -60,7 +60,7 @@ def listed(rules: str, *commands: str) -> dict[str, str]:
 
 @pytest.fixture(autouse=True)
 def with_services(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(firewall, "_FILES", {"ufw": __file__, "firewalld": __file__})
+    monkeypatch.setattr(firewall, "_SERVICE_FILES", {"ufw": __file__, "firewalld": __file__})
 
 
 def test_ufw_gets_the_name_of_a_default_port_and_the_number_of_another() -> None:

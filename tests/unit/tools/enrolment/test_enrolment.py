@@ -47,9 +47,9 @@ def text(home: Path, cluster: str = "web", nodes: tuple[str, ...] = ("n1", "n2",
     """What n1 of a cluster has in its quorate.toml; node N has the address 127.0.0.N."""
     return format_initial_config(
         cluster=cluster,
-        this="n1",
+        local_node="n1",
         members=[(name, [f"127.0.0.{name[1:]}"]) for name in nodes],
-        cables=[],
+        serial_links=[],
         port=free_port(),
         token_ms=1000,
         baud=115200,
@@ -58,9 +58,9 @@ def text(home: Path, cluster: str = "web", nodes: tuple[str, ...] = ("n1", "n2",
 
 
 def test_a_code_is_read_however_it_is_typed() -> None:
-    assert len(enrolment.ALPHABET) ** enrolment.CODE_LETTERS > 2**128
+    assert len(enrolment.ALPHABET) ** enrolment.CODE_LENGTH > 2**128
     plain = CODE.replace("-", "")
-    assert enrolment.read_code(CODE) == enrolment.read_code(f" {plain.upper()} ") == plain.encode()
+    assert enrolment.parse_code(CODE) == enrolment.parse_code(f" {plain.upper()} ") == plain.encode()
     for typed, said, text in (
         (
             plain[1:],
@@ -74,20 +74,20 @@ def test_a_code_is_read_however_it_is_typed() -> None:
         ),
     ):
         with pytest.raises(SaidError) as refused:
-            enrolment.read_code(typed)
+            enrolment.parse_code(typed)
         assert refused.value.said == said and str(refused.value) == text
 
 
 def test_the_new_file_differs_in_its_own_lines_only(tmp_path: Path) -> None:
     old = text(tmp_path)
-    new = enrolment.text_for(old, {"node": "n2", "state_dir": '/a"b', "log_file": "/var/log/q"})
+    new = enrolment.rewrite_for_node(old, {"node": "n2", "state_dir": '/a"b', "log_file": "/var/log/q"})
     one, other = Settings.parse(old, "old"), Settings.parse(new, "new")
     assert (other.node, other.state_dir, other.log_file) == ("n2", '/a"b', "/var/log/q")
     assert other.digest() == one.digest() and "# the only line that differs" in new
     with pytest.raises(SaidError, match="is not of the form"):
-        enrolment.text_for(old.replace('node = "n1"', 'node = """n1"""'), {"node": "n2"})
+        enrolment.rewrite_for_node(old.replace('node = "n1"', 'node = """n1"""'), {"node": "n2"})
     with pytest.raises(SaidError) as refused:
-        enrolment.text_for("cluster = 1\n", {"node": "n2"})
+        enrolment.rewrite_for_node("cluster = 1\n", {"node": "n2"})
     assert refused.value.said == say("enrolment.no-line-of-node")
 
 
@@ -117,13 +117,13 @@ def offer(home: Path, cluster: str = "web") -> enrolment.Configuration:
     return enrolment.Configuration(text=text(home, cluster), invited=("n2", "n3"), keys=known)
 
 
-def wishes(home: Path, node: str = "", force: bool = False) -> join.Wishes:
+def wishes(home: Path, node: str = "", force: bool = False) -> join.JoinOptions:
     places = {
         "key_file": str(home / "new/authkey"),
         "state_dir": str(home / "new/lib"),
         "run_dir": str(home / "new/run"),
     }
-    return join.Wishes(target=home / "new/quorate.toml", node=node, places=places, force=force)
+    return join.JoinOptions(target=home / "new/quorate.toml", node=node, path_overrides=places, force=force)
 
 
 def test_a_machine_is_the_node_whose_address_it_has(tmp_path: Path) -> None:
@@ -147,7 +147,7 @@ def test_files_of_another_cluster_are_kept(tmp_path: Path) -> None:
         return join.plan_join(offer(tmp_path, cluster), wishes(tmp_path, "n2", force), lambda _: True, "n2")
 
     target, key = tmp_path / "new/quorate.toml", tmp_path / "new/authkey"
-    join.write_files(plan(), authkey.render(KEYS), target)
+    join.write_files(plan(), authkey.format_key_file(KEYS), target)
     assert [stat.S_IMODE(path.stat().st_mode) for path in (target, key)] == [0o644, 0o600]
     plan()  # the same cluster's may be fetched again
     with pytest.raises(CommandFailed, match="quorate.toml is of cluster web: --force") as caught:
@@ -155,12 +155,12 @@ def test_files_of_another_cluster_are_kept(tmp_path: Path) -> None:
     assert caught.value.code == Exit.EXISTS
     before = target.read_text()
     forced = plan(cluster="shop", force=True)
-    assert forced.former is not None and forced.former.cluster == "web"
-    join.write_files(forced, authkey.render(KEYS), target)
+    assert forced.replaced_settings is not None and forced.replaced_settings.cluster == "web"
+    join.write_files(forced, authkey.format_key_file(KEYS), target)
     assert (tmp_path / "new/quorate.toml.old").read_text() == before and 'cluster = "shop"' in target.read_text()
 
     target.unlink()
-    key.write_text(authkey.render([authkey.AuthKey(epoch=1, secret=b"x" * 32)]))
+    key.write_text(authkey.format_key_file([authkey.AuthKey(epoch=1, secret=b"x" * 32)]))
     with pytest.raises(CommandFailed, match="authkey holds another key"):
         plan()
     target.write_text("nonsense")
@@ -182,7 +182,7 @@ def test_corosyncs_key_and_file_come_along(tmp_path: Path, monkeypatch: pytest.M
     join.write_files(join.JoinPlan(settings=settings, text="x"), taken.text, tmp_path / "quorate.toml")
     assert (both[1] / "authkey").read_bytes() == bytes(range(256)) and keys.installed_fingerprints(
         settings
-    ) == taken.marks
+    ) == taken.fingerprints
     assert stat.S_IMODE((both[1] / "authkey").stat().st_mode) == 0o400
     assert corosync_conf.check((both[1] / "corosync.conf").read_text(), settings) == []
     with pytest.raises(ValueError, match="no key of Corosync"):
@@ -212,9 +212,9 @@ class Both:
         settings = Settings.parse(text(self.home), "")
         guests = [
             invite.Invitee(
-                name=name, code=enrolment.read_code(CODES[name]), addresses=invite.addresses_of(settings, name)
+                name=name, code=enrolment.parse_code(CODES[name]), addresses=invite.addresses_of(settings, name)
             )
-            for name in self.invitation.waiting
+            for name in self.invitation.waiting_nodes
         ]
         listener = invite.Listener(
             self.invitation, guests, text(self.home), keys.to_transfer_key(KEYS), self.said.append
@@ -233,7 +233,7 @@ class Both:
         def decide(offered: enrolment.Configuration) -> join.JoinPlan:
             return join.plan_join(offered, wish, lambda _: True, "box")
 
-        return await join.fetch("127.0.0.1", self.port, enrolment.read_code(code), decide, wish.target)
+        return await join.fetch_files("127.0.0.1", self.port, enrolment.parse_code(code), decide, wish.target)
 
 
 def test_a_node_fetches_its_files_once(tmp_path: Path) -> None:
@@ -325,7 +325,7 @@ def test_some_wrong_codes_end_the_invitation(tmp_path: Path) -> None:
         return both
 
     both = asyncio.run(run())
-    assert both.invitation.waiting == ["n2"] and not (tmp_path / "new").exists()
+    assert both.invitation.waiting_nodes == ["n2"] and not (tmp_path / "new").exists()
     assert both.said[0] == "127.0.0.1: wrong code (1 of 5, then the invitation ends)"
 
 
@@ -341,7 +341,7 @@ def test_the_time_is_over(tmp_path: Path) -> None:
             await both.fetch("n2")
         return both
 
-    assert asyncio.run(run()).invitation.waiting == ["n2"]
+    assert asyncio.run(run()).invitation.waiting_nodes == ["n2"]
 
 
 def test_who_says_nothing_is_cut_when_the_invitation_ends(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
@@ -375,7 +375,7 @@ def test_what_is_no_conversation_ends_and_gives_nothing(tmp_path: Path) -> None:
 
         async def visits() -> None:
             assert await knock(both.port, b"GET / HTTP/1.1\r\n" + bytes(40)) == b""
-            hello = handshake.Initiator(channel.LANGUAGE, handshake.Secret(enrolment.read_code(CODES["n2"]))).hello
+            hello = handshake.Initiator(channel.PROTOCOL_ID, handshake.Secret(enrolment.parse_code(CODES["n2"]))).hello
             answer = await knock(both.port, hello + struct.pack(">I", enrolment.REQUEST_BYTES_MAX + 1))
             assert len(answer) == len(hello)  # the greeting, and then the end
             await both.fetch("n2")
@@ -385,7 +385,7 @@ def test_what_is_no_conversation_ends_and_gives_nothing(tmp_path: Path) -> None:
 
     both = asyncio.run(run())
     assert "does not speak as an invitation" in both.said[0] and "a frame of 1025 bytes" in both.said[1]
-    assert both.invitation.wrong == 0
+    assert both.invitation.wrong_code_count == 0
 
 
 def test_who_does_not_know_the_code_cannot_invite(tmp_path: Path) -> None:
@@ -446,8 +446,8 @@ def test_a_recorded_invitation_stays_closed_when_its_code_is_known_later(tmp_pat
             wish = wishes(both.home, "n2")
             async with await asyncio.start_server(record, "127.0.0.1", 0) as wire:
                 port = wire.sockets[0].getsockname()[1]
-                code = enrolment.read_code(CODES["n2"])
-                await join.fetch(
+                code = enrolment.parse_code(CODES["n2"])
+                await join.fetch_files(
                     "127.0.0.1",
                     port,
                     code,
@@ -460,11 +460,11 @@ def test_a_recorded_invitation_stays_closed_when_its_code_is_known_later(tmp_pat
         return heard["joiner"], heard["inviter"]
 
     joiner, inviter = asyncio.run(run())
-    code = enrolment.read_code(CODES["n2"])
+    code = enrolment.parse_code(CODES["n2"])
     assert (tmp_path / "new/authkey").exists() and len(inviter) > 500
-    assert authkey.render(KEYS).encode() not in opened_with(code, joiner, inviter)
+    assert authkey.format_key_file(KEYS).encode() not in opened_with(code, joiner, inviter)
     # and nothing is left to open it with: the same code greets with another key each time
-    again = handshake.Initiator(channel.LANGUAGE, handshake.Secret(code))
+    again = handshake.Initiator(channel.PROTOCOL_ID, handshake.Secret(code))
     with pytest.raises(handshake.AuthenticationError):
         again.finish(inviter[: handshake.HELLO_BYTES])
 
@@ -493,7 +493,7 @@ def test_an_older_version_gets_no_key_and_both_sides_say_why(tmp_path: Path) -> 
     assert (
         "its quorate is older" in both.said[0]
         and "Install this version there" in both.said[0]
-        and both.invitation.wrong == 0
+        and both.invitation.wrong_code_count == 0
     )
 
 
@@ -586,7 +586,7 @@ def test_a_second_node_by_two_commands(tmp_path: Path) -> None:
     old, new = tmp_path / "old", tmp_path / "new"
     old.mkdir()
     (old / "quorate.toml").write_text(text(tmp_path, nodes=("n1", "n2")))
-    (old / "key_file").write_text(authkey.render(KEYS))
+    (old / "key_file").write_text(authkey.format_key_file(KEYS))
     (old / "key_file").chmod(0o600)
     with quorate(old, "invite", "--port", str(free_port())) as inviting:
         typed = line_to_type(inviting)
@@ -610,7 +610,7 @@ def test_the_code_comes_from_standard_input_or_a_terminal_that_does_not_show_it(
     old = tmp_path / "old"
     old.mkdir()
     (old / "quorate.toml").write_text(text(tmp_path))
-    (old / "key_file").write_text(authkey.render(KEYS))
+    (old / "key_file").write_text(authkey.format_key_file(KEYS))
     (old / "key_file").chmod(0o600)
     port = str(free_port())
     (screen, terminal), (person, keyboard) = os.openpty(), os.openpty()
@@ -668,7 +668,7 @@ def test_the_code_comes_from_standard_input_or_a_terminal_that_does_not_show_it(
 def test_an_invitation_is_withdrawn_by_ctrl_c(tmp_path: Path) -> None:
     (tmp_path / "old").mkdir()
     (tmp_path / "old/quorate.toml").write_text(text(tmp_path))
-    (tmp_path / "old/key_file").write_text(authkey.render(KEYS))
+    (tmp_path / "old/key_file").write_text(authkey.format_key_file(KEYS))
     (tmp_path / "old/key_file").chmod(0o600)
     with quorate(tmp_path / "old", "invite", "n3", "--port", str(free_port())) as inviting:
         line_to_type(inviting)

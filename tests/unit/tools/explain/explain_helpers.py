@@ -45,7 +45,7 @@ def attributes(node: int, **pairs: str) -> str:
 
 
 def asked(root: etree._Element, name: str, node: str | None = None) -> tuple[causes.Explanation, list[trials.Trial]]:
-    done = schedule(root, NOW, explained=True)
+    done = schedule(root, NOW, record_causes=True)
     assert done.working_set is not None
     rsc = causes.find(done.working_set, name)
     assert rsc is not None
@@ -53,5 +53,5 @@ def asked(root: etree._Element, name: str, node: str | None = None) -> tuple[cau
     return views[0], trials.find_moves(done, rsc, views, NOW, node)
 
 
-def told(root: etree._Element, name: str, waiting: tuple[protocol.Waiting, ...] = ()) -> str:
+def told(root: etree._Element, name: str, waiting: tuple[protocol.WaitReason, ...] = ()) -> str:
     return command.format_explanation(root, NOW, name, None, False, waiting)

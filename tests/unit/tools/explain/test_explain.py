@@ -26,7 +26,7 @@ def history(name: str, node: int, operation: str = "start", rc: int = 0, target:
     return build.lrm(node, build.lrm_resource(name, record))
 
 
-def view_of(view: causes.Explanation, node: str) -> causes.NodeView:
+def view_of(view: causes.Explanation, node: str) -> causes.NodeRating:
     return next(one for one in view.nodes if one.node == node)
 
 
@@ -38,8 +38,11 @@ def test_a_ban_is_named_and_its_end_was_tried() -> None:
     view, moves = asked(root, "a")
     assert view.node == "n2"
     assert view_of(view, "n1").verdict == "forbidden"
-    assert causes.Because(kind="location", subject="never", node="n1", score=-1_000_000) in view_of(view, "n1").because
-    assert ("constraint-removed", "never", ("n1",)) in [(m.kind, m.subject, m.places) for m in moves]
+    assert (
+        causes.ExplainedCause(kind="location", subject="never", node="n1", score=-1_000_000)
+        in view_of(view, "n1").causes
+    )
+    assert ("constraint-removed", "never", ("n1",)) in [(m.kind, m.subject, m.target_nodes) for m in moves]
 
 
 def test_a_colocation_counts_by_what_it_changed() -> None:
@@ -51,10 +54,10 @@ def test_a_colocation_counts_by_what_it_changed() -> None:
     view, moves = asked(root, "a")
     assert view.node == "n2"
     assert (
-        causes.Because(kind="colocation", subject="with", resource="b", node="n1", score=-1_000_000)
-        in view_of(view, "n1").because
+        causes.ExplainedCause(kind="colocation", subject="with", resource="b", node="n1", score=-1_000_000)
+        in view_of(view, "n1").causes
     )
-    assert ("with", ("n1",)) in [(m.subject, m.places) for m in moves]
+    assert ("with", ("n1",)) in [(m.subject, m.target_nodes) for m in moves]
 
 
 def test_failures_and_their_clean_up() -> None:
@@ -64,10 +67,10 @@ def test_failures_and_their_clean_up() -> None:
         status={1: attributes(1, fail_count_a__monitor_10000="3", last_failure_a__monitor_10000=str(NOW - 9))},
     )
     view, moves = asked(root, "a")
-    found = next(one for one in view_of(view, "n1").because if one.kind == "fail-count")
+    found = next(one for one in view_of(view, "n1").causes if one.kind == "fail-count")
     assert (found.subject, found.detail) == ("fail-count-a", "3 of migration-threshold 1")
     cleaned = next(move for move in moves if move.kind == "cleaned-up")
-    assert cleaned.places == ("n1",) and cleaned.remedy == "crm_resource --cleanup -r a -N n1"
+    assert cleaned.target_nodes == ("n1",) and cleaned.remedy == "crm_resource --cleanup -r a -N n1"
 
 
 def test_a_failure_is_told_also_where_nothing_follows_from_it() -> None:
@@ -85,7 +88,7 @@ def test_a_reached_limit_says_what_the_last_failure_was() -> None:
         1, fail_count_a__start_0="INFINITY", last_failure_a__start_0=str(NOW - 60)
     )
     view, _ = asked(scenario(primitive("a"), status={1: failed}), "a")
-    said = [text.format_cause(one) for one in view_of(view, "n1").because]
+    said = [text.format_cause(one) for one in view_of(view, "n1").causes]
     assert said == [
         "fail-count-a has reached the limit: INFINITY of migration-threshold INFINITY",
         "a_start_0 failed on n1: rc=1 no such address",
@@ -103,9 +106,9 @@ def test_stickiness_preference_and_standby_are_named_as_reasons() -> None:
     )
     view, moves = asked(root, "a")
     assert view.running_on == ["n1"] and view.node == "n1"
-    assert [one.kind for one in view_of(view, "n1").because] == ["stickiness"]
-    assert view_of(view, "n3").because[0] == causes.Because(kind="standby", subject="standby", node="n3")
-    told = [(move.kind, move.subject, move.places) for move in moves]
+    assert [one.kind for one in view_of(view, "n1").causes] == ["stickiness"]
+    assert view_of(view, "n3").causes[0] == causes.ExplainedCause(kind="standby", subject="standby", node="n3")
+    told = [(move.kind, move.subject, move.target_nodes) for move in moves]
     assert ("meta", "resource-stickiness=0 of a", ("n2",)) in told
     assert ("preference", "a prefers n2 by 31", ("n2",)) in told
     assert ("standby", "standby", ("n2",)) in told
@@ -156,7 +159,7 @@ def test_what_waits_for_a_stopped_resource_comes_with_its_start_and_with_nothing
         ("constraint-removed", "o"),
     }
     assert moves[0].remedy == "crm_resource -r b --meta -p target-role -v Started" and all(
-        move.places for move in moves
+        move.target_nodes for move in moves
     )
 
 
@@ -177,7 +180,7 @@ def test_the_connection_to_a_remote_node_comes_before_a_start_there() -> None:
     far = '<primitive id="far" class="ocf" provider="pacemaker" type="remote"/>'
     root = scenario(far + primitive("a"), '<rsc_location id="there" rsc="a" node="far" score="INFINITY"/>')
     view, _ = asked(root, "a")
-    assert view.node == "far" and [(each.kind, each.resource) for each in view.awaited] == [("connection", "far")]
+    assert view.node == "far" and [(each.kind, each.resource) for each in view.prerequisites] == [("connection", "far")]
     assert "  first the cluster connects to far; where that fails, the start does not come\n" in told(root, "a")
 
 
@@ -199,23 +202,23 @@ def test_an_error_that_counts_for_all_nodes_is_named_where_it_was() -> None:
     failed = history("a", 2, rc=6, reason="no such card") + attributes(2, fail_count_a__start_0="INFINITY")
     view, _ = asked(scenario(primitive("a"), status={2: failed}), "a")
     told = "a_start_0 failed on n2: rc=6 no such card"
-    assert [text.format_cause(one) for one in view_of(view, "n1").because] == [f"{told} (this counts for all nodes)"]
-    assert [text.format_cause(one) for one in view_of(view, "n2").because].count(told) == 1
+    assert [text.format_cause(one) for one in view_of(view, "n1").causes] == [f"{told} (this counts for all nodes)"]
+    assert [text.format_cause(one) for one in view_of(view, "n2").causes].count(told) == 1
 
 
 def test_a_limit_of_a_clone_and_a_group() -> None:
     clone = f'<clone id="c">{meta("c", clone_max="1")}{primitive("a")}</clone>'
     view, moves = asked(scenario(clone, '<rsc_location id="like" rsc="c" node="n1" score="5"/>'), "c")
     assert view.node == "n1"
-    assert any(move.kind == "preference" and move.places == ("n2",) for move in moves)
+    assert any(move.kind == "preference" and move.target_nodes == ("n2",) for move in moves)
     group = f'<group id="g">{primitive("a")}{primitive("b")}</group>'
     view, _ = asked(scenario(group, '<rsc_location id="never" rsc="g" node="n1" score="-INFINITY"/>'), "b")
     assert view.node == "n2"
     assert (
-        causes.Because(
+        causes.ExplainedCause(
             kind="colocation", subject="#group-members", resource="a", node="n1", score=-1_000_000, detail="implied"
         )
-        in view_of(view, "n1").because
+        in view_of(view, "n1").causes
     )
 
 
@@ -307,12 +310,12 @@ def test_a_service_inside_a_bundle_needs_its_container_and_no_other_node_is_name
 
 
 def test_no_start_is_promised_while_the_cluster_waits() -> None:
-    waits = protocol.Waiting(code="nodes", text="WAITING FOR n2. Start it", stops_all=True)
+    waits = protocol.WaitReason(code="nodes", text="WAITING FOR n2. Start it", stops_all=True)
     said = told(scenario(primitive("a")), "a", (waits,))
     assert said.startswith("a: is and stays Stopped\n  does not run: the cluster waits") and said.endswith(
         "! WAITING FOR n2. Start it"
     )
-    lost = protocol.Waiting(code="fencing", text="n9 was lost and is not fenced")
+    lost = protocol.WaitReason(code="fencing", text="n9 was lost and is not fenced")
     assert "will be Started" in told(scenario(primitive("a")), "a", (lost,))  # it never ran there
 
 

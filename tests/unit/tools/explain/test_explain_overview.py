@@ -103,7 +103,7 @@ def test_who_may_not_read_the_status_is_told_so_and_nothing_else() -> None:
 @pytest.mark.parametrize("name", MATRIX)
 def test_whatever_does_not_run_has_a_cause(name: str) -> None:
     state, _, _ = MATRIX[name]
-    done = schedule(state.cib.root, NOW, explained=True)
+    done = schedule(state.cib.root, NOW, record_causes=True)
     assert done.working_set is not None
     for rsc in done.working_set.resources:
         for view in (causes.explain(done, part) for part in primitives(rsc)):

@@ -13,7 +13,7 @@ from .explain_way_out_helpers import failed, histories
 
 
 def remedies(root: object, name: str, node: str | None = None) -> list[tuple[str | None, tuple[str, ...]]]:
-    return [(move.remedy, move.places) for move in asked(root, name, node)[1]]  # type: ignore[arg-type]
+    return [(move.remedy, move.target_nodes) for move in asked(root, name, node)[1]]  # type: ignore[arg-type]
 
 
 def test_an_instance_that_has_failed_too_often_has_a_reason_and_a_cleanup() -> None:
@@ -42,18 +42,22 @@ def test_what_on_fail_keeps_stopped_says_so() -> None:
 def test_a_blocked_resource_is_freed_where_it_is() -> None:
     root = scenario(primitive("b"), status={1: histories(1, b=("stop", 1, 0))})
     _, moves = asked(root, "b")
-    assert [(move.remedy, move.places, move.frees) for move in moves] == [
+    assert [(move.remedy, move.target_nodes, move.unblocks) for move in moves] == [
         ("crm_resource --cleanup -r b -N n1", ("n1",), True)
     ]
     root = scenario(primitive("u", meta("u", is_managed="false")), status={1: histories(1, u=("start", 0, 0))})
-    assert [(move.subject, move.frees) for move in asked(root, "u")[1]][0] == ("is-managed=true of u", True)
+    assert [(move.subject, move.unblocks) for move in asked(root, "u")[1]][0] == ("is-managed=true of u", True)
 
 
 def test_a_node_that_a_failure_has_closed_is_opened_by_a_cleanup() -> None:
     root = scenario(primitive("mail"), status={1: histories(1, mail=("start", 0, 0)), 2: failed(2, "mail")})
     for node in (None, "n2"):
         move = asked(root, "mail", node)[1][0]
-        assert (move.remedy, move.places, move.opens) == ("crm_resource --cleanup -r mail -N n2", ("n1",), ("n2",))
+        assert (move.remedy, move.target_nodes, move.reopened_nodes) == (
+            "crm_resource --cleanup -r mail -N n2",
+            ("n1",),
+            ("n2",),
+        )
     assert "-> n1; n2 would be open to it again" in told(root, "mail")
 
 

@@ -22,11 +22,11 @@ from quorate.model.settings import ConfiguredNode as Member
 from quorate.model.settings import Quorum
 from quorate.model.settings.agreed import Agreed
 from quorate.model.state import history as lineages
-from quorate.model.state.history import FORKS, LossNote, encode_note
+from quorate.model.state.history import FORKS_DIRECTORY, LossNote, encode_note
 from quorate.tools import pacemaker_commands
 from quorate.tools.failure import CommandFailed
 from quorate.tools.history import restore
-from quorate.tools.history.difference import difference
+from quorate.tools.history.difference import format_difference
 from quorate.tools.history.reader import OFFLINE_NOTE, OLDEST_NOTE, UNREADABLE_NOTE, ConfigurationHistory, _change_entry
 from quorate.tools.history.text import format_heading
 from quorate.tools.report import collection
@@ -44,7 +44,7 @@ class Node:
         self.book = History(state / "history")
         self.cib = Cib.empty()
         self.at, self.index = NOON, 0
-        self.behind: lineages.Reaches = ()
+        self.behind: lineages.Lineages = ()
         self.save()
 
     def change(
@@ -69,14 +69,14 @@ class Node:
         if whole:
             self.save(entries.encode_change(msgspec.structs.replace(change, xml=None)))
         else:
-            self.book.keep_changes([(position, entries.encode_change(change))])
+            self.book.add_changes([(position, entries.encode_change(change))])
 
     def save(self, change: bytes = b"", fork: str = "") -> None:
-        document = self.cib.serialize() + lineages.format_reaches_comment(self.behind)
-        self.book.keep_state(Position(1_000_000, self.index), document, change, fork, self.at)
+        document = self.cib.serialize() + lineages.format_lineages_comment(self.behind)
+        self.book.add_snapshot(Position(1_000_000, self.index), document, change, fork, self.at)
 
     def keep_fork(self, name: str, cib: Cib, base: int) -> None:
-        forks = self.state / "cib" / FORKS
+        forks = self.state / "cib" / FORKS_DIRECTORY
         forks.mkdir(parents=True)
         (forks / f"{name}.xml").write_bytes(cib.serialize(pretty=True))
         (forks / f"{name}.lost").write_bytes(encode_note(LossNote(at=self.at, base=Position(1_000_000, base))))
@@ -162,9 +162,9 @@ def test_a_time_means_what_was_in_force_then(node: Node) -> None:
     for name in ("a", "b", "c"):
         node.change(dummy(name))
     book = ConfigurationHistory(node.state / "history")
-    found = [book.as_of(NOON + later) for later in (0, 3600, 7000, 10**6)]
+    found = [book.entry_at_time(NOON + later) for later in (0, 3600, 7000, 10**6)]
     assert [entry.number for entry in found if entry is not None] == ["0", "1", "1", "3"]
-    assert book.as_of(NOON - 1) is None
+    assert book.entry_at_time(NOON - 1) is None
     assert "nothing as old as '2020-01-01'; the history of this node begins at 2026-11-21 12:00:00" in failed(
         "show", "2020-01-01"
     )
@@ -185,9 +185,9 @@ def test_what_happened_while_the_node_was_away_is_one_entry(node: Node) -> None:
     node.book = History(node.state / "history")
     node.save()
     node.save()
-    *_, last = ConfigurationHistory(node.state / "history").latest(5)
-    assert last.note == OFFLINE_NOTE and difference(Cib.parse(b"<cib><configuration/></cib>"), last.cib)
-    assert len(ConfigurationHistory(node.state / "history").latest(5)) == 3
+    *_, last = ConfigurationHistory(node.state / "history").latest_changes(5)
+    assert last.note == OFFLINE_NOTE and format_difference(Cib.parse(b"<cib><configuration/></cib>"), last.cib)
+    assert len(ConfigurationHistory(node.state / "history").latest_changes(5)) == 3
 
 
 def test_entries_go_on_over_files(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -196,8 +196,8 @@ def test_entries_go_on_over_files(node: Node, monkeypatch: pytest.MonkeyPatch) -
         node.change(dummy(f"r{number}"), whole=number % 2 == 0)
     assert len(list((node.state / "history").iterdir())) == 4
     book = ConfigurationHistory(node.state / "history")
-    assert [entry.number for entry in book.latest(3)] == ["4", "5", "6"]
-    assert all(entry.before for entry in book.latest(3))
+    assert [entry.number for entry in book.latest_changes(3)] == ["4", "5", "6"]
+    assert all(entry.compressed_previous_cib for entry in book.latest_changes(3))
     book.read_all()
     assert [entry.number for entry in book.entries] == [str(number) for number in range(7)]
 
@@ -216,9 +216,15 @@ def test_damage_costs_the_differences_up_to_the_next_whole_configuration(node: N
     node.save()
     out = run().output
     assert "this record is damaged" in out and "a change before it is damaged" in out and UNREADABLE_NOTE in out
-    assert [entry.number for entry in ConfigurationHistory(node.state / "history").latest(9)] == ["0", "1", "", "", "4"]
+    assert [entry.number for entry in ConfigurationHistory(node.state / "history").latest_changes(9)] == [
+        "0",
+        "1",
+        "",
+        "",
+        "4",
+    ]
     with pytest.raises(CommandFailed, match="cannot be rebuilt: a change before it is damaged"):
-        assert ConfigurationHistory(node.state / "history").latest(2)[0].cib
+        assert ConfigurationHistory(node.state / "history").latest_changes(2)[0].cib
 
 
 NODES = """<nodes><node id="1" uname="n1"><instance_attributes id="a-{0}"><nvpair id="s-{0}" name="rack" value="{0}"/>
@@ -231,7 +237,7 @@ def test_restoring_leaves_nodes_votes_and_status_as_they_are(node: Node) -> None
     present = Cib.empty()
     assert apply_stored_change(present, changed(NODES.format("new", '<node id="3" uname="n3"/>'), "nodes")) == ""
     present.status.append(present.status.makeelement("node_state", {"id": "1", "uname": "n1"}))
-    present.touch()
+    present.invalidate_caches()
     staged = restore.stage_change(present, restore.with_past_configuration(present, past), NOON)
     assert staged is not None
     assert [each.get("uname") for each in staged.result.configuration.iterfind("nodes/node")] == ["n1", "n3"]
@@ -244,7 +250,7 @@ def test_one_section_comes_back_alone_and_what_the_cluster_would_refuse_is_told(
     past = node.cib.copy()
     node.change("<resources/>", "resources")
     node.cib.configuration.find("resources").clear()  # type: ignore[union-attr]
-    node.cib.touch()
+    node.cib.invalidate_caches()
     node.change(dummy("b"))
     node.change('<constraints><rsc_location id="l" rsc="b" node="n1" score="1"/></constraints>', "constraints")
     with pytest.raises(CommandFailed, match="would refuse this: .*give other sections with it, or fewer"):
@@ -276,8 +282,8 @@ def test_the_clusters_settings_are_told_in_words_and_never_restored(node: Node) 
             == ""
         )
         docs.append(past.copy())
-    assert difference(*docs) == ["+ settings: token_ms is 2000 instead of 1000"]
-    assert difference(node.cib, docs[0]) == []
+    assert format_difference(*docs) == ["+ settings: token_ms is 2000 instead of 1000"]
+    assert format_difference(node.cib, docs[0]) == []
     assert restore.stage_change(node.cib, restore.with_past_configuration(node.cib, docs[1]), NOON) is None
 
 
@@ -287,8 +293,8 @@ def test_a_forks_changes_come_back_beside_what_came_since(node: Node) -> None:
     fork, present = base.copy(), base.copy()
     for cib, name in ((fork, "mine"), (present, "theirs")):
         assert apply_stored_change(cib, changed(dummy(name))) == ""
-    staged = restore.stage_change(present, restore.with_changes_of(present, base, fork), NOON)
-    assert staged is not None and staged.lines == ["+ primitive mine ocf:quorate:Dummy"]
+    staged = restore.stage_change(present, restore.merge_fork(present, base, fork), NOON)
+    assert staged is not None and staged.diff_lines == ["+ primitive mine ocf:quorate:Dummy"]
     assert {each.get("id") for each in staged.result.configuration.iter("primitive")} == {"common", "mine", "theirs"}
 
 

@@ -21,8 +21,8 @@ def test_init_says_how_the_node_is_started_here(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, systemd: bool, unit: bool, expected: str
 ) -> None:
     monkeypatch.setattr(layout, "has_systemd", lambda: systemd)
-    monkeypatch.setattr(layout, "UNITS", tmp_path)
-    monkeypatch.setattr(layout, "UNITS_OF_PACKAGES", ())
+    monkeypatch.setattr(layout, "LOCAL_UNIT_DIR", tmp_path)
+    monkeypatch.setattr(layout, "PACKAGE_UNIT_DIRS", ())
     if unit:
         (tmp_path / UNIT).touch()
     nodes = ["--cluster", "web", "--node", "n1=127.0.0.1", "--node", "n2=127.0.0.2", "--this", "n1"]

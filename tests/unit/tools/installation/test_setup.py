@@ -172,7 +172,7 @@ def test_the_package_has_no_file_that_pacemakers_may_have(machine: Path) -> None
     remote = machine / "opt/quorate/share/quorate/ocf/resource.d/pacemaker/remote"
     remote.parent.mkdir(parents=True)
     remote.touch(0o755)
-    contested = {str(link.place) for link in layout.links(PREFIX, machine) if link.is_contested}
+    contested = {str(link.path) for link in layout.links(PREFIX, machine) if link.is_contested}
     assert {"/usr/sbin/crm_mon", "/usr/lib/ocf/resource.d/pacemaker/remote"} <= contested
     assert not contested & {"/usr/sbin/quorate", "/usr/sbin/fence_serial"}
 

@@ -6,8 +6,8 @@ from collections.abc import Mapping
 
 import pytest
 
-from quorate.model.migration import CannotImport
-from quorate.model.migration.corosync import Imported, convert
+from quorate.model.migration import MigrationError
+from quorate.model.migration.corosync import ImportedSettings, convert
 from quorate.model.migration.members import KnownMembers
 from quorate.model.sentences import Sentence
 from quorate.model.settings import UdpLink
@@ -52,7 +52,7 @@ quorum {"""
 HOSTS = {"n1": "10.0.0.1", "n2.example.net": "10.0.0.2", "n2": "10.0.0.2", "n3": "10.0.0.3", "here": "127.0.1.1"}
 
 
-def take(text: str, names: Mapping[str, str] | None = None, node: str = "n1") -> Imported:
+def take(text: str, names: Mapping[str, str] | None = None, node: str = "n1") -> ImportedSettings:
     known = KnownMembers(names=names or {}, resolve=lambda host: HOSTS.get(host, ""), source="corosync.conf")
     return convert(parse(text, "corosync.conf"), known, node=node, cluster="", target="quorate.toml")
 
@@ -61,15 +61,15 @@ def three(quorum: str) -> str:
     return PLAIN.replace("}\nquorum {", THIRD).replace("two_node: 1", quorum)
 
 
-def said(found: Imported) -> str:
+def said(found: ImportedSettings) -> str:
     return "\n".join(map(str, found.differences))
 
 
-def codes(found: Imported) -> set[str]:
-    return {each.what.code for each in found.differences if isinstance(each.what, Sentence)}
+def codes(found: ImportedSettings) -> set[str]:
+    return {each.consequence.code for each in found.differences if isinstance(each.consequence, Sentence)}
 
 
-def addresses(found: Imported) -> list[dict[str, str]]:
+def addresses(found: ImportedSettings) -> list[dict[str, str]]:
     return [dict(link.addresses) for link in found.settings.links if isinstance(link, UdpLink)]
 
 
@@ -86,7 +86,7 @@ def test_a_usual_corosync_conf_is_imported() -> None:
     assert str(only) == (
         "totem.token: a lost node is noticed after 1000 ms; Corosync waits for its token (3000 ms), and for consensus"
     )
-    assert in_words(only.what, "chinese").startswith("1000 毫秒后发现节点丢失")
+    assert in_words(only.consequence, "chinese").startswith("1000 毫秒后发现节点丢失")
 
 
 def test_every_node_gets_the_same_but_for_its_name() -> None:
@@ -244,7 +244,7 @@ def test_corosync_1_with_members_in_the_interface() -> None:
     ],
 )
 def test_what_cannot_be_taken_over_is_one_sentence_with_its_file(text: str, code: str) -> None:
-    with pytest.raises(CannotImport) as raised:
+    with pytest.raises(MigrationError) as raised:
         take(text)
     assert problem_of(raised.value).code == f"migration.{code}"
     assert str(raised.value).startswith("corosync.conf: ") and "\n" not in str(raised.value)
@@ -275,7 +275,7 @@ def problem_of(error: SaidError) -> Sentence:
     ],
 )
 def test_nodes_that_are_not_named_are_asked_for(text: str, node: str, said: str) -> None:
-    with pytest.raises(CannotImport) as raised:
+    with pytest.raises(MigrationError) as raised:
         take(text, node=node)
     assert str(raised.value) == said
 

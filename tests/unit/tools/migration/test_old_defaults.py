@@ -7,9 +7,9 @@ from pathlib import Path
 import pytest
 
 from quorate.model.cib import Cib
-from quorate.model.migration.configuration import differences, first_cib
+from quorate.model.migration.configuration import build_first_cib, configuration_differences
 from quorate.model.migration.members import Member
-from quorate.model.migration.old_defaults import old_defaults, old_sets
+from quorate.model.migration.old_defaults import old_default_sets, old_defaults
 from quorate.tools import pacemaker_commands
 from quorate.tools.invocation import capturing_invocation
 from tests import build
@@ -45,9 +45,9 @@ def written(cib: Cib) -> dict[str, dict[str, str]]:
 
 def test_they_are_defaults_of_resources_and_operations():
     assert old_defaults(document().root) == MEANT
-    [made] = old_sets(document().root, "op_defaults")
+    [made] = old_default_sets(document().root, "op_defaults")
     assert [(pair.get("name"), pair.get("value")) for pair in made] == [("timeout", "90s")]
-    assert old_sets(document("pacemaker-3.0").root, "op_defaults") == []
+    assert old_default_sets(document("pacemaker-3.0").root, "op_defaults") == []
 
 
 def test_a_default_at_its_new_place_counts():
@@ -56,10 +56,10 @@ def test_a_default_at_its_new_place_counts():
 
 
 def test_an_import_takes_them_to_their_new_place():
-    made = first_cib(document(), MEMBERS, cluster="web", version="1", engine="heartbeat")
+    made = build_first_cib(document(), MEMBERS, cluster="web", version="1", engine="heartbeat")
     assert written(made) == MEANT
     assert made.configuration.find("crm_config//nvpair[@name='is_managed_default']") is None
-    told = {str(each.place): each.what for each in differences(document(), MEMBERS, 0)}
+    told = {str(each.place): each.consequence for each in configuration_differences(document(), MEMBERS, 0)}
     assert getattr(told["default-action-timeout"], "fields", None) == {"section": "op_defaults", "name": "timeout"}
 
 

@@ -14,7 +14,7 @@ from quorate.cli.import_ import import_
 from quorate.model.cib import Cib, options_at, parse_fragment
 from quorate.model.cib.holdings import holders
 from quorate.model.files import authkey
-from quorate.model.migration.configuration import active_nodes_by_resource, differences, first_cib
+from quorate.model.migration.configuration import active_nodes_by_resource, build_first_cib, configuration_differences
 from quorate.model.migration.members import Member
 from quorate.model.settings import Settings
 from quorate.tools.doctor.stored import read_configuration
@@ -225,7 +225,7 @@ def test_what_is_not_here_is_told() -> None:
     role = '<acls><acl_role id="r"><acl_permission id="all-but" kind="deny" xpath="//nvpair/.."/></acl_role></acls>'
     cib.configuration.append(cib.configuration.makeelement("acls"))
     cib.configuration[-1].append(parse_fragment(role.encode())[0])
-    said = "\n".join(str(each) for each in differences(cib, MEMBERS, 0))
+    said = "\n".join(str(each) for each in configuration_differences(cib, MEMBERS, 0))
     assert "all-but: '//nvpair/..' in an access list may take long" in said
     for what in (
         "r2: remote nodes are served by `quorate remote`",
@@ -234,7 +234,7 @@ def test_what_is_not_here_is_told() -> None:
         "node n4: is in the configuration only",
     ):
         assert what in said
-    first = first_cib(cib, MEMBERS, cluster="shop", version="1", engine="heartbeat")
+    first = build_first_cib(cib, MEMBERS, cluster="shop", version="1", engine="heartbeat")
     assert [node.get("uname") for node in first.configuration.iterfind("nodes/node")] == ["n1", "n2"]
     assert active_nodes_by_resource(first) == {"web": {"n1"}}
 
@@ -267,7 +267,7 @@ def test_systemd_exchanges_the_units_and_a_failure_names_what_is_left(
 
 @pytest.mark.parametrize("former", [{}, {"failover_time": "auto"}])
 def test_an_imported_cluster_keeps_its_time_for_a_clean_stop(former: dict[str, str]) -> None:
-    first = first_cib(
+    first = build_first_cib(
         running(("web", "n1"), count=2, **former), MEMBERS, cluster="shop", version="1", engine="heartbeat"
     )
     assert options_at(first, 0).failover_time_ms == "clean-stop"

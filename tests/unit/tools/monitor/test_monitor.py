@@ -15,8 +15,8 @@ from quorate.model.messages import protocol
 from quorate.tools import pacemaker_commands
 from quorate.tools.invocation import capturing_invocation
 from quorate.tools.monitor import formatting, html, output_schema, text, xml
-from quorate.tools.monitor.options import ShownParts, apply_section_option
-from quorate.tools.monitor.status import build, name_key
+from quorate.tools.monitor.options import DisplayOptions, apply_section_option
+from quorate.tools.monitor.status import build_status, name_key
 from quorate.tools.pacemaker_commands import crm_mon
 from tests.build import primitive
 from tests.unit.tools.fake_manager import FakeManager
@@ -27,8 +27,8 @@ NOW = 1_800_000_000
 
 
 def show(data: bytes, **shown: object) -> str:
-    chosen = ShownParts(**shown)  # type: ignore[arg-type]
-    return text.render(build(parse_fragment(data), NOW, shown=chosen))
+    chosen = DisplayOptions(**shown)  # type: ignore[arg-type]
+    return text.render(build_status(parse_fragment(data), NOW, options=chosen))
 
 
 def test_a_failure_is_listed_with_its_reason() -> None:
@@ -181,7 +181,7 @@ def test_filters_by_node_and_resource() -> None:
 
 
 def test_html_is_escaped() -> None:
-    page = html.render(build(parse_fragment(two_nodes(primitive("a"), states=state(1))), NOW), title="<x>")
+    page = html.render(build_status(parse_fragment(two_nodes(primitive("a"), states=state(1))), NOW), title="<x>")
     assert "<title>&lt;x&gt;</title>" in page and page.count("<ul>") == page.count("</ul>")
 
 
@@ -215,9 +215,11 @@ def test_a_part_of_a_bundle_is_shown_by_itself() -> None:
     )
     assert show(two_nodes(BUNDLE), inactive=True, only_resource="web").count("    * web-") == 2
     root = etree.Element("crm_mon")
-    xml.fill(
+    xml.add_status_sections(
         root,
-        build(parse_fragment(two_nodes(BUNDLE)), NOW, shown=ShownParts(inactive=True, only_resource="web-docker-1")),
+        build_status(
+            parse_fragment(two_nodes(BUNDLE)), NOW, options=DisplayOptions(inactive=True, only_resource="web-docker-1")
+        ),
     )
     assert [[part.get("id") for part in each] for each in root.iter("replica")] == [["web-docker-1"]]
 
@@ -255,7 +257,7 @@ def test_a_description_is_shown_by_node_or_when_asked_for() -> None:
     out = show(data, description=True)
     assert "* Resource Group: g (all of it):\n    * r1\t(ocf:pacemaker:Dummy):\t Started node1 (the shop)\n" in out
     root = etree.Element("crm_mon")
-    xml.fill(root, build(parse_fragment(data), NOW, shown=ShownParts(description=True)))
+    xml.add_status_sections(root, build_status(parse_fragment(data), NOW, options=DisplayOptions(description=True)))
     assert [each.get("description") for each in root.iterfind("resources//*[@managed]")] == ["all of it", "the shop"]
 
 

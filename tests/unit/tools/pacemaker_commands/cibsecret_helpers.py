@@ -39,7 +39,7 @@ class Nodes:
         answers = {}
         for name in self.stores if nodes is None else nodes:
             if name in self.down:
-                answers[name] = peer_requests.refusal(peer_requests.NOT_UP)
+                answers[name] = peer_requests.refusal_answer(peer_requests.NOT_UP)
                 continue
             try:
                 match work:
@@ -49,10 +49,10 @@ class Nodes:
                     case peer_requests.ReadSecret():
                         answer = self.stores[name].get(work.resource, work.parameter)
                     case _:
-                        answer = self.stores[name].all()
+                        answer = self.stores[name].all_secrets()
                 answers[name] = NodeAnswer(data=peer_requests.encode(answer))
             except SecretError as error:
-                answers[name] = peer_requests.refusal(error.said)
+                answers[name] = peer_requests.refusal_answer(error.said)
         return PeerAnswers(node="n1", answers=answers)
 
     def parameter(self, name: str) -> str | None:

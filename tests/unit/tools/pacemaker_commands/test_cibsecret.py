@@ -83,7 +83,7 @@ def test_bad_input_changes_nothing(nodes: Nodes, words: tuple[str, ...], code: i
     result = nodes.run(*words)
     assert (result[0], result[1]) == (code, "") and said in result[2]
     assert nodes.cib.read_text() == CIB
-    assert not any(store.all() for store in nodes.stores.values())
+    assert not any(store.all_secrets() for store in nodes.stores.values())
 
 
 def test_without_a_cluster_the_peers_code(nodes: Nodes) -> None:

@@ -50,7 +50,7 @@ class Node:
         call, out, err = capturing_invocation(
             name, *args, environ={"QUORATE_CONFIG": str(self.file), "QUORATE_RUN": str(self.place)}
         )
-        call.wall = lambda: 0.0
+        call.wall_clock = lambda: 0.0
         return pacemaker_commands.execute(call), out.getvalue(), err.getvalue()
 
 
@@ -197,7 +197,7 @@ def test_a_real_command_that_watches_takes_the_callers_place(node: Node) -> None
         ("corosync-cmapctl", ["-t", "totem."]),
         ("corosync-cmapctl", ["-bT", "x"]),
     ):
-        assert pacemaker_commands.is_local(name, args, False)
-    assert not pacemaker_commands.is_local("corosync-quorumtool", ["-s"], False) and not pacemaker_commands.is_local(
-        "corosync-cmapctl", ["-m", "stats"], False
-    )
+        assert pacemaker_commands.needs_caller_process(name, args, False)
+    assert not pacemaker_commands.needs_caller_process(
+        "corosync-quorumtool", ["-s"], False
+    ) and not pacemaker_commands.needs_caller_process("corosync-cmapctl", ["-m", "stats"], False)

@@ -8,14 +8,16 @@ import pytest
 from lxml import etree
 
 from quorate.tools.invocation import Invocation
-from quorate.tools.pacemaker_commands import execute, is_local
+from quorate.tools.pacemaker_commands import execute, needs_caller_process
 
 
 def run(*args: str) -> tuple[int, str, str]:
     out, err = io.StringIO(), io.StringIO()
     environ = {"TZ": "Europe/Berlin"}
     code = execute(
-        Invocation(name="iso8601", args=list(args), out=out, err=err, wall=lambda: 1_700_000_000.0, environ=environ)
+        Invocation(
+            name="iso8601", args=list(args), out=out, err=err, wall_clock=lambda: 1_700_000_000.0, environ=environ
+        )
     )
     return code, out.getvalue(), err.getvalue()
 
@@ -98,4 +100,4 @@ def test_expected_decides_the_exit_code() -> None:
 
 
 def test_it_runs_in_the_callers_own_zone() -> None:
-    assert is_local("iso8601", [], stdout_tty=False)
+    assert needs_caller_process("iso8601", [], stdout_tty=False)

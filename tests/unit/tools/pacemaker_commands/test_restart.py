@@ -109,7 +109,7 @@ def test_an_agent_may_ask_for_its_promotion_later(tmp_path: Path) -> None:
         assert web is not None
         web.addprevious(clone)
         clone.append(web)
-        manager.cib.touch()
+        manager.cib.invalidate_caches()
         assert "Promoted: [ node1 ]" in run(manager, "crm_mon", "-1")[1]
         assert run(manager, "crm_resource", "--restart", "-r", "c")[0] == 0
         assert "Promoted: [ node1 ]" not in run(manager, "crm_mon", "-1")[1]

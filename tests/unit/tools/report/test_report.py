@@ -15,12 +15,12 @@ from lxml import etree
 from quorate.model.cib.digests import parameters_digest, secure_digest
 from quorate.model.cib.grammar import ELEMENTS
 from quorate.model.messages import peer_requests
-from quorate.model.options import CLUSTER, FENCING, RESOURCE
+from quorate.model.options import CLUSTER_BY_NAME, FENCING_BY_NAME, RESOURCE_BY_NAME
 from quorate.model.secrets import names_a_secret
 from quorate.model.words.english.reports import SENTENCES
 from quorate.tools import pacemaker_commands
 from quorate.tools.invocation import capturing_invocation
-from quorate.tools.masks import MaskError, Masks
+from quorate.tools.masks import MaskError, SecretMasker
 from quorate.tools.pacemaker_commands import crm_report
 from quorate.tools.report import collection
 from tests.build import history, live_cib, primitive
@@ -40,9 +40,9 @@ NOON = int(collection.line_timestamp("2026-11-21T12:00:00Z") or 0)
 
 
 def test_secrets_are_hidden_by_their_names() -> None:
-    text = Masks(["login"]).xml(CIB).decode()
+    text = SecretMasker(["login"]).mask_xml(CIB).decode()
     assert "hush" not in text and "who" not in text and 'value="10.0.0.1"' in text
-    assert Masks().xml(b"<not xml passwd=hush") == b"<not xml passwd=******"
+    assert SecretMasker().mask_xml(b"<not xml passwd=hush") == b"<not xml passwd=******"
 
 
 @pytest.mark.parametrize(
@@ -84,7 +84,7 @@ def test_secrets_are_hidden_by_their_names() -> None:
     ],
 )
 def test_secrets_in_text_are_masked(given: str, shown: str) -> None:
-    assert Masks().text(given) == shown
+    assert SecretMasker().mask_text(given) == shown
 
 
 @pytest.mark.parametrize(
@@ -101,9 +101,13 @@ def test_secrets_in_text_are_masked(given: str, shown: str) -> None:
     ],
 )
 def test_one_rule_for_all_places(held: str) -> None:
-    masks = Masks()
+    masks = SecretMasker()
     document = f"<!-- passwd=hush --><cib><a>{held}</a></cib>".encode()
-    for shown in (masks.xml(document), masks.text(document.decode()).encode(), masks.xml(document + b"<cut")):
+    for shown in (
+        masks.mask_xml(document),
+        masks.mask_text(document.decode()).encode(),
+        masks.mask_xml(document + b"<cut"),
+    ):
         assert b"hush" not in shown and b"******" in shown
     assert sum(masks.counts.values()) == 6
 
@@ -111,7 +115,7 @@ def test_one_rule_for_all_places(held: str) -> None:
 def test_names_of_the_clusters_own_are_shown() -> None:
     codes = {*SENTENCES}
     attributes = {name for shape in ELEMENTS.values() for name in shape.attributes}
-    options = {*CLUSTER, *RESOURCE, *FENCING}
+    options = {*CLUSTER_BY_NAME, *RESOURCE_BY_NAME, *FENCING_BY_NAME}
     assert [name for name in sorted(codes | attributes | options) if names_a_secret(name)] == []
 
 
@@ -130,7 +134,7 @@ def test_a_masked_input_leads_to_the_same_decision(passwd: str) -> None:
         2: history("a", ("monitor", 0, 7)),
     }
     document = etree.tostring(live_cib(resource, nodes=2, status=status))
-    masked = Masks().xml(document)
+    masked = SecretMasker().mask_xml(document)
     assert b"hush" not in masked and b'transition-key="1:1:0:u' in masked
     assert (actions(etree.fromstring(document)) == set()) == (passwd == "hush")
     assert actions(etree.fromstring(masked)) == set()
@@ -139,7 +143,7 @@ def test_a_masked_input_leads_to_the_same_decision(passwd: str) -> None:
 @pytest.mark.parametrize("pattern", ["(", "*", "x" * 300])
 def test_a_mask_that_is_none_is_refused(pattern: str) -> None:
     with pytest.raises(MaskError, match="regular expression|characters"):
-        Masks([pattern])
+        SecretMasker([pattern])
 
 
 def node(place: Path) -> str:
@@ -186,7 +190,7 @@ def test_only_what_is_asked_for_is_collected(tmp_path: Path) -> None:
 
 
 def test_the_logs_of_all_nodes_are_merged_by_time() -> None:
-    lines = collection.timeline(
+    lines = collection.merge_logs(
         {
             "n2": "2026-11-21T11:00:00.200Z n2 a\n2026-11-21T11:00:01+01:00 n2 an hour earlier\n",
             "n1": "2026-11-21T11:00:00.100Z n1 b\nits second line\n2026-11-21T11:00:00.200Z n1 c\n",
@@ -202,12 +206,12 @@ def test_the_logs_of_all_nodes_are_merged_by_time() -> None:
 
 
 def test_differences_between_nodes_and_what_is_missing_stand_out() -> None:
-    files = crm_report.assemble(
+    files = crm_report.assemble_report(
         {"n1": {"cib.xml": b"<a/>", "log.txt": LOG.encode()}, "n2": {"cib.xml": b"<b/>"}},
         {"n3": "it is not up"},
         since=0,
         until=NOON,
-        made_on="n1",
+        local_node="n1",
         patterns=["stopping"],
     )
     analysis = files["analysis.txt"].decode()
@@ -231,7 +235,7 @@ def test_what_was_masked_is_told_by_name_and_number() -> None:
 def report(place: Path, *words: str) -> tuple[int, str, str]:
     environ = {"QUORATE_CONFIG": str(place / "quorate.toml"), "QUORATE_RUN": str(place / "run")}
     call, out, err = capturing_invocation("crm_report", *words, environ=environ, cwd=str(place))
-    call.wall = lambda: float(NOON)
+    call.wall_clock = lambda: float(NOON)
     return pacemaker_commands.execute(call), out.getvalue(), err.getvalue()
 
 

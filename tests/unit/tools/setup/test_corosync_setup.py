@@ -16,7 +16,7 @@ from quorate.cli.init import init
 from quorate.host.engine import corosync_process
 from quorate.host.places import PlaceError
 from quorate.model.settings import Settings
-from quorate.model.settings.corosync_change import plan
+from quorate.model.settings.corosync_change import plan_reloads
 from quorate.model.words import in_words
 from quorate.tools.setup.corosync import examine
 
@@ -121,8 +121,8 @@ def test_times_of_an_earlier_version_are_corrected_before_corosync_starts(
     former = good.replace("_interval: 200", "_interval: 50").replace("_timeout: 700", "_timeout: 250")
     conf.write_text(former)
     monkeypatch.setattr(locations, "is_corosync_running", lambda: runs)
-    monkeypatch.setattr(corosync_process, "key_fault", lambda key: "")  # whoever runs the tests owns it
-    corosync_process.check(settings)
+    monkeypatch.setattr(corosync_process, "key_file_problem", lambda key: "")  # whoever runs the tests owns it
+    corosync_process.check_configuration(settings)
     warnings = [found.reason for found in examine(settings) if not found.fatal]
     if runs:
         assert conf.read_text() == former and warnings == ["conf.link-shaky", "conf.link-shaky"]
@@ -141,12 +141,12 @@ def test_corosync_finds_the_directories_that_only_its_unit_makes(
     monkeypatch.setattr(locations, "_COROSYNC_PATH", str(tmp_path))
     (tmp_path / "corosync").write_text("#!/bin/sh\n")
     (tmp_path / "corosync").chmod(0o755)
-    assert corosync_process.children()[0][:2] == [str(tmp_path / "corosync"), "-f"]
+    assert corosync_process.child_commands()[0][:2] == [str(tmp_path / "corosync"), "-f"]
     assert all(each.is_dir() for each in wanted)
     (tmp_path / "file").touch()
     monkeypatch.setattr(corosync_process, "DIRECTORIES", (tmp_path / "file/corosync",))
     with pytest.raises(PlaceError, match="cannot be made"):
-        corosync_process.children()
+        corosync_process.child_commands()
 
 
 @pytest.mark.parametrize("answer", ["", "Could not reload", "read-only"])
@@ -180,11 +180,11 @@ def test_a_link_to_corosyncs_file_stays_one_and_its_rights_stay(
     conf.chmod(0o640)
     link.symlink_to(conf)
     monkeypatch.setattr(corosync_process, "_reload", lambda: answer)
-    monkeypatch.setattr(corosync_process, "key_fault", lambda key: "")
+    monkeypatch.setattr(corosync_process, "key_file_problem", lambda key: "")
     following, former = msgspec.structs.replace(settings, token_ms=3000), conf.read_text()
     corosync_process.Reconfiguration(settings, following, is_running=True).run()
     monkeypatch.setattr(locations, "is_corosync_running", lambda: False)
-    corosync_process.check(following)
-    assert conf.read_text() == plan(former, settings, following).final != former
+    corosync_process.check_configuration(following)
+    assert conf.read_text() == plan_reloads(former, settings, following).final != former
     assert link.is_symlink() and stat.S_IMODE(conf.stat().st_mode) == 0o640
     assert [each.name for each in conf.parent.iterdir()] == ["ours.conf"]

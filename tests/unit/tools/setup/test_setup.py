@@ -325,7 +325,7 @@ def test_the_change_of_a_key_is_not_finished_before_the_running_node_has_it(
     quorate("keygen", "--rotate")
     both = (home / "authkey").read_text()
     nodes = tuple(
-        protocol.NodeFacts(
+        protocol.NodeInfo(
             name=name, id=number, in_view=number < 3, votes=1, manager=True, synced=True, boot_id="", feature_set=""
         )
         for number, name in enumerate(("n1", "n2", "n3"), start=1)

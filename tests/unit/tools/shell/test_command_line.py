@@ -5,4 +5,4 @@ from quorate.tools.shell.main import parse_command_line
 
 def test_each_flag_may_be_joined_with_others():
     line = parse_command_line(["-hRF", "status"])
-    assert (line.help, line.options.force, line.words) == (True, True, ["status"])
+    assert (line.help, line.options.force, line.command_args) == (True, True, ["status"])

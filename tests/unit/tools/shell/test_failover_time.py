@@ -108,5 +108,5 @@ def test_the_metadata_lets_other_shells_accept_both_forms(words: tuple[str, ...]
 
 def test_the_keywords_are_completed(shell: Shell) -> None:
     call, _, _ = capturing_invocation("crm", environ=shell.environ)
-    offered = completions.object_line("property", Session(call), ["failover-time="])
+    offered = completions.complete_object_line("property", Session(call), ["failover-time="])
     assert {"failover-time=auto", "failover-time=clean-stop", "failover-time=compatible"} <= set(offered)

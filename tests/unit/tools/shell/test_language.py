@@ -5,12 +5,12 @@ from __future__ import annotations
 import pytest
 from lxml import etree
 
-from quorate.tools.shell.language.kinds import BY_KEYWORD, Element, Object, assign_ids
+from quorate.tools.shell.language.kinds import KIND_BY_KEYWORD, ConfigObject, Element, assign_ids
 from quorate.tools.shell.language.lexer import LanguageError, split
 from quorate.tools.shell.language.parse import kind_for, parse
 from quorate.tools.shell.language.render import render
-from quorate.tools.shell.language.render_sets import Rendering
-from quorate.tools.shell.language.sets import Context, score_value
+from quorate.tools.shell.language.render_sets import RenderOptions
+from quorate.tools.shell.language.sets import ParseContext, score_value
 
 
 def agent(spec: str) -> tuple[str, str | None, str]:
@@ -20,7 +20,7 @@ def agent(spec: str) -> tuple[str, str | None, str]:
     )
 
 
-CONTEXT = Context(find=lambda id: None, agent=agent)
+CONTEXT = ParseContext(find_element=lambda id: None, resolve_agent=agent)
 
 
 def element_of(line: str) -> Element:
@@ -33,8 +33,8 @@ def shown(line: str) -> str:
     for mark in list(element.iter("member")):
         mark.tag = "primitive"
     kind = kind_for(words, element)
-    found = Object(kind=kind, id=element.get("uname") or element.get("id") or "", element=element)
-    return render(found, Rendering(nodes=["node1", "node2"]), single_line=True)
+    found = ConfigObject(kind=kind, id=element.get("uname") or element.get("id") or "", element=element)
+    return render(found, RenderOptions(nodes=["node1", "node2"]), single_line=True)
 
 
 @pytest.mark.parametrize(
@@ -230,7 +230,7 @@ def test_names_that_cannot_be_ids_are_bent() -> None:
 def test_what_the_language_cannot_say_is_shown_as_xml() -> None:
     text = '<rsc_location id="l" rsc="a"><rule id="r" score="1"><rule id="s" score="2"/></rule></rsc_location>'
     element = etree.fromstring(text)
-    line = render(Object(kind=BY_KEYWORD["location"], id="l", element=element), Rendering())
+    line = render(ConfigObject(kind=KIND_BY_KEYWORD["location"], id="l", element=element), RenderOptions())
     assert line.startswith("xml <rsc_location")
     assert split(line.replace("\\\n", " "))[0] == "xml"
 
@@ -238,8 +238,8 @@ def test_what_the_language_cannot_say_is_shown_as_xml() -> None:
 def test_passwords_are_obscured_in_both_forms() -> None:
     element = element_of("primitive f stonith:fence_x params password=secret")
     assign_ids(element, {"f"})
-    found = Object(kind=BY_KEYWORD["primitive"], id="f", element=element)
-    how = Rendering(hidden=lambda name: name == "password")
+    found = ConfigObject(kind=KIND_BY_KEYWORD["primitive"], id="f", element=element)
+    how = RenderOptions(is_hidden=lambda name: name == "password")
     assert 'password="******"' in render(found, how)
     element.set("unknown", "attribute")
     assert "secret" not in render(found, how)
@@ -256,8 +256,8 @@ def test_a_pair_with_an_id_that_others_refer_to() -> None:
     assign_ids(element, {"d"})
     pairs = {pair.get("id"): (pair.get("name"), pair.get("value")) for pair in element.iter("nvpair")}
     assert pairs == {"shared": ("state", "1"), "depth": ("depth", "2")}
-    found = Object(kind=BY_KEYWORD["primitive"], id="d", element=element)
-    assert render(found, Rendering(referenced={"shared"}), single_line=True).startswith(
+    found = ConfigObject(kind=KIND_BY_KEYWORD["primitive"], id="d", element=element)
+    assert render(found, RenderOptions(referenced_ids={"shared"}), single_line=True).startswith(
         "primitive d Dummy params $shared:state=1 op"
     )
 
@@ -267,12 +267,13 @@ def test_an_id_that_loading_makes_again_is_not_shown() -> None:
     group = etree.Element("group", id="g")
     group.append(element)
     assign_ids(element, {"d"})
-    found = Object(kind=BY_KEYWORD["primitive"], id="d", element=element)
+    found = ConfigObject(kind=KIND_BY_KEYWORD["primitive"], id="d", element=element)
     referenced = {"d-instance_attributes-state"}
     assert (
-        render(found, Rendering(referenced=referenced), single_line=True) == "primitive d Dummy params state=1 fake=2"
+        render(found, RenderOptions(referenced_ids=referenced), single_line=True)
+        == "primitive d Dummy params state=1 fake=2"
     )
     element[0].set("id", "other")
     assert "$d-instance_attributes-state:state=1 fake=2" in render(
-        found, Rendering(referenced=referenced), single_line=True
+        found, RenderOptions(referenced_ids=referenced), single_line=True
     )

@@ -34,12 +34,12 @@ def test_a_line_of_levels_stays_there_and_a_command_does_not(shell: Shell) -> No
     navigator.run_line("back")
     assert navigator.path == ["configure"]
     navigator.run_line("quit")
-    assert navigator.session.quits
+    assert navigator.session.should_quit
 
 
 def test_every_command_has_a_summary_and_an_example() -> None:
     for name in levels.LEVELS:
-        for command in levels.level(name).commands:
+        for command in levels.load_level(name).commands:
             assert command.summary, (name, command.name)
             assert command.example or command.hidden, (name, command.name)
 
@@ -47,7 +47,7 @@ def test_every_command_has_a_summary_and_an_example() -> None:
 def test_names_of_a_level_are_told_apart() -> None:
     for name in levels.LEVELS:
         seen: set[str] = set()
-        for command in levels.level(name).commands:
+        for command in levels.load_level(name).commands:
             for each in {spelled.replace("-", "_") for spelled in command.names}:
                 assert each not in seen, (name, each)
                 seen.add(each)
@@ -80,7 +80,7 @@ def test_a_missing_script_exits_with_2(shell: Shell) -> None:
 
 def test_options_of_the_command_line() -> None:
     line = parse_command_line(["-Fw", "-D", "plain", "-c", "x", "configure", "show", "-x"])
-    assert (line.options.force, line.options.wait, line.cib, line.words) == (
+    assert (line.options.force, line.options.wait, line.cib, line.command_args) == (
         True,
         True,
         "x",

@@ -9,9 +9,9 @@ from quorate.model.cib import Cib
 from quorate.model.storage_sets import storage_of
 from quorate.tools.shell.insertion import insert
 from quorate.tools.shell.language.parse import kind_for, parse
-from quorate.tools.shell.language.sets import Context
+from quorate.tools.shell.language.sets import ParseContext
 from quorate.tools.storage import layout
-from quorate.tools.storage.arguments import Export, SetRequest, Volume
+from quorate.tools.storage.arguments import ExportProtocol, SetRequest, VolumeRequest
 
 
 def _agent(spec: str) -> tuple[str, str | None, str]:
@@ -25,14 +25,14 @@ def with_set(
     changes: dict[str, str] | None = None,
     *,
     without: Sequence[str] = (),
-    export: Export = Export.ISCSI,
+    export: ExportProtocol = ExportProtocol.ISCSI,
     address: IPv4Interface | IPv6Interface | None = None,
 ) -> Cib:
     """`changes`: words of the lines to write otherwise; `without`: ids of objects to leave out."""
     wanted = SetRequest(
         name="md11",
         disks=("/dev/shelf/d0", "/dev/shelf/d1"),
-        volumes=(Volume(name="lun"),),
+        volumes=(VolumeRequest(name="lun"),),
         home=nodes[0],
         export=export,
         ports=("san1",),
@@ -40,7 +40,7 @@ def with_set(
         clients="10.0.0.0/24",
     )
     found = cib.copy()
-    context = Context(find=found.find_id, agent=_agent, old_acls=False)
+    context = ParseContext(find_element=found.find_id, resolve_agent=_agent, has_legacy_acls=False)
     for line in layout.set_definition(wanted, storage_of(found.root), nodes, {"lun": "5e711000"}, 1):
         if line[1] not in without:
             words = [(changes or {}).get(word, word) for word in line]

@@ -12,7 +12,7 @@ from quorate.cli.storage import storage
 from quorate.core.scheduler import schedule, unpack
 from quorate.model.cib import Cib
 from quorate.model.cib.status import set_attribute
-from quorate.tools.monitor.storage_sets import SetState, states
+from quorate.tools.monitor.storage_sets import SetState, storage_set_states
 from quorate.tools.simulate.execution import Execution
 from quorate.tools.simulate.injection import inject
 
@@ -77,7 +77,7 @@ class Controllers(msgspec.Struct):
         raise AssertionError(f"it never settles: {done[-10:]}")
 
     def states(self) -> dict[str, SetState]:
-        return {each.storage_set.name: each for each in states(unpack(self.root, NOW))}
+        return {each.storage_set.name: each for each in storage_set_states(unpack(self.root, NOW))}
 
     def where(self, resource: str) -> list[str]:
         return sorted(node.name for node in unpack(self.root, NOW).resource_by_id[resource].running_on)

@@ -44,7 +44,7 @@ def test_a_password_is_on_the_nodes_before_the_configuration_says_so(
         kept.append(secret)
         return peer_requests.PeerAnswers(node=A, answers={A: peer_requests.NodeAnswer()})
 
-    monkeypatch.setattr(access, "keep_secret", keep)
+    monkeypatch.setattr(access, "store_secret", keep)
     monkeypatch.setattr("quorate.tools.invocation._read_stdin", lambda: b"twelve-signs\n")
     done = call("password", "md11", "web", "--yes")
     assert (done.return_value, done.stderr) == (0, "")

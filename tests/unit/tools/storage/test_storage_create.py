@@ -11,7 +11,7 @@ from lxml import etree
 
 from quorate.model.storage_sets import storage_of
 from quorate.tools.failure import CommandFailed, Exit
-from quorate.tools.storage.arguments import Export, SetRequest, Volume
+from quorate.tools.storage.arguments import ExportProtocol, SetRequest, VolumeRequest
 from quorate.tools.storage.create import JOURNAL_BYTES_MIN, check_new_set
 from quorate.tools.storage.devices import Devices
 from tests.unit.tools.storage.agents import install
@@ -81,7 +81,7 @@ def test_a_second_set_uses_the_claims_and_ports_that_are_there(pair: Controllers
     )
     assert second.return_value == 0, second.stderr
     storage = storage_of(pair.root)
-    assert storage.controllers == {A: "c1", B: "c2"} and len(storage.monitored) == 1
+    assert storage.controllers == {A: "c1", B: "c2"} and len(storage.monitored_ports) == 1
     volumes = [volume for each in storage.sets for volume in each.volumes]
     assert [volume.clone for volume in volumes] == ["cache-md11", "cache-md21", "cache-md21-b"]
     assert len({volume.serial for volume in volumes}) == 3
@@ -157,7 +157,7 @@ def advised_seconds(root: str, primitive: etree._Element) -> dict[str, int]:
     }
 
 
-@pytest.mark.parametrize("export", [each.value for each in Export])
+@pytest.mark.parametrize("export", [each.value for each in ExportProtocol])
 def test_each_step_has_the_time_that_its_agent_advises(pair: Controllers, export: str) -> None:
     """A stop that is cut off too early is a reason for fencing."""
     words = () if export == "iscsi" else ("--address", "10.0.0.11/24")
@@ -307,9 +307,9 @@ def asked(*disks: str, journal: str = "", port: str = "san1") -> SetRequest:
     return SetRequest(
         name="md11",
         disks=tuple(f"/dev/disk/by-id/{name}" for name in disks),
-        volumes=(Volume(name="lun"),),
+        volumes=(VolumeRequest(name="lun"),),
         home=A,
-        export=Export.ISCSI,
+        export=ExportProtocol.ISCSI,
         ports=(port,),
         journal=journal,
     )

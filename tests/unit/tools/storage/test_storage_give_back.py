@@ -19,8 +19,8 @@ from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.invocation import capturing_invocation
 from quorate.tools.pacemaker_commands import execute
 from quorate.tools.simulate.execution import FailedAction
-from quorate.tools.storage.arguments import Export, SetRequest, Volume
-from quorate.tools.storage.create import create
+from quorate.tools.storage.arguments import ExportProtocol, SetRequest, VolumeRequest
+from quorate.tools.storage.create import create_set
 from quorate.tools.storage.devices import Devices
 from tests.unit.tools.storage.agents import install, stand_in
 from tests.unit.tools.storage.controllers import BARE, DISKS, NOW, A, B, Controllers, call
@@ -173,7 +173,7 @@ def looked(cib: Cib, node: str, resource: str, reason: str) -> None:
             if each.get("interval") != "0" and (each.get("id") or "").startswith(f"{resource}_monitor"):
                 each.set("rc-code", "190")
                 each.set("exit-reason", reason)
-    cib.touch()
+    cib.invalidate_caches()
 
 
 def degraded(cib: Cib) -> None:
@@ -188,8 +188,8 @@ def degraded(cib: Cib) -> None:
 def test_metrics_tell_what_status_does(away: Controllers) -> None:
     def rows(cib: Cib) -> list[str]:
         sheet = Samples()
-        metrics.fill_storage(sheet, "shop", unpack(cib.root, NOW))
-        told = sheet.page().decode().replace('cluster="shop",', "").replace("quorate_storage_", "")
+        metrics.add_storage_samples(sheet, "shop", unpack(cib.root, NOW))
+        told = sheet.render().decode().replace('cluster="shop",', "").replace("quorate_storage_", "")
         return [line for line in told.splitlines() if not line.startswith("#")]
 
     cib = Cib.parse(away.file.read_bytes())
@@ -219,7 +219,7 @@ def test_a_worry_ends_when_the_monitor_says_so(cluster: LivingManager) -> None:
             )
             each.addprevious(failure)
             each.set("last-rc-change", str(int(failure.get("last-rc-change") or 0) + 60))
-    cluster.cib.touch()
+    cluster.cib.invalidate_caches()
     assert "being rebuilt" not in call("status").output
     assert call("give-back", "md11", "--dry-run").return_value == 0
 
@@ -232,7 +232,7 @@ def homeless(cib: Cib) -> None:
     found = cib.find_id("md11-home")
     assert found is not None and found.getparent() is not None
     found.getparent().remove(found)  # type: ignore[union-attr]
-    cib.touch()
+    cib.invalidate_caches()
 
 
 def gone(cib: Cib) -> None:
@@ -241,7 +241,7 @@ def gone(cib: Cib) -> None:
             each.attrib.update({"in_ccm": "false", "crmd": "offline", "join": "down", "expected": "down"})
             for child in list(each):
                 each.remove(child)
-    cib.touch()
+    cib.invalidate_caches()
 
 
 @pytest.mark.parametrize(
@@ -272,7 +272,7 @@ def test_whatever_else_the_cluster_has_against_it_is_found_before_it_moves(clust
     assert constraints is not None
     ban = {"id": "ban", "rsc": "md11", "node": A, "score": "-INFINITY"}
     constraints.append(constraints.makeelement("rsc_location", ban))
-    cluster.cib.touch()
+    cluster.cib.invalidate_caches()
     done = call("give-back", "md11")
     assert done.return_value == Exit.UNSAFE and f"the cluster would not move md11 to {A}" in done.stderr
 
@@ -286,10 +286,10 @@ def test_a_former_move_gives_way_and_a_ban_does_not(cluster: LivingManager) -> N
         "rsc_location", {"id": f"cli-ban-md11-on-{A}", "rsc": "md11", "node": A, "score": "-INFINITY"}
     )
     constraints.append(ban)
-    cluster.cib.touch()
+    cluster.cib.invalidate_caches()
     assert f"the cluster would not move md11 to {A}" in call("give-back", "md11").stderr
     constraints.remove(ban)
-    cluster.cib.touch()
+    cluster.cib.invalidate_caches()
     assert f"md11 is on {A} again" in call("give-back", "md11").output
     cluster.settle()
     assert b"cli-" not in cluster.cib.serialize() and f"md11  on {A}, its home" in call("status").output
@@ -316,18 +316,18 @@ def test_a_new_set_on_a_running_cluster_is_looked_at_by_its_agent(
     wanted = SetRequest(
         name="md12",
         disks=("/dev/disk/by-id/a", "/dev/disk/by-id/b"),
-        volumes=(Volume(name="lun"),),
+        volumes=(VolumeRequest(name="lun"),),
         home=A,
-        export=Export.ISCSI,
+        export=ExportProtocol.ISCSI,
     )
     refusal = 'echo "ocf-exit-reason:$OCF_RESKEY_disks are reserved by another cluster" >&2; exit 6'
     stand_in(tmp_path / "ocf", "heartbeat/makeRAID", refusal)
     invocation, _, _ = capturing_invocation("quorate", environ=dict(os.environ))
     before = cluster.cib.serialize()
     with pytest.raises(CommandFailed) as failed:
-        create(invocation, wanted, dry_run=False, yes=True, devices=Devices(str(machine.root)))
+        create_set(invocation, wanted, dry_run=False, yes=True, devices=Devices(str(machine.root)))
     said = "/dev/disk/by-id/a /dev/disk/by-id/b are reserved by another cluster; nothing was changed"
     assert failed.value.message == said and cluster.cib.serialize() == before
     stand_in(tmp_path / "ocf", "heartbeat/makeRAID")
-    assert create(invocation, wanted, dry_run=False, yes=True, devices=Devices(str(machine.root))) == 0
+    assert create_set(invocation, wanted, dry_run=False, yes=True, devices=Devices(str(machine.root))) == 0
     assert "md12" in call("status").output

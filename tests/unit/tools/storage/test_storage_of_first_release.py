@@ -98,10 +98,10 @@ def running(made: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iter
 
 
 def test_they_start_at_home_and_move_when_a_port_fails(pair: Controllers) -> None:
-    assert {name: state.whereabouts for name, state in pair.states().items()} == dict.fromkeys(
+    assert {name: state.location for name, state in pair.states().items()} == dict.fromkeys(
         ("md11", "md21"), SetLocation.HOME
     )
-    assert not any(pair.states()["md21"].unserved.values())
+    assert not any(pair.states()["md21"].missing_resources.values())
     pair.port(A, "0")
     pair.port(B, "1")
     done = pair.settle()
@@ -145,11 +145,11 @@ def test_files_that_clients_keep_in_use_are_stopped_only_when_that_can_end(runni
     session = Session(from_process("crm", []))
     try:
         group_add(session.staged.configuration, group, name, before=beside, after=None)
-        session.staged.cib.touch()
+        session.staged.cib.invalidate_caches()
         session.staged.commit()
     finally:
         session.close()
     running.manager.settle()
     (share,) = next(each for each in storage_of(running.manager.cib.root).sets if each.name == "md21").shares
-    assert share.keeper == name
+    assert share.nfs_state_resource == name
     assert call("delete", "md21", "--yes").return_value == 0

@@ -54,7 +54,7 @@ def pair(new: Controllers) -> Controllers:
     for node in (A, B):
         new.port(node, "1")
     new.settle()
-    assert {name: (state.node, state.whereabouts) for name, state in new.states().items()} == {
+    assert {name: (state.node, state.location) for name, state in new.states().items()} == {
         "md11": (A, SetLocation.HOME),
         "md21": (B, SetLocation.HOME),
     }
@@ -110,7 +110,7 @@ def test_a_dead_controllers_disks_are_claimed_after_its_fencing_and_before_its_s
     assert not [
         act for act in back if act.startswith("md") and " monitor " not in act
     ]  # D4: it comes back and activates nothing
-    assert pair.states()["md11"].whereabouts is SetLocation.AWAY
+    assert pair.states()["md11"].location is SetLocation.AWAY
     pair.event("node-fail", B)
     done = pair.settle()
     for name in ("md11", "md21"):

@@ -38,7 +38,7 @@ class Played:
         with connection, contextlib.suppress(ConnectionError):  # a command may be killed before it has its answer
             while True:
                 try:
-                    question = rq.decode_question(frames.receive(connection, 1 << 20))
+                    question = rq.decode_request(frames.receive(connection, 1 << 20))
                 except (EOFError, OSError):
                     return
                 self.asked.append(question.request)

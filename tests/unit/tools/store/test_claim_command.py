@@ -70,7 +70,7 @@ def test_a_command_ends_when_the_claim_is_lost(store: Played) -> None:
 
 def test_without_a_store_it_says_what_to_do(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("QUORATE_RUN", str(tmp_path))
-    monkeypatch.setattr(holding, "BLINK_SECONDS", 0.0)
+    monkeypatch.setattr(holding, "BRIEF_OUTAGE_SECONDS", 0.0)
     code, said = run("backup")
     assert code == 102 and "[store]" in said
 
@@ -93,8 +93,8 @@ def test_a_claim_is_given_back_to_the_next_process_of_the_store(store: Played) -
 
 
 def test_a_claim_is_given_back_after_a_long_fencing(store: Played, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(holding, "BLINK_SECONDS", 0.0)
-    monkeypatch.setattr(holding, "AGAIN_SECONDS", 0.01)
+    monkeypatch.setattr(holding, "BRIEF_OUTAGE_SECONDS", 0.0)
+    monkeypatch.setattr(holding, "RETRY_PAUSE_SECONDS", 0.01)
     later = {10: rq.Claimed("backup", "", is_mine=False)}
     mine = rq.Claimed("backup", "n1", is_mine=True)
     store.answer = lambda request: (
@@ -113,13 +113,13 @@ def test_who_waits_until_a_claim_is_given_back_is_told_and_may_end_it(
     store: Played, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The exit code stays that of the command."""
-    monkeypatch.setattr(holding, "BLINK_SECONDS", 0.0)
-    monkeypatch.setattr(holding, "AGAIN_SECONDS", 0.011)
+    monkeypatch.setattr(holding, "BRIEF_OUTAGE_SECONDS", 0.0)
+    monkeypatch.setattr(holding, "RETRY_PAUSE_SECONDS", 0.011)
     pauses, sleep = list[float](), time.sleep
 
     def pause(seconds: float) -> None:
         pauses.append(seconds)
-        if seconds == holding.AGAIN_SECONDS and pauses.count(seconds) == 3:  # the fixture sleeps too
+        if seconds == holding.RETRY_PAUSE_SECONDS and pauses.count(seconds) == 3:  # the fixture sleeps too
             raise KeyboardInterrupt
         sleep(seconds)
 
@@ -175,9 +175,11 @@ def test_a_name_may_follow_the_end_of_the_options(store: Played) -> None:
 
 
 def test_the_guardian_releases_a_name_after_a_lost_answer(store: Played, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(holding, "BLINK_SECONDS", 0.0)
+    monkeypatch.setattr(holding, "BRIEF_OUTAGE_SECONDS", 0.0)
     free = rq.Claimed("backup", "", is_mine=False)
-    store.answer = lambda request: rq.Unavailable("slow", may_count=True) if isinstance(request, rq.Claim) else free
+    store.answer = lambda request: (
+        rq.Unavailable("slow", may_take_effect=True) if isinstance(request, rq.Claim) else free
+    )
     assert run("backup", "--", "true")[0] == 75
     first = store.asked[0]
     assert isinstance(first, rq.Claim)

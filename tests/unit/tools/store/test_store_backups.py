@@ -11,7 +11,7 @@ import pytest
 from quorate.core.store.table import KeyTable
 from quorate.model.store import backup, entries
 from quorate.model.store import requests as rq
-from quorate.model.store.entries import Image, Lease, Put, Refill, Transacted, Transaction
+from quorate.model.store.entries import Image, Lease, Put, RestorePart, Transaction, TransactionEntry
 from quorate.tools.failure import CommandFailed
 from quorate.tools.store import backups
 
@@ -25,10 +25,10 @@ class Store:
         self.table = KeyTable(Image())
         self.parts = 0
         self.put({b"config": b"old", b"gone": b"1"})
-        self.table.apply(Transacted(Transaction((), (Put(b"leader", b"n1", 7),)), (LEASE,)))
+        self.table.apply(TransactionEntry(Transaction((), (Put(b"leader", b"n1", 7),)), (LEASE,)))
 
     def put(self, values: Mapping[bytes, bytes]) -> None:
-        self.table.apply(Transacted(Transaction((), tuple(Put(key, value) for key, value in values.items()))))
+        self.table.apply(TransactionEntry(Transaction((), tuple(Put(key, value) for key, value in values.items()))))
 
     def ask(self, request: object) -> object:
         if isinstance(request, rq.Restore):
@@ -36,7 +36,7 @@ class Store:
             self.parts += 1
             return self.table.apply(request.part)[0]
         assert isinstance(request, rq.Read)
-        return rq.Found(revision=self.table.revision, rows=self.table.read_range(request.key, request.end))
+        return rq.ReadResult(revision=self.table.revision, rows=self.table.read_range(request.key, request.end))
 
     def looks(self) -> rq.StoreState:
         return rq.StoreState(
@@ -73,11 +73,11 @@ def test_a_large_backup_comes_in_parts_and_changes_all_at_one_stroke() -> None:
 
 def test_two_restores_at_once_do_not_mix() -> None:
     store = Store()
-    for part in (Refill(1, ((b"a", b"1"),), 0, False), Refill(2, ((b"b", b"2"),), 0, False)):
+    for part in (RestorePart(1, ((b"a", b"1"),), 0, False), RestorePart(2, ((b"b", b"2"),), 0, False)):
         store.table.apply(part)
-    assert store.table.apply(Refill(1, ((b"c", b"1"),), 1, True)) == (rq.Refused(code="other-restore"), [])
-    assert store.table.apply(Refill(2, (), 2, True)) == (rq.Refused(code="other-restore"), []), "a part is missing"
-    store.table.apply(Refill(2, (), 1, True))
+    assert store.table.apply(RestorePart(1, ((b"c", b"1"),), 1, True)) == (rq.Refused(code="other-restore"), [])
+    assert store.table.apply(RestorePart(2, (), 2, True)) == (rq.Refused(code="other-restore"), []), "a part is missing"
+    store.table.apply(RestorePart(2, (), 1, True))
     assert [*store.table.rows] == [b"leader", b"b"]
 
 
@@ -91,7 +91,7 @@ def test_what_is_too_large_for_the_store_changes_nothing() -> None:
 def test_a_file_that_cannot_be_written_is_named(tmp_path: Path) -> None:
     (tmp_path / "file").mkdir()
     with pytest.raises(CommandFailed, match="/file: Is a directory$"):
-        backups.write(tmp_path / "file", b"")
+        backups.write_backup_file(tmp_path / "file", b"")
 
 
 @pytest.mark.parametrize(
@@ -107,5 +107,5 @@ def test_a_file_that_cannot_be_written_is_named(tmp_path: Path) -> None:
 def test_another_file_is_no_backup(tmp_path: Path, data: bytes, why: str) -> None:
     (tmp_path / "file").write_bytes(data)
     with pytest.raises(CommandFailed, match=why) as raised:
-        backups.read(tmp_path / "file")
+        backups.read_backup_file(tmp_path / "file")
     assert raised.value.code == 65 and "file: " in raised.value.message

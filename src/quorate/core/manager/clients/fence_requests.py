@@ -33,7 +33,7 @@ class FenceRequests:
     def __init__(self, cluster: KnownCluster, fencer: Fencer, open_requests: OpenRequests) -> None:
         self._cluster = cluster
         self._fencer = fencer
-        self._open = open_requests
+        self._open_requests = open_requests
 
     def on_request(
         self, event: ev.Asked, request: protocol.FenceAsked | protocol.FenceConfirmed, now: int
@@ -43,19 +43,19 @@ class FenceRequests:
             return [reply(event, rc=RC_NO_SUCH, message=refusal)]
         state, wall = self._cluster.state, self._cluster.wall
         timeout_ms = request.timeout_ms if isinstance(request, protocol.FenceAsked) else CONFIRM_TIMEOUT_MS
-        key = request.request or self._open.new_id()
+        key = request.request or self._open_requests.new_id()
         fence = state.fences.get(key)
         if fence is not None and fence.result is not None and isinstance(request, protocol.FenceAsked):
             if not fence.result.void:  # the client retries after a lost reply
                 return [reply(event, rc=0 if fence.result.confirmed else RC_ERROR, message=fence.result.reason)]
-            request = msgspec.structs.replace(request, request=self._open.new_id())
+            request = msgspec.structs.replace(request, request=self._open_requests.new_id())
         if isinstance(request, protocol.FenceAsked) and recent_fencing(request, wall, state) is not None:
             return [reply(event, message=say("refusals.just-fenced", node=request.target))]
         fencer_outputs = self._fencer.on_operator_request(request, event.user, now, state, wall)
-        out: list[Output] = [*fencer_outputs, *self._open.redirect(key, event)]
+        outputs: list[Output] = [*fencer_outputs, *self._open_requests.redirect(key, event)]
         deadline, boot_id = now + timeout_ms * MILLISECOND, state.boot_ids.get(request.target, "")
-        self._open.add(key, msgspec.structs.replace(event, request=request), None, deadline, boot_id)
-        return [*out, fx.SetTimer(name=TIMER, at=now + SECOND)]
+        self._open_requests.add(key, msgspec.structs.replace(event, request=request), None, deadline, boot_id)
+        return [*outputs, fx.SetTimer(name=TIMER, at=now + SECOND)]
 
     def _unknown_target_refusal(self, request: protocol.FenceAsked | protocol.FenceConfirmed) -> Said:
         """Return the reason to refuse an unknown target, or "" if the target is known or a device can fence it."""
@@ -71,8 +71,8 @@ class FenceRequests:
 
     def on_result(self, result: entries.FenceResult, applied: ev.Applied) -> list[Output]:
         """Reply to the clients whose requests this fencing result concludes."""
-        out: list[Output] = []
-        for key, pending in self._open:
+        outputs: list[Output] = []
+        for key, pending in self._open_requests:
             request = pending.request
             if (
                 not isinstance(request, (protocol.FenceAsked, protocol.FenceConfirmed))
@@ -87,11 +87,13 @@ class FenceRequests:
                 continue  # for example, the result of a reboot that precedes the requested `off`
             if applied.rc:  # a manual confirmation was refused; a requested fencing continues
                 if isinstance(request, protocol.FenceConfirmed):
-                    out.append(self._open.close(key, rc=applied.rc, message=applied.message))
+                    outputs.append(self._open_requests.close(key, rc=applied.rc, message=applied.message))
                 continue
             if result.confirmed or self._fencer.is_final(result):
-                out.append(self._open.close(key, rc=0 if result.confirmed else RC_ERROR, message=result.reason))
-        return out
+                outputs.append(
+                    self._open_requests.close(key, rc=0 if result.confirmed else RC_ERROR, message=result.reason)
+                )
+        return outputs
 
     def close_if_dropped(self, key: str, pending: OpenRequest) -> list[Output]:
         """Reply to a fencing request that the fencer no longer pursues, usually because the target has rebooted since."""
@@ -101,10 +103,16 @@ class FenceRequests:
         if self._fencer.is_in_progress(request.target, request.action, state):
             return []
         if state.boot_ids.get(request.target, "") == pending.boot_id:
-            return [self._open.close(key, rc=RC_ERROR, message=say("refusals.fencing-dropped", node=request.target))]
+            return [
+                self._open_requests.close(
+                    key, rc=RC_ERROR, message=say("refusals.fencing-dropped", node=request.target)
+                )
+            ]
         if request.action == "reboot":
-            return [self._open.close(key, message=say("refusals.booted-since", node=request.target))]
-        return [self._open.close(key, rc=RC_ERROR, message=say("refusals.booted-unfenced", node=request.target))]
+            return [self._open_requests.close(key, message=say("refusals.booted-since", node=request.target))]
+        return [
+            self._open_requests.close(key, rc=RC_ERROR, message=say("refusals.booted-unfenced", node=request.target))
+        ]
 
     def expire(self, key: str, pending: OpenRequest) -> Output:
         """Reply to a request that has timed out. Withdraw the fencing if it has not begun and no other client waits for
@@ -113,21 +121,25 @@ class FenceRequests:
         request = pending.request
         if isinstance(request, protocol.FenceAsked) and request.action != "on":
             if self._cluster.state.boot_ids.get(request.target, "") != pending.boot_id:
-                return self._open.close(key, rc=RC_ERROR, message=say("refusals.booted-unfenced", node=request.target))
+                return self._open_requests.close(
+                    key, rc=RC_ERROR, message=say("refusals.booted-unfenced", node=request.target)
+                )
         if (
             isinstance(request, protocol.FenceAsked)
             and not self._is_wanted_by_others(key, request)
             and (self._fencer.withdraw(request.target, request.action))
         ):
-            return self._open.close(key, rc=RC_TIMEOUT, message=say("refusals.fencing-not-begun", node=request.target))
-        return self._open.close(key, rc=RC_TIMEOUT, message=say("refusals.fencing-goes-on"))
+            return self._open_requests.close(
+                key, rc=RC_TIMEOUT, message=say("refusals.fencing-not-begun", node=request.target)
+            )
+        return self._open_requests.close(key, rc=RC_TIMEOUT, message=say("refusals.fencing-goes-on"))
 
     def on_client_gone(self, client: int) -> None:
         """Withdraw the fencings that only this client waited for. The user may have interrupted the command.
 
         A fencing that has already begun continues.
         """
-        for key, pending in self._open:
+        for key, pending in self._open_requests:
             request = pending.request
             if (
                 pending.client == client
@@ -139,9 +151,9 @@ class FenceRequests:
     def _is_wanted_by_others(self, key: str, request: protocol.FenceAsked) -> bool:
         """Return whether another open request on this node waits for the same fencing."""
         need = need_of(request.target, request.action, True)
-        others = (pending.request for other, pending in self._open if other != key)
+        other_requests = (pending.request for other_key, pending in self._open_requests if other_key != key)
         return any(
             isinstance(other_request, protocol.FenceAsked)
             and need_of(other_request.target, other_request.action, True) == need
-            for other_request in others
+            for other_request in other_requests
         )

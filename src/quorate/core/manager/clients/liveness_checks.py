@@ -14,7 +14,7 @@ from collections.abc import Iterator
 import msgspec
 
 from quorate.core import events as ev
-from quorate.core.manager.signs_of_life import Signs
+from quorate.core.manager.signs_of_life import SignsOfLife
 from quorate.core.quorum.conditions import settled_by
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
@@ -40,14 +40,14 @@ class _HeldRequest(msgspec.Struct, frozen=True):
 class LivenessChecks:
     """Holds the requests whose target shows signs of life, until the signs disappear or the time is up."""
 
-    def __init__(self, cluster: KnownCluster, signs: Signs, settings: AgreedSettings) -> None:
+    def __init__(self, cluster: KnownCluster, signs: SignsOfLife, settings: AgreedSettings) -> None:
         self._cluster = cluster
         self._signs = signs
         self._settings = settings
-        self._held: list[_HeldRequest] = []
+        self._held_requests: list[_HeldRequest] = []
 
     def __len__(self) -> int:
-        return len(self._held)
+        return len(self._held_requests)
 
     def hold_if_alive(self, event: ev.Asked, now: int) -> bool:
         """Hold the request if its target shows signs of life, and return whether it is held. `take_due` returns it
@@ -55,42 +55,44 @@ class LivenessChecks:
         """
         if self.objection(event) is None:
             return False
-        self._held.append(_HeldRequest(event, now + HOLD_NS))
+        self._held_requests.append(_HeldRequest(event, now + HOLD_NS))
         return True
 
     def on_client_gone(self, client: int) -> None:
-        self._held = [held for held in self._held if held.event.client != client]
+        self._held_requests = [
+            held_request for held_request in self._held_requests if held_request.event.client != client
+        ]
 
     def take_due(self, now: int) -> Iterator[tuple[ev.Asked, Sentence | None]]:
         """Release the requests that need not wait any longer.
 
         Yield each with the reason to refuse it, or with None if it may be executed.
         """
-        held, self._held = self._held, []
-        for remaining, pending in zip(range(len(held), 0, -1), held, strict=True):
-            objection = self.objection(pending.event)
-            if objection is None or now >= pending.until or remaining > HELD_MAX:
-                yield pending.event, objection
+        held_requests, self._held_requests = self._held_requests, []
+        for remaining, held_request in zip(range(len(held_requests), 0, -1), held_requests, strict=True):
+            objection = self.objection(held_request.event)
+            if objection is None or now >= held_request.until or remaining > HELD_MAX:
+                yield held_request.event, objection
             else:
-                self._held.append(pending)
+                self._held_requests.append(held_request)
 
     def objection(self, event: ev.Asked) -> Sentence | None:
         """Return the reason to refuse the request because its target is alive, or None."""
         match event.request:
             case protocol.FenceConfirmed(forced=False, target=name):
                 return self._message_if_alive("refusals.alive-not-off", name)
-            case protocol.TakeoverAsked(forced=False, word="now", node=name):
+            case protocol.TakeoverAsked(forced=False, decision="now", node=name):
                 return self._message_if_alive("refusals.alive-no-takeover", name)
             case protocol.NodeRemove(forced=False, node=name):
                 return self._removal_objection(name)
-            case SettingsChange(force=False) as change if (agreed := self._settings.agreed) is not None:
+            case SettingsChange(force=False) as change if (current_settings := self._settings.agreed) is not None:
                 remaining_ids = {node.id for node in change.next.nodes}
                 names = {node.name for node in change.next.nodes} - {change.replaces}
                 objections = (
                     self._removal_objection(node.name)
                     if node.id not in remaining_ids
                     else self._replacement_objection(node.name)
-                    for node in agreed.nodes
+                    for node in current_settings.nodes
                     if node.id not in remaining_ids or node.name not in names
                 )
                 return next((objection for objection in objections if objection is not None), None)

@@ -49,7 +49,9 @@ class OpenRequest(msgspec.Struct):
     rc: int = 0  # `rc` and `message` are the outcome of applying the entry
     message: Said = ""
     boot_id: str = ""  # the boot id of a fencing's target at the time of the request
-    is_roots: bool = False  # the request comes from root; see `_is_from_root`
+    is_from_root: bool = msgspec.field(
+        default=False, name="is_roots"
+    )  # the request comes from root; see `_is_from_root`
 
 
 def _is_from_root(event: ev.Asked) -> bool:
@@ -57,7 +59,7 @@ def _is_from_root(event: ev.Asked) -> bool:
 
     Requests from remote nodes do not count, because root on a remote node can claim to be any user.
     """
-    return event.user in acl.UNRESTRICTED and not event.remote
+    return event.user in acl.UNRESTRICTED_USERS and not event.remote
 
 
 class OpenRequests:
@@ -65,18 +67,18 @@ class OpenRequests:
 
     def __init__(self, cluster: KnownCluster) -> None:
         self._cluster = cluster
-        self._open: dict[str, OpenRequest] = {}
+        self._requests: dict[str, OpenRequest] = {}
         self._number = 0
 
     def __len__(self) -> int:
-        return len(self._open)
+        return len(self._requests)
 
     def __contains__(self, key: str) -> bool:
-        return key in self._open
+        return key in self._requests
 
     def __iter__(self) -> Iterator[tuple[str, OpenRequest]]:
         """Iterate over a copy, so that requests can be closed during the iteration."""
-        return iter(list(self._open.items()))
+        return iter(list(self._requests.items()))
 
     def is_full(self, event: ev.Asked) -> bool:
         """Return whether the sender's quota of open requests is used up.
@@ -85,8 +87,8 @@ class OpenRequests:
         """
         is_from_root = _is_from_root(event)
         return (
-            len(self._open) >= OPEN_MAX
-            and sum(pending.is_roots == is_from_root for pending in self._open.values()) >= OPEN_MAX
+            len(self._requests) >= OPEN_MAX
+            and sum(pending.is_from_root == is_from_root for pending in self._requests.values()) >= OPEN_MAX
         )
 
     def next_number(self) -> int:
@@ -101,25 +103,25 @@ class OpenRequests:
     def add(
         self, key: str, event: ev.Asked, entry: entries.Entry | None, deadline: int, boot_id: str = ""
     ) -> OpenRequest:
-        pending = self._open[key] = OpenRequest(
+        pending = self._requests[key] = OpenRequest(
             client=event.client,
             serial=event.request.serial,
             request=event.request,
             entry=entry,
             deadline=deadline,
             boot_id=boot_id,
-            is_roots=_is_from_root(event),
+            is_from_root=_is_from_root(event),
         )
         return pending
 
     def get(self, key: str) -> OpenRequest | None:
-        return self._open.get(key)
+        return self._requests.get(key)
 
     def find(self, predicate: Callable[[OpenRequest], bool]) -> OpenRequest | None:
-        return next((pending for pending in self._open.values() if predicate(pending)), None)
+        return next((pending for pending in self._requests.values() if predicate(pending)), None)
 
     def on_client_gone(self, client: int) -> None:
-        self._open = {key: pending for key, pending in self._open.items() if pending.client != client}
+        self._requests = {key: pending for key, pending in self._requests.items() if pending.client != client}
 
     def redirect(self, key: str, event: ev.Asked) -> list[fx.Answer]:
         """Redirect an open request to the client that has just repeated it, and return the reply to the previous
@@ -128,7 +130,7 @@ class OpenRequests:
         The request is executed only once, and its result goes to the client that asked last. Return nothing if `key` is
         not open.
         """
-        pending = self._open.get(key)
+        pending = self._requests.get(key)
         if pending is None:
             return []
         message = say("refusals.asked-again")
@@ -138,7 +140,7 @@ class OpenRequests:
 
     def close(self, key: str, rc: int = 0, message: Said = "") -> fx.Answer:
         """Remove an open request and return its reply."""
-        pending = self._open.pop(key)
+        pending = self._requests.pop(key)
         return self.answer(pending.client, pending.serial, rc, message)
 
     def answer(self, client: int, serial: int, rc: int = 0, message: Said = "") -> fx.Answer:
@@ -164,25 +166,25 @@ class LoggedRequests:
 
     def __init__(self, cluster: KnownCluster, open_requests: OpenRequests) -> None:
         self._cluster = cluster
-        self._open = open_requests
+        self._open_requests = open_requests
 
     def submit(self, event: ev.Asked, request_id: str, entry: entries.Entry, now: int) -> list[Output]:
         """Submit the entry to the log as soon as possible. The client gets its reply later, unless the outcome is
         already known.
         """
-        request_id = request_id or self._open.new_id()
-        if self._open.is_full(event):
+        request_id = request_id or self._open_requests.new_id()
+        if self._open_requests.is_full(event):
             return [reply(event, rc=RC_TIMEOUT, message=say("refusals.too-many-open"))]
         outcome = self.final_outcome(request_id, entry)
         if outcome is not None:  # the client retries after a lost reply
             return [reply(event, rc=outcome[0], message=outcome[1])]
-        if request_id in self._open:
-            return [*self._open.redirect(request_id, event)]
-        pending = self._open.add(request_id, event, entry, now + WAIT_NS)
-        out: list[Output] = [fx.SetTimer(name=TIMER, at=now + SECOND)]
+        if request_id in self._open_requests:
+            return [*self._open_requests.redirect(request_id, event)]
+        pending = self._open_requests.add(request_id, event, entry, now + WAIT_NS)
+        outputs: list[Output] = [fx.SetTimer(name=TIMER, at=now + SECOND)]
         if request_id not in self._cluster.state.fates and self._may_log(entry):
-            out.append(self._log(request_id, pending, entry))
-        return out
+            outputs.append(self._log(request_id, pending, entry))
+        return outputs
 
     def final_outcome(self, key: str, entry: entries.Entry | None = None) -> tuple[int, str] | None:
         """Return the exit code and message of a request once no view change can undo them, or else None.
@@ -213,9 +215,9 @@ class LoggedRequests:
     def _log(self, key: str, pending: OpenRequest, entry: entries.Entry) -> Output:
         """Submit an entry in the form that fits the current state, or close the request if the change is refused."""
         if isinstance(entry, entries.Change):
-            resolved = changes.settled(self._cluster.state.cib, entry)
+            resolved = changes.prepare_for_log(self._cluster.state.cib, entry)
             if isinstance(resolved, changes.ChangeRefusal):
-                return self._open.close(key, rc=resolved.rc, message=resolved.message)
+                return self._open_requests.close(key, rc=resolved.rc, message=resolved.message)
             pending.entry = entry = resolved
         pending.logged = True
         return fx.Log(entry=entry)
@@ -223,8 +225,8 @@ class LoggedRequests:
     def find(self, entry: entries.Entry) -> OpenRequest | None:
         """Return the open request that this entry was created for, or None."""
         if request_id := getattr(entry, "request", ""):
-            return self._open.get(request_id)
-        return self._open.find(lambda pending: pending.entry is entry or pending.entry == entry)
+            return self._open_requests.get(request_id)
+        return self._open_requests.find(lambda pending: pending.entry is entry or pending.entry == entry)
 
     def on_log_event(
         self, pending: OpenRequest, event: ev.Applied | ev.Committed | ev.EntryLost, now: int
@@ -257,11 +259,15 @@ class LoggedRequests:
         if not pending.logged and replica.is_synced:
             outcome = self.final_outcome(key, entry)
             if outcome is not None:  # it was applied before the view changed, and survived
-                return [self._open.close(key, rc=outcome[0], message=outcome[1])]
+                return [self._open_requests.close(key, rc=outcome[0], message=outcome[1])]
             if key not in self._cluster.state.fates and now >= pending.not_before and self._may_log(entry):
                 return [self._log(key, pending, entry)]
             return []
-        return [self._open.close(key, rc=pending.rc, message=pending.message)] if self._is_due(pending, replica) else []
+        return (
+            [self._open_requests.close(key, rc=pending.rc, message=pending.message)]
+            if self._is_due(pending, replica)
+            else []
+        )
 
     def _is_due(self, pending: OpenRequest, replica: Replication) -> bool:
         """Return whether the request can be answered now."""
@@ -269,7 +275,7 @@ class LoggedRequests:
             return False
         if pending.rc != 0 or not isinstance(pending.entry, entries.Change):
             return True
-        return pending.committed and replica.is_everywhere(pending.index) and not self._awaits_release(pending)
+        return pending.committed and replica.is_applied_everywhere(pending.index) and not self._awaits_release(pending)
 
     def _awaits_release(self, pending: OpenRequest) -> bool:
         """Return whether this change should release nodes from their promise to self-fence, and some are still bound by
@@ -282,14 +288,18 @@ class LoggedRequests:
     def expire(self, key: str, pending: OpenRequest) -> Output:
         """Close a request that has timed out, with the reason why it did not complete."""
         if self._awaits_release(pending):
-            return self._open.close(
+            return self._open_requests.close(
                 key, rc=RC_INDETERMINATE, message=say("promise.not-released", nodes=self._cluster.still_bound)
             )
         if pending.logged or getattr(pending.entry, "request", "") in self._cluster.state.fates:
-            return self._open.close(key, rc=RC_INDETERMINATE, message=say("refusals.not-confirmed"))
+            return self._open_requests.close(key, rc=RC_INDETERMINATE, message=say("refusals.not-confirmed"))
         if not self._cluster.situation.synced:
-            return self._open.close(key, rc=RC_DISCONNECTED, message=say("refusals.not-joined"))
-        lost = [name for name in self._cluster.electorate.names if blocks_takeover(self._cluster.state.presence(name))]
-        if lost and self._cluster.situation.rights.quorate:
-            return self._open.close(key, rc=RC_QUORUM, message=say("refusals.node-not-off", node=lost[0]))
-        return self._open.close(key, rc=RC_QUORUM, message=say("refusals.no-quorum"))
+            return self._open_requests.close(key, rc=RC_DISCONNECTED, message=say("refusals.not-joined"))
+        lost_nodes = [
+            name for name in self._cluster.electorate.names if blocks_takeover(self._cluster.state.presence(name))
+        ]
+        if lost_nodes and self._cluster.situation.rights.quorate:
+            return self._open_requests.close(
+                key, rc=RC_QUORUM, message=say("refusals.node-not-off", node=lost_nodes[0])
+            )
+        return self._open_requests.close(key, rc=RC_QUORUM, message=say("refusals.no-quorum"))

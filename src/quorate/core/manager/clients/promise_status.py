@@ -60,10 +60,10 @@ def promise_banners(cluster: KnownCluster) -> Iterator[Sentence]:
     ]
     if cluster.still_bound:
         yield say("promise.still-bound", nodes=cluster.still_bound)
-    if too_short := next((entry for entry in promises if entry.promise.reason == "too-short"), None):
+    if short_promise := next((entry for entry in promises if entry.promise.reason == "too-short"), None):
         is_set = isinstance(cluster.options.failover_time_ms, int)
         name = OPTION if is_set else option_name(cluster.state.cib, "stonith-watchdog-timeout")
-        yield say("promise.too-short", name=name, failover_ms=too_short.failover_ms)
+        yield say("promise.too-short", name=name, failover_ms=short_promise.failover_ms)
     for entry in promises:
         if entry.promise.reason == "slow-watchdog":
             yield say("promise.slow-watchdog", node=entry.node, failover_ms=entry.failover_ms)
@@ -74,8 +74,8 @@ def promise_banners(cluster: KnownCluster) -> Iterator[Sentence]:
         possibly_older = tuple(
             name for name in cluster.electorate.votes if name not in records or records[name].is_older_release
         )
-        if older := cluster.log.members_older_than(PROMISES):
-            yield say("promise.older-release", nodes=older)
+        if older_members := cluster.log.members_older_than(PROMISES):
+            yield say("promise.older-release", nodes=older_members)
         elif possibly_older and any(entry.is_assumed for entry in promises):
             yield say("promise.not-met", nodes=possibly_older)
 

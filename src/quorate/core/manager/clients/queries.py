@@ -17,7 +17,7 @@ from quorate.core.attributes import Attributes
 from quorate.core.effects import Output
 from quorate.core.replication.apply import next_value
 from quorate.model.cib import CibError, paths, query, status
-from quorate.model.cib.private import known_attribute
+from quorate.model.cib.private import get_any_attribute
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.model.sentences import Said, say
@@ -41,18 +41,20 @@ class Queries:
         self._page = page
         self.was_synced = False  # this manager has been a synced member at least once
         # The deferred status requests, as (event, request, deadline in ns).
-        self._looks: list[tuple[ev.Asked, protocol.StatusQuery, int]] = []
+        self._deferred_status_requests: list[tuple[ev.Asked, protocol.StatusQuery, int]] = []
 
     def query_cib(self, event: ev.Asked, request: protocol.CibQuery) -> Output:
         """Answer a CIB query."""
         if request.xpath is not None and not paths.is_quick(request.xpath):
-            refused = changes.slow_search_refusal(request.xpath)
-            return reply(event, rc=refused.rc, message=refused.message)
+            refusal = changes.slow_search_refusal(request.xpath)
+            return reply(event, rc=refusal.rc, message=refusal.message)
         try:
-            with restricted.readable_cib(self._cluster, event) as readable:
-                if readable is None:
+            with restricted.readable_cib(self._cluster, event) as readable_cib:
+                if readable_cib is None:
                     return reply(event, rc=RC_PERMISSION, message=say("refusals.reads-nothing", user=event.user))
-                data = query(readable, section=request.section, xpath=request.xpath, no_children=request.no_children)
+                data = query(
+                    readable_cib, section=request.section, xpath=request.xpath, no_children=request.no_children
+                )
         except (CibError, ValueError) as error:
             return reply(event, rc=RC_USAGE, message=error_message(error))
         if data is None:
@@ -87,7 +89,7 @@ class Queries:
     def attribute_value(self, node: str, name: str, set_type: str = "instance_attributes") -> str | None:
         """Return the value of a node attribute, including an update that this node has accepted but not logged yet."""
         update = self._attributes.pending_update(node, name, set_type)
-        current = known_attribute(self._cluster.state.cib, node, name, set_type)
+        current = get_any_attribute(self._cluster.state.cib, node, name, set_type)
         if update is None:
             return current
         return None if update.value is None else next_value(current, name, update.value)
@@ -103,18 +105,18 @@ class Queries:
 
     def query_status(self, event: ev.Asked, request: protocol.StatusQuery, now: int) -> Output:
         """Answer a status request, or defer it while the node is between two views."""
-        if self.defers_status and len(self._looks) < OPEN_MAX:
-            self._looks.append((event, request, now + STATUS_WAIT_NS))
+        if self.defers_status and len(self._deferred_status_requests) < OPEN_MAX:
+            self._deferred_status_requests.append((event, request, now + STATUS_WAIT_NS))
             return fx.SetTimer(name=TIMER, at=now + STATUS_WAIT_NS)
-        return self.status_now(event, request, now)
+        return self.answer_status(event, request, now)
 
-    def status_now(self, event: ev.Asked, request: protocol.StatusQuery, now: int) -> fx.Answer:
+    def answer_status(self, event: ev.Asked, request: protocol.StatusQuery, now: int) -> fx.Answer:
         answer = restricted.status_reply(self._cluster, self._page, event, request, now)
         return fx.Answer(client=event.client, answer=answer)
 
     @property
-    def has_waiting(self) -> bool:
-        return bool(self._looks)
+    def has_deferred(self) -> bool:
+        return bool(self._deferred_status_requests)
 
     def answer_deferred(self, now: int) -> list[Output]:
         """Answer the deferred status requests: all of them once the node is synced again, otherwise those that have
@@ -122,14 +124,18 @@ class Queries:
         """
         synced = self._cluster.situation.synced
         self.was_synced |= synced
-        if not self._looks:
+        if not self._deferred_status_requests:
             return []
-        due = [deferred for deferred in self._looks if synced or deferred[2] <= now]
-        self._looks = [deferred for deferred in self._looks if deferred not in due]
-        return [self.status_now(event, request, now) for event, request, _ in due]
+        due_requests = [deferred for deferred in self._deferred_status_requests if synced or deferred[2] <= now]
+        self._deferred_status_requests = [
+            deferred for deferred in self._deferred_status_requests if deferred not in due_requests
+        ]
+        return [self.answer_status(event, request, now) for event, request, _ in due_requests]
 
     def on_client_gone(self, client: int) -> None:
-        self._looks = [deferred for deferred in self._looks if deferred[0].client != client]
+        self._deferred_status_requests = [
+            deferred for deferred in self._deferred_status_requests if deferred[0].client != client
+        ]
 
 
 def _as_dict(record: protocol.FenceRecord) -> dict[str, Any]:

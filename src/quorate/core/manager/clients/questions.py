@@ -18,7 +18,7 @@ import msgspec
 
 from quorate.core.arbitration.lost_node_waits import NEVER
 from quorate.core.arbitration.machine import Arbitration, LostNode
-from quorate.core.manager.signs_of_life import Signs
+from quorate.core.manager.signs_of_life import SignsOfLife
 from quorate.model.ids import SECOND
 from quorate.model.messages.protocol import OpenQuestion
 from quorate.model.sentences import say
@@ -27,7 +27,7 @@ from quorate.model.words import in_words
 from ..cluster import KnownCluster
 from ..waiting_for import CONFIRM_COMMAND, WaitingFor, lacks_votes
 
-KEPT_MAX = 256  # the number of conversions that `WallTimes` caches
+CACHED_TIMES_MAX = 256  # the number of conversions that `WallTimes` caches
 
 
 class WallTimes:
@@ -38,22 +38,22 @@ class WallTimes:
     """
 
     def __init__(self) -> None:
-        self._known: dict[int, int] = {}
+        self._cache: dict[int, int] = {}
 
-    def wall_of(self, at: int, now: int, wall: int) -> int:
+    def wall_time_of(self, at: int, now: int, wall: int) -> int:
         """Return the wall-clock time of `at`. `now` and `wall` are the current readings of the two clocks."""
-        if at not in self._known:
-            if len(self._known) >= KEPT_MAX:
-                del self._known[next(iter(self._known))]
-            self._known[at] = wall + (at - now) // SECOND
-        return self._known[at]
+        if at not in self._cache:
+            if len(self._cache) >= CACHED_TIMES_MAX:
+                del self._cache[next(iter(self._cache))]
+            self._cache[at] = wall + (at - now) // SECOND
+        return self._cache[at]
 
 
 def open_questions(
     cluster: KnownCluster,
     arbitration: Arbitration,
     waiting_for: WaitingFor,
-    signs: Signs,
+    signs: SignsOfLife,
     wall_times: WallTimes,
     now: int,
 ) -> Iterator[OpenQuestion]:
@@ -61,44 +61,46 @@ def open_questions(
     if lacks_votes(cluster.situation):
         return
     postponed = arbitration.postponed_nodes(now) if cluster.situation.synced else ()
-    for lost in arbitration.facts.lost:
-        if lost.name in postponed:
-            until = arbitration.postponed_until(lost)
-            question = _failover_question(lost, 0 if until >= NEVER else wall_times.wall_of(until, now, cluster.wall))
-            if signs.best_sign(lost.name) is not None:  # a "now" would be refused, because the node is alive
+    for lost_node in arbitration.facts.lost:
+        if lost_node.name in postponed:
+            until = arbitration.postponed_until(lost_node)
+            question = _failover_question(
+                lost_node, 0 if until >= NEVER else wall_times.wall_time_of(until, now, cluster.wall)
+            )
+            if signs.best_sign(lost_node.name) is not None:  # a "now" would be refused, because the node is alive
                 question = msgspec.structs.replace(
-                    question, words=tuple(choice for choice in question.words if choice != "now")
+                    question, choices=tuple(choice for choice in question.choices if choice != "now")
                 )
-            if question.words:
+            if question.choices:
                 yield question
-    for waiting in waiting_for.reported_waits(now):
-        command, _, name = waiting.command.rpartition(" ")
+    for wait in waiting_for.reported_waits(now):
+        command, _, name = wait.command.rpartition(" ")
         if command == CONFIRM_COMMAND and name not in postponed:
             record = cluster.state.record(name)
             yield OpenQuestion(
                 id=f"off:{name}:{record.boot_id}",
                 node=name,
-                words=("off",),
-                text=in_words(waiting.said),
+                choices=("off",),
+                text=in_words(wait.said),
                 boot_id=record.boot_id,
-                loss=record.losses,
+                loss_number=record.losses,
             )
 
 
-def _failover_question(lost: LostNode, until: int) -> OpenQuestion:
+def _failover_question(lost_node: LostNode, until: int) -> OpenQuestion:
     """Return the question whether a lost node's services may fail over. After a "no", the operator can still answer
     "now".
 
     `until` is the wall-clock time at which the postponement ends by itself, or 0 if it never does.
     """
-    is_refused = lost.word == "no"
-    message = say("manager.takeover-denied" if is_refused else "manager.takeover-open", node=lost.name)
+    is_refused = lost_node.decision == "no"
+    message = say("manager.takeover-denied" if is_refused else "manager.takeover-open", node=lost_node.name)
     return OpenQuestion(
-        id=f"takeover:{lost.name}:{lost.boot_id}",
-        node=lost.name,
-        words=("now",) if is_refused else ("now", "no"),
+        id=f"takeover:{lost_node.name}:{lost_node.boot_id}",
+        node=lost_node.name,
+        choices=("now",) if is_refused else ("now", "no"),
         text=in_words(message),
-        boot_id=lost.boot_id,
-        loss=lost.loss,
+        boot_id=lost_node.boot_id,
+        loss_number=lost_node.loss,
         until=until,
     )

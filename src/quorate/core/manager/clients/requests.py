@@ -27,7 +27,7 @@ from quorate.core.controller import Controller
 from quorate.core.effects import Output
 from quorate.core.fencing import Fencer
 from quorate.core.manager.arbiter_status import arbiters_report
-from quorate.core.manager.signs_of_life import Signs
+from quorate.core.manager.signs_of_life import SignsOfLife
 from quorate.core.parts import ClusterMoment, ManagerPart
 from quorate.core.remotes import rights
 from quorate.core.replication.outbox import NO_ROOM
@@ -77,30 +77,30 @@ class UnversionedState:
         self._arbitration = arbitration
         self._waiting_for = waiting_for
         self._link_facts = link_facts
-        self._entries = 0  # the number of relevant log entries that were applied
+        self._entry_count = 0  # the number of relevant log entries that were applied
         self._count = 0
-        self._seen: tuple[object, ...] = ()
+        self._last_snapshot: tuple[object, ...] = ()
 
     def on_log_event(self, event: ev.Applied | ev.Committed | ev.EntryLost) -> None:
         entry = event.entry
         if isinstance(event, ev.Applied) and (
             isinstance(entry, _UNVERSIONED_ENTRIES) or (isinstance(entry, entries.HistoryCleared) and entry.fences)
         ):
-            self._entries += 1
+            self._entry_count += 1
 
-    def count(self) -> int:
+    def change_count(self) -> int:
         """Return a counter that has increased if anything has changed since the last call."""
         situation, arbitration = self._cluster.situation, self._arbitration
         snapshot = (
-            self._entries,
-            self._link_facts.turns,
+            self._entry_count,
+            self._link_facts.link_changes,
             arbitration.version,
-            tuple(line.last and line.last.verdict for line in arbitration.states),
+            tuple(arbiter_state.last and arbiter_state.last.verdict for arbiter_state in arbitration.states),
             tuple(self._waiting_for.reported_keys),
             (situation.synced, situation.dc, situation.rights, situation.postponed),
         )
-        if snapshot != self._seen:
-            self._seen = snapshot
+        if snapshot != self._last_snapshot:
+            self._last_snapshot = snapshot
             self._count += 1
         return self._count
 
@@ -126,7 +126,7 @@ class Requests(ManagerPart):
         controller: Controller,
         fencer: Fencer,
         settings: AgreedSettings,
-        signs: Signs,
+        signs: SignsOfLife,
         waiting_for: WaitingFor,
         updating: Updating,
         link_facts: LinkFacts,
@@ -139,17 +139,17 @@ class Requests(ManagerPart):
         self._fencer = fencer
         self._settings = settings
         self._updating = updating
-        self._open = OpenRequests(cluster)
+        self._open_requests = OpenRequests(cluster)
         self._queries = Queries(cluster, attributes, page)
-        self._logged = LoggedRequests(cluster, self._open)
-        self._writes = Writes(cluster, attributes, self._queries, self._logged, self._open)
-        self._fencings = FenceRequests(cluster, fencer, self._open)
+        self._logged_requests = LoggedRequests(cluster, self._open_requests)
+        self._writes = Writes(cluster, attributes, self._queries, self._logged_requests, self._open_requests)
+        self._fence_requests = FenceRequests(cluster, fencer, self._open_requests)
         self._waits = Waits(cluster, controller)
-        self._doubts = LivenessChecks(cluster, signs, settings)
+        self._liveness_checks = LivenessChecks(cluster, signs, settings)
         self._unversioned = UnversionedState(cluster, arbitration, waiting_for, link_facts)
         self._subscribers: dict[int, tuple[Any, ...]] = {}  # by client: the state that it was last notified of
         # by agent: the (client, serial) pairs that wait for its metadata
-        self._metadata: dict[str, list[tuple[int, int]]] = {}
+        self._metadata_waiters: dict[str, list[tuple[int, int]]] = {}
 
     def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
         match event:
@@ -187,8 +187,10 @@ class Requests(ManagerPart):
         }
         for field in ("timeout_ms", "delay_ms"):
             normalized[field] = max(0, min(INTERVAL_MS_MAX, getattr(request, field, 0)))
-        changed = {field: value for field, value in normalized.items() if getattr(request, field, value) != value}
-        return msgspec.structs.replace(request, **changed) if changed else request
+        changed_fields = {
+            field: value for field, value in normalized.items() if getattr(request, field, value) != value
+        }
+        return msgspec.structs.replace(request, **changed_fields) if changed_fields else request
 
     def _confine(self, remote: str, request: protocol.Request) -> protocol.Request:
         """Strip from an untrusted remote node's request whatever would affect other nodes. Return any other request
@@ -197,9 +199,9 @@ class Requests(ManagerPart):
         if not remote:
             return request
         replica = self._cluster.replica
-        is_known = replica is not None and not replica.members_older_than(MEMBERS_PRIVACY)
+        all_support_privacy = replica is not None and not replica.members_older_than(MEMBERS_PRIVACY)
         return rights.confine_request(
-            remote, request, delayed_count=self._attributes.delayed_count(remote), has_own_privacy=is_known
+            remote, request, delayed_count=self._attributes.delayed_count(remote), has_own_privacy=all_support_privacy
         )
 
     def _on_request(self, event: ev.Asked, now: int) -> list[Output]:
@@ -217,16 +219,16 @@ class Requests(ManagerPart):
         request = self._confine(event.remote, self._normalize(request))
         event = msgspec.structs.replace(event, request=request)
         if event.remote and (
-            refused := rights.refusal_reason(
+            refusal := rights.refusal_reason(
                 self._cluster.state.cib, event.remote, request, self._attributes.pending_characters
             )
         ):
-            return [reply(event, rc=RC_PERMISSION, message=refused)]
+            return [reply(event, rc=RC_PERMISSION, message=refusal)]
         if not restricted.is_allowed(self._cluster, event):
             return [reply(event, rc=RC_PERMISSION, message=say("refusals.restricted", user=event.user))]
         if not self._is_in_the_cluster() and not restricted.may_ask_before_joining(event):
             return [reply(event, rc=RC_DISCONNECTED, message=say("refusals.not-in-cluster"))]
-        if self._doubts.hold_if_alive(event, now):
+        if self._liveness_checks.hold_if_alive(event, now):
             return [fx.SetTimer(name=TIMER, at=now + SECOND)]
         return self._execute(event, now)
 
@@ -245,14 +247,14 @@ class Requests(ManagerPart):
             case protocol.StatusQuery():
                 return [self._queries.query_status(event, request, now)]
             case protocol.FenceAsked() | protocol.FenceConfirmed():
-                return self._fencings.on_request(event, request, now)
+                return self._fence_requests.on_request(event, request, now)
             case protocol.FenceDevices():
                 names = self._fencer.devices(self._cluster.state, request.target)
                 return [reply(event, data=list(names), rc=0 if names or request.target is None else RC_NO_SUCH)]
             case protocol.NodeRemove():
                 return self._writes.remove_node(event, request, now)
             case protocol.FenceHistory(clear=True):
-                return self._writes.clear_fencings(event, request, now)
+                return self._writes.clear_fence_history(event, request, now)
             case protocol.FenceHistory():
                 return [self._queries.fence_history(event, request)]
             case protocol.ClearHistory():
@@ -273,7 +275,7 @@ class Requests(ManagerPart):
             case protocol.AlertRaised():
                 return self._raise_alert(event, request, now)
             case protocol.Fate():
-                outcome = self._logged.final_outcome(request.request)
+                outcome = self._logged_requests.final_outcome(request.request)
                 data = {
                     "known": outcome is not None,
                     "rc": outcome[0] if outcome else 0,
@@ -281,11 +283,11 @@ class Requests(ManagerPart):
                 }
                 return [reply(event, data=data)]
             case protocol.WaitIdle():
-                if not self._waits.add(self._open.new_id(), event.client, request, now):
+                if not self._waits.add(self._open_requests.new_id(), event.client, request, now):
                     return [reply(event, rc=RC_TIMEOUT, message=say("refusals.too-many-open"))]
                 return [fx.SetTimer(name=TIMER, at=now + min(request.timeout_ms, 1_000) * MILLISECOND)]
             case protocol.Metadata():
-                self._metadata.setdefault(request.agent, []).append((event.client, request.serial))
+                self._metadata_waiters.setdefault(request.agent, []).append((event.client, request.serial))
                 return [fx.LoadMetadata(agent=request.agent)]
             case protocol.SettingsQuery() | protocol.SettingsChange():
                 return self._settings.on_request(event, now)
@@ -303,13 +305,13 @@ class Requests(ManagerPart):
     def _on_update_request(self, event: ev.Asked, request: protocol.UpdateChange, now: int) -> list[Output]:
         """Handle a request that controls a rolling update (`quorate update`)."""
         if (
-            outcome := self._logged.final_outcome(request.request)
+            outcome := self._logged_requests.final_outcome(request.request)
         ) is not None:  # the client retries after a lost reply
             return [reply(event, rc=outcome[0], message=outcome[1])]
         entry = self._updating.on_request(request, event.user)
         if not isinstance(entry, entries.Change):
             return [reply(event, rc=RC_UNSAFE, message=entry)]
-        return self._logged.submit(event, request.request, entry, now)
+        return self._logged_requests.submit(event, request.request, entry, now)
 
     def _raise_alert(self, event: ev.Asked, request: protocol.AlertRaised, now: int) -> list[Output]:
         if request.kind not in OWN_KINDS:
@@ -317,19 +319,19 @@ class Requests(ManagerPart):
                 reply(event, rc=RC_USAGE, message=say("refusals.no-alert", kind=request.kind, kinds=tuple(OWN_KINDS)))
             ]
         cluster = self._cluster
-        raised = cluster.optional_parts.call(
+        result = cluster.optional_parts.call(
             "alerts", None, self._alerts.on_alert_raised, request, now, cluster.wall, cluster.state
         )
-        if raised is None:
+        if result is None:
             return [reply(event, rc=RC_ERROR, message=next(format_parts(cluster.node, ["alerts"])))]
-        recipient_count, effects = raised
+        recipient_count, effects = result
         return [*effects, reply(event, data={"recipients": recipient_count})]
 
     def _on_client_gone(self, client: int) -> None:
-        self._fencings.on_client_gone(client)
-        self._open.on_client_gone(client)
+        self._fence_requests.on_client_gone(client)
+        self._open_requests.on_client_gone(client)
         self._waits.on_client_gone(client)
-        self._doubts.on_client_gone(client)
+        self._liveness_checks.on_client_gone(client)
         self._settings.on_client_gone(client)
         self._queries.on_client_gone(client)
         self._subscribers.pop(client, None)
@@ -338,7 +340,7 @@ class Requests(ManagerPart):
         rc = 0 if event.xml is not None else RC_ERROR
         return [
             fx.Answer(client=client, answer=protocol.Reply(serial=serial, rc=rc, message=event.error, data=event.xml))
-            for client, serial in self._metadata.pop(event.agent, ())
+            for client, serial in self._metadata_waiters.pop(event.agent, ())
         ]
 
     def _on_log_event(self, event: ev.Applied | ev.Committed | ev.EntryLost, now: int) -> list[Output]:
@@ -346,12 +348,12 @@ class Requests(ManagerPart):
         entry = event.entry
         self._unversioned.on_log_event(event)
         if isinstance(entry, entries.FenceResult):
-            return self._fencings.on_result(entry, event) if isinstance(event, ev.Applied) else []
+            return self._fence_requests.on_result(entry, event) if isinstance(event, ev.Applied) else []
         if isinstance(entry, (entries.IdleAsked, entries.Noted)):
             return self._answer_finished_waits(self._waits.on_log_event(entry, event, now))
-        pending = self._logged.find(entry)
+        pending = self._logged_requests.find(entry)
         if pending is not None:
-            return self._logged.on_log_event(pending, event, now)
+            return self._logged_requests.on_log_event(pending, event, now)
         return self._on_attribute_event(entry, event, now) if isinstance(entry, entries.AttributeUpdate) else []
 
     def _on_attribute_event(
@@ -367,7 +369,7 @@ class Requests(ManagerPart):
     def _answer_finished_waits(self, results: list[Wait | Output]) -> list[Output]:
         """Replace each finished `Wait` by the reply to its client, and pass the other outputs through."""
         return [
-            self._open.answer(result.client, result.serial, result.rc, result.message)
+            self._open_requests.answer(result.client, result.serial, result.rc, result.message)
             if isinstance(result, Wait)
             else result
             for result in results
@@ -375,23 +377,23 @@ class Requests(ManagerPart):
 
     def _answer_due(self, now: int) -> list[Output]:
         """Advance all pending requests, reply to those that are finished, and notify the subscribers."""
-        out = self._queries.answer_deferred(now)
+        outputs = self._queries.answer_deferred(now)
         replica = self._cluster.replica
         if replica is None:
-            return out
-        for event, objection in self._doubts.take_due(now) if self._doubts else ():
-            out += self._execute(event, now) if objection is None else [self._refusal_reply(event, objection)]
-        for key, pending in self._open:
+            return outputs
+        for event, objection in self._liveness_checks.take_due(now) if self._liveness_checks else ():
+            outputs += self._execute(event, now) if objection is None else [self._refusal_reply(event, objection)]
+        for key, pending in self._open_requests:
             if pending.entry is None:
-                out += self._fencings.close_if_dropped(key, pending)
+                outputs += self._fence_requests.close_if_dropped(key, pending)
             else:
-                out += self._writes.answer_if_quorum_lost(key, pending) or self._logged.advance(
+                outputs += self._writes.answer_if_quorum_lost(key, pending) or self._logged_requests.advance(
                     key, pending, pending.entry, replica, now
                 )
-        out += self._writes.tickets.repeat_withdrawals(self._cluster.situation, replica.epoch)
+        outputs += self._writes.tickets.repeat_withdrawals(self._cluster.situation, replica.epoch)
         if results := self._waits.advance(now):
-            out += self._answer_finished_waits(results)
-        return out + self._notify_subscribers()
+            outputs += self._answer_finished_waits(results)
+        return outputs + self._notify_subscribers()
 
     def _refusal_reply(self, event: ev.Asked, objection: Sentence) -> Output:
         """Return the reply to a request that is refused because its target is alive."""
@@ -408,30 +410,37 @@ class Requests(ManagerPart):
         if not self._subscribers:
             return []
         version, view = self._cluster.state.cib.version, self._cluster.situation.view
-        current = (
+        current_state = (
             (version.admin_epoch, version.epoch, version.num_updates),
             (view.id.counter, view.id.coordinator, view.id.minor) if view is not None else (0, 0, 0),
             self._controller.is_idle,
-            self._unversioned.count(),
+            self._unversioned.change_count(),
         )
-        out: list[Output] = []
-        for client, last in self._subscribers.items():
-            if last != current:
-                self._subscribers[client] = current
-                changed = protocol.Changed(version=current[0], view=current[1], idle=current[2], beside=current[3])
-                out.append(fx.Answer(client=client, answer=changed))
-        return out
+        outputs: list[Output] = []
+        for client, notified_state in self._subscribers.items():
+            if notified_state != current_state:
+                self._subscribers[client] = current_state
+                notification = protocol.Changed(
+                    version=current_state[0],
+                    view=current_state[1],
+                    idle=current_state[2],
+                    other_changes=current_state[3],
+                )
+                outputs.append(fx.Answer(client=client, answer=notification))
+        return outputs
 
     def _on_timer(self, now: int) -> list[Output]:
         """Expire the requests whose deadline has passed, and set the timer again while any are pending."""
-        out: list[Output] = []
-        for key, pending in self._open:
+        outputs: list[Output] = []
+        for key, pending in self._open_requests:
             if pending.deadline <= now:
-                out.append(
-                    self._fencings.expire(key, pending) if pending.entry is None else self._logged.expire(key, pending)
+                outputs.append(
+                    self._fence_requests.expire(key, pending)
+                    if pending.entry is None
+                    else self._logged_requests.expire(key, pending)
                 )
-        out += self._answer_finished_waits(self._waits.take_expired(now))
-        out += self._queries.answer_deferred(now)
-        if self._open or self._doubts or self._waits.has_local_waits or self._queries.has_waiting:
-            out.append(fx.SetTimer(name=TIMER, at=now + SECOND))
-        return out
+        outputs += self._answer_finished_waits(self._waits.take_expired(now))
+        outputs += self._queries.answer_deferred(now)
+        if self._open_requests or self._liveness_checks or self._waits.has_local_waits or self._queries.has_deferred:
+            outputs.append(fx.SetTimer(name=TIMER, at=now + SECOND))
+        return outputs

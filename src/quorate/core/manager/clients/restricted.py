@@ -54,7 +54,7 @@ def may_ask_before_joining(event: ev.Asked) -> bool:
     The ACLs that this node has stored may be outdated. So a request that changes something, and is not checked again
     when it is logged, has to wait.
     """
-    if (event.uid == 0 and not event.request.user) or event.user in acl.UNRESTRICTED:
+    if (event.uid == 0 and not event.request.user) or event.user in acl.UNRESTRICTED_USERS:
         return True
     return isinstance(event.request, OPEN_TO_RESTRICTED) and not isinstance(event.request, protocol.ClearHistory)
 

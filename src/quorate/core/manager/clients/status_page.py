@@ -16,7 +16,7 @@ from quorate.core.controller import Controller
 from quorate.core.executor import Executor
 from quorate.core.fencing.watchdog_fencing import may_be_armed
 from quorate.core.manager import arbiter_status
-from quorate.core.manager.signs_of_life import Signs
+from quorate.core.manager.signs_of_life import SignsOfLife
 from quorate.core.quorum.conditions import Presence, settled_by
 from quorate.core.quorum.rights import ArbiterAnswers, Electorate, QuorumFacts, is_quorate
 from quorate.core.replication.guard import hide_internal_sets
@@ -24,9 +24,9 @@ from quorate.core.replication.refuted import is_refuted, refuted_devices, result
 from quorate.core.replication.state import ReplicatedState
 from quorate.model.arbiters import Verdict
 from quorate.model.cib import Cib, status
-from quorate.model.cib.private import known_attribute
-from quorate.model.cib.recovery import is_monitored_on_event, mentions_events
-from quorate.model.cib.remotes import least_rules
+from quorate.model.cib.private import get_any_attribute
+from quorate.model.cib.recovery import has_event_option, is_monitored_on_event
+from quorate.model.cib.remotes import min_rules_version
 from quorate.model.entries import DRILLS, HANDOVERS
 from quorate.model.fencing.advice import ineffective_devices
 from quorate.model.fencing.devices import read_devices
@@ -34,7 +34,7 @@ from quorate.model.messages import protocol
 from quorate.model.sentences import Said, Sentence, say
 from quorate.model.settings import Link, SerialLink
 from quorate.model.state import left_running, link_faults, optional_parts, usage
-from quorate.model.state.history import LOST
+from quorate.model.state.history import LOST_FORKS_ATTRIBUTE
 from quorate.model.state.run_directory import RUN_DIRECTORY_FULL
 from quorate.model.store import won
 from quorate.model.words import in_words
@@ -45,7 +45,7 @@ from ..losses import Losses
 from ..safety import Safety
 from ..settings import AgreedSettings
 from ..updating import Updating
-from ..waiting_for import Awaited, WaitingFor
+from ..waiting_for import ClusterWait, WaitingFor
 from .promise_status import fencing_off_banner, node_promises, promise_banners
 from .questions import WallTimes, open_questions
 
@@ -59,23 +59,27 @@ def quorum_at_risk_banner(cluster: KnownCluster, arbitration: Arbitration, now: 
     configuration.
     """
     rights, presences, electorate = cluster.situation.rights, cluster.state.presences, cluster.electorate
-    offline = tuple(
+    offline_nodes = tuple(
         name
         for name in electorate.votes
         if presences.get(name) not in (Presence.ONLINE, Presence.JOINING, Presence.GRACED)
     )
-    if not rights.quorate or not offline or rights.policy in _KEEP_RUNNING_POLICIES:
+    if not rights.quorate or not offline_nodes or rights.policy in _KEEP_RUNNING_POLICIES:
         return None
     arbiter_verdicts = arbitration.status(now)
     if all(
-        line.last is None or line.last.verdict is not Verdict.SILENT for line in arbitration.states if line.is_voter
+        arbiter_state.last is None or arbiter_state.last.verdict is not Verdict.SILENT
+        for arbiter_state in arbitration.states
+        if arbiter_state.is_voter
     ):
         # Assume that the arbiters grant their votes: they are asked as soon as a node is lost.
         arbiter_verdicts = msgspec.structs.replace(arbiter_verdicts, granted=electorate.arbiter_votes)
-    online = [name for name in electorate.votes if presences.get(name) is Presence.ONLINE]
-    if len(online) < 2 or all(_keeps_quorum_without(electorate, presences, name, arbiter_verdicts) for name in online):
+    online_nodes = [name for name in electorate.votes if presences.get(name) is Presence.ONLINE]
+    if len(online_nodes) < 2 or all(
+        _keeps_quorum_without(electorate, presences, name, arbiter_verdicts) for name in online_nodes
+    ):
         return None
-    return say("manager.thin-quorum", nodes=offline)
+    return say("manager.thin-quorum", nodes=offline_nodes)
 
 
 def _keeps_quorum_without(
@@ -88,7 +92,7 @@ def _keeps_quorum_without(
         synced=True,
         writable=True,
         policy="stop",
-        standing=arbiter_verdicts,
+        arbiter_answers=arbiter_verdicts,
     )
     return is_quorate(electorate, facts)[0]
 
@@ -111,12 +115,12 @@ def untrusted_device_banners(state: ReplicatedState) -> Iterator[Sentence]:
 # keys and claims there, and why the store is closed, if it stays closed until an operator acts.
 
 
-def store_holdings(cib: Cib, presences: Mapping[str, Presence]) -> Iterator[tuple[str, won.Won]]:
+def store_holdings(cib: Cib, presences: Mapping[str, Presence]) -> Iterator[tuple[str, won.WonKeysReport]]:
     """Yield each node with what it holds in the store. A lost node keeps its holdings until it is known to be stopped."""
     for name, presence in sorted(presences.items()):
         if (
             settled_by(presence) is None
-            and (holdings := won.parse_attribute(known_attribute(cib, name, won.ATTRIBUTE))) != won.Won()
+            and (holdings := won.parse_attribute(get_any_attribute(cib, name, won.ATTRIBUTE))) != won.WonKeysReport()
         ):
             yield name, holdings
 
@@ -124,10 +128,10 @@ def store_holdings(cib: Cib, presences: Mapping[str, Presence]) -> Iterator[tupl
 def store_banners(cib: Cib, online: Collection[str]) -> Iterator[Sentence]:
     """Yield a banner for each online node on which the store is closed, and one with the cause if it has failed there."""
     for name in online:
-        store_state = won.parse_attribute(known_attribute(cib, name, won.ATTRIBUTE))
+        store_state = won.parse_attribute(get_any_attribute(cib, name, won.ATTRIBUTE))
         if store_state.why:
             yield say("manager.store-closed", node=name, why=say(f"store.{store_state.why}", node=store_state.other))
-        if store_state.why == won.DISABLED and (cause := known_attribute(cib, name, won.CAUSE_ATTRIBUTE)):
+        if store_state.why == won.DISABLED and (cause := get_any_attribute(cib, name, won.CAUSE_ATTRIBUTE)):
             yield say("store.failed", node=name, cause=cause[:200])
 
 
@@ -147,7 +151,7 @@ class StatusPage:
         losses: Losses,
         safety: Safety,
         settings: AgreedSettings,
-        signs: Signs,
+        signs: SignsOfLife,
         waiting_for: WaitingFor,
         updating: Updating,
         link_facts: LinkFacts,
@@ -175,12 +179,12 @@ class StatusPage:
             "updates", (None, False), lambda: (self._updating.updates, self._updating.is_actionable)
         )
         present_votes = sum(electorate.votes.get(name, 0) for name in (*situation.online, *situation.graced))
-        slowed = [Awaited(code="slowed-down", said=message) for message in self._controller.delay_messages()]
-        waiting = (*self._waiting_for.current_waits(now), *slowed)
+        backoff_waits = [ClusterWait(code="slowed-down", said=message) for message in self._controller.delay_messages()]
+        waits = (*self._waiting_for.current_waits(now), *backoff_waits)
         quorum_warning = quorum_at_risk_banner(cluster, self._arbitration, now)
         # The banners about services that are down come first.
         banners = (
-            *(wait.said for wait in waiting),
+            *(wait.said for wait in waits),
             *self._banners(),
             *([quorum_warning] if quorum_warning is not None else []),
         )
@@ -208,18 +212,18 @@ class StatusPage:
             configuration_synced=situation.synced,
             key_epoch=self._link_facts.keys.newest if self._link_facts.keys is not None else 0,
             keys_behind=self._keys_behind(),
-            waiting=tuple(wait.for_client for wait in waiting),
+            waiting=tuple(wait.for_client for wait in waits),
             arbiters=tuple(arbiter_status.states(self._arbitration, self._arbitration.postponed_nodes(now), now)),
             questions=tuple(
                 open_questions(cluster, self._arbitration, self._waiting_for, self._signs, self._wall_times, now)
             ),
-            sentences=banners,
+            banner_messages=banners,
             losses=self._losses.history,
-            polled=self._list_polled(),
-            slow=self._executor.describe_delays(),
+            polled_services=self._polled_services(),
+            slow_actions=self._executor.describe_delays(),
             usage=node_usage,
             updates=updates,
-            update_stands=is_update_committed,
+            is_update_committed=is_update_committed,
             won=tuple(store_holdings(cluster.state.cib, cluster.state.presences)),
             promises=node_promises(cluster),
             renewal_gap_ms=cluster.feeder_report.longest_gap_ms if cluster.feeder_report is not None else 0,
@@ -231,16 +235,16 @@ class StatusPage:
         permissions = {"keep": rights.keep, "fence": rights.fence, "write": rights.write, "take-over": rights.take_over}
         return tuple(name for name, is_granted in permissions.items() if is_granted)
 
-    def _nodes(self, now: int) -> tuple[protocol.NodeFacts, ...]:
+    def _nodes(self, now: int) -> tuple[protocol.NodeInfo, ...]:
         """Return the status of each configured node."""
         cluster, situation = self._cluster, self._cluster.situation
         members = situation.view.members if situation.view is not None else ()
-        up = situation.view.nodes if situation.view is not None else ()
+        view_node_ids = situation.view.nodes if situation.view is not None else ()
         without_drills = cluster.replica.members_older_than(DRILLS) if cluster.replica is not None else ()
         nodes = []
-        least = least_rules(cluster.state.cib)
+        least = min_rules_version(cluster.state.cib)
         without_remotes = (
-            (*cluster.replica.members_older_than(least), *cluster.replica.outdated)
+            (*cluster.replica.members_older_than(least), *cluster.replica.outdated_hellos)
             if cluster.replica is not None
             else ()
         )
@@ -251,43 +255,43 @@ class StatusPage:
                 self._arbitration.lost_at.get((name, record.boot_id)) if record.presence is Presence.LOST else None
             )
             nodes.append(
-                protocol.NodeFacts(
+                protocol.NodeInfo(
                     id=node_id,
                     name=name,
-                    in_view=node_id in up,
+                    in_view=node_id in view_node_ids,
                     manager=node_id in members,
                     synced=name in situation.online,
                     boot_id=record.boot_id,
                     feature_set=record.feature_set,
                     votes=votes,
                     presence=record.presence.value,
-                    lost_at=0 if lost_at is None else self._wall_times.wall_of(lost_at, now, cluster.wall),
-                    knows_remotes=name not in without_remotes,
-                    knows_handovers=name not in without_handovers,
-                    knows_drills=name in situation.online and name not in without_drills,
+                    lost_at=0 if lost_at is None else self._wall_times.wall_time_of(lost_at, now, cluster.wall),
+                    supports_remotes=name not in without_remotes,
+                    supports_handovers=name not in without_handovers,
+                    supports_drills=name in situation.online and name not in without_drills,
                 )
             )
         return tuple(nodes)
 
-    def _list_polled(self) -> tuple[str, ...]:
+    def _polled_services(self) -> tuple[str, ...]:
         """Return the services on this node whose failure is noticed only by their next monitor, and not by an event."""
         polled, cib = self._executor.polled_services(), self._cluster.state.cib
         if "events" in self._cluster.optional_parts.disabled:
-            return self._executor.services()
-        if not mentions_events(cib):
+            return self._executor.active_services()
+        if not has_event_option(cib):
             return polled
         return tuple(
-            name for name in self._executor.services() if name in polled or not is_monitored_on_event(cib, name)
+            name for name in self._executor.active_services() if name in polled or not is_monitored_on_event(cib, name)
         )
 
     def _usage(self) -> Iterator[usage.NodeUsage]:
         """Yield the resource usage that each online node has published."""
         for name in self._cluster.situation.online:
             if "usage" in optional_parts.decode(
-                known_attribute(self._cluster.state.cib, name, optional_parts.ATTRIBUTE)
+                get_any_attribute(self._cluster.state.cib, name, optional_parts.ATTRIBUTE)
             ):
                 continue  # the node has disabled its measurements, so its last figures would grow stale
-            value = known_attribute(self._cluster.state.cib, name, usage.ATTRIBUTE)
+            value = get_any_attribute(self._cluster.state.cib, name, usage.ATTRIBUTE)
             if value and (node_usage := usage.parse_usage(name, value)) is not None:
                 yield node_usage
 
@@ -297,9 +301,13 @@ class StatusPage:
         """
         configuration, engine_status = self._cluster.configuration, self._link_facts.status
         peers = {node_id for _, node_id, _ in configuration.nodes}
-        agreed, file = self._settings.agreed, self._settings.proposal
-        used = agreed if agreed is None or file is None else agreed.with_links_of(file)
-        settings = None if used is None else {link.name: link for link in used.links}
+        cluster_settings, file_settings = self._settings.agreed, self._settings.proposal
+        effective_settings = (
+            cluster_settings
+            if cluster_settings is None or file_settings is None
+            else cluster_settings.with_links_of(file_settings)
+        )
+        link_settings = None if effective_settings is None else {link.name: link for link in effective_settings.links}
         engine_links = (
             {(engine_link.peer, engine_link.link): engine_link for engine_link in engine_status.links}
             if engine_status is not None
@@ -307,12 +315,12 @@ class StatusPage:
         )
         links = []
         for (peer, link), change in sorted(self._link_facts.links.items()):
-            if peer not in peers or not (change.up or settings is None or link in settings):
+            if peer not in peers or not (change.up or link_settings is None or link in link_settings):
                 continue
             name, engine_link = configuration.name_of(peer), engine_links.get((change.peer, link))
             # as configured when the engine started
             kind, address = (engine_link.kind, engine_link.address) if engine_link is not None else ("", "")
-            if (agreed_link := (settings or {}).get(link)) is not None:
+            if (agreed_link := (link_settings or {}).get(link)) is not None:
                 kind, address = agreed_link.kind, _address(agreed_link, name, configuration.engine)
             links.append(protocol.LinkState(peer=name, link=link, kind=kind, address=address, up=change.up))
         return tuple(links)
@@ -335,8 +343,8 @@ class StatusPage:
             yield say("manager.forked", where=cluster.state.forked)
         if situation.view is not None and situation.view.vetoed:
             yield say("manager.vetoed")
-        if undefended := self._safety.banner(fencing=options.stonith_enabled):
-            yield undefended
+        if safety_banner := self._safety.banner(fencing=options.stonith_enabled):
+            yield safety_banner
         if options.stonith_enabled:
             yield from untrusted_device_banners(cluster.state)
         yield from arbiter_status.banners(self._arbitration)
@@ -345,10 +353,10 @@ class StatusPage:
         yield from store_banners(cluster.state.cib, situation.online)
         for name in cluster.replica.foreign_members if cluster.replica is not None else ():
             yield say("manager.stranger", node=name)
-        for name in cluster.replica.outdated if cluster.replica is not None else ():
+        for name in cluster.replica.outdated_hellos if cluster.replica is not None else ():
             yield say("manager.release-too-old", node=name)
-        if self._link_facts.keys is not None and (behind := self._keys_behind()):
-            yield say("manager.key-changes", nodes=behind, epoch=self._link_facts.keys.newest)
+        if self._link_facts.keys is not None and (outdated_key_nodes := self._keys_behind()):
+            yield say("manager.key-changes", nodes=outdated_key_nodes, epoch=self._link_facts.keys.newest)
         if cluster.replica is not None and cluster.replica.is_disk_full:
             yield say("manager.disk-full", node=cluster.node)
         if not situation.synced:
@@ -358,26 +366,28 @@ class StatusPage:
         for node in cluster.state.cib.status.iterfind("node_state"):
             name = node.get("uname", "")
             yield from left_running.status_messages(
-                name, known_attribute(cluster.state.cib, name, left_running.ATTRIBUTE)
+                name, get_any_attribute(cluster.state.cib, name, left_running.ATTRIBUTE)
             )
-        published = {name: known_attribute(cluster.state.cib, name, link_faults.ATTRIBUTE) for name in situation.online}
+        published_faults = {
+            name: get_any_attribute(cluster.state.cib, name, link_faults.ATTRIBUTE) for name in situation.online
+        }
         yield from link_faults.format_faults(
-            {name: link_faults.decode(value) for name, value in published.items() if value}
+            {name: link_faults.decode(value) for name, value in published_faults.items() if value}
         )
 
     def _describe_disabled_parts(self) -> Iterator[Sentence]:
         """Yield a banner for each optional part of a manager that was disabled after an exception."""
         cluster = self._cluster
         for name in dict.fromkeys((cluster.node, *status.node_names(cluster.state.cib))):
-            parts = optional_parts.decode(known_attribute(cluster.state.cib, name, optional_parts.ATTRIBUTE))
-            own = cluster.optional_parts.disabled if name == cluster.node else ()
-            yield from optional_parts.format_parts(name, dict.fromkeys((*parts, *own)))
+            parts = optional_parts.decode(get_any_attribute(cluster.state.cib, name, optional_parts.ATTRIBUTE))
+            local_parts = cluster.optional_parts.disabled if name == cluster.node else ()
+            yield from optional_parts.format_parts(name, dict.fromkeys((*parts, *local_parts)))
 
     def _node_banners(self) -> Iterator[Sentence]:
         """Yield the per-node warnings: lost configuration changes, a full run directory, and an unarmed watchdog."""
         state = self._cluster.state
         for name in sorted(state.nodes):
-            for fork in (status.get_attribute(state.cib, name, LOST) or "").split():
+            for fork in (status.get_attribute(state.cib, name, LOST_FORKS_ATTRIBUTE) or "").split():
                 yield say("manager.changes-lost", node=name, fork=fork)
             if directory := status.get_attribute(state.cib, name, RUN_DIRECTORY_FULL):
                 yield say("manager.run-directory-full", node=name, directory=directory)

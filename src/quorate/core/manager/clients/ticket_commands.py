@@ -52,7 +52,7 @@ class _Withdrawal(NamedTuple):
     """A command that withdrew a ticket in a partition without quorum."""
 
     entry: entries.Change
-    granted: str  # the ticket's `last-granted` time, as this partition knew it then
+    last_granted: str  # the ticket's `last-granted` time, as this partition knew it then
     term: str  # booth's number for the command; "" for a manual command
 
 
@@ -63,8 +63,8 @@ class TicketCommands:
 
     def __init__(self, cluster: KnownCluster) -> None:
         self._cluster = cluster
-        self._taken: dict[str, _Withdrawal] = {}  # the unconfirmed withdrawals, by ticket id
-        self._said_in = 0  # the log epoch in which they were last repeated
+        self._withdrawals: dict[str, _Withdrawal] = {}  # the unconfirmed withdrawals, by ticket id
+        self._repeated_epoch = 0  # the log epoch in which they were last repeated
 
     def handle_without_quorum(self, entry: entries.Change) -> tuple[list[Output], Sentence] | None:
         """Handle a change in a partition without quorum, and return the outputs and the message for the client.
@@ -77,7 +77,7 @@ class TicketCommands:
         if grants := [ticket for ticket, command in commands.items() if not _is_withdrawn(command)]:
             return [], say("refusals.ticket-without-quorum", ticket=grants[0])
         states = self._ticket_states()
-        self._taken |= {
+        self._withdrawals |= {
             ticket: _Withdrawal(entry, _last_granted(states.get(ticket)), command.get("term", ""))
             for ticket, command in commands.items()
         }
@@ -85,18 +85,22 @@ class TicketCommands:
 
     def repeat_withdrawals(self, situation: ev.Situation, epoch: int) -> list[Output]:
         """Log the withdrawals again that are not in effect, once per epoch, if the partition has quorum."""
-        if not self._taken or not (situation.synced and situation.rights.quorate) or epoch == self._said_in:
+        if (
+            not self._withdrawals
+            or not (situation.synced and situation.rights.quorate)
+            or epoch == self._repeated_epoch
+        ):
             return []
-        self._said_in = epoch
+        self._repeated_epoch = epoch
         states = self._ticket_states()
-        outstanding = [
+        outstanding_entries = [
             withdrawal.entry
-            for ticket, withdrawal in self._taken.items()
+            for ticket, withdrawal in self._withdrawals.items()
             if _must_repeat(states.get(ticket), withdrawal)
         ]
-        if not outstanding:
-            self._taken.clear()
-        unique_entries = {entry.request: entry for entry in outstanding}.values()
+        if not outstanding_entries:
+            self._withdrawals.clear()
+        unique_entries = {entry.request: entry for entry in outstanding_entries}.values()
         return [
             fx.Log(entry=msgspec.structs.replace(entry, request=f"{entry.request}-{epoch}")) for entry in unique_entries
         ]
@@ -124,5 +128,9 @@ def _must_repeat(state: Element | None, withdrawal: _Withdrawal) -> bool:
     term = state.get("term", "")
     if term.isdecimal() and withdrawal.term.isdecimal() and parse_digits(term) != parse_digits(withdrawal.term):
         return parse_digits(term) < parse_digits(withdrawal.term)
-    granted = _last_granted(state)
-    return granted == withdrawal.granted or not granted.isdecimal() or parse_digits(granted) <= withdrawal.entry.at
+    last_granted = _last_granted(state)
+    return (
+        last_granted == withdrawal.last_granted
+        or not last_granted.isdecimal()
+        or parse_digits(last_granted) <= withdrawal.entry.at
+    )

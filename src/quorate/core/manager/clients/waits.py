@@ -51,29 +51,29 @@ class Waits:
     def __init__(self, cluster: KnownCluster, controller: Controller) -> None:
         self._cluster = cluster
         self._controller = controller
-        self._own: dict[str, Wait] = {}  # the waits of local clients, by request id
+        self._local_waits: dict[str, Wait] = {}  # the waits of local clients, by request id
         # The waits that members have announced in this view, by request id. The value is whether this node, as the DC,
         # has answered.
-        self._told: dict[str, bool] = {}
+        self._announced_waits: dict[str, bool] = {}
         self._view: ViewId | None = None
 
     @property
     def has_local_waits(self) -> bool:
-        return bool(self._own)
+        return bool(self._local_waits)
 
     @property
     def has_waits(self) -> bool:
-        return bool(self._own or self._told)
+        return bool(self._local_waits or self._announced_waits)
 
     def add(self, key: str, client: int, request: protocol.WaitIdle, now: int) -> bool:
         """Add a client's wait. Return False if the limit is reached."""
-        if len(self._own) >= WAITS_MAX:
+        if len(self._local_waits) >= WAITS_MAX:
             return False
-        self._own[key] = Wait(client, request.serial, now + request.timeout_ms * MILLISECOND)
+        self._local_waits[key] = Wait(client, request.serial, now + request.timeout_ms * MILLISECOND)
         return True
 
     def on_client_gone(self, client: int) -> None:
-        self._own = {key: wait for key, wait in self._own.items() if wait.client != client}
+        self._local_waits = {key: wait for key, wait in self._local_waits.items() if wait.client != client}
 
     def on_log_event(
         self, entry: entries.IdleAsked | entries.Noted, event: ev.Applied | ev.Committed | ev.EntryLost, now: int
@@ -85,17 +85,17 @@ class Waits:
         key = entry.request
         match event:
             case ev.Applied() if isinstance(entry, entries.IdleAsked):
-                if len(self._told) < WAITS_MAX:
-                    self._told.setdefault(key, False)
+                if len(self._announced_waits) < WAITS_MAX:
+                    self._announced_waits.setdefault(key, False)
             case ev.Applied():
-                self._told.pop(key, None)
-                if key in self._own:
-                    return [self._own.pop(key)]
+                self._announced_waits.pop(key, None)
+                if key in self._local_waits:
+                    return [self._local_waits.pop(key)]
             case ev.EntryLost() if isinstance(entry, entries.Noted):
-                if key in self._told:
-                    self._told[key] = False
+                if key in self._announced_waits:
+                    self._announced_waits[key] = False
             case ev.EntryLost():
-                wait = self._own.get(key)
+                wait = self._local_waits.get(key)
                 if wait is not None:
                     wait.view, wait.not_before = None, now + RETRY_NS
                     return [fx.SetTimer(name=TIMER, at=wait.not_before)]
@@ -113,33 +113,33 @@ class Waits:
         if replica is None or not self.has_waits:
             return []
         self._forget_former_view()
-        out: list[Wait | Output] = []
+        outputs: list[Wait | Output] = []
         if self._controller.is_idle and replica.is_stable():
-            out += self._own.values()
-            self._own = {}
-            for key in [key for key, answered in self._told.items() if not answered]:
-                self._told[key] = True
-                out.append(fx.Log(entry=entries.Noted(request=key, rc=0, message="")))
-            return out
-        for key, wait in self._own.items():
+            outputs += self._local_waits.values()
+            self._local_waits = {}
+            for key in [key for key, is_answered in self._announced_waits.items() if not is_answered]:
+                self._announced_waits[key] = True
+                outputs.append(fx.Log(entry=entries.Noted(request=key, rc=0, message="")))
+            return outputs
+        for key, wait in self._local_waits.items():
             if replica.is_synced and wait.view != self._view and now >= wait.not_before:
                 wait.view = self._view
-                out.append(fx.Log(entry=entries.IdleAsked(request=key)))
-        return out
+                outputs.append(fx.Log(entry=entries.IdleAsked(request=key)))
+        return outputs
 
     def take_expired(self, now: int) -> list[Wait | Output]:
         """Remove and return the waits that have timed out."""
-        expired_keys = [key for key, wait in self._own.items() if wait.deadline <= now]
-        out: list[Wait | Output] = []
+        expired_keys = [key for key, wait in self._local_waits.items() if wait.deadline <= now]
+        outputs: list[Wait | Output] = []
         for key in expired_keys:
-            wait = self._own.pop(key)
+            wait = self._local_waits.pop(key)
             wait.rc, wait.message = RC_TIMEOUT, say("refusals.not-idle")
-            out.append(wait)
-        return out
+            outputs.append(wait)
+        return outputs
 
     def _forget_former_view(self) -> None:
         """Drop the announcements of a previous view. Nodes whose clients still wait announce them again."""
         replica = self._cluster.replica
         view = None if replica is None or replica.view is None else replica.view.id
         if self._view != view:
-            self._view, self._told = view, {}
+            self._view, self._announced_waits = view, {}

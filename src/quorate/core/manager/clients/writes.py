@@ -24,7 +24,7 @@ from quorate.core.replication.guard import CLIENT
 from quorate.model import entries
 from quorate.model.cib import Cib, CibError, bundles, parse_fragment, status, unsupported
 from quorate.model.cib.document import Element
-from quorate.model.cib.remotes import GUEST, connected_in, remote_names
+from quorate.model.cib.remotes import GUEST, remote_names, remote_nodes_in
 from quorate.model.entries import BUNDLES, REMOTE_NODES
 from quorate.model.messages import protocol
 from quorate.model.patterns import lazy_pattern
@@ -54,14 +54,14 @@ def new_remote_node_refusal(cluster: KnownCluster, xml: bytes | None) -> Said:
 
     The message says what to do. Nodes that are already configured are ignored.
     """
-    if xml is None or not any(mark in xml for mark in _KEYWORDS):
+    if xml is None or not any(keyword in xml for keyword in _KEYWORDS):
         return ""
     try:
         root = parse_fragment(xml)
     except (CibError, etree.XMLSyntaxError, ValueError):
         return ""  # the change is refused with a better message when it is applied
     guests = [pair.get("value", "") for pair in root.iter("nvpair") if pair.get("name") == GUEST]
-    node_names = (*connected_in(root), *guests, *bundles.nodes_in(root))
+    node_names = (*remote_nodes_in(root), *guests, *bundles.nodes_in(root))
     new_nodes = [name for name in node_names if name and name not in remote_names(cluster.state.cib)]
     members = {name for name, _, _ in cluster.configuration.nodes}
     if duplicate := next((name for name in new_nodes if name in members), ""):
@@ -82,11 +82,11 @@ def _new_bundled_primitive(cib: Cib, root: Element) -> str:
 
     The primitive either comes with the bundle, or a patch set creates it there.
     """
-    created = (change for change in root.iter("change") if _IN_BUNDLE.search(change.get("path", "")))
+    bundle_changes = (change for change in root.iter("change") if _IN_BUNDLE.search(change.get("path", "")))
     existing_ids = {primitive.get("id") for primitive in cib.configuration.iterfind("resources/bundle/primitive")}
     incoming_ids = (
         primitive.get("id", "")
-        for parent in (*bundles.with_primitive(root), *created)
+        for parent in (*bundles.with_primitive(root), *bundle_changes)
         for primitive in parent.iterchildren("primitive")
     )
     return next((id for id in incoming_ids if id not in existing_ids), "")
@@ -114,14 +114,14 @@ class Writes:
         cluster: KnownCluster,
         attributes: Attributes,
         queries: Queries,
-        logged: LoggedRequests,
+        logged_requests: LoggedRequests,
         open_requests: OpenRequests,
     ) -> None:
         self._cluster = cluster
         self._attributes = attributes
         self._queries = queries
-        self._logged = logged
-        self._open = open_requests
+        self._logged_requests = logged_requests
+        self._open_requests = open_requests
         self.tickets = TicketCommands(cluster)
 
     def change_cib(self, event: ev.Asked, request: protocol.CibChange, now: int) -> list[Output]:
@@ -129,8 +129,8 @@ class Writes:
         cluster = self._cluster
         state, situation = cluster.state, cluster.situation
         if request.request not in state.fates:
-            if refused := changes.refusal(state.cib, request, event.user, event.groups, cluster.wall):
-                return [reply(event, rc=refused.rc, message=refused.message)]
+            if change_refusal := changes.request_refusal(state.cib, request, event.user, event.groups, cluster.wall):
+                return [reply(event, rc=change_refusal.rc, message=change_refusal.message)]
         may_force = not restricted.is_restricted(cluster, event)
         if (
             situation.synced
@@ -147,9 +147,9 @@ class Writes:
         if request.request not in state.fates and (objection := new_remote_node_refusal(cluster, request.xml)):
             return [reply(event, rc=RC_CONFIGURATION, message=objection)]
         if not request.forced and request.request not in state.fates:
-            if too_short := failover_time_refusal(cluster, request.xml):
-                return [reply(event, rc=RC_CONFIGURATION, message=too_short)]
-            if (refusal := unsupported.objection(state.cib, request.xml)) is not None:
+            if time_refusal := failover_time_refusal(cluster, request.xml):
+                return [reply(event, rc=RC_CONFIGURATION, message=time_refusal)]
+            if (refusal := unsupported.unsupported_reason(state.cib, request.xml)) is not None:
                 problem, would_be_inactive = refusal
                 message = say(
                     "refusals.rests-by-force" if would_be_inactive else "refusals.stored-by-force", problem=problem
@@ -172,7 +172,7 @@ class Writes:
         )
         if (outcome := self._handle_ticket_without_quorum(entry)) is not None:
             return [*outcome[0], reply(event, rc=RC_QUORUM, message=outcome[1])]
-        return self._logged.submit(event, request.request, entry, now)
+        return self._logged_requests.submit(event, request.request, entry, now)
 
     def answer_if_quorum_lost(self, key: str, pending: OpenRequest) -> list[Output]:
         """Answer a ticket command that was in flight when this partition lost quorum. Return nothing for any other
@@ -186,8 +186,8 @@ class Writes:
         outputs, message = outcome
         # the other nodes may have received this grant
         if not outputs and (pending.logged or key in self._cluster.state.fates):
-            return [self._logged.expire(key, pending)]
-        return [*outputs, self._open.close(key, rc=RC_QUORUM, message=message)]
+            return [self._logged_requests.expire(key, pending)]
+        return [*outputs, self._open_requests.close(key, rc=RC_QUORUM, message=message)]
 
     def _handle_ticket_without_quorum(self, entry: entries.Change) -> tuple[list[Output], Sentence] | None:
         """Return the outputs and the client's message if this is a ticket command in a partition without quorum, or
@@ -247,7 +247,10 @@ class Writes:
         )
         if request.delay_ms > 0 or not request.wait:
             return [*self._set_later(update, request.delay_ms, now), reply(event)]
-        return [*self._attributes.release(update), *self._logged.submit(event, request.request, update, now)]
+        return [
+            *self._attributes.submit_preceding(update),
+            *self._logged_requests.submit(event, request.request, update, now),
+        ]
 
     def _set_later(self, update: entries.AttributeUpdate, delay_ms: int, now: int) -> Sequence[Output]:
         """Queue an attribute update. A repeated request is queued only once.
@@ -260,8 +263,8 @@ class Writes:
         if pending_update is not None and pending_update.request == update.request:
             return []
         if update.value is not None and (delay_ms > 0 or pending_update is not None):
-            current = self._queries.attribute_value(update.node, update.name, update.set_type)
-            update = msgspec.structs.replace(update, value=next_value(current, update.name, update.value))
+            current_value = self._queries.attribute_value(update.node, update.name, update.set_type)
+            update = msgspec.structs.replace(update, value=next_value(current_value, update.name, update.value))
         return self._attributes.set(update, delay_ms, now)
 
     def decide_failover(self, event: ev.Asked, request: protocol.TakeoverAsked, now: int) -> list[Output]:
@@ -270,27 +273,27 @@ class Writes:
         Whether the decision is still valid is checked when the entry is applied.
         """
         state = self._cluster.state
-        if request.word not in ("now", "no"):
-            return [reply(event, rc=RC_USAGE, message=say("refusals.no-word", word=request.word))]
+        if request.decision not in ("now", "no"):
+            return [reply(event, rc=RC_USAGE, message=say("refusals.no-word", word=request.decision))]
         if request.node not in state.nodes:
             return [reply(event, rc=RC_NO_SUCH, message=say("refusals.no-node", node=request.node))]
         recorded_outcome = state.fates.get(request.request) if request.once else None
-        if recorded_outcome is not None or (request.once and request.request in self._open):
+        if recorded_outcome is not None or (request.once and request.request in self._open_requests):
             message = say("refusals.answer-used", node=request.node)
             if recorded_outcome is not None and recorded_outcome[1]:
                 message = say("refusals.answer-used-so", node=request.node, outcome=recorded_outcome[1])
             return [reply(event, rc=RC_UNSAFE, message=message, data={"code": "used"})]
         decision = entries.TakeoverWord(
-            request=request.request or self._open.new_id(),
+            request=request.request or self._open_requests.new_id(),
             node=request.node,
             boot_id=request.boot_id or state.boot_ids.get(request.node, ""),
-            word=request.word,
-            user=request.by or event.user,
+            word=request.decision,
+            user=request.decided_by or event.user,
             at=self._cluster.wall,
             once=request.once,
-            loss=request.loss,
+            loss=request.loss_number,
         )
-        return self._logged.submit(event, decision.request, decision, now)
+        return self._logged_requests.submit(event, decision.request, decision, now)
 
     def report_failure(self, event: ev.Asked, request: protocol.ResourceFail) -> list[Output]:
         """Log a resource failure that an operator has reported.
@@ -302,7 +305,9 @@ class Writes:
         history = (
             None
             if state is None
-            else next((e for e in state.iter("lrm_resource") if e.get("id") == request.resource), None)
+            else next(
+                (element for element in state.iter("lrm_resource") if element.get("id") == request.resource), None
+            )
         )
         if history is None:
             return [
@@ -312,7 +317,7 @@ class Writes:
                     message=say("refusals.no-history", resource=request.resource, node=request.node),
                 )
             ]
-        number = self._open.next_number()
+        number = self._open_requests.next_number()
         result = entries.ActionResult(
             key=f"0:{number}:0:by-hand-{cluster.node}-{cluster.situation.incarnation}",
             node=request.node,
@@ -332,10 +337,10 @@ class Writes:
         )
         return [fx.Log(entry=result), reply(event)]
 
-    def clear_fencings(self, event: ev.Asked, request: protocol.FenceHistory, now: int) -> list[Output]:
-        key = request.request or self._open.new_id()
+    def clear_fence_history(self, event: ev.Asked, request: protocol.FenceHistory, now: int) -> list[Output]:
+        key = request.request or self._open_requests.new_id()
         entry = entries.HistoryCleared(request=key, node=request.target, resource=None, fences=True)
-        return self._logged.submit(event, key, entry, now)
+        return self._logged_requests.submit(event, key, entry, now)
 
     def clear_history(self, event: ev.Asked, request: protocol.ClearHistory, now: int) -> list[Output]:
         entry = entries.HistoryCleared(
@@ -347,10 +352,10 @@ class Writes:
             failures_only=request.failures_only,
         )
         cluster = self._cluster
-        if refused := changes.cleanup_refusal(cluster.state.cib, entry, event.user, event.groups, cluster.wall):
-            return [reply(event, rc=refused.rc, message=refused.message)]
-        return self._logged.submit(event, request.request, entry, now)
+        if refusal := changes.cleanup_refusal(cluster.state.cib, entry, event.user, event.groups, cluster.wall):
+            return [reply(event, rc=refusal.rc, message=refusal.message)]
+        return self._logged_requests.submit(event, request.request, entry, now)
 
     def shut_down(self, event: ev.Asked, request: protocol.Shutdown, now: int) -> list[Output]:
         entry = entries.ShutdownAsked(node=request.node or self._cluster.node, at=self._cluster.wall, user=event.user)
-        return self._logged.submit(event, request.request, entry, now)
+        return self._logged_requests.submit(event, request.request, entry, now)

@@ -30,14 +30,14 @@ from quorate.model.words import in_words
 
 from ..cluster import KnownCluster
 from .files import SettingsFiles
-from .steps import costs_quorum, finish_obstacle, ring_obstacle
-from .switching import ENGINE_CHANGE_PREFIX, Switching
+from .steps import finish_obstacle, quorum_loss_refusal, ring_obstacle
+from .switching import ENGINE_CHANGE_PREFIX, EngineSwitcher
 
 WAIT_NS = 20 * SECOND
 OPEN_MAX = 100
 CLIENTS_TIMER = "settings-clients"
 # Pacemaker's exit codes, which the replies carry.
-OK, CONFIGURATION, DISCONNECTED, QUORUM, UNSAFE, INDETERMINATE = 0, 78, 102, 106, 107, 112
+RC_OK, RC_CONFIGURATION, RC_DISCONNECTED, RC_QUORUM, RC_UNSAFE, RC_INDETERMINATE = 0, 78, 102, 106, 107, 112
 
 
 class _PendingChange(msgspec.Struct):
@@ -56,13 +56,13 @@ class SettingsRequests:
     """Tracks the settings requests of this node's clients until they are answered."""
 
     def __init__(
-        self, cluster: KnownCluster, arbitration: Arbitration, files: SettingsFiles, switching: Switching
+        self, cluster: KnownCluster, arbitration: Arbitration, files: SettingsFiles, switching: EngineSwitcher
     ) -> None:
         self._cluster = cluster
         self._arbitration = arbitration
         self._files = files
         self._switching = switching
-        self._open: dict[str, _PendingChange] = {}
+        self._pending_changes: dict[str, _PendingChange] = {}
 
     def on_request(self, event: ev.Asked, agreed: Agreed | None, now: int) -> list[Output]:
         """Answer a query, or accept or refuse a change."""
@@ -73,50 +73,57 @@ class SettingsRequests:
         pending = _PendingChange(event.client, request.serial, request, event.user, now + WAIT_NS)
         recorded_outcome = self._cluster.state.fates.get(request.request)
         if recorded_outcome is None:
-            if len(self._open) >= OPEN_MAX:
-                return [self._reply(event.client, request.serial, agreed, UNSAFE, say("refusals.too-many-changes"))]
+            if len(self._pending_changes) >= OPEN_MAX:
+                return [self._reply(event.client, request.serial, agreed, RC_UNSAFE, say("refusals.too-many-changes"))]
             rc, message = self._refusal(request, agreed, now)
             # RC_DISCONNECTED may be temporary: a view change takes a moment
-            if rc not in (OK, DISCONNECTED):
+            if rc not in (RC_OK, RC_DISCONNECTED):
                 return [self._reply(event.client, request.serial, agreed, rc, message)]
             if not rc and agreed is not None and request.next.is_equivalent(agreed):
                 return [self._reply(event.client, request.serial, agreed)]
-        duplicate = self._open.get(request.request)
-        self._open[request.request] = pending
-        out: list[Output] = [fx.SetTimer(name=CLIENTS_TIMER, at=now + SECOND)]
+        duplicate = self._pending_changes.get(request.request)
+        self._pending_changes[request.request] = pending
+        outputs: list[Output] = [fx.SetTimer(name=CLIENTS_TIMER, at=now + SECOND)]
         if duplicate is not None:
             superseded_message = say("refusals.asked-again")
-            return [*out, self._reply(duplicate.client, duplicate.serial, agreed, INDETERMINATE, superseded_message)]
-        return out  # `advance` submits the change to the log
+            return [
+                *outputs,
+                self._reply(duplicate.client, duplicate.serial, agreed, RC_INDETERMINATE, superseded_message),
+            ]
+        return outputs  # `advance` submits the change to the log
 
     def on_client_gone(self, client: int) -> None:
-        self._open = {key: pending for key, pending in self._open.items() if pending.client != client}
+        self._pending_changes = {
+            key: pending for key, pending in self._pending_changes.items() if pending.client != client
+        }
 
     def on_entry_lost(self, entry: entries.Entry) -> None:
         """Mark a change whose entry the log has lost, so that it is submitted again if it is still allowed."""
-        if (pending := self._open.get(getattr(entry, "request", "").removeprefix(ENGINE_CHANGE_PREFIX))) is not None:
+        if (
+            pending := self._pending_changes.get(getattr(entry, "request", "").removeprefix(ENGINE_CHANGE_PREFIX))
+        ) is not None:
             pending.logged = False
 
     def on_timer(self, now: int) -> list[Output]:
         """Set the timer again while any change is pending."""
-        return [fx.SetTimer(name=CLIENTS_TIMER, at=now + SECOND)] if self._open else []
+        return [fx.SetTimer(name=CLIENTS_TIMER, at=now + SECOND)] if self._pending_changes else []
 
     def advance(self, agreed: Agreed | None, now: int) -> list[Output]:
         """Reply to the changes that have finished or timed out, and submit those that can be logged now."""
-        out: list[Output] = []
-        for key, pending in list(self._open.items()):
+        outputs: list[Output] = []
+        for key, pending in list(self._pending_changes.items()):
             rc, message, is_over = self._outcome(pending, agreed, now)
             if not is_over and now >= pending.deadline:
                 is_over = True
                 if not rc:
-                    rc, message = INDETERMINATE, self._timeout_message(agreed, key in self._cluster.state.fates)
+                    rc, message = RC_INDETERMINATE, self._timeout_message(agreed, key in self._cluster.state.fates)
             if is_over:
-                del self._open[key]
-                out.append(self._reply(pending.client, pending.serial, agreed, rc, message))
+                del self._pending_changes[key]
+                outputs.append(self._reply(pending.client, pending.serial, agreed, rc, message))
             elif not rc and not pending.logged and key not in self._cluster.state.fates:
                 assert agreed is not None
-                out.append(self._submit(pending, agreed))
-        return out
+                outputs.append(self._submit(pending, agreed))
+        return outputs
 
     def _refusal(self, request: SettingsChange, agreed: Agreed | None, now: int) -> tuple[int, Said]:
         """Return the exit code and the reason if the change must not be tried now, or else `(RC_OK, "")`.
@@ -125,32 +132,32 @@ class SettingsRequests:
         """
         state, situation = self._cluster.state, self._cluster.situation
         if not situation.synced:
-            return DISCONNECTED, say("refusals.not-joined-wait")
+            return RC_DISCONNECTED, say("refusals.not-joined-wait")
         if agreed is None:
-            return CONFIGURATION, self._no_agreement_reason()
+            return RC_CONFIGURATION, self._no_agreement_reason()
         if not (situation.rights.quorate and situation.rights.write):
             # The obstacle is temporary if an arbiter or a disk has just not answered yet.
             is_temporary = situation.rights.quorate or situation.rights.deliberating
-            return (DISCONNECTED if is_temporary else QUORUM), say("refusals.settings-no-quorum")
+            return (RC_DISCONNECTED if is_temporary else RC_QUORUM), say("refusals.settings-no-quorum")
         if request.next.epoch != agreed.epoch:
-            return UNSAFE, say("refusals.settings-old", epoch=agreed.epoch)
+            return RC_UNSAFE, say("refusals.settings-old", epoch=agreed.epoch)
         if request.replaces:
             problem = self._replacement_refusal(request.replaces)
             if problem or request.next.is_equivalent(agreed):
-                return (UNSAFE if problem else OK), problem
+                return (RC_UNSAFE if problem else RC_OK), problem
         if request.next.cluster != agreed.cluster:
-            return CONFIGURATION, say("refusals.name-for-life", name=agreed.cluster)
+            return RC_CONFIGURATION, say("refusals.name-for-life", name=agreed.cluster)
         if request.next.engine != agreed.engine:
             return self._engine_change_refusal(agreed, request.next)
         if problem := self._compatibility_refusal(request.next):
-            return CONFIGURATION, problem
+            return RC_CONFIGURATION, problem
         step = agreement.begin_change(agreed, request.next)
-        if problem := agreement.change_refusal(agreed, step) or membership.objection(state, step):
-            return UNSAFE, problem
+        if problem := agreement.change_refusal(agreed, step) or membership.settings_step_refusal(state, step):
+            return RC_UNSAFE, problem
         if problem := ring_obstacle(situation.view, agreed, step):
-            return DISCONNECTED, problem  # the removed node's Corosync may be about to exit
-        quorum_problem = "" if request.force else costs_quorum(state, self._arbitration, step, now)
-        return (QUORUM, quorum_problem) if quorum_problem else (OK, "")
+            return RC_DISCONNECTED, problem  # the removed node's Corosync may be about to exit
+        quorum_problem = "" if request.force else quorum_loss_refusal(state, self._arbitration, step, now)
+        return (RC_QUORUM, quorum_problem) if quorum_problem else (RC_OK, "")
 
     def _replacement_refusal(self, node: str) -> Said:
         """Return why another machine cannot replace this node yet, or "" if it can.
@@ -181,11 +188,11 @@ class SettingsRequests:
         `(RC_OK, "")`.
         """
         if not msgspec.structs.replace(proposed, engine=agreed.engine).is_equivalent(agreed):
-            return CONFIGURATION, say("refusals.engine-alone", engine=proposed.engine)
+            return RC_CONFIGURATION, say("refusals.engine-alone", engine=proposed.engine)
         if agreed.former is not None:
-            return UNSAFE, say("refusals.settings-under-way")
+            return RC_UNSAFE, say("refusals.settings-under-way")
         problem = self._switching.objection()
-        return (UNSAFE, problem) if problem else (OK, "")
+        return (RC_UNSAFE, problem) if problem else (RC_OK, "")
 
     def _no_agreement_reason(self) -> Said:
         """Return why the nodes have not agreed on any settings yet."""
@@ -215,7 +222,7 @@ class SettingsRequests:
         replica, recorded_outcome = self._cluster.replica, self._cluster.state.fates.get(pending.change.request)
         if recorded_outcome is not None:
             is_over = bool(recorded_outcome[0]) or (
-                self._is_active(agreed) and replica is not None and replica.settings_everywhere
+                self._is_in_effect(agreed) and replica is not None and replica.are_settings_everywhere
             )
             if (
                 is_over
@@ -223,25 +230,25 @@ class SettingsRequests:
                 and agreed is not None
                 and not agreed.is_equivalent(pending.change.next)
             ):
-                return UNSAFE, say("refusals.settings-undone"), True
-            return (UNSAFE if recorded_outcome[0] else OK), recorded_outcome[1], is_over
+                return RC_UNSAFE, say("refusals.settings-undone"), True
+            return (RC_UNSAFE if recorded_outcome[0] else RC_OK), recorded_outcome[1], is_over
         if pending.logged and pending.engine:
             problem = self._switching.problem
             is_agreed = agreed is not None and agreed.engine == pending.engine
-            return (UNSAFE, problem, True) if problem else (OK, "", is_agreed and self._is_active(agreed))
+            return (RC_UNSAFE, problem, True) if problem else (RC_OK, "", is_agreed and self._is_in_effect(agreed))
         if pending.logged:
-            return OK, "", False
+            return RC_OK, "", False
         rc, message = self._refusal(pending.change, agreed, now)
-        return rc, message, rc not in (OK, DISCONNECTED)
+        return rc, message, rc not in (RC_OK, RC_DISCONNECTED)
 
-    def _is_active(self, agreed: Agreed | None) -> bool:
+    def _is_in_effect(self, agreed: Agreed | None) -> bool:
         """Return whether the settings are committed and no change is in progress."""
         replica = self._cluster.replica
         return agreed is not None and agreed.former is None and replica is not None and replica.are_settings_committed
 
-    def _timeout_message(self, agreed: Agreed | None, applied: bool) -> Said:
+    def _timeout_message(self, agreed: Agreed | None, is_applied: bool) -> Said:
         """Return the message for a change that has timed out."""
-        if not applied:
+        if not is_applied:
             return say("refusals.not-confirmed")
         problem = (
             finish_obstacle(self._cluster.state, self._cluster.situation.view, agreed) if agreed is not None else ""

@@ -25,13 +25,15 @@ class SettingsFiles:
     def __init__(self, cluster: KnownCluster) -> None:
         self._cluster = cluster
         # The content of this node's file, if it has been edited since the last agreement.
-        self._edited: Agreed | None = None
-        self._before: Agreed | None = None  # the settings that were agreed last
-        self._told: dict[str, Agreed | None] = {}  # the files that members have announced in this view, by node
+        self._edited_file: Agreed | None = None
+        self._last_agreed: Agreed | None = None  # the settings that were agreed last
+        self._announced_files: dict[
+            str, Agreed | None
+        ] = {}  # the files that members have announced in this view, by node
         self._number = 0
         # The content of this node's edited file if other settings have been agreed since the edit. The edit is then
         # superseded, and is not adopted automatically.
-        self.passed: Agreed | None = None
+        self.obsolete_edit: Agreed | None = None
 
     def start(self, agreed: Agreed | None) -> None:
         """Compare this node's file with the agreed settings from its disk. A file that differs from them has been
@@ -42,8 +44,8 @@ class SettingsFiles:
         configuration = self._cluster.configuration
         if agreed is not None and not configuration.is_file_written:
             self._check_for_edit(configuration.file, agreed)
-        self._before = agreed
-        self.passed = self._edited if self._edited == configuration.passed else None
+        self._last_agreed = agreed
+        self.obsolete_edit = self._edited_file if self._edited_file == configuration.obsolete_edit else None
 
     def _check_for_edit(self, file: Agreed | None, agreed: Agreed | None) -> None:
         """Record the file as edited if it matches neither the agreed settings nor, during a change, the former ones."""
@@ -51,18 +53,18 @@ class SettingsFiles:
         is_edited = (
             file is not None and bool(versions) and not any(file.is_equivalent(settings) for settings in versions)
         )
-        self._edited = file if is_edited else None
+        self._edited_file = file if is_edited else None
 
     def on_file_changed(self, file: Agreed, agreed: Agreed | None) -> list[Output]:
         """Handle a change of this node's file while the manager runs. Announce it to the members if the file's proposal
         has changed.
         """
-        cluster, before = self._cluster, self.proposal(agreed)
+        cluster, previous_proposal = self._cluster, self.proposal(agreed)
         self._check_for_edit(file, agreed)
         proposal = self.proposal(agreed)
-        if proposal == before:
+        if proposal == previous_proposal:
             return []
-        self.passed = None
+        self.obsolete_edit = None
         if not cluster.situation.synced:
             return []
         self._number += 1
@@ -73,36 +75,38 @@ class SettingsFiles:
 
     def proposal(self, agreed: Agreed | None) -> Agreed | None:
         """Return the content of this node's file if it was edited and differs from the agreed settings, or else None."""
-        file = self._edited
+        file = self._edited_file
         return file if agreed is not None and file is not None and not file.is_equivalent(agreed) else None
 
     def on_committed(self, agreed: Agreed) -> None:
         """Record settings that can no longer be undone. An edited file that matches them no longer counts as edited."""
-        if self._edited is not None and self._edited.is_equivalent(agreed):
-            self._edited = None
-        if self._edited is None:
-            self.passed = None
-        elif self._before is not None and not self._before.is_equivalent(agreed):
-            self.passed = self._edited
-        self._before = agreed
+        if self._edited_file is not None and self._edited_file.is_equivalent(agreed):
+            self._edited_file = None
+        if self._edited_file is None:
+            self.obsolete_edit = None
+        elif self._last_agreed is not None and not self._last_agreed.is_equivalent(agreed):
+            self.obsolete_edit = self._edited_file
+        self._last_agreed = agreed
 
     def on_note(self, entry: entries.Noted) -> None:
         """Record a member's announcement that its file has changed. Other notes are ignored."""
         if entry.request.startswith(_REQUEST_PREFIX):
-            self._told[entry.request.removeprefix(_REQUEST_PREFIX).partition(":")[0]] = _parse_or_none(entry.message)
+            self._announced_files[entry.request.removeprefix(_REQUEST_PREFIX).partition(":")[0]] = _parse_or_none(
+                entry.message
+            )
 
     def on_view_changed(self) -> None:
         """Forget the announcements. In a new view (membership), each member reports its file again in its hello
         message.
         """
-        self._told.clear()
+        self._announced_files.clear()
 
     def proposals(self, agreed: Agreed | None) -> dict[str, Agreed]:
         """Return the content of each member's file that differs from the agreed settings, by node."""
         replica = self._cluster.replica
         hellos = replica.hellos if replica is not None else {}
         files = {name: _parse_or_none(hello.file.decode(errors="replace")) for name, hello in hellos.items()}
-        files |= {name: file for name, file in self._told.items() if name in hellos}
+        files |= {name: file for name, file in self._announced_files.items() if name in hellos}
         files[self._cluster.node] = self.proposal(agreed)
         return {
             name: file
@@ -116,7 +120,9 @@ class SettingsFiles:
         hellos = replica.hellos if replica is not None else {}
         files, epoch = self.proposals(agreed), agreed.epoch if agreed is not None else 0
         return tuple(
-            NodeSettings(node=name, is_here=name in hellos, epoch=epoch if name in hellos else 0, file=files.get(name))
+            NodeSettings(
+                node=name, is_member=name in hellos, epoch=epoch if name in hellos else 0, file=files.get(name)
+            )
             for name, _, _ in self._cluster.configuration.nodes
         )
 

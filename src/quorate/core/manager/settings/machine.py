@@ -21,7 +21,7 @@ from quorate.core import events as ev
 from quorate.core.arbitration.machine import Arbitration
 from quorate.core.effects import Output
 from quorate.core.executor import Executor
-from quorate.core.manager.signs_of_life import Signs
+from quorate.core.manager.signs_of_life import SignsOfLife
 from quorate.core.parts import ClusterMoment, ManagerPart
 from quorate.model import entries
 from quorate.model.engine import group
@@ -34,8 +34,8 @@ from ..promise_records import PromiseRecords
 from ..waiting_for import format_with_commas
 from .clients import SettingsRequests
 from .files import SettingsFiles
-from .steps import Steps, finish_obstacle
-from .switching import Search, Switching
+from .steps import SettingsSteps, finish_obstacle
+from .switching import EngineSearch, EngineSwitcher
 
 SHOWN_MAX = 4  # the most differences that a status banner lists
 
@@ -50,7 +50,7 @@ class AgreedSettings(ManagerPart):
         ev.Applied,
         ev.EntryLost,
         ev.Drained,
-        group.SettingsHeard,
+        group.NewerSettingsSeen,
         group.Reconfigured,
         group.ViewChanged,
         group.EngineGone,
@@ -63,18 +63,18 @@ class AgreedSettings(ManagerPart):
         arbitration: Arbitration,
         engine_restarts: EngineRestarts,
         executor: Executor,
-        signs: Signs,
+        signs: SignsOfLife,
         records: PromiseRecords,
     ) -> None:
         self._cluster = cluster
-        self._local = cluster.configuration  # the configuration from this node's own file
+        self._local_configuration = cluster.configuration  # the configuration from this node's own file
         self.agreed: Agreed | None = None
         self.engine: group.Reconfigured | None = None  # the engine's last answer to new settings
-        self._told: Agreed | None = None  # the settings last passed to the engine and the driver
+        self._published_settings: Agreed | None = None  # the settings last passed to the engine and the driver
         self._files = SettingsFiles(cluster)
-        self._search = Search(cluster, executor, signs)
-        self._switching = Switching(cluster, engine_restarts, self._search)
-        self._steps = Steps(cluster, arbitration, self._files, self._switching, records)
+        self._search = EngineSearch(cluster, executor, signs)
+        self._switching = EngineSwitcher(cluster, engine_restarts, self._search)
+        self._steps = SettingsSteps(cluster, arbitration, self._files, self._switching, records)
         self._clients = SettingsRequests(cluster, arbitration, self._files, self._switching)
 
     def start(self) -> None:
@@ -88,11 +88,11 @@ class AgreedSettings(ManagerPart):
         return self._files.proposal(self.agreed)
 
     @property
-    def away_until(self) -> int:
+    def engine_change_until(self) -> int:
         """The time until which this node may be without a membership because all nodes change their engine, or 0 if
         they do not.
         """
-        return self._switching.away_until
+        return self._switching.engine_change_until
 
     @property
     def running_engine(self) -> str:
@@ -119,7 +119,9 @@ class AgreedSettings(ManagerPart):
         if agreed is self.agreed or agreed == self.agreed:
             return False
         self.agreed = agreed
-        self._cluster.configuration = self._local if agreed is None else self._local.with_agreed(agreed)
+        self._cluster.configuration = (
+            self._local_configuration if agreed is None else self._local_configuration.with_agreed(agreed)
+        )
         return True
 
     def _advance(self, now: int) -> list[Output]:
@@ -129,9 +131,9 @@ class AgreedSettings(ManagerPart):
         )
         # These effects come first: the record of an open engine change may be deleted only after the agreed settings
         # are on disk.
-        published = self._publish()
+        publish_outputs = self._publish()
         return [
-            *published,
+            *publish_outputs,
             *engine_effects,
             *self._steps.advance(self.agreed, now),
             *self._clients.advance(self.agreed, now),
@@ -143,19 +145,19 @@ class AgreedSettings(ManagerPart):
         if (
             agreed is None
             or agreed.former is not None
-            or agreed == self._told
+            or agreed == self._published_settings
             or replica is None
             or not replica.are_settings_committed
         ):
             return []
-        self._told = agreed
+        self._published_settings = agreed
         self._files.on_committed(agreed)
         edited_file = self.proposal  # the links of an edited file apply, as they do at the start
         report = fx.Report(severity="notice", code="settings-agreed", fields={"epoch": str(agreed.epoch)})
-        for_engine = agreed if edited_file is None else agreed.with_links_of(edited_file)
-        out: list[Output] = [report, fx.SaveSettings(agreed=agreed, passed=self._files.passed)]
+        engine_settings = agreed if edited_file is None else agreed.with_links_of(edited_file)
+        outputs: list[Output] = [report, fx.SaveSettings(agreed=agreed, obsolete_edit=self._files.obsolete_edit)]
         is_unchanged = agreed.epoch == 1 and edited_file is None  # the first agreed settings are those of the file
-        return out if is_unchanged else [*out, fx.ToEngine(request=group.Reconfigure(agreed=for_engine))]
+        return outputs if is_unchanged else [*outputs, fx.ToEngine(request=group.Reconfigure(agreed=engine_settings))]
 
     def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
         now = moment.now
@@ -172,7 +174,7 @@ class AgreedSettings(ManagerPart):
                 self._switching.on_note(note)
             case ev.EntryLost():
                 self._clients.on_entry_lost(event.entry)
-            case group.SettingsHeard():
+            case group.NewerSettingsSeen():
                 return self._on_peer_settings(event.agreed)
             case group.Reconfigured():
                 return self._on_reconfigured(event)
@@ -180,7 +182,7 @@ class AgreedSettings(ManagerPart):
                 self._files.on_view_changed()
                 self._search.on_view_changed(event.view, now)
             case group.EngineGone():
-                self._told = None  # the next engine must get the settings again
+                self._published_settings = None  # the next engine must get the settings again
                 self._switching.on_engine_gone()
                 self._search.on_engine_gone()
         return ()
@@ -194,11 +196,13 @@ class AgreedSettings(ManagerPart):
         Both steps of a change have the same epoch, so a node that has only the first step is behind. A node that has
         the last step may have lost the other nodes before it informed its engine.
         """
-        current, rights = self.agreed, self._cluster.situation.rights
+        current_settings, rights = self.agreed, self._cluster.situation.rights
         is_same_cluster = agreed.cluster == self._cluster.configuration.cluster and (
-            current is None or current.identity == agreed.identity
+            current_settings is None or current_settings.identity == agreed.identity
         )
-        finished_epoch = -1 if current is None else current.epoch - (current.former is not None)
+        finished_epoch = (
+            -1 if current_settings is None else current_settings.epoch - (current_settings.former is not None)
+        )
         if not is_same_cluster or rights.write or finished_epoch > agreed.epoch:
             return []
         return [fx.ToEngine(request=group.Reconfigure(agreed=agreed))]

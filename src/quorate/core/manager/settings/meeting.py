@@ -17,14 +17,14 @@ from quorate.model.engine import group
 _VIEW_EVENTS = (group.ViewChanged, group.Delivered, group.SubmissionLost)
 
 
-class Meeting:
+class EngineChangeBarrier:
     """Holds back the views of a new engine until all nodes have joined it or the deadline has passed."""
 
     def __init__(self) -> None:
         self.until = 0  # the deadline, in BOOTTIME ns
         self._nodes: frozenset[int] = frozenset()
-        self._has_left = False  # an engine has exited, and not all nodes have met since
-        self._held: list[group.EngineEvent] = []
+        self._has_engine_exited = False  # an engine has exited, and not all nodes have met since
+        self._held_events: list[group.EngineEvent] = []
 
     def begin(self, nodes: Collection[int], until: int) -> None:
         """Expect an engine change after which the nodes with these ids should meet by `until`."""
@@ -33,14 +33,14 @@ class Meeting:
     def on_event(self, event: group.EngineEvent, now: int) -> list[group.EngineEvent]:
         """Take one engine event, and return the events that the manager should receive now."""
         if isinstance(event, group.EngineGone):
-            self._has_left = now < self.until
-            self._held.clear()  # its views have ended, and nothing was submitted in them
+            self._has_engine_exited = now < self.until
+            self._held_events.clear()  # its views have ended, and nothing was submitted in them
             return [event]
         if now >= self.until:
             return [*self.finish(), event]
-        if not self._has_left or not isinstance(event, _VIEW_EVENTS):
+        if not self._has_engine_exited or not isinstance(event, _VIEW_EVENTS):
             return [event]
-        self._held.append(event)
+        self._held_events.append(event)
         if isinstance(event, group.ViewChanged) and self._nodes <= set(event.view.members):
             return self._release_held()
         return []
@@ -51,5 +51,5 @@ class Meeting:
         return self._release_held()
 
     def _release_held(self) -> list[group.EngineEvent]:
-        held, self._held, self._has_left = self._held, [], False
-        return held
+        held_events, self._held_events, self._has_engine_exited = self._held_events, [], False
+        return held_events

@@ -34,7 +34,7 @@ from quorate.model.settings.agreed import Agreed
 from ..cluster import KnownCluster
 from ..promise_records import PromiseRecords
 from .files import SettingsFiles
-from .switching import Switching
+from .switching import EngineSwitcher
 
 # Obstacles to a change that come from the current state of the cluster. `core/quorum/agreement` checks the settings
 # themselves.
@@ -50,18 +50,18 @@ def ring_obstacle(view: group.View | None, current: Agreed | None, step: Agreed)
     former = current if current.former is None else current.former
     if former.engine != "corosync":
         return ""
-    staying = {node.id for node in step.nodes}
-    in_ring = tuple(node.name for node in former.nodes if node.id not in staying and node.id in view.nodes)
-    return say("refusals.still-in-ring", nodes=in_ring) if in_ring else ""
+    staying_ids = {node.id for node in step.nodes}
+    removed_in_ring = tuple(node.name for node in former.nodes if node.id not in staying_ids and node.id in view.nodes)
+    return say("refusals.still-in-ring", nodes=removed_in_ring) if removed_in_ring else ""
 
 
 def finish_obstacle(state: ReplicatedState, view: group.View | None, agreed: Agreed) -> Said:
     """Return why the change in progress cannot be finished yet, or ""."""
     step = agreement.complete_change(agreed)
-    return membership.objection(state, step) or ring_obstacle(view, agreed, step)
+    return membership.settings_step_refusal(state, step) or ring_obstacle(view, agreed, step)
 
 
-def costs_quorum(state: ReplicatedState, arbitration: Arbitration, step: Agreed, now: int) -> Said:
+def quorum_loss_refusal(state: ReplicatedState, arbitration: Arbitration, step: Agreed, now: int) -> Said:
     """Return a refusal if the present nodes would have no quorum during or after the change, or else "".
 
     An arbiter (a tie-breaker that is not a node) that is new or changed has not granted its vote yet.
@@ -73,7 +73,12 @@ def costs_quorum(state: ReplicatedState, arbitration: Arbitration, step: Agreed,
     for settings, verdicts in ((step, verdicts_during), (agreement.complete_change(step), verdicts_after)):
         electorate = agreement.electorate_of(settings)
         facts = QuorumFacts(
-            presences=state.presences, seen_all=True, synced=True, writable=True, policy="stop", standing=verdicts
+            presences=state.presences,
+            seen_all=True,
+            synced=True,
+            writable=True,
+            policy="stop",
+            arbiter_answers=verdicts,
         )
         if not is_quorate(electorate, facts)[0]:
             votes = present_votes(electorate, state.presences) + verdicts_after.granted
@@ -86,7 +91,7 @@ RETRY_NS = 500 * MILLISECOND  # the delay before a step that the log has lost is
 STEP_TIMER = "settings-step"
 
 
-class Steps:
+class SettingsSteps:
     """Logs the next step of the settings when this node is the DC."""
 
     def __init__(
@@ -94,7 +99,7 @@ class Steps:
         cluster: KnownCluster,
         arbitration: Arbitration,
         files: SettingsFiles,
-        switching: Switching,
+        switching: EngineSwitcher,
         records: PromiseRecords,
     ) -> None:
         self._cluster = cluster
@@ -102,7 +107,7 @@ class Steps:
         self._arbitration = arbitration
         self._files = files
         self._switching = switching
-        self._last: tuple[str, int] = ("", 0)  # the text of the last submitted step, and its time
+        self._last_step: tuple[str, int] = ("", 0)  # the text of the last submitted step, and its time
         self._number = 0
 
     def advance(self, agreed: Agreed | None, now: int) -> list[Output]:
@@ -117,12 +122,12 @@ class Steps:
             return []
         step = self._first_settings(replica) if agreed is None else self._next_step(replica, agreed, now)
         if step is None:
-            is_unrecorded = agreed is not None and agreed.former is not None and replica.settings_everywhere
+            is_unrecorded = agreed is not None and agreed.former is not None and replica.are_settings_everywhere
             return self._records.open_lineage(situation.online, now) if is_unrecorded else []
         text = step.text
-        if self._last[0] == text and now < self._last[1] + RETRY_NS:
+        if self._last_step[0] == text and now < self._last_step[1] + RETRY_NS:
             return []
-        self._last = (text, now)
+        self._last_step = (text, now)
         self._number += 1
         request = f"settings:{cluster.node}:{situation.incarnation}:{self._number}"
         entry = agreement.settings_change(step, request=request, node=cluster.node, at=cluster.wall, client=CLIENT)
@@ -149,7 +154,7 @@ class Steps:
         """Return the next step after `agreed`, or None if none is due."""
         cluster = self._cluster
         if agreed.former is not None:
-            if not replica.settings_everywhere:
+            if not replica.are_settings_everywhere:
                 return None
             if self._must_undo(agreed):
                 return agreement.revert_change(agreed)
@@ -160,13 +165,13 @@ class Steps:
                 if finish_obstacle(cluster.state, cluster.situation.view, agreed)
                 else agreement.complete_change(agreed)
             )
-        if arrived := set(agreed.awaited) & set(cluster.situation.online):
-            return agreement.begin_arrival(agreed, arrived)
-        if engine := self._switching.met_on:
+        if arrived_nodes := set(agreed.awaited) & set(cluster.situation.online):
+            return agreement.begin_arrival(agreed, arrived_nodes)
+        if engine := self._switching.engine_all_met_on:
             return agreement.begin_change(agreed, msgspec.structs.replace(agreed, engine=engine))
-        if (engine := self._switching.found_on(agreed)) and self._files.proposal(agreed) is None:
+        if (engine := self._switching.engine_found_on(agreed)) and self._files.proposal(agreed) is None:
             step = agreement.begin_change(agreed, msgspec.structs.replace(agreed, engine=engine))
-            return None if membership.objection(cluster.state, step) else step
+            return None if membership.settings_step_refusal(cluster.state, step) else step
         return self._step_from_files(agreed, now)
 
     def _is_recorded(self, now: int) -> bool:
@@ -184,11 +189,13 @@ class Steps:
 
     def _must_undo(self, step: Agreed) -> bool:
         """Return whether a node that is being removed has come back meanwhile, so that the change must be undone."""
-        staying = {node.name for node in step.nodes}
-        removed = (
-            [node.name for node in step.former.nodes if node.name not in staying] if step.former is not None else []
+        staying_names = {node.name for node in step.nodes}
+        removed_names = (
+            [node.name for node in step.former.nodes if node.name not in staying_names]
+            if step.former is not None
+            else []
         )
-        return any(name in self._cluster.situation.online for name in removed)
+        return any(name in self._cluster.situation.online for name in removed_names)
 
     def _step_from_files(self, agreed: Agreed, now: int) -> Agreed | None:
         """Return the step that adopts the nodes' files if all were edited in the same way, or else None.
@@ -198,20 +205,20 @@ class Steps:
         A file that was edited before the last change is not adopted, because it would revert that change.
         """
         state, proposal = self._cluster.state, self._files.proposal(agreed)
-        if proposal is None or self._files.passed is not None:
+        if proposal is None or self._files.obsolete_edit is not None:
             return None
         if (proposal.cluster, proposal.engine) != (agreed.cluster, self._switching.engine):
             return None
-        staying = {node.name for node in proposal.nodes}
+        staying_names = {node.name for node in proposal.nodes}
         files = self._files.proposals(agreed)
-        if len(staying) < 2 <= len(agreed.nodes):
+        if len(staying_names) < 2 <= len(agreed.nodes):
             return None
         for node in agreed.nodes:
-            if node.name in staying and files.get(node.name) != proposal:
+            if node.name in staying_names and files.get(node.name) != proposal:
                 return None
-            if node.name not in staying and settled_by(state.presence(node.name)) is None:
+            if node.name not in staying_names and settled_by(state.presence(node.name)) is None:
                 return None
         step = agreement.begin_change(agreed, proposal)
-        if membership.objection(state, step) or ring_obstacle(self._cluster.situation.view, agreed, step):
+        if membership.settings_step_refusal(state, step) or ring_obstacle(self._cluster.situation.view, agreed, step):
             return None
-        return None if costs_quorum(state, self._arbitration, step, now) else step
+        return None if quorum_loss_refusal(state, self._arbitration, step, now) else step

@@ -8,7 +8,7 @@ switch at the same moment, and keep the new engine if they all meet on it:
 - A node that then misses another node for `MEET_NS` goes back to the former engine. The others now miss this node, and
   go back too.
 - Once all have met, the DC has the cluster agree on the engine, as on any other setting (`steps`).
-- A node that fails during the change may come back with the wrong engine. It then searches for the others (`Search`).
+- A node that fails during the change may come back with the wrong engine. It then searches for the others (`EngineSearch`).
 
 Managers and services keep running. On a busy machine an engine is slow to start, so a node may be without a membership
 for longer than after an engine crash: for `CHANGE_GRACE_NS` from the switch, which covers the way there and back. No
@@ -31,7 +31,7 @@ import msgspec
 from quorate.core import effects as fx
 from quorate.core.arbitration.lost_node_waits import CHANGE_GRACE_NS, CHANGE_LEAD_NS, engine_change_until
 from quorate.core.executor import Executor
-from quorate.core.manager.signs_of_life import Signs
+from quorate.core.manager.signs_of_life import SignsOfLife
 from quorate.core.quorum.stop_timeouts import all_stops_ms
 from quorate.model import entries
 from quorate.model.engine import group
@@ -62,7 +62,7 @@ from ..engine_restarts import EngineRestarts
 
 STAY_NS = 10 * SECOND  # the first stay on an engine; by then the nodes that go back have arrived
 STAY_MAX_NS = 60 * SECOND  # the longest stay; it doubles after each unsuccessful visit
-DOUBLED_MAX = 3  # how often the stay is doubled at most
+STAY_DOUBLINGS_MAX = 3  # how often the stay is doubled at most
 VISIT_NS = 8 * SECOND  # the length of a visit to the other engine
 NO_VIEW_NS = 30 * SECOND  # after this long without a view, the next engine has failed to start
 # The interval at which the request for an engine that is not the agreed one is repeated. The supervisor reverts such an
@@ -70,46 +70,51 @@ NO_VIEW_NS = 30 * SECOND  # after this long without a view, the next engine has 
 REPEAT_REQUEST_NS = 20 * SECOND
 
 
-class Search:
+class EngineSearch:
     """Searches for the other nodes on both engines after an engine change."""
 
-    def __init__(self, cluster: KnownCluster, executor: Executor, signs: Signs) -> None:
+    def __init__(self, cluster: KnownCluster, executor: Executor, signs: SignsOfLife) -> None:
         self._cluster = cluster
         self._executor = executor
         self._signs = signs
         # The former and the next engine of a change that may not have finished on all nodes. It is empty if there is
         # none.
-        self.between = cluster.configuration.between
+        self.engine_change = cluster.configuration.engine_change
         # `is_new`: this manager has had no view yet. `is_alone`: no other node has been seen on the current engine.
         self.is_new = self.is_alone = True
-        self._waits = False
-        self._changes = 0  # how often the search has switched the engine
+        self._withholds_quorum = False
+        self._switch_count = 0  # how often the search has switched the engine
         # Whether the node continues alone on the agreed engine, and is only visiting the other one.
-        self._visits = False
-        self._viewed_at: int | None = None  # when the current view began; None if there is none
-        self._said_at = 0  # when the engine was last requested from the supervisor
-        self._look_at = 0  # the time for which the timer is set
+        self._is_visiting = False
+        self._view_began_at: int | None = None  # when the current view began; None if there is none
+        self._requested_at = 0  # when the engine was last requested from the supervisor
+        self._timer_at = 0  # the time for which the timer is set
 
     @property
     def withholds_quorum(self) -> bool:
         """Whether this node has been alone since its start and has not tried both engines yet. Until it has, it has no
         quorum.
         """
-        return self._waits and bool(self.between)
+        return self._withholds_quorum and bool(self.engine_change)
 
     def begin(self, former: str, next_engine: str) -> None:
         """Record that all nodes begin to change their engine."""
-        self.between, self.is_alone, self._waits, self._changes = (former, next_engine), True, False, 0
+        self.engine_change, self.is_alone, self._withholds_quorum, self._switch_count = (
+            (former, next_engine),
+            True,
+            False,
+            0,
+        )
 
     def on_view_changed(self, view: group.View, now: int) -> None:
         if self.is_new:
-            self.is_new, self._waits = False, not self._executor.services()
-        self._viewed_at = now
+            self.is_new, self._withholds_quorum = False, not self._executor.active_services()
+        self._view_began_at = now
         self.is_alone = self.is_alone and len(view.members) < 2
-        self._waits = self._waits and self.is_alone and self._changes < 2
+        self._withholds_quorum = self._withholds_quorum and self.is_alone and self._switch_count < 2
 
     def on_engine_gone(self) -> None:
-        self._viewed_at = None
+        self._view_began_at = None
 
     def advance(self, agreed: Agreed, engine: str, is_edited: bool, now: int) -> tuple[str, list[fx.Effect]]:
         """Take the next step of the search. Return the engine that this node should run, which may still be `engine`,
@@ -117,23 +122,25 @@ class Search:
 
         `is_edited` says that this node's settings file differs from the agreed settings.
         """
-        if not self.between:
+        if not self.engine_change:
             return engine, []
         if self._is_over(agreed, engine):
-            self.between = ()
+            self.engine_change = ()
             return engine, [fx.SwitchEngine(engine=engine, at=now)]
         switch_at = self._next_switch_at(agreed, engine, is_edited, now)
         if switch_at is not None and now >= switch_at:
-            other = self.between[engine == self.between[0]]
-            self._visits = self._cluster.situation.rights.fence and engine == agreed.engine
-            self.is_alone, self._viewed_at, self._changes = True, None, self._changes + 1
-            report = fx.Report(severity="notice", code="engine-sought", fields={"engine": other, "former": engine})
-            return other, [report, *self._request_engine(other, now)]
+            other_engine = self.engine_change[engine == self.engine_change[0]]
+            self._is_visiting = self._cluster.situation.rights.fence and engine == agreed.engine
+            self.is_alone, self._view_began_at, self._switch_count = True, None, self._switch_count + 1
+            report = fx.Report(
+                severity="notice", code="engine-sought", fields={"engine": other_engine, "former": engine}
+            )
+            return other_engine, [report, *self._request_engine(other_engine, now)]
         if engine == agreed.engine:
             return engine, self._set_timer(switch_at)
-        if now >= self._said_at + REPEAT_REQUEST_NS:
+        if now >= self._requested_at + REPEAT_REQUEST_NS:
             return engine, self._request_engine(engine, now)
-        repeat_at = self._said_at + REPEAT_REQUEST_NS
+        repeat_at = self._requested_at + REPEAT_REQUEST_NS
         return engine, self._set_timer(repeat_at if switch_at is None else min(repeat_at, switch_at))
 
     def _is_over(self, agreed: Agreed, engine: str) -> bool:
@@ -141,28 +148,28 @@ class Search:
         replica, online = self._cluster.replica, self._cluster.situation.online
         all_present = all(name in online or name in agreed.awaited for name in agreed.names)
         is_agreed = agreed.former is None and agreed.engine == engine
-        return all_present and is_agreed and replica is not None and replica.settings_everywhere
+        return all_present and is_agreed and replica is not None and replica.are_settings_everywhere
 
     def _next_switch_at(self, agreed: Agreed, engine: str, is_edited: bool, now: int) -> int | None:
         """Return when this node switches to the other engine if nothing else happens, or None if it stays."""
-        situation, former = self._cluster.situation, self.between[0]
-        if self._viewed_at is None:
-            return self._said_at + NO_VIEW_NS if engine != former and self._changes else None
+        situation, former = self._cluster.situation, self.engine_change[0]
+        if self._view_began_at is None:
+            return self._requested_at + NO_VIEW_NS if engine != former and self._switch_count else None
         if not situation.synced:
             return None
         if situation.rights.fence and self.is_alone and engine != agreed.engine and not is_edited:
             # The node continues alone, and the others search for it on the agreed engine.
-            return self._viewed_at + VISIT_NS if self._visits else now
+            return self._view_began_at + VISIT_NS if self._is_visiting else now
         if situation.rights.deliberating:
             return None
-        is_active = situation.rights.fence or bool(self._executor.services())
+        is_active = situation.rights.fence or bool(self._executor.active_services())
         if is_active and not (
             self._sees_others() and (not situation.rights.fence or engine != former and len(situation.online) == 1)
         ):
             return None
-        if engine == former or is_active or not self._changes:
-            return self._viewed_at + min(STAY_MAX_NS, STAY_NS << min(self._changes // 2, DOUBLED_MAX))
-        return self._viewed_at + VISIT_NS
+        if engine == former or is_active or not self._switch_count:
+            return self._view_began_at + min(STAY_MAX_NS, STAY_NS << min(self._switch_count // 2, STAY_DOUBLINGS_MAX))
+        return self._view_began_at + VISIT_NS
 
     def _sees_others(self) -> bool:
         """Return whether a missing node shows signs of life."""
@@ -170,13 +177,16 @@ class Search:
 
     def _request_engine(self, engine: str, now: int) -> list[fx.Effect]:
         """Ask the supervisor to run this engine, and set the timer to repeat the request."""
-        self._said_at = now
-        return [fx.SwitchEngine(engine=engine, at=now, between=self.between), *self._set_timer(now + REPEAT_REQUEST_NS)]
+        self._requested_at = now
+        return [
+            fx.SwitchEngine(engine=engine, at=now, engine_change=self.engine_change),
+            *self._set_timer(now + REPEAT_REQUEST_NS),
+        ]
 
     def _set_timer(self, at: int | None) -> list[fx.Effect]:
-        if at is None or at == self._look_at:
+        if at is None or at == self._timer_at:
             return []
-        self._look_at = at
+        self._timer_at = at
         return [fx.SetTimer(name="settings-search", at=at)]
 
 
@@ -193,37 +203,37 @@ RETURN_NS = 4 * SECOND
 CHECK_NS = 100 * MILLISECOND  # the minimum interval between checks of a change in progress
 
 
-class _Trial(msgspec.Struct):
+class _EngineChange(msgspec.Struct):
     """An engine change that is in progress and not agreed yet."""
 
     engine: str  # the new engine
     former: str
     at: int  # when this node switches, in ns
-    has_left: bool = False  # the former engine has exited
-    look_at: int = 0  # the time of the next check, in ns
+    has_former_exited: bool = msgspec.field(default=False, name="has_left")  # the former engine has exited
+    check_at: int = msgspec.field(default=0, name="look_at")  # the time of the next check, in ns
 
 
-class Switching:
+class EngineSwitcher:
     """Changes the engine of a running cluster, and goes back if the nodes do not meet on the new one."""
 
-    def __init__(self, cluster: KnownCluster, engine_restarts: EngineRestarts, search: Search) -> None:
+    def __init__(self, cluster: KnownCluster, engine_restarts: EngineRestarts, search: EngineSearch) -> None:
         self._cluster = cluster
         self._engine_restarts = engine_restarts
         self._search = search
-        self._word = ""  # the engine of an announced change that has not begun yet
-        self._trial: _Trial | None = None
+        self._announced_engine = ""  # the engine of an announced change that has not begun yet
+        self._change: _EngineChange | None = None
         self.problem: Said = ""  # why the last change was undone; empty if it was not
         self.engine = cluster.configuration.engine  # the engine that runs on this node
         # Until this time the node may be without a membership and keep its services, because its engine is being
         # changed. It is 0 otherwise.
-        self.away_until = 0
+        self.engine_change_until = 0
 
     def objection(self) -> Said:
         """Return why the engine cannot be changed now, or "" if it can."""
-        if self._trial is not None:
+        if self._change is not None:
             return say("refusals.engine-under-way")
-        if offline := self._offline_nodes():
-            return say("refusals.engine-needs-all", nodes=tuple(offline), first=offline[0])
+        if offline_nodes := self._offline_nodes():
+            return say("refusals.engine-needs-all", nodes=tuple(offline_nodes), first=offline_nodes[0])
         return ""
 
     def _offline_nodes(self) -> list[str]:
@@ -244,33 +254,36 @@ class Switching:
     def on_note(self, entry: entries.Noted) -> None:
         """Record the announcement of an engine change. Other notes are ignored."""
         if entry.request.startswith(ENGINE_CHANGE_PREFIX):
-            self._word = entry.message
+            self._announced_engine = entry.message
 
     def on_engine_gone(self) -> None:
-        if self._trial is not None:
-            self._trial.has_left, self.engine = True, self._trial.engine
+        if self._change is not None:
+            self._change.has_former_exited, self.engine = True, self._change.engine
 
     @property
     def is_awaited(self) -> bool:
         """Whether the change has been announced and this node's former engine has not exited yet. A missing node may
         then just have switched earlier.
         """
-        return self._trial is not None and not self._trial.has_left
+        return self._change is not None and not self._change.has_former_exited
 
     @property
-    def met_on(self) -> str:
+    def engine_all_met_on(self) -> str:
         """The new engine if all nodes have met on it and it is not agreed yet, or else ""."""
-        trial = self._trial
+        change = self._change
         return (
-            trial.engine
-            if trial is not None and trial.has_left and not self._missing_nodes() and not self._offline_nodes()
+            change.engine
+            if change is not None
+            and change.has_former_exited
+            and not self._missing_nodes()
+            and not self._offline_nodes()
             else ""
         )
 
-    def found_on(self, agreed: Agreed) -> str:
+    def engine_found_on(self, agreed: Agreed) -> str:
         """Return the engine on which the search has found other nodes, if that is not the agreed one, or else ""."""
         search = self._search
-        is_found = self._trial is None and bool(search.between) and not search.is_alone
+        is_found = self._change is None and bool(search.engine_change) and not search.is_alone
         return self.engine if is_found and self.engine != agreed.engine else ""
 
     def advance(self, agreed: Agreed, is_edited: bool, now: int) -> list[fx.Effect]:
@@ -278,45 +291,48 @@ class Switching:
 
         `is_edited` says that this node's settings file differs from the agreed settings.
         """
-        out: list[fx.Effect] = []
+        effects: list[fx.Effect] = []
         engine = agreed.engine
-        if self._word:
-            announced, self._word = self._word, ""
-            if self._trial is None and announced != engine:
-                out += self._begin(announced, engine, now)
-        trial = self._trial
-        if trial is None:
+        if self._announced_engine:
+            announced_engine, self._announced_engine = self._announced_engine, ""
+            if self._change is None and announced_engine != engine:
+                effects += self._begin(announced_engine, engine, now)
+        change = self._change
+        if change is None:
             # This happens if the node stopped after all had agreed, and before its file was written.
             is_behind = engine != self.engine and not is_edited
-            if is_behind and (self._search.is_new or not self._search.between):
+            if is_behind and (self._search.is_new or not self._search.engine_change):
                 self.engine = engine
-                out.append(fx.SwitchEngine(engine=engine, at=now, between=self._search.between))
+                effects.append(fx.SwitchEngine(engine=engine, at=now, engine_change=self._search.engine_change))
             previous = self.engine
             self.engine, search_effects = self._search.advance(agreed, previous, is_edited, now)
             if self.engine != previous:
-                self.away_until = now + CHANGE_GRACE_NS
-            return [*out, *search_effects]
-        if engine == trial.engine:
-            self._trial, self.away_until = None, 0
-            return out
-        missing = self._missing_nodes()
-        is_late = now >= trial.at + MEET_NS
-        if missing and (now < trial.at - EARLY_SWITCH_NS or is_late) or is_late and not trial.has_left:
-            return [*out, *self._revert(trial, missing, now)]
-        if now >= trial.look_at:
-            trial.look_at = max(trial.at + MEET_NS, now + CHECK_NS)
-            out.append(fx.SetTimer(name="settings-engine", at=trial.look_at))
-        return out
+                self.engine_change_until = now + CHANGE_GRACE_NS
+            return [*effects, *search_effects]
+        if engine == change.engine:
+            self._change, self.engine_change_until = None, 0
+            return effects
+        missing_nodes = self._missing_nodes()
+        is_late = now >= change.at + MEET_NS
+        if missing_nodes and (now < change.at - EARLY_SWITCH_NS or is_late) or is_late and not change.has_former_exited:
+            return [*effects, *self._revert(change, missing_nodes, now)]
+        if now >= change.check_at:
+            change.check_at = max(change.at + MEET_NS, now + CHECK_NS)
+            effects.append(fx.SetTimer(name="settings-engine", at=change.check_at))
+        return effects
 
     def _begin(self, engine: str, former: str, now: int) -> list[fx.Effect]:
         self.problem = ""
         at = now + CHANGE_LEAD_NS
-        self._trial, self.away_until = _Trial(engine, former, at), at + CHANGE_GRACE_NS
+        self._change, self.engine_change_until = _EngineChange(engine, former, at), at + CHANGE_GRACE_NS
         for name in self._other_nodes():
             self._engine_restarts.expect_engine_change(name, self._awaited_until(name, now))
         self._search.begin(former, engine)
         report = fx.Report(severity="notice", code="engine-changes", fields={"engine": engine, "former": former})
-        return [report, fx.SwitchEngine(engine=engine, at=at, meet_by=at + HOLD_VIEWS_NS, between=self._search.between)]
+        return [
+            report,
+            fx.SwitchEngine(engine=engine, at=at, meet_by=at + HOLD_VIEWS_NS, engine_change=self._search.engine_change),
+        ]
 
     def _awaited_until(self, node: str, now: int) -> int:
         """Return the time until which another node may keep its services, if the change is announced now."""
@@ -324,27 +340,32 @@ class Switching:
         stops_ms = 0 if cluster.options.stonith_enabled else all_stops_ms(cluster.state.cib, node)
         return engine_change_until(now, cluster.configuration.token_ms, stops_ms)
 
-    def _revert(self, trial: _Trial, missing: list[str], now: int) -> list[fx.Effect]:
+    def _revert(self, change: _EngineChange, missing_nodes: list[str], now: int) -> list[fx.Effect]:
         """Abort the change, record why, and return to the former engine."""
-        self._trial, self.engine = None, trial.former
-        names, meet_ms = tuple(missing), MEET_NS // MILLISECOND
-        meet_by = max(trial.at + HOLD_VIEWS_NS, now + RETURN_NS)
-        if now < trial.at:
-            self.away_until, meet_by = 0, now
-            self.problem = say("refusals.engine-not-begun", nodes=names, former=trial.former)
+        self._change, self.engine = None, change.former
+        names, meet_ms = tuple(missing_nodes), MEET_NS // MILLISECOND
+        meet_by = max(change.at + HOLD_VIEWS_NS, now + RETURN_NS)
+        if now < change.at:
+            self.engine_change_until, meet_by = 0, now
+            self.problem = say("refusals.engine-not-begun", nodes=names, former=change.former)
         else:
             # Either the former engine has not exited, or there has been no view since it did.
-            if len(missing) in (
+            if len(missing_nodes) in (
                 0,
                 len(self._cluster.configuration.nodes),
             ):
-                self.problem = say("refusals.engine-not-met", engine=trial.engine, meet_ms=meet_ms, former=trial.former)
+                self.problem = say(
+                    "refusals.engine-not-met", engine=change.engine, meet_ms=meet_ms, former=change.former
+                )
             else:
                 self.problem = say(
-                    "refusals.engine-missed", nodes=names, engine=trial.engine, meet_ms=meet_ms, former=trial.former
+                    "refusals.engine-missed", nodes=names, engine=change.engine, meet_ms=meet_ms, former=change.former
                 )
         report = fx.Report(severity="error", code="engine-back", fields={"problem": in_words(self.problem)})
-        return [report, fx.SwitchEngine(engine=trial.former, at=now, meet_by=meet_by, between=self._search.between)]
+        return [
+            report,
+            fx.SwitchEngine(engine=change.former, at=now, meet_by=meet_by, engine_change=self._search.engine_change),
+        ]
 
     def _other_nodes(self) -> list[str]:
         """Return the names of the other nodes. Their engines exit just as this one does, which counts as a sign that

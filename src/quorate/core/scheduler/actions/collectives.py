@@ -50,7 +50,7 @@ def clone_flags(clone: Resource, action: Action, node: Node | None) -> int:
     return _collective_flags(clone.children, action, node)
 
 
-_STARTED_TASK = {done: task for task, done in DONE_TASK.items()}
+_TASK_BY_COMPLETION = {completion: task for task, completion in DONE_TASK.items()}
 
 
 def _original_task(action: Action) -> str:
@@ -58,7 +58,7 @@ def _original_task(action: Action) -> str:
     announces.
     """
     task = _announced_task(action)
-    return _STARTED_TASK.get(task, task)
+    return _TASK_BY_COMPLETION.get(task, task)
 
 
 def _announced_task(action: Action) -> str:
@@ -149,11 +149,11 @@ def _create_instance_actions(
     ws: WorkingSet,
     collective: Resource,
     instances: list[Resource],
-    created: bool = False,
+    has_instance_actions: bool = False,
 ) -> None:
     state = 0
     for instance in instances:
-        if not created:
+        if not has_instance_actions:
             create_actions(ws, instance)
         state |= _instance_state(instance)
     start = pseudo_action(ws, collective, "start", not state & STARTING, True)
@@ -201,9 +201,9 @@ def _create_promotions(ws: WorkingSet, clone: Resource) -> None:
     for instance in clone.children:
         create_actions(ws, instance)
     pseudo_actions = []
-    for task, done, flags in (("promote", "promoted", RUNNABLE), ("demote", "demoted", RUNNABLE | PSEUDO)):
-        idle = not any(_has_required_action(instance, task, flags) for instance in clone.children)
-        begin, end = (pseudo_action(ws, clone, name, idle, True) for name in (task, done))
+    for task, completion, flags in (("promote", "promoted", RUNNABLE), ("demote", "demoted", RUNNABLE | PSEUDO)):
+        is_optional = not any(_has_required_action(instance, task, flags) for instance in clone.children)
+        begin, end = (pseudo_action(ws, clone, name, is_optional, True) for name in (task, completion))
         end.synapse_priority = INFINITY
         pseudo_actions += [begin, end]
     create_promotion_operations(ws, clone, *pseudo_actions)
@@ -213,14 +213,14 @@ def _create_promotions(ws: WorkingSet, clone: Resource) -> None:
 
 
 def create_bundle_actions(ws: WorkingSet, bundle: Resource) -> None:
-    info = bundle.bundle
-    assert info is not None
-    for replica in info.replicas:
+    bundle_info = bundle.bundle
+    assert bundle_info is not None
+    for replica in bundle_info.replicas:
         for part in (replica.ip, replica.container, replica.remote):
             if part is not None:
                 create_actions(ws, part)
-    _create_instance_actions(ws, bundle, containers_of(bundle), created=True)
-    clone = info.child
+    _create_instance_actions(ws, bundle, containers_of(bundle), has_instance_actions=True)
+    clone = bundle_info.child
     if clone is None:
         return
     create_actions(ws, clone)
@@ -232,12 +232,12 @@ def create_bundle_actions(ws: WorkingSet, bundle: Resource) -> None:
 
 
 def bundle_flags(bundle: Resource, action: Action, node: Node | None) -> int:
-    info = bundle.bundle
-    assert info is not None
-    if info.child is not None and (
+    bundle_info = bundle.bundle
+    assert bundle_info is not None
+    if bundle_info.child is not None and (
         _original_task(action) in ("promote", "demote") or action.task in ("notify", "notified")
     ):
-        return _collective_flags(info.child.children, action, node)
+        return _collective_flags(bundle_info.child.children, action, node)
     return _collective_flags(containers_of(bundle), action, node)
 
 
@@ -258,11 +258,11 @@ class UpdatesRelations(Protocol):
 def can_interleave(first: Action, then: Action) -> bool:
     if first.rsc is None or then.rsc is None or first.rsc is then.rsc:
         return False
-    collective = (ResourceVariant.CLONE, ResourceVariant.BUNDLE)
-    if first.rsc.kind not in collective or then.rsc.kind not in collective:
+    collective_kinds = (ResourceVariant.CLONE, ResourceVariant.BUNDLE)
+    if first.rsc.kind not in collective_kinds or then.rsc.kind not in collective_kinds:
         return False
-    decisive = first.rsc if then.key.endswith(("_stop_0", "_demote_0")) else then.rsc
-    return is_interleaved(decisive)
+    deciding_rsc = first.rsc if then.key.endswith(("_stop_0", "_demote_0")) else then.rsc
+    return is_interleaved(deciding_rsc)
 
 
 def update_interleaved(
@@ -271,7 +271,7 @@ def update_interleaved(
     then: Action,
     node: Node | None,
     mask: int,
-    kind: int,
+    ordering_flags: int,
 ) -> int:
     """Apply an ordering between two interleaved collectives to each pair of instances on the same node.
 
@@ -281,22 +281,22 @@ def update_interleaved(
     ws = updater.ws
     assert first.rsc is not None and then.rsc is not None
     # Match instances by their current node, not their assigned one.
-    current = first.key.endswith(("_stopped_0", "_demoted_0"))
+    match_current_node = first.key.endswith(("_stopped_0", "_demoted_0"))
     changed = 0
     for then_instance in instances_of(then.rsc):
-        first_instance = find_compatible_instance(ws, then_instance, first.rsc, current)
+        first_instance = find_compatible_instance(ws, then_instance, first.rsc, match_current_node)
         if first_instance is None:
-            if _unassign_if_mandatory(updater, then_instance, kind, current):
+            if _unassign_if_mandatory(updater, then_instance, ordering_flags, match_current_node):
                 changed |= 2
             continue
         first_action = _instance_action(first, first_instance, None, True)
         then_action = _instance_action(then, then_instance, node, False)
         if first_action is None or then_action is None:
             continue
-        if order(first_action, then_action, kind):
+        if order(first_action, then_action, ordering_flags):
             changed |= 3
         first_flags = action_flags(first_instance, first_action, None)
-        result = updater.apply(then_instance, first_action, then_action, node, first_flags, mask, kind)
+        result = updater.apply(then_instance, first_action, then_action, node, first_flags, mask, ordering_flags)
         if result & 2:
             changed |= 2
             updater.push(then_action)
@@ -313,25 +313,27 @@ def _instance_action(action: Action, instance: Resource, node: Node | None, is_f
     task = _original_task(action)
     rsc = instance
     if instance.parent is not None and instance.parent.kind is ResourceVariant.BUNDLE:
-        inner = resource_in_container(instance)
-        if inner is not None and (task != "stop" if is_first else task in ("promote", "demote")):
-            rsc, node = inner, None
+        inner_rsc = resource_in_container(instance)
+        if inner_rsc is not None and (task != "stop" if is_first else task in ("promote", "demote")):
+            rsc, node = inner_rsc, None
     if rsc.children and is_first:
-        done = DONE_TASK.get(task, task)
-        done_action = find_action(rsc, None, done, None)
-        if done_action is not None:
-            return done_action
+        completion_task = DONE_TASK.get(task, task)
+        completion_action = find_action(rsc, None, completion_task, None)
+        if completion_action is not None:
+            return completion_action
     return find_action(rsc, None, task, node)
 
 
-def _unassign_if_mandatory(updater: UpdatesRelations, instance: Resource, kind: int, current: bool) -> bool:
+def _unassign_if_mandatory(
+    updater: UpdatesRelations, instance: Resource, ordering_flags: int, match_current_node: bool
+) -> bool:
     """Unassign an instance that has no counterpart to wait for, if the ordering is mandatory. Return whether it was
     assigned.
     """
-    if current or not kind & (UNRUNNABLE_FIRST_BLOCKS | FIRST_IMPLIES_THEN):
+    if match_current_node or not ordering_flags & (UNRUNNABLE_FIRST_BLOCKS | FIRST_IMPLIES_THEN):
         return False
     ws = updater.ws
-    was_assigned = _assigned_anywhere(instance)
+    was_assigned = _is_assigned_anywhere(instance)
     if instance.kind is ResourceVariant.PRIMITIVE:
         if instance.assigned is None and not instance.provisional:
             return False
@@ -345,8 +347,8 @@ def _unassign_if_mandatory(updater: UpdatesRelations, instance: Resource, kind: 
     return was_assigned
 
 
-def _assigned_anywhere(rsc: Resource) -> bool:
-    return rsc.assigned is not None or any(_assigned_anywhere(child) for child in rsc.children)
+def _is_assigned_anywhere(rsc: Resource) -> bool:
+    return rsc.assigned is not None or any(_is_assigned_anywhere(child) for child in rsc.children)
 
 
 def _all_actions(rsc: Resource) -> list[Action]:

@@ -11,7 +11,7 @@ from ..facts.activity import holding_node
 from ..facts.failcounts import parse_score_integer, strip_instance
 from ..facts.fencing import can_fence, fence_action
 from ..facts.nodes import is_quorate_cib
-from ..placement.doubts import is_kept_by_doubt
+from ..placement.doubts import is_shutdown_blocked_by_doubt
 from ..working_set import Action, Node, Requires, Resource, ResourceVariant, Role, WorkingSet
 from ..working_set.actions import cluster_action, find_action, find_actions, op_key, order
 from ..working_set.terms import (
@@ -28,58 +28,60 @@ from .notifications import order_after_fencing
 
 def schedule_fencing_and_shutdowns(ws: WorkingSet) -> None:
     """Create the fencing and shutdown actions of all nodes. The DC goes down last."""
-    managed = any(_any_managed(ws, rsc) for rsc in ws.resources)
-    dc_down: Action | None = None
+    has_managed_resources = any(_has_managed_resource(ws, rsc) for rsc in ws.resources)
+    dc_down_action: Action | None = None
     fencings: list[Action] = []
     shutdowns: list[Action] = []
-    integrity_lost = False
+    is_integrity_lost = False
     for node in ws.ordered_nodes:
         if node.is_guest:
-            if node.remote_requires_reset and managed and can_fence(ws, node):
+            if node.remote_requires_reset and has_managed_resources and can_fence(ws, node):
                 _fence_guest(ws, node)
             continue
         fencing: Action | None = None
-        if managed and node.unclean and can_fence(ws, node):
+        if has_managed_resources and node.unclean and can_fence(ws, node):
             fencing = fence_action(ws, node, None, False, say("reasons.node-unclean"))
             _order_vs_fence(ws, fencing)
             if node.is_dc:
-                dc_down = fencing
+                dc_down_action = fencing
             else:
                 if not ws.concurrent_fencing and fencings:
                     order(fencings[-1], fencing, ORDERED)
                 fencings.append(fencing)
-        elif node.shutdown and not node.is_remote_or_guest and node.online and not is_kept_by_doubt(ws, node):
-            down = _shutdown_action(ws, node)
+        elif (
+            node.shutdown and not node.is_remote_or_guest and node.online and not is_shutdown_blocked_by_doubt(ws, node)
+        ):
+            shutdown = _shutdown_action(ws, node)
             if node.is_dc:
-                dc_down = down
+                dc_down_action = shutdown
             else:
-                shutdowns.append(down)
+                shutdowns.append(shutdown)
         if fencing is None and node.unclean:
-            integrity_lost = True
+            is_integrity_lost = True
             ws.warn("cannot-fence", say("warnings.cannot-fence", node=node.name), node.name)
-    if integrity_lost:
+    if is_integrity_lost:
         if not ws.fencing_enabled:
             ws.warn("no-integrity", say("warnings.no-integrity"))
         elif not ws.has_quorum:
             ws.warn("no-quorum-fencing", say("warnings.no-quorum-fencing"))
-    if dc_down is None:
+    if dc_down_action is None:
         return
-    if dc_down.task == "do_shutdown":
+    if dc_down_action.task == "do_shutdown":
         for action in shutdowns:
-            order(action, dc_down, ORDERED)
+            order(action, dc_down_action, ORDERED)
     if ws.concurrent_fencing:
         for action in fencings:
-            order(action, dc_down, ORDERED)
+            order(action, dc_down_action, ORDERED)
     elif fencings:
-        order(fencings[-1], dc_down, ORDERED)
+        order(fencings[-1], dc_down_action, ORDERED)
 
 
-def _any_managed(ws: WorkingSet, rsc: Resource) -> bool:
+def _has_managed_resource(ws: WorkingSet, rsc: Resource) -> bool:
     """Return whether anything in `rsc` is managed. A resource that is only left alone because its node is offline
     counts too.
     """
-    is_spared = rsc.blocked and holding_node(ws, rsc) is not None
-    return rsc.managed or is_spared or any(_any_managed(ws, child) for child in rsc.children)
+    is_on_offline_node = rsc.blocked and holding_node(ws, rsc) is not None
+    return rsc.managed or is_on_offline_node or any(_has_managed_resource(ws, child) for child in rsc.children)
 
 
 def _shutdown_action(ws: WorkingSet, node: Node) -> Action:
@@ -117,11 +119,13 @@ def _order_resource_vs_fence(ws: WorkingSet, rsc: Resource, fencing: Action) -> 
     assert target is not None
     for action in rsc.actions:
         # A migration counts as a start on another node.
-        needs = rsc.requires if action.task in ("migrate_to", "migrate_from") else action_requires(rsc, action.task)
-        if needs >= Requires.FENCING:
+        requirement = (
+            rsc.requires if action.task in ("migrate_to", "migrate_from") else action_requires(rsc, action.task)
+        )
+        if requirement >= Requires.FENCING:
             if not is_free_of_fencing(ws, rsc, action.task, action.node):
                 order(fencing, action, ORDERED)
-        elif needs is Requires.QUORUM and action.task == "start":
+        elif requirement is Requires.QUORUM and action.task == "start":
             if target.index in rsc.allowed and not _is_known(rsc, target):
                 order(fencing, action, ORDERED)
     _imply_stops_by_fencing(ws, rsc, fencing, target)
@@ -142,12 +146,12 @@ def _is_known(rsc: Resource, node: Node) -> bool:
 def _imply_stops_by_fencing(ws: WorkingSet, rsc: Resource, fencing: Action, target: Node) -> None:
     """Turn the resource's stops and demotions on the fencing target into pseudo-actions, which the fencing implies."""
     top = rsc.top
-    implicit = rsc.requires >= Requires.FENCING or target.is_guest
+    is_implied = rsc.requires >= Requires.FENCING or target.is_guest
     stops = find_actions(rsc, op_key(rsc.id, "stop"), target)
-    parent_stop = find_action(top, None, "stop", None) if stops and implicit else None
+    parent_stop = find_action(top, None, "stop", None) if stops and is_implied else None
     for action in stops:
         action.flags |= PSEUDO | RUNNABLE
-        if implicit:
+        if is_implied:
             if not rsc.is_bundled:  # In a bundle, the bundle's own stop determines the order.
                 order(fencing, action, GUEST_ALLOWED | ORDERED)
             order(fencing, parent_stop, GUEST_ALLOWED | ORDERED)
@@ -158,7 +162,7 @@ def _imply_stops_by_fencing(ws: WorkingSet, rsc: Resource, fencing: Action, targ
         assert node is not None
         if not node.online or node.unclean or rsc.failed:
             action.flags |= PSEUDO | RUNNABLE
-            if implicit and not rsc.is_bundled:
+            if is_implied and not rsc.is_bundled:
                 order(fencing, action, GUEST_ALLOWED | ORDERED)
 
 
@@ -205,8 +209,8 @@ def _fence_guest(ws: WorkingSet, node: Node) -> None:
     fencing.flags |= PSEUDO | RUNNABLE
     fencing.flags &= ~OPTIONAL
     if stop is not None and stop.flags & PSEUDO and stop.node is not None:
-        parent = fence_action(ws, stop.node, None, False, None)
-        order(parent, fencing, UNRUNNABLE_FIRST_BLOCKS | FIRST_IMPLIES_THEN)
+        host_fencing = fence_action(ws, stop.node, None, False, None)
+        order(host_fencing, fencing, UNRUNNABLE_FIRST_BLOCKS | FIRST_IMPLIES_THEN)
     elif stop is not None:
         order(stop, fencing, UNRUNNABLE_FIRST_BLOCKS | FIRST_IMPLIES_THEN)
     else:
@@ -245,14 +249,14 @@ def _may_run_on(ws: WorkingSet, rsc: Resource, node: Node) -> bool:
     A history name with an instance number may date from an earlier configuration, so the number only distinguishes
     unique instances.
     """
-    known = False
+    has_history = False
     for element, name, operations in ws.extra.get("history_elements", {}).get(node.name, ()):
         if not _matches_history_name(rsc, name):
             continue
         if may_run(element):
             return True
-        known |= bool(operations)
-    return not known
+        has_history |= bool(operations)
+    return not has_history
 
 
 def _matches_history_name(rsc: Resource, name: str) -> bool:

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from quorate.core.scheduler.facts.in_flight import UNDOES, OperationKey, PendingOperation, pending_operations
+from quorate.core.scheduler.facts.in_flight import UNDOING_TASKS, OperationKey, PendingOperation, pending_operations
 
 from ..constraints.new_actions import demote_action
 from ..working_set import Action, Node, Resource, ResourceVariant, Role, WorkingSet
@@ -28,9 +28,11 @@ if TYPE_CHECKING:
 def lasting_activations(ws: WorkingSet) -> frozenset[OperationKey]:
     """Return the in-flight starts and promotions that this transition leaves in place."""
     return frozenset(
-        begun.key
-        for begun in pending_operations(ws)
-        if begun.op.task in UNDOES and not begun.is_reverted and _stays_in_place(begun.rsc, begun.node, begun.op.task)
+        pending.key
+        for pending in pending_operations(ws)
+        if pending.op.task in UNDOING_TASKS
+        and not pending.is_reverted
+        and _stays_in_place(pending.rsc, pending.node, pending.op.task)
     )
 
 
@@ -39,27 +41,27 @@ def _stays_in_place(rsc: Resource, node: Node, task: str) -> bool:
         return False
     if rsc.assigned is not node or rsc.next_role < (Role.PROMOTED if task == "promote" else Role.STARTED):
         return False
-    undone = (find_actions(rsc, op_key(rsc.id, undoing), node) for undoing in UNDOES[task])
-    return all(action.flags & OPTIONAL for actions in undone for action in actions)
+    undoing_actions = (find_actions(rsc, op_key(rsc.id, undoing_task), node) for undoing_task in UNDOING_TASKS[task])
+    return all(action.flags & OPTIONAL for actions in undoing_actions for action in actions)
 
 
-def take_back_in_flight(ws: WorkingSet) -> None:
+def revert_in_flight(ws: WorkingSet) -> None:
     """After placement, reset each resource with a lasting start or promotion to its earlier role, and require in-flight
     demotions.
     """
-    places: frozenset[OperationKey] = ws.extra.get("lasting", frozenset())
-    for begun in pending_operations(ws):
-        rsc, node = begun.rsc, begun.node
-        if begun.key in places and rsc.running_on == [node] and rsc.assigned is node:
-            begun.is_reverted = True
+    lasting_keys: frozenset[OperationKey] = ws.extra.get("lasting", frozenset())
+    for pending in pending_operations(ws):
+        rsc, node = pending.rsc, pending.node
+        if pending.key in lasting_keys and rsc.running_on == [node] and rsc.assigned is node:
+            pending.is_reverted = True
             if not rsc.managed:
-                _mark_awaited(ws, rsc, begun.op.task)
-            if begun.op.task == "promote":
+                _mark_awaited(ws, rsc, pending.op.task)
+            if pending.op.task == "promote":
                 rsc.role = Role.UNPROMOTED
             else:
                 rsc.role, rsc.start_pending = Role.STOPPED, False
                 _remove_from_node(rsc, node)
-        elif begun.op.task == "demote" and rsc.managed and node in rsc.running_on:
+        elif pending.op.task == "demote" and rsc.managed and node in rsc.running_on:
             demote_action(ws, rsc, node, False)
 
 
@@ -70,11 +72,11 @@ def _mark_awaited(ws: WorkingSet, rsc: Resource, task: str) -> None:
     notified.
     """
     awaited: set[tuple[str, str]] = ws.extra.setdefault("awaited", set())
-    holder: Resource | None = rsc
-    while holder is not None:
-        awaited |= {(holder.id, name) for name in (task, DONE_TASK[task], "notify", "notified")}
-        awaited |= {(sibling.id, "notify") for sibling in holder.children}
-        holder = holder.parent
+    ancestor: Resource | None = rsc
+    while ancestor is not None:
+        awaited |= {(ancestor.id, name) for name in (task, DONE_TASK[task], "notify", "notified")}
+        awaited |= {(sibling.id, "notify") for sibling in ancestor.children}
+        ancestor = ancestor.parent
 
 
 def is_awaited(ws: WorkingSet, rsc: Resource, task: str) -> bool:
@@ -86,36 +88,37 @@ def _remove_from_node(rsc: Resource, node: Node) -> None:
     """Record that the resource is not running on the node, nor is any parent that has no other member there."""
     rsc.running_on.remove(node)
     node.running.remove(rsc)
-    holder = rsc.parent
+    ancestor = rsc.parent
     while (
-        holder is not None
-        and node in holder.running_on
-        and not any(node in child.running_on for child in holder.children)
+        ancestor is not None
+        and node in ancestor.running_on
+        and not any(node in child.running_on for child in ancestor.children)
     ):
-        holder.running_on.remove(node)
-        holder = holder.parent
+        ancestor.running_on.remove(node)
+        ancestor = ancestor.parent
 
 
-def is_ending(ws: WorkingSet, rsc: Resource, task: str) -> bool:
+def is_in_flight(ws: WorkingSet, rsc: Resource, task: str) -> bool:
     """Return whether `task` (stop or demote) is in flight on a node where the resource is active."""
     return any(
-        begun.rsc is rsc and begun.op.task == task and begun.node in rsc.running_on for begun in pending_operations(ws)
+        pending.rsc is rsc and pending.op.task == task and pending.node in rsc.running_on
+        for pending in pending_operations(ws)
     )
 
 
 def adopt_in_flight(ws: WorkingSet) -> None:
     """Record which actions of the transition are already in flight. This runs once the required actions are known."""
     adopted: dict[int, str] = ws.extra.setdefault("adopted", {})
-    for begun in pending_operations(ws):
-        action = _matching_action(begun)
+    for pending in pending_operations(ws):
+        action = _matching_action(pending)
         if action is not None:
-            adopted[action.id] = begun.op.xml.get("transition-key") or ""
-    for begun in pending_operations(ws):
-        if begun.op.task == "promote" and (clone := begun.rsc.enclosing_clone) is not None:
-            _promote_one_after_another(adopted, _actions(clone, "promote"))
+            adopted[action.id] = pending.op.xml.get("transition-key") or ""
+    for pending in pending_operations(ws):
+        if pending.op.task == "promote" and (clone := pending.rsc.enclosing_clone) is not None:
+            _order_after_adopted_promotions(adopted, _primitive_actions(clone, "promote"))
 
 
-def _promote_one_after_another(adopted: dict[int, str], promotions: list[Action]) -> None:
+def _order_after_adopted_promotions(adopted: dict[int, str], promotions: list[Action]) -> None:
     """Order new promotions after those in flight.
 
     An agent may choose the next instances during its own promotion, as Galera's does. Those look for a promoted
@@ -127,16 +130,20 @@ def _promote_one_after_another(adopted: dict[int, str], promotions: list[Action]
                 order(first, then, ORDERED)
 
 
-def _matching_action(begun: PendingOperation) -> Action | None:
+def _matching_action(pending: PendingOperation) -> Action | None:
     """Return the transition's action that corresponds to an in-flight operation, if there is one."""
-    rsc, task = begun.rsc, begun.op.task
-    if task in UNDOES and not begun.is_reverted:
+    rsc, task = pending.rsc, pending.op.task
+    if task in UNDOING_TASKS and not pending.is_reverted:
         return None  # If such an action exists, it is a new one that follows some other action.
-    for action in find_actions(rsc, op_key(rsc.id, task), begun.node):
+    for action in find_actions(rsc, op_key(rsc.id, task), pending.node):
         if action.flags & (OPTIONAL | PSEUDO) or not action.flags & RUNNABLE:
             continue
-        ends = ("migrate_source", "migrate_target")
-        if all(action.meta.get(end) == begun.op.xml.get(end) for end in ends if task.startswith("migrate_")):
+        migration_fields = ("migrate_source", "migrate_target")
+        if all(
+            action.meta.get(field) == pending.op.xml.get(field)
+            for field in migration_fields
+            if task.startswith("migrate_")
+        ):
             return action
     return None
 
@@ -148,14 +155,16 @@ def has_begun(ws: WorkingSet, clone: Resource, task: str) -> bool:
     adopted: dict[int, str] = ws.extra.get("adopted", {})
     if not adopted:
         return False
-    needed = [action for action in _actions(clone, task) if not action.flags & OPTIONAL and action.flags & RUNNABLE]
-    return bool(needed) and all(action.id in adopted for action in needed)
+    required_actions = [
+        action for action in _primitive_actions(clone, task) if not action.flags & OPTIONAL and action.flags & RUNNABLE
+    ]
+    return bool(required_actions) and all(action.id in adopted for action in required_actions)
 
 
-def _actions(rsc: Resource, task: str) -> list[Action]:
+def _primitive_actions(rsc: Resource, task: str) -> list[Action]:
     if rsc.kind is ResourceVariant.PRIMITIVE:
         return [action for action in rsc.actions if action.task == task]
-    return [action for child in rsc.children for action in _actions(child, task)]
+    return [action for child in rsc.children for action in _primitive_actions(child, task)]
 
 
 def mark_adopted(ws: WorkingSet, graph: Graph) -> Graph:

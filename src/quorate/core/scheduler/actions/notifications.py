@@ -84,13 +84,13 @@ def create_pseudo_operations(
     stopped: Action,
 ) -> None:
     """Create the notifiers for a clone's start and stop."""
-    info = clone.clone
-    assert info is not None
-    if info.start_notifier is None:
-        info.start_notifier = _create_notifier(ws, clone, "start", start, started)
-    if info.stop_notifier is None:
-        info.stop_notifier = _create_notifier(ws, clone, "stop", stop, stopped)
-        _order_notifiers(info.stop_notifier, info.start_notifier)
+    clone_info = clone.clone
+    assert clone_info is not None
+    if clone_info.start_notifier is None:
+        clone_info.start_notifier = _create_notifier(ws, clone, "start", start, started)
+    if clone_info.stop_notifier is None:
+        clone_info.stop_notifier = _create_notifier(ws, clone, "stop", stop, stopped)
+        _order_notifiers(clone_info.stop_notifier, clone_info.start_notifier)
 
 
 def create_promotion_operations(
@@ -102,16 +102,16 @@ def create_promotion_operations(
     demoted: Action,
 ) -> None:
     """Create the notifiers for a clone's promotion and demotion."""
-    info = clone.clone
-    assert info is not None
-    if info.promote_notifier is None:
-        info.promote_notifier = _create_notifier(ws, clone, "promote", promote, promoted)
-        for earlier in (info.start_notifier, info.stop_notifier):
-            _order_notifiers(earlier, info.promote_notifier)
-    if info.demote_notifier is None:
-        info.demote_notifier = _create_notifier(ws, clone, "demote", demote, demoted)
-        for later in (info.stop_notifier, info.start_notifier, info.promote_notifier):
-            _order_notifiers(info.demote_notifier, later)
+    clone_info = clone.clone
+    assert clone_info is not None
+    if clone_info.promote_notifier is None:
+        clone_info.promote_notifier = _create_notifier(ws, clone, "promote", promote, promoted)
+        for earlier in (clone_info.start_notifier, clone_info.stop_notifier):
+            _order_notifiers(earlier, clone_info.promote_notifier)
+    if clone_info.demote_notifier is None:
+        clone_info.demote_notifier = _create_notifier(ws, clone, "demote", demote, demoted)
+        for later in (clone_info.stop_notifier, clone_info.start_notifier, clone_info.promote_notifier):
+            _order_notifiers(clone_info.demote_notifier, later)
 
 
 def _order_notifiers(first: Notifier | None, then: Notifier | None) -> None:
@@ -121,10 +121,15 @@ def _order_notifiers(first: Notifier | None, then: Notifier | None) -> None:
 
 def create_notifications(ws: WorkingSet, clone: Resource) -> None:
     """Create the notify actions of a clone's instances. This runs last, when all other actions are known."""
-    info = clone.clone
-    if info is None or not clone.notify:
+    clone_info = clone.clone
+    if clone_info is None or not clone.notify:
         return
-    for notifier in (info.start_notifier, info.stop_notifier, info.promote_notifier, info.demote_notifier):
+    for notifier in (
+        clone_info.start_notifier,
+        clone_info.stop_notifier,
+        clone_info.promote_notifier,
+        clone_info.demote_notifier,
+    ):
         if notifier is not None:
             if in_flight.has_begun(ws, clone, notifier.task):
                 notifier.pre = None
@@ -133,7 +138,12 @@ def create_notifications(ws: WorkingSet, clone: Resource) -> None:
             _create_notify_actions(ws, clone, notifier)
 
 
-_STATE = {Role.STOPPED: "inactive", Role.STARTED: "active", Role.UNPROMOTED: "unpromoted", Role.PROMOTED: "promoted"}
+_STATE_BY_ROLE = {
+    Role.STOPPED: "inactive",
+    Role.STARTED: "active",
+    Role.UNPROMOTED: "unpromoted",
+    Role.PROMOTED: "promoted",
+}
 _TASKS = ("start", "stop", "promote", "demote")
 
 
@@ -147,7 +157,7 @@ def _collect_entries(ws: WorkingSet, rsc: Resource, include_actions: bool, notif
         return
     entries = notifier.entries
     node = rsc.running_on[0].name if rsc.running_on else ""
-    state = _STATE.get(rsc.role)
+    state = _STATE_BY_ROLE.get(rsc.role)
     if state is not None:
         entries.setdefault(state, []).append((rsc.id, node))
         if state in ("promoted", "unpromoted"):
@@ -169,13 +179,16 @@ def _instance_sort_key(entry: tuple[str, str]) -> tuple[str, int, str]:
 
 def _format_entries(entries: list[tuple[str, str]]) -> tuple[str, str]:
     """Return the resource names and the node names as two space-separated lists. An empty list is a single space."""
-    ordered = sorted(entries, key=_instance_sort_key)
-    return (" ".join(name for name, _ in ordered) or " ", " ".join(node for _, node in ordered if node) or " ")
+    sorted_entries = sorted(entries, key=_instance_sort_key)
+    return (
+        " ".join(name for name, _ in sorted_entries) or " ",
+        " ".join(node for _, node in sorted_entries if node) or " ",
+    )
 
 
 def _set_notify_keys(ws: WorkingSet, rsc: Resource, notifier: Notifier) -> None:
     keys, entries = notifier.keys, notifier.entries
-    required = bool(entries.get(notifier.task))
+    is_required = bool(entries.get(notifier.task))
     for task in _TASKS:
         keys[f"notify_{task}_resource"], keys[f"notify_{task}_uname"] = _format_entries(entries.get(task, []))
     keys["notify_active_resource"], keys["notify_active_uname"] = _format_entries(entries.get("active", []))
@@ -198,7 +211,7 @@ def _set_notify_keys(ws: WorkingSet, rsc: Resource, notifier: Notifier) -> None:
                 host = host_nodes[0].name if host_nodes else host
             hosts.append(host)
         keys["notify_all_hosts"] = " ".join(hosts)
-    if required:
+    if is_required:
         for pseudo in (notifier.pre, notifier.pre_done, notifier.post, notifier.post_done):
             if pseudo is not None:
                 pseudo.flags &= ~OPTIONAL
@@ -217,22 +230,26 @@ def _create_notify_actions(ws: WorkingSet, rsc: Resource, notifier: Notifier) ->
         return
     if rsc.role is not Role.STOPPED and task in ("stop", "demote"):
         stop = find_action(rsc, None, "stop", None)
-        for current in rsc.running_on:
-            if stop is not None and stop.flags & PSEUDO and (current.unclean or current.remote_requires_reset):
+        for current_node in rsc.running_on:
+            if (
+                stop is not None
+                and stop.flags & PSEUDO
+                and (current_node.unclean or current_node.remote_requires_reset)
+            ):
                 continue
-            _notify(ws, rsc, current, notifier.pre, notifier.pre_done, notifier)
+            _create_notify_action(ws, rsc, current_node, notifier.pre, notifier.pre_done, notifier)
             if task == "demote" or stop is None or stop.flags & OPTIONAL:
-                _notify_post(ws, rsc, current, notifier)
+                _create_post_notify_action(ws, rsc, current_node, notifier)
     if rsc.next_role is not Role.STOPPED and task in ("start", "promote"):
         start = find_action(rsc, None, "start", None)
         if rsc.assigned is None or start is not None and not start.flags & RUNNABLE:
             return  # The instance will not be running, so it cannot be notified.
         if task != "start" or start is None or start.flags & OPTIONAL:
-            _notify(ws, rsc, rsc.assigned, notifier.pre, notifier.pre_done, notifier)
-        _notify_post(ws, rsc, rsc.assigned, notifier)
+            _create_notify_action(ws, rsc, rsc.assigned, notifier.pre, notifier.pre_done, notifier)
+        _create_post_notify_action(ws, rsc, rsc.assigned, notifier)
 
 
-def _notify(
+def _create_notify_action(
     ws: WorkingSet,
     rsc: Resource,
     node: Node | None,
@@ -252,9 +269,9 @@ def _notify(
     return action
 
 
-def _notify_post(ws: WorkingSet, rsc: Resource, node: Node, notifier: Notifier) -> None:
+def _create_post_notify_action(ws: WorkingSet, rsc: Resource, node: Node, notifier: Notifier) -> None:
     """Create an instance's post notification, and order its recurring monitors after all post notifications."""
-    action = _notify(ws, rsc, node, notifier.post, notifier.post_done, notifier)
+    action = _create_notify_action(ws, rsc, node, notifier.post, notifier.post_done, notifier)
     if action is not None:
         action.synapse_priority = INFINITY
     if notifier.post_done is None:

@@ -10,7 +10,7 @@ from ..constraints.new_actions import delete_action, new_action
 from ..constraints.orders import add_ordering, order_tasks
 from ..facts.activity import is_sought
 from ..facts.failcounts import Count, fail_count
-from ..facts.history_entries import active_span, in_order
+from ..facts.history_entries import active_span, sorted_by_time
 from ..facts.operations import DigestMatch, compare_digests, find_config, needs_host_name
 from ..placement.colocations import node_available
 from ..placement.criteria import clear_fail_count
@@ -61,26 +61,26 @@ def _check_resource(
         if (rsc.top.kind is not ResourceVariant.CLONE or rsc.top.unique) and not is_sought(ws, rsc, node):
             schedule_cleanup(ws, rsc, node, False)
         return
-    active = node in rsc.running_on
-    if _check_agent_change(ws, rsc, node, agent, active):
+    is_active = node in rsc.running_on
+    if _check_agent_change(ws, rsc, node, agent, is_active):
         schedule_cleanup(ws, rsc, node, False)
-    if not active:
+    if not is_active:
         return
-    ordered = in_order(entries)
-    start, stop = active_span(op.xml for op in ordered)
-    expired = {id(op) for op in ws.extra.get("expired_recurring_ops", ())}
+    operations = sorted_by_time(entries)
+    start, stop = active_span(op.xml for op in operations)
+    expired_ids = {id(op) for op in ws.extra.get("expired_recurring_ops", ())}
     # Operations that an earlier entry shows as working, and that need not be repeated.
-    healthy: set[tuple[str, int]] = set()
-    for position, op in enumerate(ordered):
+    healthy_operations: set[tuple[str, int]] = set()
+    for position, op in enumerate(operations):
         if start < stop:
             break
         if position < start:
             continue
-        must_repeat = id(op) in expired and (op.task, op.interval_ms) not in healthy
+        must_repeat = id(op) in expired_ids and (op.task, op.interval_ms) not in healthy_operations
         if not must_repeat:
-            healthy.add((op.task, op.interval_ms))
+            healthy_operations.add((op.task, op.interval_ms))
         if op.interval_ms and (rsc.maintenance or node.maintenance):
-            _cancel(ws, rsc, node, op, "maintenance mode")
+            _schedule_cancel(ws, rsc, node, op, "maintenance mode")
         elif op.interval_ms or op.task in ("monitor", "start", "promote", "demote", "migrate_from"):
             if needs_host_name(ws, rsc):
                 ws.deferred_checks.append((rsc, node, op))
@@ -109,7 +109,7 @@ def _check_agent_change(
     rsc: Resource,
     node: Node,
     agent: tuple[str | None, ...],
-    active: bool,
+    is_active: bool,
 ) -> bool:
     """Return whether the resource's agent has changed, and if so restart the resource if it is active.
 
@@ -118,13 +118,13 @@ def _check_agent_change(
     if agent == (rsc.agent_class or None, rsc.agent_provider or None, rsc.agent_type or None):
         return False
     trigger_unfencing(ws, rsc, node, "Device definition changed")
-    if active:
+    if is_active:
         new_action(ws, rsc, op_key(rsc.id, "stop"), "stop", node, False)
         rsc.start_pending = True
     return True
 
 
-def _cancel(ws: WorkingSet, rsc: Resource, node: Node, op: Operation, reason: str) -> None:
+def _schedule_cancel(ws: WorkingSet, rsc: Resource, node: Node, op: Operation, reason: str) -> None:
     action = make_cancel(ws, rsc, op.task, op.interval_ms, node)
     action.meta["call-id"] = op.xml.get("call-id") or "0"
     if action.reason is None:
@@ -132,16 +132,16 @@ def _cancel(ws: WorkingSet, rsc: Resource, node: Node, op: Operation, reason: st
     add_ordering(ws, rsc, op_key(rsc.id, "stop"), None, rsc, None, action, ORDERED)
 
 
-def _check_operation_change(ws: WorkingSet, rsc: Resource, node: Node, op: Operation, expired: bool) -> bool:
+def _check_operation_change(ws: WorkingSet, rsc: Resource, node: Node, op: Operation, is_expired: bool) -> bool:
     """Return whether an operation's definition has changed, and if so schedule its cancellation, a repeat, a reload or
     a restart.
     """
     if op.interval_ms:
         if find_config(rsc, op.task, op.interval_ms) is None:
             if ws.cancel_removed_actions:
-                _cancel(ws, rsc, node, op, "orphan")
+                _schedule_cancel(ws, rsc, node, op, "orphan")
             return True
-    change = DigestMatch.RESTART if expired else compare_digests(ws, rsc, node, op.xml, op.task, op.interval_ms)
+    change = DigestMatch.RESTART if is_expired else compare_digests(ws, rsc, node, op.xml, op.task, op.interval_ms)
     if change in (DigestMatch.MATCH, DigestMatch.UNKNOWN):
         return False  # Without a digest, no change can be detected.
     if change is DigestMatch.RESTART:
@@ -152,7 +152,7 @@ def _check_operation_change(ws: WorkingSet, rsc: Resource, node: Node, op: Opera
         action = new_action(ws, rsc, op_key(rsc.id, op.task, op.interval_ms), op.task, node, True)
         action.flags |= RESCHEDULE
     elif op.xml.get("op-restart-digest") is not None:
-        _reload(ws, rsc, node)
+        _schedule_reload(ws, rsc, node)
     else:
         _force_restart(ws, rsc, node, op)
     return True
@@ -168,7 +168,7 @@ def _force_restart(ws: WorkingSet, rsc: Resource, node: Node, op: Operation) -> 
     trigger_unfencing(ws, rsc, node, "Device parameters changed")
 
 
-def _reload(ws: WorkingSet, rsc: Resource, node: Node) -> None:
+def _schedule_reload(ws: WorkingSet, rsc: Resource, node: Node) -> None:
     if not rsc.managed or rsc.failed:
         return
     if rsc.start_pending:

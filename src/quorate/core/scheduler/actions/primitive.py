@@ -30,7 +30,7 @@ from .parameter_changes import schedule_cleanup
 # One-letter names of the roles, to keep the table below readable.
 U, S, A, N, P = Role.UNKNOWN, Role.STOPPED, Role.STARTED, Role.UNPROMOTED, Role.PROMOTED
 # The next role on the way to a target role: NEXT_ROLE[current][target].
-NEXT = (
+NEXT_ROLE = (
     (U, S, S, S, S),
     (S, S, A, N, N),
     (S, S, A, N, P),
@@ -47,52 +47,52 @@ def _schedule_role_step(
         return
     if next_role is Role.STOPPED:
         if role is not Role.PROMOTED:
-            _stop(ws, rsc, optional)
+            _schedule_stop(ws, rsc, optional)
     elif role is Role.STOPPED:
-        _start(ws, rsc, node, optional)
+        _schedule_start(ws, rsc, node, optional)
     elif next_role is Role.PROMOTED:
-        _promote(ws, rsc, node, optional)
+        _schedule_promote(ws, rsc, node, optional)
     elif role is Role.PROMOTED:
-        _demote(ws, rsc, optional)
+        _schedule_demote(ws, rsc, optional)
     elif role is Role.UNPROMOTED and next_role is Role.STARTED:
-        _stop(ws, rsc, optional)
+        _schedule_stop(ws, rsc, optional)
 
 
 def create_primitive_actions(ws: WorkingSet, rsc: Resource) -> None:
     """Create the stop, start, promote, demote, migration and recurring actions of a primitive."""
     if rsc.next_role is Role.UNKNOWN:
         set_next_role(rsc, Role.STOPPED if rsc.assigned is None else Role.STARTED, "default")
-    current, active, clean = active_node(rsc)
+    current_node, active_count, clean_count = active_node(rsc)
     for node in rsc.dangling:
-        _abort_dangling(ws, rsc, node)
-    moving = migrates = need_stop = need_promote = False
+        _stop_dangling_migration(ws, rsc, node)
+    is_moving = can_migrate = need_stop = need_promote = False
     if (
-        current is not None
+        current_node is not None
         and rsc.assigned is not None
-        and current is not rsc.assigned
+        and current_node is not rsc.assigned
         and (rsc.next_role >= Role.STARTED)
     ):
-        moving = True
-        migrates = _can_migrate(ws, rsc, current)
+        is_moving = True
+        can_migrate = _can_migrate(ws, rsc, current_node)
         need_stop = True
     is_multiply_active = False
     if (
         rsc.partial_source is not None
         and rsc.partial_target is not None
-        and migrates
-        and active == 2
-        and current is rsc.partial_source
+        and can_migrate
+        and active_count == 2
+        and current_node is rsc.partial_source
         and rsc.assigned is rsc.partial_target
     ):
         pass
     elif rsc.partial_source is not None or rsc.partial_target is not None:
         rsc.partial_source = rsc.partial_target = None
         need_stop = True
-        migrates = False
+        can_migrate = False
     elif rsc.requires >= Requires.FENCING:
-        is_multiply_active = active > 1
+        is_multiply_active = active_count > 1
     else:
-        is_multiply_active = clean > 1
+        is_multiply_active = clean_count > 1
     if is_multiply_active:
         if rsc.multiple_active in (MultipleActive.STOP_START, MultipleActive.STOP_UNEXPECTED):
             need_stop = True
@@ -100,11 +100,11 @@ def create_primitive_actions(ws: WorkingSet, rsc: Resource) -> None:
             rsc.stop_unexpected = True
     else:
         rsc.stop_unexpected = False
-    need_stop |= in_flight.is_ending(ws, rsc, "stop")
+    need_stop |= in_flight.is_in_flight(ws, rsc, "stop")
     if rsc.start_pending:
         # On the assigned node: a start that is in flight elsewhere is not waited for.
         start_action(ws, rsc, rsc.assigned, True).flags |= ALWAYS_IN_GRAPH
-    if moving:
+    if is_moving:
         pass
     elif rsc.failed:
         if rsc.stop_on_failure:
@@ -113,37 +113,39 @@ def create_primitive_actions(ws: WorkingSet, rsc: Resource) -> None:
             need_promote = True
     elif rsc.blocked:
         need_stop = holding_node(ws, rsc) is None
-    elif rsc.role > Role.STARTED and current is not None and rsc.assigned is not None:
+    elif rsc.role > Role.STARTED and current_node is not None and rsc.assigned is not None:
         if not start_action(ws, rsc, rsc.assigned, True).optional:
             need_stop = True
-        need_promote = rsc.next_role is Role.PROMOTED and in_flight.is_ending(ws, rsc, "demote")
-    _restart(ws, rsc, current, need_stop, need_promote)
+        need_promote = rsc.next_role is Role.PROMOTED and in_flight.is_in_flight(ws, rsc, "demote")
+    _schedule_restart(ws, rsc, current_node, need_stop, need_promote)
     role = rsc.role
     while role is not rsc.next_role:
-        next_role = NEXT[role][rsc.next_role]
+        next_role = NEXT_ROLE[role][rsc.next_role]
         _schedule_role_step(ws, rsc, role, next_role, rsc.assigned, False)
         role = next_role
     recurring.create_recurring(ws, rsc)
-    if migrates:
-        assert current is not None
-        _create_migration(ws, rsc, current)
+    if can_migrate:
+        assert current_node is not None
+        _create_migration(ws, rsc, current_node)
 
 
-def _restart(ws: WorkingSet, rsc: Resource, current: Node | None, need_stop: bool, need_promote: bool) -> None:
+def _schedule_restart(
+    ws: WorkingSet, rsc: Resource, current_node: Node | None, need_stop: bool, need_promote: bool
+) -> None:
     """Schedule a stop and the way back to the current role. The actions are optional unless `need_stop` or
     `need_promote` is set.
     """
     role = rsc.role
     rsc.restarting = True
     while role is not Role.STOPPED:
-        next_role = NEXT[role][Role.STOPPED]
-        _schedule_role_step(ws, rsc, role, next_role, current, not need_stop)
+        next_role = NEXT_ROLE[role][Role.STOPPED]
+        _schedule_role_step(ws, rsc, role, next_role, current_node, not need_stop)
         role = next_role
     is_stuck = rsc.blocked and holding_node(ws, rsc) is None
     while rsc.role <= rsc.next_role and role is not rsc.role and not is_stuck:
-        next_role = NEXT[role][rsc.role]
-        required = need_stop or next_role is Role.PROMOTED and need_promote
-        _schedule_role_step(ws, rsc, role, next_role, rsc.assigned, not required)
+        next_role = NEXT_ROLE[role][rsc.role]
+        is_required = need_stop or next_role is Role.PROMOTED and need_promote
+        _schedule_role_step(ws, rsc, role, next_role, rsc.assigned, not is_required)
         role = next_role
     rsc.restarting = False
 
@@ -161,15 +163,15 @@ def _is_expected_node(rsc: Resource, node: Node | None) -> bool:
     )
 
 
-def _stop(ws: WorkingSet, rsc: Resource, optional: bool) -> None:
-    for current in list(rsc.running_on):
-        if _is_expected_node(rsc, current):
+def _schedule_stop(ws: WorkingSet, rsc: Resource, optional: bool) -> None:
+    for current_node in list(rsc.running_on):
+        if _is_expected_node(rsc, current_node):
             continue
         if rsc.partial_target is not None:
-            if current is rsc.partial_target and current is rsc.assigned:
+            if current_node is rsc.partial_target and current_node is rsc.assigned:
                 continue
             optional = False
-        stop = stop_action(ws, rsc, current, optional)
+        stop = stop_action(ws, rsc, current_node, optional)
         if rsc.assigned is None:
             stop.reason = "node availability"
         elif rsc.restarting and rsc.stop_unexpected:
@@ -177,13 +179,13 @@ def _stop(ws: WorkingSet, rsc: Resource, optional: bool) -> None:
         if not rsc.managed:
             stop.flags &= ~RUNNABLE
         if ws.remove_after_stop:
-            schedule_cleanup(ws, rsc, current, optional)
+            schedule_cleanup(ws, rsc, current_node, optional)
         if rsc.requires is Requires.UNFENCING:
-            unfence = fence_action(ws, current, "on", True, None)
+            unfence = fence_action(ws, current_node, "on", True, None)
             order(stop, unfence, THEN_IMPLIES_FIRST)
 
 
-def _start(ws: WorkingSet, rsc: Resource, node: Node | None, optional: bool) -> None:
+def _schedule_start(ws: WorkingSet, rsc: Resource, node: Node | None, optional: bool) -> None:
     start = start_action(ws, rsc, node, True)
     if node is not None:
         fencing.order_vs_unfence(ws, rsc, node, start, FIRST_IMPLIES_THEN)
@@ -203,7 +205,7 @@ def _skip_if_left_running(ws: WorkingSet, rsc: Resource, node: Node | None, acti
         action.flags |= PSEUDO | RUNNABLE
 
 
-def _promote(ws: WorkingSet, rsc: Resource, node: Node | None, optional: bool) -> None:
+def _schedule_promote(ws: WorkingSet, rsc: Resource, node: Node | None, optional: bool) -> None:
     if all(start.runnable for start in find_actions(rsc, op_key(rsc.id, "start"), node)):
         promote = promote_action(ws, rsc, node, optional)
         if _is_expected_node(rsc, node):
@@ -215,22 +217,22 @@ def _promote(ws: WorkingSet, rsc: Resource, node: Node | None, optional: bool) -
         promote.flags &= ~RUNNABLE
 
 
-def _demote(ws: WorkingSet, rsc: Resource, optional: bool) -> None:
-    for current in list(rsc.running_on):
-        if not _is_expected_node(rsc, current):
-            demote_action(ws, rsc, current, optional)
+def _schedule_demote(ws: WorkingSet, rsc: Resource, optional: bool) -> None:
+    for current_node in list(rsc.running_on):
+        if not _is_expected_node(rsc, current_node):
+            demote_action(ws, rsc, current_node, optional)
 
 
 # Live migration: migrate_to and migrate_from replace stop and start.
 
 
-def _can_migrate(ws: WorkingSet, rsc: Resource, current: Node) -> bool:
+def _can_migrate(ws: WorkingSet, rsc: Resource, current_node: Node) -> bool:
     if not rsc.migratable or not rsc.managed or rsc.failed or rsc.start_pending:
         return False
-    return not current.unclean and rsc.assigned is not None and not rsc.assigned.unclean
+    return not current_node.unclean and rsc.assigned is not None and not rsc.assigned.unclean
 
 
-def _abort_dangling(ws: WorkingSet, rsc: Resource, node: Node) -> None:
+def _stop_dangling_migration(ws: WorkingSet, rsc: Resource, node: Node) -> None:
     """Schedule the stop that a completed migration still needs on its source. That stop implies no start."""
     stop = stop_action(ws, rsc, node, False)
     stop.flags |= MIGRATION_ABORT
@@ -243,29 +245,29 @@ def _set_migration_meta(action: Action, source: Node, target: Node) -> None:
     action.meta["migrate_target"] = target.name
 
 
-def _create_migration(ws: WorkingSet, rsc: Resource, current: Node) -> None:
+def _create_migration(ws: WorkingSet, rsc: Resource, source: Node) -> None:
     target = rsc.assigned
     assert target is not None
     start = start_action(ws, rsc, target, True)
-    stop = stop_action(ws, rsc, current, True)
+    stop = stop_action(ws, rsc, source, True)
     migrate_to: Action | None = None
     if rsc.partial_target is None:
-        migrate_to = new_action(ws, rsc, op_key(rsc.id, "migrate_to"), "migrate_to", current, True)
+        migrate_to = new_action(ws, rsc, op_key(rsc.id, "migrate_to"), "migrate_to", source, True)
     migrate_from = new_action(ws, rsc, op_key(rsc.id, "migrate_from"), "migrate_from", target, True)
     start.flags |= MIGRATABLE | PSEUDO
     stop.flags |= MIGRATABLE
     migrate_from.flags |= MIGRATABLE
-    gated = ORDERED | UNMIGRATABLE_THEN_BLOCKS
+    migration_order_flags = ORDERED | UNMIGRATABLE_THEN_BLOCKS
     if migrate_to is not None:
         migrate_to.flags |= MIGRATABLE
         order_tasks(ws, rsc, "monitor", rsc, "migrate_to", ORDERED)
-        order_tasks(ws, rsc, "migrate_to", rsc, "migrate_from", gated)
+        order_tasks(ws, rsc, "migrate_to", rsc, "migrate_from", migration_order_flags)
     else:
         order_tasks(ws, rsc, "monitor", rsc, "migrate_from", ORDERED)
-    order_tasks(ws, rsc, "migrate_from", rsc, "stop", gated)
-    order_tasks(ws, rsc, "migrate_from", rsc, "start", gated | IF_FIRST_UNMIGRATABLE)
+    order_tasks(ws, rsc, "migrate_from", rsc, "stop", migration_order_flags)
+    order_tasks(ws, rsc, "migrate_from", rsc, "start", migration_order_flags | IF_FIRST_UNMIGRATABLE)
     if migrate_to is not None:
-        _set_migration_meta(migrate_to, current, target)
+        _set_migration_meta(migrate_to, source, target)
         if not rsc.is_remote_connection:
             migrate_to.meta["record-pending"] = "true"
-    _set_migration_meta(migrate_from, current, target)
+    _set_migration_meta(migrate_from, source, target)

@@ -24,7 +24,7 @@ from ..working_set.terms import (
     PSEUDO,
 )
 
-_UNDOES = {"start": "stop", "promote": "demote"}
+_UNDOING_TASK = {"start": "stop", "promote": "demote"}
 
 
 def order_probes(ws: WorkingSet) -> None:
@@ -81,14 +81,14 @@ def _all_dependents(
     """Yield the primitives that depend on `rsc`, directly or transitively, and the other members of their groups, each
     once.
     """
-    seen: set[int] = set()
+    visited_indexes: set[int] = set()
     visited_groups: set[tuple[int, bool]] = set()
-    work = [rsc]
-    while work:
-        holder: Resource | None = work.pop()
-        while holder is not None and holder.index not in seen:
-            seen.add(holder.index)
-            for dependent, is_anywhere in dependents.get(holder.index, ()):
+    stack = [rsc]
+    while stack:
+        ancestor: Resource | None = stack.pop()
+        while ancestor is not None and ancestor.index not in visited_indexes:
+            visited_indexes.add(ancestor.index)
+            for dependent, is_anywhere in dependents.get(ancestor.index, ()):
                 group = (
                     dependent.parent
                     if dependent.parent is not None and dependent.parent.kind is ResourceVariant.GROUP
@@ -100,8 +100,8 @@ def _all_dependents(
                 for primitive in primitives_below(group):
                     if primitive is not rsc:
                         yield primitive, is_anywhere
-                        work.append(primitive)
-            holder = holder.parent
+                        stack.append(primitive)
+            ancestor = ancestor.parent
 
 
 def _order_before_stops(ws: WorkingSet, probe_action: Action, stops: list[Action]) -> None:
@@ -111,8 +111,10 @@ def _order_before_stops(ws: WorkingSet, probe_action: Action, stops: list[Action
     them would deadlock. For a CIB from Pacemaker the ordering is kept, as Pacemaker does.
     """
     if is_quorate_cib(ws):
-        awaited = _actions_before_reconnect(probe_action)
-        stops = [action for stop in stops for action in (stop, *_demotions_before(stop)) if action.id not in awaited]
+        prerequisite_ids = _actions_before_reconnect(probe_action)
+        stops = [
+            action for stop in stops for action in (stop, *_demotions_before(stop)) if action.id not in prerequisite_ids
+        ]
     for stop in stops:
         order(probe_action, stop, ORDERED)
 
@@ -137,24 +139,24 @@ def _actions_before_reconnect(probe_action: Action) -> set[int]:
     is.
     """
     connection = probe_action.node.remote_resource if probe_action.node is not None else None
-    holders = [
-        holder
-        for holder in (connection, connection.container if connection is not None else None)
-        if holder is not None
+    link_resources = [
+        link_resource
+        for link_resource in (connection, connection.container if connection is not None else None)
+        if link_resource is not None
     ]
-    work = [
+    stack = [
         stop
-        for holder in holders
-        for stop in find_actions(holder, op_key(holder.id, "stop"))
+        for link_resource in link_resources
+        for stop in find_actions(link_resource, op_key(link_resource.id, "stop"))
         if not stop.flags & OPTIONAL
     ]
-    seen: set[int] = set()
-    while work:
-        action = work.pop()
-        if action.id not in seen:
-            seen.add(action.id)
-            work += [relation.action for relation in action.before]
-    return seen
+    visited_ids: set[int] = set()
+    while stack:
+        action = stack.pop()
+        if action.id not in visited_ids:
+            visited_ids.add(action.id)
+            stack += [relation.action for relation in action.before]
+    return visited_ids
 
 
 def _name_in_histories(rsc: Resource) -> str:
@@ -183,9 +185,9 @@ def _order_probes_like_stops(ws: WorkingSet) -> None:
         if not probes:
             continue
         if ordering.then is not None:
-            thens = [ordering.then]
+            then_actions = [ordering.then]
         elif ordering.then_rsc is not None and ordering.then_key is not None:
-            thens = find_actions(ordering.then_rsc, ordering.then_key)
+            then_actions = find_actions(ordering.then_rsc, ordering.then_key)
         else:
             continue
         flags = ORDERED
@@ -198,7 +200,7 @@ def _order_probes_like_stops(ws: WorkingSet) -> None:
         if ordering.flags & IF_FIRST_UNMIGRATABLE:
             flags |= IF_FIRST_UNMIGRATABLE
         for probe_action in probes:
-            for then in thens:
+            for then in then_actions:
                 if _can_precede(probe_action, then):
                     order(probe_action, then, flags)
 
@@ -222,15 +224,17 @@ def _order_probes_before_restarts(ws: WorkingSet, rsc: Resource) -> None:
     if rsc.kind is not ResourceVariant.PRIMITIVE:
         return
     # A cache, because the probes on all nodes lead to the same stops.
-    reached: dict[tuple[int, ...], list[Action]] = {}
+    stops_by_starts: dict[tuple[int, ...], list[Action]] = {}
     promotions = _promotions(ws, rsc)
     for probe_action in find_actions(rsc, op_key(rsc.id, "monitor")):
         starts = [relation.action for relation in probe_action.after] + promotions
         key = tuple([start.id for start in starts])
-        stops = reached.get(key)
+        stops = stops_by_starts.get(key)
         if stops is None:
-            seen: set[int] = set()
-            stops = reached[key] = [stop for start in starts for stop in _implied_stops(ws, rsc, start, seen)]
+            visited_ids: set[int] = set()
+            stops = stops_by_starts[key] = [
+                stop for start in starts for stop in _implied_stops(ws, rsc, start, visited_ids)
+            ]
         _order_before_stops(ws, probe_action, stops)
 
 
@@ -243,46 +247,50 @@ def _promotions(ws: WorkingSet, rsc: Resource) -> list[Action]:
     if not rsc.top.promotable or not is_quorate_cib(ws):
         return []
     promotions: list[Action] = []
-    holder: Resource | None = rsc
-    while holder is not None:
-        promotions += find_actions(holder, op_key(holder.id, "promote"))
-        holder = holder.parent
+    ancestor: Resource | None = rsc
+    while ancestor is not None:
+        promotions += find_actions(ancestor, op_key(ancestor.id, "promote"))
+        ancestor = ancestor.parent
     return promotions
 
 
-def _implied_stops(ws: WorkingSet, probed: Resource, start: Action, seen: set[int]) -> list[Action]:
+def _implied_stops(ws: WorkingSet, probed_rsc: Resource, start: Action, visited_ids: set[int]) -> list[Action]:
     """Return the stops and demotions that a required `start` would imply. They must wait for the probe."""
     stops: list[Action] = []
-    work = [start]
-    while work:
-        after = work.pop()
-        if after.id in seen:
+    stack = [start]
+    while stack:
+        action = stack.pop()
+        if action.id in visited_ids:
             continue
-        seen.add(after.id)
-        rsc = after.rsc
+        visited_ids.add(action.id)
+        rsc = action.rsc
         interleave = False
-        compatible: Resource | None = None
+        compatible_instance: Resource | None = None
         if rsc is not None:
-            undone = _UNDOES.get(after.task)
-            if undone is not None and rsc.kind is ResourceVariant.PRIMITIVE and rsc is not probed:
-                stops += [stop for stop in find_actions(rsc, op_key(rsc.id, undone)) if not stop.flags & PSEUDO]
+            undoing_task = _UNDOING_TASK.get(action.task)
+            if undoing_task is not None and rsc.kind is ResourceVariant.PRIMITIVE and rsc is not probed_rsc:
+                stops += [stop for stop in find_actions(rsc, op_key(rsc.id, undoing_task)) if not stop.flags & PSEUDO]
             if rsc.kind is ResourceVariant.CLONE:
                 interleave = is_interleaved(rsc)
                 if interleave:
-                    compatible = find_compatible_instance(ws, probed, rsc, False)
-        for relation in list(after.after):
+                    compatible_instance = find_compatible_instance(ws, probed_rsc, rsc, False)
+        for relation in list(action.after):
             if not relation.flags & FIRST_IMPLIES_THEN:
-                other = relation.action.rsc
+                next_rsc = relation.action.rsc
                 if (
                     rsc is None
                     or rsc.kind is ResourceVariant.PRIMITIVE
-                    or probed.parent is rsc
-                    or other is None
-                    or other.kind > ResourceVariant.GROUP
-                    or other.parent is not rsc
+                    or probed_rsc.parent is rsc
+                    or next_rsc is None
+                    or next_rsc.kind > ResourceVariant.GROUP
+                    or next_rsc.parent is not rsc
                 ):
                     continue
-                if rsc.kind > ResourceVariant.GROUP and interleave and (compatible is None or compatible is not other):
+                if (
+                    rsc.kind > ResourceVariant.GROUP
+                    and interleave
+                    and (compatible_instance is None or compatible_instance is not next_rsc)
+                ):
                     continue
-            work.append(relation.action)
+            stack.append(relation.action)
     return stops

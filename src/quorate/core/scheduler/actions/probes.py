@@ -28,8 +28,8 @@ def schedule_probes(ws: WorkingSet) -> None:
             continue
         if node.unclean or not node.discovery_enabled:
             continue
-        complete = node.attributes.get("probe_complete")
-        if complete is not None and not is_true(complete):
+        probe_complete = node.attributes.get("probe_complete")
+        if probe_complete is not None and not is_true(probe_complete):
             action = cluster_action(ws, f"probe_complete-{node.id}", "probe_complete", node, False)
             action.meta["op_no_wait"] = "true"
             continue
@@ -127,8 +127,8 @@ def _check_guest_probe(ws: WorkingSet, rsc: Resource, node: Node) -> bool:
         if top.promotable and is_guest_being_probed(ws, node):  # The resource may be promoted there.
             order_tasks(ws, guest, "monitor", top, "promote", ORDERED)
         return False
-    moving = guest.role > Role.STOPPED and guest.assigned is not None and guest.assigned not in guest.running_on
-    if node.remote_requires_reset or node.unclean or guest.failed or guest.next_role is Role.STOPPED or moving:
+    is_moving = guest.role > Role.STOPPED and guest.assigned is not None and guest.assigned not in guest.running_on
+    if node.remote_requires_reset or node.unclean or guest.failed or guest.next_role is Role.STOPPED or is_moving:
         order_tasks(ws, guest, "stop", top, "start", ORDERED)
         return False
     return True
@@ -148,11 +148,11 @@ def probe_primitive(ws: WorkingSet, rsc: Resource, node: Node) -> bool:
     top = rsc.top if rsc.top.kind is ResourceVariant.CLONE else rsc
     flags = ORDERED
     if not action.runnable:
-        if not _any_running(top):
+        if not _is_any_running(top):
             flags |= UNRUNNABLE_FIRST_BLOCKS
         elif top.kind is ResourceVariant.CLONE:  # No further instance may start while that node may run one.
             for instance in top.children:
-                if not _any_running(instance):
+                if not _is_any_running(instance):
                     add_ordering(
                         ws,
                         rsc,
@@ -166,39 +166,39 @@ def probe_primitive(ws: WorkingSet, rsc: Resource, node: Node) -> bool:
     add_ordering(ws, rsc, None, action, top, op_key(top.id, "start"), None, flags)
     # If nothing needs starting, no start orders the promotion after the probe.
     if top.promotable and is_quorate_cib(ws):
-        blocks = ORDERED if action.runnable else ORDERED | UNRUNNABLE_FIRST_BLOCKS
-        add_ordering(ws, rsc, None, action, top, op_key(top.id, "promote"), None, blocks)
+        promote_flags = ORDERED if action.runnable else ORDERED | UNRUNNABLE_FIRST_BLOCKS
+        add_ordering(ws, rsc, None, action, top, op_key(top.id, "promote"), None, promote_flags)
     # A parameter change has created the reload by now, if there is one.
     if "reload-agent" in top.actions_by_task:
         add_ordering(ws, rsc, None, action, top, op_key(top.id, "reload-agent"), None, ORDERED)
     return True
 
 
-def _any_running(rsc: Resource) -> bool:
-    return bool(rsc.running_on) or any(_any_running(child) for child in rsc.children)
+def _is_any_running(rsc: Resource) -> bool:
+    return bool(rsc.running_on) or any(_is_any_running(child) for child in rsc.children)
 
 
 def probe_bundle(ws: WorkingSet, bundle: Resource, node: Node) -> bool:
-    info = bundle.bundle
-    assert info is not None
+    bundle_info = bundle.bundle
+    assert bundle_info is not None
     any_scheduled = False
-    for replica in info.replicas:
+    for replica in bundle_info.replicas:
         if replica.ip is not None and probe(ws, replica.ip, node):
             any_scheduled = True
         if replica.child is not None and node is replica.node and probe(ws, replica.child, node):
             any_scheduled = True
         if probe(ws, replica.container, node):
             any_scheduled = True
-            if info.replicas_per_host == 1:
-                for other in info.replicas:
-                    if other is not replica:
+            if bundle_info.replicas_per_host == 1:
+                for other_replica in bundle_info.replicas:
+                    if other_replica is not replica:
                         add_ordering(
                             ws,
                             replica.container,
                             op_key(replica.container.id, "monitor"),
                             None,
-                            other.container,
-                            op_key(other.container.id, "start"),
+                            other_replica.container,
+                            op_key(other_replica.container.id, "start"),
                             None,
                             ORDERED | IF_ON_SAME_NODE,
                         )
@@ -206,7 +206,7 @@ def probe_bundle(ws: WorkingSet, bundle: Resource, node: Node) -> bool:
             any_scheduled = True
             remote_probe = find_action(replica.remote, op_key(replica.remote.id, "monitor"), None, node)
             if (
-                remote_probe is not None and not info.has_our_daemon
+                remote_probe is not None and not bundle_info.has_quorate_daemon
             ):  # With quorate's daemon the probe makes no connection, and stops may have to wait for it.
                 add_ordering(
                     ws,

@@ -28,7 +28,7 @@ _NOT_RECURRING = (
 )
 
 
-class _Recurring:
+class _RecurringOperation:
     """A valid, enabled recurring operation from a resource's configuration."""
 
     __slots__ = ("key", "name", "interval_ms", "role")
@@ -38,9 +38,9 @@ class _Recurring:
         self.key = op_key(rsc.id, name, interval_ms)
 
 
-def _recurring_operations(ws: WorkingSet, rsc: Resource) -> list[_Recurring]:
+def _recurring_operations(ws: WorkingSet, rsc: Resource) -> list[_RecurringOperation]:
     """Return the resource's enabled recurring operations. Warn about invalid ones and skip them."""
-    operations: list[_Recurring] = []
+    operations: list[_RecurringOperation] = []
     signatures = [(op.name, op.interval_ms) for op in rsc.configured]
     for op in rsc.configured:
         interval, name = op.interval_ms, op.name
@@ -64,7 +64,7 @@ def _recurring_operations(ws: WorkingSet, rsc: Resource) -> list[_Recurring]:
                 "role", say("warnings.operation-role", name=str(op.xml.get("id")), role=str(op.xml.get("role"))), rsc.id
             )
             continue
-        operations.append(_Recurring(rsc, name, interval, op.role))
+        operations.append(_RecurringOperation(rsc, name, interval, op.role))
     return operations
 
 
@@ -98,16 +98,20 @@ def make_cancel(ws: WorkingSet, rsc: Resource, task: str, interval_ms: int, node
     return action
 
 
-def _schedule_active_monitor(ws: WorkingSet, rsc: Resource, start: Action, node: Node | None, op: _Recurring) -> None:
+def _schedule_active_monitor(
+    ws: WorkingSet, rsc: Resource, start: Action, node: Node | None, op: _RecurringOperation
+) -> None:
     """Schedule a recurring operation on the assigned node, or cancel it if it is for another role."""
     assert node is not None
-    existing = _actions_on_node(rsc, op.key, node)
-    optional = bool(existing) and not any(action.flags & RESCHEDULE for action in existing) and start.optional
+    existing_actions = _actions_on_node(rsc, op.key, node)
+    optional = (
+        bool(existing_actions) and not any(action.flags & RESCHEDULE for action in existing_actions) and start.optional
+    )
     if op.role is Role.UNKNOWN:
-        mismatch = rsc.next_role is Role.PROMOTED
+        is_other_role = rsc.next_role is Role.PROMOTED
     else:
-        mismatch = op.role is not rsc.next_role
-    if mismatch:
+        is_other_role = op.role is not rsc.next_role
+    if is_other_role:
         if optional:  # Otherwise a restart cancels it anyway.
             _cancel_running(ws, rsc, node, op)
         return
@@ -121,14 +125,14 @@ def _schedule_active_monitor(ws: WorkingSet, rsc: Resource, start: Action, node:
         add_ordering(ws, rsc, op_key(rsc.id, "start"), None, None, None, action, flags)
         if "reload-agent" in rsc.actions_by_task:
             add_ordering(ws, rsc, op_key(rsc.id, "reload-agent"), None, None, None, action, flags)
-        later = ORDERED | UNRUNNABLE_FIRST_BLOCKS
+        role_change_flags = ORDERED | UNRUNNABLE_FIRST_BLOCKS
         if rsc.next_role is Role.PROMOTED:
-            add_ordering(ws, rsc, op_key(rsc.id, "promote"), None, rsc, None, action, later)
+            add_ordering(ws, rsc, op_key(rsc.id, "promote"), None, rsc, None, action, role_change_flags)
         elif rsc.role is Role.PROMOTED:
-            add_ordering(ws, rsc, op_key(rsc.id, "demote"), None, rsc, None, action, later)
+            add_ordering(ws, rsc, op_key(rsc.id, "demote"), None, rsc, None, action, role_change_flags)
 
 
-def _cancel_running(ws: WorkingSet, rsc: Resource, node: Node, op: _Recurring) -> None:
+def _cancel_running(ws: WorkingSet, rsc: Resource, node: Node, op: _RecurringOperation) -> None:
     """Cancel the monitor of a role that the resource leaves, before the role changes."""
     action = make_cancel(ws, rsc, op.name, op.interval_ms, node)
     next_task = None
@@ -140,21 +144,23 @@ def _cancel_running(ws: WorkingSet, rsc: Resource, node: Node, op: _Recurring) -
         add_ordering(ws, rsc, None, action, rsc, op_key(rsc.id, next_task), None, UNRUNNABLE_FIRST_BLOCKS)
 
 
-def _schedule_stopped_monitors(ws: WorkingSet, rsc: Resource, node: Node | None, op: _Recurring) -> None:
+def _schedule_stopped_monitors(ws: WorkingSet, rsc: Resource, node: Node | None, op: _RecurringOperation) -> None:
     """Schedule a monitor with role=Stopped on every node but the assigned one, where it is cancelled."""
     if not rsc.unique:
         return
-    for other in ws.ordered_nodes:
-        existing = _actions_on_node(rsc, op.key, other)
-        if other is not node:
-            _schedule_stopped_monitor(ws, rsc, other, op, bool(existing))
-        elif existing:
-            cancel = make_cancel(ws, rsc, op.name, op.interval_ms, other)
+    for candidate in ws.ordered_nodes:
+        existing_actions = _actions_on_node(rsc, op.key, candidate)
+        if candidate is not node:
+            _schedule_stopped_monitor(ws, rsc, candidate, op, bool(existing_actions))
+        elif existing_actions:
+            cancel = make_cancel(ws, rsc, op.name, op.interval_ms, candidate)
             if rsc.next_role in (Role.STARTED, Role.UNPROMOTED):
                 add_ordering(ws, rsc, None, cancel, rsc, op_key(rsc.id, "start"), None, UNRUNNABLE_FIRST_BLOCKS)
 
 
-def _schedule_stopped_monitor(ws: WorkingSet, rsc: Resource, node: Node, op: _Recurring, is_running: bool) -> None:
+def _schedule_stopped_monitor(
+    ws: WorkingSet, rsc: Resource, node: Node, op: _RecurringOperation, is_running: bool
+) -> None:
     action = new_action(ws, rsc, op.key, op.name, node, is_running)
     action.meta["op_target_rc"] = "7"  # OCF_NOT_RUNNING
     if rsc.managed:

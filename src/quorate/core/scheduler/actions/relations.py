@@ -46,11 +46,11 @@ def _expand_ordering(ws: WorkingSet, ordering: Ordering) -> None:
             order(ordering.first, ordering.then, ordering.flags)
         return
     if ordering.first is not None:
-        firsts = [ordering.first]
+        first_actions = [ordering.first]
     else:
         assert ordering.first_key is not None
-        firsts = _actions_by_task(first_rsc, ordering.first_key)
-    if not firsts:
+        first_actions = _actions_by_task(first_rsc, ordering.first_key)
+    if not first_actions:
         if first_rsc is ordering.then_rsc:
             return
         assert ordering.first_key is not None
@@ -58,8 +58,8 @@ def _expand_ordering(ws: WorkingSet, ordering: Ordering) -> None:
         role = current_role(first_rsc)
         if role is Role.STOPPED and task == "stop" or role is Role.UNPROMOTED and task == "demote":
             return
-        firsts = [new_action(ws, first_rsc, op_key(first_rsc.id, task, interval), task, None, True)]
-    for first in firsts:
+        first_actions = [new_action(ws, first_rsc, op_key(first_rsc.id, task, interval), task, None, True)]
+    for first in first_actions:
         then_rsc = ordering.then_rsc
         if then_rsc is None and ordering.then is not None:
             then_rsc = ordering.then.rsc
@@ -73,13 +73,13 @@ def _order_then_actions(ws: WorkingSet, first: Action | None, rsc: Resource, ord
     """Order the `then` actions of an ordering after `first`. Without a `first` action they become unrunnable."""
     flags = ordering.flags
     if ordering.then is not None:
-        thens = [ordering.then]
+        then_actions = [ordering.then]
     else:
         assert ordering.then_key is not None
-        thens = _actions_by_task(rsc, ordering.then_key)
+        then_actions = _actions_by_task(rsc, ordering.then_key)
     if first is not None and first.rsc is rsc and first.flags & MIGRATION_ABORT:
         flags &= ~FIRST_IMPLIES_THEN
-    for then in thens:
+    for then in then_actions:
         if first is not None:
             order(first, then, flags)
         else:

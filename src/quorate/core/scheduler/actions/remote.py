@@ -24,7 +24,7 @@ from ..working_set.terms import (
     UNRUNNABLE_FIRST_BLOCKS,
 )
 
-_LIKE_STOP = ("stop", "migrate_to", "migrate_from")
+_STOP_LIKE_TASKS = ("stop", "migrate_to", "migrate_from")
 
 
 class RemoteState(enum.Enum):
@@ -63,9 +63,9 @@ def connection_state(node: Node) -> RemoteState:
     return RemoteState.ALIVE
 
 
-def _order_start_then_action(ws: WorkingSet, first: Resource, then: Action, extra: int) -> None:
+def _order_start_then_action(ws: WorkingSet, first: Resource, then: Action, extra_flags: int) -> None:
     # An unmanaged connection that is up has no start to wait for, even if this partition may start nothing.
-    stays = not first.managed and first.assigned in first.running_on and is_quorate_cib(ws)
+    stays_up = not first.managed and first.assigned in first.running_on and is_quorate_cib(ws)
     add_ordering(
         ws,
         first,
@@ -74,12 +74,12 @@ def _order_start_then_action(ws: WorkingSet, first: Resource, then: Action, extr
         then.rsc,
         None,
         then,
-        extra | (ORDERED if stays else UNRUNNABLE_FIRST_BLOCKS),
+        extra_flags | (ORDERED if stays_up else UNRUNNABLE_FIRST_BLOCKS),
     )
 
 
-def _order_action_then_stop(ws: WorkingSet, first: Action, then: Resource, extra: int) -> None:
-    add_ordering(ws, first.rsc, None, first, then, op_key(then.id, "stop"), None, ORDERED | extra)
+def _order_action_then_stop(ws: WorkingSet, first: Action, then: Resource, extra_flags: int) -> None:
+    add_ordering(ws, first.rsc, None, first, then, op_key(then.id, "stop"), None, ORDERED | extra_flags)
 
 
 def order_connection_actions(ws: WorkingSet) -> None:
@@ -96,69 +96,69 @@ def order_connection_actions(ws: WorkingSet) -> None:
         node = action.node
         if node is None or not node.is_remote_or_guest or action.flags & PSEUDO or node.remote_resource is None:
             continue
-        remote = node.remote_resource
+        connection = node.remote_resource
         if action.task == "start":
-            for other in rsc.actions:
-                if other.node is not node and other.task == "stop":
-                    add_ordering(ws, remote, op_key(remote.id, "start"), None, rsc, None, other, ORDERED)
-        if remote.container is not None:
-            _order_guest_action(ws, action, node, remote, remote.container)
+            for other_action in rsc.actions:
+                if other_action.node is not node and other_action.task == "stop":
+                    add_ordering(ws, connection, op_key(connection.id, "start"), None, rsc, None, other_action, ORDERED)
+        if connection.container is not None:
+            _order_guest_action(ws, action, node, connection, connection.container)
         else:
-            _order_remote_action(ws, action, node, remote)
+            _order_remote_action(ws, action, node, connection)
 
 
 def _is_recurring(action: Action) -> bool:
     return action.meta.get("interval", "0") not in ("", "0")
 
 
-def _order_guest_action(ws: WorkingSet, action: Action, node: Node, remote: Resource, container: Resource) -> None:
+def _order_guest_action(ws: WorkingSet, action: Action, node: Node, connection: Resource, container: Resource) -> None:
     if container.failed:
         fence_node(ws, node, say("reasons.container-failed"))
     if action.task in ("start", "promote"):
         _order_start_then_action(ws, container, action, FIRST_IMPLIES_THEN)
-        _order_start_then_action(ws, remote, action, 0)
-    elif action.task in _LIKE_STOP or action.task == "demote":
+        _order_start_then_action(ws, connection, action, 0)
+    elif action.task in _STOP_LIKE_TASKS or action.task == "demote":
         if not container.failed:
-            _order_action_then_stop(ws, action, remote, 0)
+            _order_action_then_stop(ws, action, connection, 0)
     elif _is_recurring(action):
         if action.task != "cancel":
-            _order_start_then_action(ws, remote, action, FIRST_IMPLIES_THEN)
+            _order_start_then_action(ws, connection, action, FIRST_IMPLIES_THEN)
     else:
-        _order_start_then_action(ws, remote, action, 0)
+        _order_start_then_action(ws, connection, action, 0)
 
 
-def _order_remote_action(ws: WorkingSet, action: Action, node: Node, remote: Resource) -> None:
+def _order_remote_action(ws: WorkingSet, action: Action, node: Node, connection: Resource) -> None:
     state = connection_state(node)
     task = action.task
     if task in ("start", "promote"):
-        _order_start_then_action(ws, remote, action, FIRST_IMPLIES_THEN if state is RemoteState.FAILED else 0)
-    elif task in _LIKE_STOP:
+        _order_start_then_action(ws, connection, action, FIRST_IMPLIES_THEN if state is RemoteState.FAILED else 0)
+    elif task in _STOP_LIKE_TASKS:
         if state is RemoteState.ALIVE:
-            _order_action_then_stop(ws, action, remote, THEN_IMPLIES_FIRST)
+            _order_action_then_stop(ws, action, connection, THEN_IMPLIES_FIRST)
         elif state is RemoteState.FAILED:
             fence_node(ws, node, say("reasons.remote-active"))
-        elif remote.next_role is Role.STOPPED:
-            _order_action_then_stop(ws, action, remote, THEN_IMPLIES_FIRST)
+        elif connection.next_role is Role.STOPPED:
+            _order_action_then_stop(ws, action, connection, THEN_IMPLIES_FIRST)
         else:
-            _order_start_then_action(ws, remote, action, 0)
+            _order_start_then_action(ws, connection, action, 0)
     elif task == "demote":
         if state in (RemoteState.RESTING, RemoteState.UNKNOWN):
-            _order_start_then_action(ws, remote, action, 0)
+            _order_start_then_action(ws, connection, action, 0)
     elif _is_recurring(action):
-        start = find_action(remote, op_key(remote.id, "start"), None, None)
-        migrating = start is not None and start.flags & (PSEUDO | MIGRATABLE) == PSEUDO | MIGRATABLE
-        _order_start_then_action(ws, remote, action, 0 if migrating else FIRST_IMPLIES_THEN)
+        start = find_action(connection, op_key(connection.id, "start"), None, None)
+        is_migrating = start is not None and start.flags & (PSEUDO | MIGRATABLE) == PSEUDO | MIGRATABLE
+        _order_start_then_action(ws, connection, action, 0 if is_migrating else FIRST_IMPLIES_THEN)
     else:
         if task == "monitor" and state is RemoteState.FAILED:
             fence_node(ws, node, say("reasons.remote-unknown"))
-        if state is RemoteState.STOPPED and current_node(remote) is not None:
-            _order_action_then_stop(ws, action, remote, UNRUNNABLE_FIRST_BLOCKS)
+        if state is RemoteState.STOPPED and current_node(connection) is not None:
+            _order_action_then_stop(ws, action, connection, UNRUNNABLE_FIRST_BLOCKS)
         else:
-            _order_start_then_action(ws, remote, action, 0)
+            _order_start_then_action(ws, connection, action, 0)
 
 
 # The tasks that are routed through the connection's old node when the connection moves.
-_BEFORE_MOVE = ("stop", "demote", "migrate_to", "migrate_from", "cancel")
+_TASKS_BEFORE_MOVE = ("stop", "demote", "migrate_to", "migrate_from", "cancel")
 
 
 def router_node(ws: WorkingSet, action: Action) -> Node | None:
@@ -179,7 +179,7 @@ def router_node(ws: WorkingSet, action: Action) -> Node | None:
     is_arriving = (
         rsc.container is None and rsc.partial_target is not None
     )  # A partially migrated connection is used at its target.
-    if task in _BEFORE_MOVE and not is_arriving:
+    if task in _TASKS_BEFORE_MOVE and not is_arriving:
         return source
     return target
 

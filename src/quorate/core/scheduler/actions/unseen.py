@@ -4,17 +4,17 @@ The state of such a resource on that node is in doubt, so it is stopped there on
 again periodically, because what the agent needs may have come up since.
 
 These actions are not ordered with any others, and instances elsewhere are not notified of them. Whatever they unblock
-is scheduled when they have completed (`ENDS_DOUBT`).
+is scheduled when they have completed (`RESOLVES_NEVER_SEEN`).
 """
 
 from __future__ import annotations
 
-from quorate.model.cib.status_marks import ASKED_AT, ENDS_DOUBT
+from quorate.model.cib.status_marks import RESOLVES_NEVER_SEEN, RETRIED_AT
 
 from ..constraints.new_actions import new_action, stop_action
 from ..facts.failcounts import parse_score_integer
-from ..facts.unseen import Unseen, all_unseen
-from ..placement.doubts import is_kept_by_doubt
+from ..facts.unseen import UnseenResource, all_unseen
+from ..placement.doubts import is_shutdown_blocked_by_doubt
 from ..working_set import Node, WorkingSet
 from ..working_set.actions import find_actions, op_key
 from ..working_set.terms import OPTIONAL
@@ -24,7 +24,7 @@ from ..working_set.terms import OPTIONAL
 REPROBE_DELAY_S = 25
 # The meta attribute of a repeated probe: the time at which it was scheduled. Later transitions do not wait for such a
 # probe.
-ASKED_AGAIN = "asked-again"
+REPROBE_META = "asked-again"
 
 
 def stop_or_reprobe_unseen(ws: WorkingSet) -> None:
@@ -35,33 +35,33 @@ def stop_or_reprobe_unseen(ws: WorkingSet) -> None:
         if unseen.has_pending_operation or unseen.is_suspended or not _can_act(unseen.node):
             continue
         if unseen.has_failed_stop:
-            if not unseen.node.shutdown or is_kept_by_doubt(ws, unseen.node):
+            if not unseen.node.shutdown or is_shutdown_blocked_by_doubt(ws, unseen.node):
                 _schedule_reprobe(ws, unseen)
-        elif unseen.is_served and unseen.rsc.managed:
-            stop_action(ws, unseen.rsc, unseen.node).meta[ENDS_DOUBT] = "true"
+        elif unseen.is_active_elsewhere and unseen.rsc.managed:
+            stop_action(ws, unseen.rsc, unseen.node).meta[RESOLVES_NEVER_SEEN] = "true"
 
 
 def _can_act(node: Node) -> bool:
     return node.online and not (node.unclean or node.pending or node.maintenance)
 
 
-def _last_probe_time(unseen: Unseen) -> int:
+def _last_probe_time(unseen: UnseenResource) -> int:
     """Return when the agent was last run, by the DC's clock.
 
     The node's clock may be wrong, especially after a boot, so it is only used the first time.
     """
-    by_dc = max((parse_score_integer(op.xml.get(ASKED_AT) or "0") for op in unseen.operations), default=0)
-    return by_dc or unseen.operations[-1].last_change or 0
+    dc_time = max((parse_score_integer(op.xml.get(RETRIED_AT) or "0") for op in unseen.operations), default=0)
+    return dc_time or unseen.operations[-1].last_change or 0
 
 
-def _schedule_reprobe(ws: WorkingSet, unseen: Unseen) -> None:
-    last = unseen.operations[-1]
-    took_s = parse_score_integer(last.xml.get("exec-time") or "0") // 1000
-    pause_s = took_s + (max(REPROBE_DELAY_S, 3 * took_s) if unseen.is_served else REPROBE_DELAY_S)
-    due_at = _last_probe_time(unseen) + pause_s
+def _schedule_reprobe(ws: WorkingSet, unseen: UnseenResource) -> None:
+    last_operation = unseen.operations[-1]
+    duration_s = parse_score_integer(last_operation.xml.get("exec-time") or "0") // 1000
+    delay_s = duration_s + (max(REPROBE_DELAY_S, 3 * duration_s) if unseen.is_active_elsewhere else REPROBE_DELAY_S)
+    due_at = _last_probe_time(unseen) + delay_s
     # A later time means that a clock was set back, or that an earlier DC's clock differed.
-    if ws.now < due_at <= ws.now + pause_s:
-        ws.recheck(due_at)
+    if ws.now < due_at <= ws.now + delay_s:
+        ws.request_recheck(due_at)
         return
     rsc, node = unseen.rsc, unseen.node
     key = op_key(rsc.id, "monitor")
@@ -69,5 +69,5 @@ def _schedule_reprobe(ws: WorkingSet, unseen: Unseen) -> None:
         probe = new_action(ws, rsc, key, "monitor", node, False)
         probe.flags &= ~OPTIONAL
         probe.meta["op_target_rc"] = "7"  # OCF_NOT_RUNNING
-        probe.meta[ASKED_AGAIN] = str(ws.now)
-        probe.meta[ENDS_DOUBT] = "true"
+        probe.meta[REPROBE_META] = str(ws.now)
+        probe.meta[RESOLVES_NEVER_SEEN] = "true"

@@ -59,12 +59,12 @@ def completion_key(key: str, rsc: Resource) -> str:
     _, task, interval = split_key(key)
     if interval:
         return key
-    remapped = DONE_TASK.get(task, task)
-    if remapped not in DONE_TASK.values():
+    completion_task = DONE_TASK.get(task, task)
+    if completion_task not in DONE_TASK.values():
         return key
     if rsc.notify and (rsc.kind is ResourceVariant.CLONE or rsc.top_with_bundle.kind is ResourceVariant.BUNDLE):
-        return f"{rsc.id}_confirmed-post_notify_{remapped}_0"
-    return op_key(rsc.id, remapped)
+        return f"{rsc.id}_confirmed-post_notify_{completion_task}_0"
+    return op_key(rsc.id, completion_task)
 
 
 def block_colocation_dependents(ws: WorkingSet, action: Action, updater: RelationUpdater) -> None:
@@ -74,21 +74,21 @@ def block_colocation_dependents(ws: WorkingSet, action: Action, updater: Relatio
     """
     if action.flags & RUNNABLE or action.rsc is None or action.task not in ("start", "promote"):
         return
-    holder = action.rsc.top
-    if holder.parent is not None:
-        holder = holder.parent
-    for child in holder.children:
-        same = find_action(child, None, action.task, None)
-        if same is None or same.flags & RUNNABLE:
+    top_rsc = action.rsc.top
+    if top_rsc.parent is not None:
+        top_rsc = top_rsc.parent
+    for child in top_rsc.children:
+        child_action = find_action(child, None, action.task, None)
+        if child_action is None or child_action.flags & RUNNABLE:
             return
-    for constraint in with_this(holder):
+    for constraint in with_this(top_rsc):
         if constraint.score < INFINITY or action.task == "promote" and constraint.primary_role is not Role.PROMOTED:
             continue
         task = "promote" if constraint.dependent_role is Role.PROMOTED else "start"
-        _block(ws, constraint.dependent, task, action.rsc, updater)
+        _block_actions(ws, constraint.dependent, task, action.rsc, updater)
 
 
-def _block(ws: WorkingSet, rsc: Resource, task: str, cause: Resource, updater: RelationUpdater) -> None:
+def _block_actions(ws: WorkingSet, rsc: Resource, task: str, cause: Resource, updater: RelationUpdater) -> None:
     for action in reversed(rsc.actions):
         if action.task == task and action.flags & RUNNABLE:
             action.block(f"colocation with {cause.id}")
@@ -96,7 +96,7 @@ def _block(ws: WorkingSet, rsc: Resource, task: str, cause: Resource, updater: R
             updater.propagate_member_change(action)
             updater.blocked.append(action)
     for child in rsc.children:
-        _block(ws, child, task, cause, updater)
+        _block_actions(ws, child, task, cause, updater)
 
 
 class RelationUpdater:
@@ -122,8 +122,8 @@ class RelationUpdater:
     def push(self, action: Action) -> None:
         """Queue a changed member action and its successors for rechecking."""
         self.changed_members.append(action)
-        for after in reversed(action.after):
-            self.changed_members.append(after.action)
+        for relation in reversed(action.after):
+            self.changed_members.append(relation.action)
 
     def run(self, actions: list[Action]) -> None:
         for action in actions:
@@ -131,8 +131,8 @@ class RelationUpdater:
                 self._propagate(action)
         # The list grows during the loop. Successors of these actions are blocked too.
         for action in self.blocked:
-            for after in action.after[::-1]:
-                self._propagate(after.action)
+            for relation in action.after[::-1]:
+                self._propagate(relation.action)
 
     def _propagate(self, action: Action) -> None:
         """Update an action and everything that its changes reach, using an explicit stack instead of recursion."""
@@ -162,37 +162,41 @@ class RelationUpdater:
         """
         changed = 0
         previous_flags = then.flags
-        minimum = bool(then.flags & MIN_RUNNABLE)
-        if minimum:
+        needs_min_runnable = bool(then.flags & MIN_RUNNABLE)
+        if needs_min_runnable:
             then.runnable_before = 0
             if then.required_runnable_before == 0:
                 then.required_runnable_before = 1
             then.flags &= ~RUNNABLE
-        before = then.before[::-1]
-        narrow = origin is not None and len(before) > _MANY_RELATIONS and not minimum
-        single = then.rsc is None or then.rsc.kind is ResourceVariant.PRIMITIVE
-        for relation in before:
+        incoming_relations = then.before[::-1]
+        checks_origin_only = origin is not None and len(incoming_relations) > _MANY_RELATIONS and not needs_min_runnable
+        is_primitive = then.rsc is None or then.rsc.kind is ResourceVariant.PRIMITIVE
+        for relation in incoming_relations:
             first = relation.action
             if (
-                single
+                is_primitive
                 and relation.flags <= ORDERED
                 and (first.rsc is None or first.rsc.kind is ResourceVariant.PRIMITIVE)
                 and not self.changed_members
             ):
                 continue  # A plain ordering changes neither action.
-            if narrow and first is not origin and (first.rsc is None or first.rsc.kind is ResourceVariant.PRIMITIVE):
+            if (
+                checks_origin_only
+                and first is not origin
+                and (first.rsc is None or first.rsc.kind is ResourceVariant.PRIMITIVE)
+            ):
                 continue
             result, first = self._apply_relation(then, relation)
             changed |= result
             if self.changed_members:
-                moved, self.changed_members = self.changed_members, []
-                for action in moved:
+                changed_members, self.changed_members = self.changed_members, []
+                for action in changed_members:
                     yield action, None
             if result & FIRST_CHANGED:
-                for after in first.after[::-1]:
-                    yield after.action, first
+                for outgoing in first.after[::-1]:
+                    yield outgoing.action, first
                 yield first, None
-        if minimum:
+        if needs_min_runnable:
             if previous_flags == then.flags:
                 changed &= ~THEN_CHANGED
             else:
@@ -201,8 +205,8 @@ class RelationUpdater:
             if previous_flags & RUNNABLE and not then.flags & RUNNABLE:
                 block_colocation_dependents(self.ws, then, self)
             yield then, None
-            for after in then.after[::-1]:
-                yield after.action, then
+            for outgoing in then.after[::-1]:
+                yield outgoing.action, then
 
     def _apply_relation(self, then: Action, relation: Relation) -> tuple[int, Action]:
         """Apply one relation. Return the change bits and the effective first action, which for a collective is its
@@ -229,7 +233,7 @@ class RelationUpdater:
             first.flags |= OPTIONAL
             if first.task in ("reload", "reload-agent"):
                 first.rsc.reload = False
-        original = first
+        original_first = first
         if (
             first.rsc is not None
             and then.rsc is not None
@@ -237,12 +241,12 @@ class RelationUpdater:
             and (not is_within(then.rsc, first.rsc))
             and first.rsc.kind is not ResourceVariant.PRIMITIVE
         ):
-            expanded = find_action(first.rsc, completion_key(first.key, first.rsc), None, None)
-            if expanded is not None:
-                first = expanded
+            completion_action = find_action(first.rsc, completion_key(first.key, first.rsc), None, None)
+            if completion_action is not None:
+                first = completion_action
         first_flags = self.flags_for(first, then_node)
         then_flags = self.flags_for(then, first_node)
-        if first is not original:
+        if first is not original_first:
             if not order(first, then, relation.flags):
                 return 0, first
             relation.flags = 0  # The relation from the collective's completion action replaces this one.
@@ -258,9 +262,9 @@ class RelationUpdater:
         flags = flags_of(rsc, action, None)
         if node is None or rsc.kind not in (ResourceVariant.CLONE, ResourceVariant.BUNDLE):
             return flags
-        runnable = bool(flags & RUNNABLE)
+        is_runnable = bool(flags & RUNNABLE)
         flags = flags_of(rsc, action, node)
-        if runnable and not flags & RUNNABLE:
+        if is_runnable and not flags & RUNNABLE:
             flags |= RUNNABLE
         return flags
 
@@ -382,7 +386,7 @@ class RelationUpdater:
 
     def apply_to_pair(self, first: Action, then: Action, flags: int, mask: int, kind: int) -> int:
         """Apply one relation to the two actions themselves, ignoring any members."""
-        first_before, then_before = first.flags, then.flags
+        old_first_flags, old_then_flags = first.flags, then.flags
         if kind & ASYMMETRIC:
             _apply_asymmetric_ordering(first, then)
         if kind & THEN_IMPLIES_FIRST and mask & OPTIONAL and not then.flags & OPTIONAL:
@@ -421,9 +425,9 @@ class RelationUpdater:
         if kind & INTERMEDIATE_STOP:
             _apply_restart_ordering(first, then, mask)
         changed = 0
-        if first.flags != first_before:
+        if first.flags != old_first_flags:
             changed |= FIRST_CHANGED
-        if then.flags != then_before:
+        if then.flags != old_then_flags:
             changed |= THEN_CHANGED
             if then.rsc is not None and then.rsc.parent is not None:
                 self.propagate_member_change(then)
@@ -452,9 +456,9 @@ _REASON_BY_FLAG = {RUNNABLE: "unrunnable", OPTIONAL: "required", MIGRATABLE: "un
 def _apply_restart_ordering(first: Action, then: Action, mask: int) -> None:
     """Require a stop if the start after it is required (a restart) or unrunnable (a plain stop)."""
     assert then.rsc is not None
-    restart = mask & OPTIONAL and not then.flags & OPTIONAL
+    is_restart = mask & OPTIONAL and not then.flags & OPTIONAL
     cannot_start = mask & RUNNABLE and not then.flags & RUNNABLE and then.rsc.managed and first.rsc is then.rsc
-    if not restart and not cannot_start:
+    if not is_restart and not cannot_start:
         return
     if first.flags & RUNNABLE or not then.flags & OPTIONAL:
         _clear_flag(first, OPTIONAL, then)

@@ -21,17 +21,17 @@ if TYPE_CHECKING:
     from lxml import etree
 
 
-def _rank(rsc: Resource) -> tuple[int, int, int, str]:
+def _colocation_sort_key(rsc: Resource) -> tuple[int, int, int, str]:
     """Return the sort key that determines in which order a resource's colocations are applied."""
     return (-rsc.priority, -int(rsc.kind), 0 if rsc.kind is ResourceVariant.CLONE and rsc.promotable else 1, rsc.id)
 
 
 def sort_this_with(colocations: list[Colocation]) -> list[Colocation]:
-    return sorted(colocations, key=lambda c: _rank(c.primary))
+    return sorted(colocations, key=lambda c: _colocation_sort_key(c.primary))
 
 
 def sort_with_this(colocations: list[Colocation]) -> list[Colocation]:
-    return sorted(colocations, key=lambda c: _rank(c.dependent))
+    return sorted(colocations, key=lambda c: _colocation_sort_key(c.dependent))
 
 
 def add_colocation(
@@ -77,14 +77,14 @@ def _order_anti_colocation(ws: WorkingSet, first: Resource, first_role: Role, th
     """Order `first` to leave a node, or its role there, before `then` takes its own, because the two must never share a
     node.
     """
-    leaving = ["demote"] if first_role is Role.PROMOTED else ["stop"]
+    leaving_tasks = ["demote"] if first_role is Role.PROMOTED else ["stop"]
     if first_role is Role.UNPROMOTED:
-        leaving.append("promote")
-    coming = ["promote"] if then_role is Role.PROMOTED else ["start"]
+        leaving_tasks.append("promote")
+    arriving_tasks = ["promote"] if then_role is Role.PROMOTED else ["start"]
     if then_role is Role.UNPROMOTED:
-        coming.append("demote")
-    for first_task in leaving:
-        for then_task in coming:
+        arriving_tasks.append("demote")
+    for first_task in leaving_tasks:
+        for then_task in arriving_tasks:
             order_tasks(ws, first, first_task, then, then_task, IF_REQUIRED_ON_SAME_NODE)
 
 
@@ -95,7 +95,7 @@ def _influence(element: etree._Element, dependent: Resource) -> bool:
 
 def unpack_colocation(ws: WorkingSet, element: etree._Element) -> None:
     constraint_id = element.get("id") or ""
-    members = resource_sets(ws, element)
+    sets = resource_sets(ws, element)
     score = parse_score(element.get("score"), 0)
     if score is None:
         ws.warn(
@@ -105,13 +105,13 @@ def unpack_colocation(ws: WorkingSet, element: etree._Element) -> None:
             "error",
         )
         return
-    if members:
-        previous: etree._Element | None = None
-        for member in members:
-            _colocate_within_set(ws, member, element, score)
-            if previous is not None:
-                _colocate_sets(ws, previous, member, element, score)
-            previous = member
+    if sets:
+        previous_set: etree._Element | None = None
+        for resource_set in sets:
+            _colocate_within_set(ws, resource_set, element, score)
+            if previous_set is not None:
+                _colocate_sets(ws, previous_set, resource_set, element, score)
+            previous_set = resource_set
         return
     dependents = names_of_side(ws, element, "colocation", "rsc")
     primaries = names_of_side(ws, element, "colocation", "with-rsc")
@@ -154,20 +154,20 @@ def _unpack_pair(ws: WorkingSet, element: etree._Element, dependent_name: str, p
     )
 
 
-def _set_score(members: etree._Element, score: int) -> int:
-    own = parse_score(members.get("score"), score)
-    return score if own is None else own
+def _set_score(resource_set: etree._Element, score: int) -> int:
+    own_score = parse_score(resource_set.get("score"), score)
+    return score if own_score is None else own_score
 
 
-def _colocate_within_set(ws: WorkingSet, members: etree._Element, element: etree._Element, score: int) -> None:
-    set_id = members.get("id") or ""
-    resources = set_resources(ws, members, element)
+def _colocate_within_set(ws: WorkingSet, resource_set: etree._Element, element: etree._Element, score: int) -> None:
+    set_id = resource_set.get("id") or ""
+    resources = set_resources(ws, resource_set, element)
     if resources is None:
         return
-    set_score = _set_score(members, score)
-    role = constraint_role(ws, members.get("role"), set_id)
-    ordering = members.get("ordering", "group")
-    if set_score == 0 or not is_true(members.get("sequential"), True):
+    set_score = _set_score(resource_set, score)
+    role = constraint_role(ws, resource_set.get("role"), set_id)
+    ordering = resource_set.get("ordering", "group")
+    if set_score == 0 or not is_true(resource_set.get("sequential"), True):
         return
     if set_score > 0:
         for previous, rsc in zip(resources, resources[1:], strict=False):

@@ -27,11 +27,11 @@ _MANDATORY = FIRST_IMPLIES_THEN | UNRUNNABLE_FIRST_BLOCKS
 def mark_refused(ws: WorkingSet) -> None:
     """Fill `ws.refused`. The constraints must have been unpacked."""
     if ws.undefended:
-        locked = _lock_protected(ws)
+        protected_indexes = _lock_protected(ws)
         ws.refused = {
             rsc.index
             for rsc in ws.all_resources
-            if rsc.kind is ResourceVariant.PRIMITIVE and rsc.index not in locked and _is_exclusive(rsc)
+            if rsc.kind is ResourceVariant.PRIMITIVE and rsc.index not in protected_indexes and _is_exclusive(rsc)
         }
 
 
@@ -43,7 +43,7 @@ def _is_exclusive(rsc: Resource) -> bool:
 
 def _lock_protected(ws: WorkingSet) -> set[int]:
     """Return the indexes of the resources that a lock resource protects."""
-    ordered = {
+    ordered_pairs = {
         (ordering.first_rsc.index, ordering.then_rsc.index)
         for ordering in ws.orderings
         if ordering.first_rsc is not None
@@ -54,20 +54,20 @@ def _lock_protected(ws: WorkingSet) -> set[int]:
     dependents: dict[int, list[Resource]] = {}
     for colocation in ws.colocations:
         primary, dependent = colocation.primary, colocation.dependent
-        if colocation.score >= INFINITY and (primary.index, dependent.index) in ordered:
+        if colocation.score >= INFINITY and (primary.index, dependent.index) in ordered_pairs:
             dependents.setdefault(primary.index, []).append(dependent)
-    protected: set[int] = set()
-    waiting = [rsc for rsc in ws.all_resources if rsc.agent == LOCK and rsc.enclosing_clone is None]
-    while waiting:
-        rsc = waiting.pop()
-        if rsc.index in protected:
+    protected_indexes: set[int] = set()
+    stack = [rsc for rsc in ws.all_resources if rsc.agent == LOCK and rsc.enclosing_clone is None]
+    while stack:
+        rsc = stack.pop()
+        if rsc.index in protected_indexes:
             continue
-        protected.add(rsc.index)
-        waiting += rsc.children
-        waiting += dependents.get(rsc.index, ())
+        protected_indexes.add(rsc.index)
+        stack += rsc.children
+        stack += dependents.get(rsc.index, ())
         group = rsc.parent
         if group is not None and group.kind is ResourceVariant.GROUP and is_ordered(group) and is_colocated(group):
-            waiting += dependents.get(
+            stack += dependents.get(
                 group.index, ()
             )  # The group is only started once this member runs, and it runs on the same node.
-    return protected
+    return protected_indexes

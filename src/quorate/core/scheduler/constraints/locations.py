@@ -32,9 +32,9 @@ def unpack_location(ws: WorkingSet, element: etree._Element) -> None:
         return
     pattern = element.get("rsc-pattern")
     if pattern is not None:
-        invert = pattern.startswith("!")
+        is_inverted = pattern.startswith("!")
         try:
-            expression = compile_pattern(pattern[1:] if invert else pattern)
+            expression = compile_pattern(pattern[1:] if is_inverted else pattern)
         except PatternError as error:
             ws.warn(
                 "location-pattern",
@@ -45,8 +45,8 @@ def unpack_location(ws: WorkingSet, element: etree._Element) -> None:
             return
         for rsc in list(ws.resources):
             match = expression.search(rsc.id)
-            if bool(match) != invert:
-                unpack_single(ws, element, rsc, None, match)
+            if bool(match) != is_inverted:
+                unpack_resource_location(ws, element, rsc, None, match)
         return
     name = element.get("rsc")
     if name is None:
@@ -54,7 +54,7 @@ def unpack_location(ws: WorkingSet, element: etree._Element) -> None:
     names = expand_reference(ws, name)
     for member in [name] if names is None else names:
         if (resource := required_resource(ws, member, "location", constraint_id)) is not None:
-            unpack_single(ws, element, resource, None, None)
+            unpack_resource_location(ws, element, resource, None, None)
 
 
 def unpack_update_preferences(ws: WorkingSet) -> None:
@@ -63,23 +63,23 @@ def unpack_update_preferences(ws: WorkingSet) -> None:
         rsc = find_resource(ws, name)
         if rsc is not None and node in ws.node_by_name:
             element = ws.cib.makeelement(
-                "rsc_location", id=update_marks.PREFERENCE_NAME, node=node, score=str(update_marks.SCORE)
+                "rsc_location", id=update_marks.PREFERENCE_NAME, node=node, score=str(update_marks.PREFERENCE_SCORE)
             )
-            unpack_single(ws, element, rsc, None, None)
+            unpack_resource_location(ws, element, rsc, None, None)
 
 
-def _unpack_location_set(ws: WorkingSet, element: etree._Element, members: etree._Element) -> None:
-    role = members.get("role")
-    score = members.get("score")
-    for reference in members:
+def _unpack_location_set(ws: WorkingSet, element: etree._Element, resource_set: etree._Element) -> None:
+    role = resource_set.get("role")
+    score = resource_set.get("score")
+    for reference in resource_set:
         if reference.tag != "resource_ref":
             continue
         for name in expand_reference(ws, reference.get("id") or "") or [reference.get("id") or ""]:
             if (rsc := required_resource(ws, name, "location", element.get("id"))) is not None:
-                unpack_single(ws, element, rsc, role, None, score)
+                unpack_resource_location(ws, element, rsc, role, None, score)
 
 
-def _discovery(ws: WorkingSet, element: etree._Element) -> Discovery:
+def _parse_discovery(ws: WorkingSet, element: etree._Element) -> Discovery:
     text = element.get("resource-discovery", "always")
     try:
         return Discovery[text.upper()]
@@ -88,7 +88,7 @@ def _discovery(ws: WorkingSet, element: etree._Element) -> Discovery:
         return Discovery.ALWAYS
 
 
-def unpack_single(
+def unpack_resource_location(
     ws: WorkingSet,
     element: etree._Element,
     rsc: Resource,
@@ -98,7 +98,7 @@ def unpack_single(
 ) -> None:
     """Add the locations that one `rsc_location` element gives to one resource, by node and score or by rules."""
     constraint_id = element.get("id") or ""
-    discovery = _discovery(ws, element)
+    discovery = _parse_discovery(ws, element)
     node_name = element.get("node")
     score_text = set_score if set_score is not None else element.get("score")
     if node_name is not None and score_text is not None:
@@ -119,7 +119,7 @@ def unpack_single(
             return
         location = add_location(ws, constraint_id, rsc, discovery)
         location.scores[node.index] = score
-        location.role = _role(ws, role_text or element.get("role"), constraint_id)
+        location.role = _parse_location_role(ws, role_text or element.get("role"), constraint_id)
         return
     for child in element:
         if child.tag != "rule":
@@ -129,7 +129,7 @@ def unpack_single(
             _add_rule_location(ws, constraint_id, rsc, rule, discovery, match)
 
 
-def _role(ws: WorkingSet, text: str | None, constraint_id: str) -> Role:
+def _parse_location_role(ws: WorkingSet, text: str | None, constraint_id: str) -> Role:
     role = constraint_role(ws, text, constraint_id)
     # An instance is unpromoted before it is promoted, so a location for that role applies to all roles.
     return Role.UNKNOWN if role in (Role.STARTED, Role.UNPROMOTED) else role
@@ -144,9 +144,9 @@ def _add_rule_location(
     match: Match | None,
 ) -> None:
     location = add_location(ws, constraint_id, rsc, discovery)
-    location.role = _role(ws, rule.get("role"), constraint_id)
+    location.role = _parse_location_role(ws, rule.get("role"), constraint_id)
     attribute = rule.get("score-attribute")
-    fixed = parse_score(rule.get("score"), 0)
+    fixed_score = parse_score(rule.get("score"), 0)
     for node in ws.nodes:
         rule_input = RuleInput(
             now=ws.now,
@@ -169,14 +169,14 @@ def _add_rule_location(
                     constraint_id,
                     "error",
                 )
-        ws.recheck(rule_input.next_change)
+        ws.request_recheck(rule_input.next_change)
         if not is_met:
             continue
         if attribute is not None:
             name = attribute if match is None else match.expand(attribute)
             score = parse_score(node.attributes.get(name), 0)
         else:
-            score = fixed
+            score = fixed_score
         if score is None:
             continue
         location.scores[node.index] = score

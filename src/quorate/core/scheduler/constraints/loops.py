@@ -14,45 +14,45 @@ from quorate.model.values import INFINITY
 from ..working_set import WorkingSet
 from ..working_set.terms import FIRST_IMPLIES_THEN, UNRUNNABLE_FIRST_BLOCKS
 
-_FORWARD = ("_start_0", "_promote_0")
+_ACTIVATION_SUFFIXES = ("_start_0", "_promote_0")
 Edge = tuple[str, str, str]  # (from, to, constraint id)
 
 
 def check_loops(ws: WorkingSet) -> None:
-    mandatory = FIRST_IMPLIES_THEN | UNRUNNABLE_FIRST_BLOCKS
-    orders = [
+    mandatory_flags = FIRST_IMPLIES_THEN | UNRUNNABLE_FIRST_BLOCKS
+    order_edges = [
         (ordering.first_key, ordering.then_key, ordering.constraint)
         for ordering in ws.orderings
         if ordering.constraint is not None
-        and ordering.flags & mandatory
+        and ordering.flags & mandatory_flags
         and ordering.first_key is not None
         and ordering.then_key is not None
-        and ordering.then_key.endswith(_FORWARD)
-        and ordering.first_key.endswith(_FORWARD)
+        and ordering.then_key.endswith(_ACTIVATION_SUFFIXES)
+        and ordering.first_key.endswith(_ACTIVATION_SUFFIXES)
     ]
-    _warn_about_loops(ws, "order-loop", "order", "warnings.order-loop", orders)
-    together = [
+    _warn_about_loops(ws, "order-loop", "order", "warnings.order-loop", order_edges)
+    colocation_edges = [
         (colocation.dependent.id, colocation.primary.id, colocation.id)
         for colocation in ws.colocations
         if colocation.explicit and colocation.score >= INFINITY and colocation.dependent_role is colocation.primary_role
     ]
-    _warn_about_loops(ws, "colocation-loop", "colocation", "warnings.colocation-loop", together)
-    apart = {
+    _warn_about_loops(ws, "colocation-loop", "colocation", "warnings.colocation-loop", colocation_edges)
+    anti_colocations = {
         frozenset((colocation.dependent.id, colocation.primary.id)): colocation
         for colocation in ws.colocations
         if colocation.explicit
         and colocation.score <= -INFINITY
         and colocation.dependent_role is colocation.primary_role
     }
-    for dependent, primary, identifier in together:
-        opposite = apart.get(frozenset((dependent, primary)))
-        if opposite is not None:
+    for dependent, primary, identifier in colocation_edges:
+        anti_colocation = anti_colocations.get(frozenset((dependent, primary)))
+        if anti_colocation is not None:
             ws.warn(
                 "colocation-contradiction",
                 say(
                     "warnings.colocation-contradiction",
                     one=identifier,
-                    other=opposite.id,
+                    other=anti_colocation.id,
                     dependent=dependent,
                     primary=primary,
                 ),
@@ -73,16 +73,16 @@ def _warn_about_loops(ws: WorkingSet, code: str, kind: str, message_key: str, ed
         ws.warn(code, say(message_key, names=names, resources=resources), names[0])
 
 
-def _resource_id(end: str) -> str:
-    return end.removesuffix("_start_0").removesuffix("_promote_0")
+def _resource_id(endpoint: str) -> str:
+    return endpoint.removesuffix("_start_0").removesuffix("_promote_0")
 
 
 def edges_in_loops(edges: Iterable[Edge]) -> list[Edge]:
     """Return the edges that are in a loop or lead from one loop to another, by repeatedly removing dead ends."""
-    remaining = list(dict.fromkeys(edges))
+    remaining_edges = list(dict.fromkeys(edges))
     while True:
-        sources, targets = {edge[0] for edge in remaining}, {edge[1] for edge in remaining}
-        kept = [edge for edge in remaining if edge[0] in targets and edge[1] in sources]
-        if len(kept) == len(remaining):
-            return kept
-        remaining = kept
+        sources, targets = {edge[0] for edge in remaining_edges}, {edge[1] for edge in remaining_edges}
+        kept_edges = [edge for edge in remaining_edges if edge[0] in targets and edge[1] in sources]
+        if len(kept_edges) == len(remaining_edges):
+            return kept_edges
+        remaining_edges = kept_edges

@@ -72,10 +72,12 @@ def relaxed_start_requirement(ws: WorkingSet, rsc: Resource, task: str) -> str:
     The connection to a remote node always needs the usual permission, because its former host may still be starting
     services there.
     """
-    configured = rsc.meta.get("requires", "").lower() if task in ("start", "promote", "migrate_from") else ""
+    configured_requirement = (
+        rsc.meta.get("requires", "").lower() if task in ("start", "promote", "migrate_from") else ""
+    )
     return (
-        configured
-        if configured in (start_requirements.QUORUM, start_requirements.NOTHING)
+        configured_requirement
+        if configured_requirement in (start_requirements.QUORUM, start_requirements.NOTHING)
         and not rsc.is_remote_connection
         and is_quorate_cib(ws)
         else ""

@@ -31,7 +31,7 @@ from .references import find_resource, names_of_side, resource_sets, set_resourc
 if TYPE_CHECKING:
     from lxml import etree
 
-INVERSE = {
+INVERSE_TASK = {
     "start": "stop",
     "stop": "start",
     "promote": "demote",
@@ -88,16 +88,16 @@ def _order_migrations(ws: WorkingSet, ordering: Ordering) -> None:
     if ordering.first_key is None or ordering.then_key is None:
         return
     first_task, then_task = split_key(ordering.first_key)[1], split_key(ordering.then_key)[1]
-    gated = ORDERED | UNLESS_FIRST_MIGRATES if first.migratable else ORDERED
+    flags = ORDERED | UNLESS_FIRST_MIGRATES if first.migratable else ORDERED
     if (first_task, then_task) == ("start", "start"):
         if first.migratable and then.migratable:
             order_tasks(ws, first, "migrate_from", then, "migrate_to", ORDERED)
         if then.migratable:
-            order_tasks(ws, first, "start", then, "migrate_to", gated)
+            order_tasks(ws, first, "start", then, "migrate_to", flags)
     elif (first_task, then_task) == ("stop", "stop") and then.migratable:
-        order_tasks(ws, first, "stop", then, "migrate_to", gated)
+        order_tasks(ws, first, "stop", then, "migrate_to", flags)
         if then.partial_target is not None:
-            order_tasks(ws, first, "stop", then, "migrate_from", gated)
+            order_tasks(ws, first, "stop", then, "migrate_from", flags)
     elif (first_task, then_task) in (("promote", "start"), ("demote", "stop")) and then.migratable:
         order_tasks(ws, first, first_task, then, "migrate_to", ORDERED)
         if first_task == "demote" and then.partial_target is not None:
@@ -129,7 +129,7 @@ def order_stops(ws: WorkingSet, first: Resource, then: Resource, flags: int) -> 
 OPTIONAL, MANDATORY, SERIAL = "optional", "mandatory", "serialize"  # The values of an ordering's `kind`.
 
 
-def _kind(ws: WorkingSet, element: etree._Element) -> str:
+def _ordering_kind(ws: WorkingSet, element: etree._Element) -> str:
     text = element.get("kind")
     if text is None:
         score_text = element.get("score")
@@ -137,9 +137,9 @@ def _kind(ws: WorkingSet, element: etree._Element) -> str:
             return MANDATORY
         score = parse_score(score_text, 0)
         return MANDATORY if score else OPTIONAL
-    folded = text.lower()
-    if folded in (OPTIONAL, MANDATORY, SERIAL):
-        return folded
+    lowercase_kind = text.lower()
+    if lowercase_kind in (OPTIONAL, MANDATORY, SERIAL):
+        return lowercase_kind
     ws.warn(
         "order-kind", say("warnings.order-kind", name=str(element.get("id")), kind=text), element.get("id"), "error"
     )
@@ -155,7 +155,7 @@ def _is_symmetrical(ws: WorkingSet, element: etree._Element, parent_kind: str, s
     return parent_kind != SERIAL
 
 
-def _flags(kind: str, first_task: str, symmetry: str) -> int:
+def _relation_flags(kind: str, first_task: str, symmetry: str) -> int:
     """Return the relation flags for an ordering of this kind. `symmetry` is "asymmetric", "symmetric" or "inverse"."""
     if kind == OPTIONAL:
         return ORDERED
@@ -172,9 +172,9 @@ def _flags(kind: str, first_task: str, symmetry: str) -> int:
 
 
 def unpack_order(ws: WorkingSet, element: etree._Element) -> None:
-    members = resource_sets(ws, element)
-    if members:
-        _unpack_sets(ws, element, members)
+    sets = resource_sets(ws, element)
+    if sets:
+        _unpack_sets(ws, element, sets)
         return
     first_names = names_of_side(ws, element, "order", "first")
     then_names = names_of_side(ws, element, "order", "then")
@@ -216,9 +216,9 @@ def _unpack_simple_order(ws: WorkingSet, element: etree._Element, first_name: st
         return
     first_task = element.get("first-action", "start")
     then_task = element.get("then-action", first_task)
-    kind = _kind(ws, element)
-    symmetrical = _is_symmetrical(ws, element, kind)
-    flags = _flags(kind, first_task, "symmetric" if symmetrical else "asymmetric")
+    kind = _ordering_kind(ws, element)
+    is_symmetrical = _is_symmetrical(ws, element, kind)
+    flags = _relation_flags(kind, first_task, "symmetric" if is_symmetrical else "asymmetric")
     minimum = 0
     if first.kind is ResourceVariant.CLONE:
         if element.get("require-all") is not None and not is_true(element.get("require-all")):
@@ -229,13 +229,15 @@ def _unpack_simple_order(ws: WorkingSet, element: etree._Element, first_name: st
         _order_after_minimum(ws, constraint_id, first, first_task, then, then_task, kind, minimum)
     else:
         order_tasks(ws, first, first_task, then, then_task, flags, constraint_id)
-    if not symmetrical:
+    if not is_symmetrical:
         return
-    inverse_first, inverse_then = INVERSE.get(first_task), INVERSE.get(then_task)
+    inverse_first, inverse_then = INVERSE_TASK.get(first_task), INVERSE_TASK.get(then_task)
     if inverse_first is None or inverse_then is None:
         ws.warn("order-inverse", say("warnings.order-inverse", name=str(constraint_id)), constraint_id)
         return
-    inverse_flags = ORDERED if minimum and first_task in ("start", "promote") else _flags(kind, first_task, "inverse")
+    inverse_flags = (
+        ORDERED if minimum and first_task in ("start", "promote") else _relation_flags(kind, first_task, "inverse")
+    )
     order_tasks(ws, then, inverse_then, first, inverse_first, inverse_flags, constraint_id)
 
 
@@ -270,7 +272,7 @@ def _create_gate(ws: WorkingSet, name: str, resources: list[Resource], task: str
     return gate
 
 
-class _Set(msgspec.Struct):
+class _ResourceSet(msgspec.Struct):
     """One resource_set of an order."""
 
     element: etree._Element
@@ -282,87 +284,96 @@ class _Set(msgspec.Struct):
     kind: str
 
 
-def _unpack_sets(ws: WorkingSet, element: etree._Element, members: list[etree._Element]) -> None:
-    kind = _kind(ws, element)
-    sets: list[_Set] = []
-    for member in members:
-        expanded = set_resources(ws, member, element)
-        if expanded is None:
+def _unpack_sets(ws: WorkingSet, element: etree._Element, set_elements: list[etree._Element]) -> None:
+    kind = _ordering_kind(ws, element)
+    sets: list[_ResourceSet] = []
+    for set_element in set_elements:
+        resources = set_resources(ws, set_element, element)
+        if resources is None:
             return
-        set_kind = _kind(ws, member) if member.get("kind") is not None else kind
-        symmetrical = _is_symmetrical(ws, element, set_kind, member.get("symmetrical"))
+        set_kind = _ordering_kind(ws, set_element) if set_element.get("kind") is not None else kind
+        symmetrical = _is_symmetrical(ws, element, set_kind, set_element.get("symmetrical"))
         sets.append(
-            _Set(
-                member,
-                expanded,
-                member.get("action") or "start",
-                is_true(member.get("sequential"), True),
-                is_true(member.get("require-all"), True),
+            _ResourceSet(
+                set_element,
+                resources,
+                set_element.get("action") or "start",
+                is_true(set_element.get("sequential"), True),
+                is_true(set_element.get("require-all"), True),
                 symmetrical,
                 set_kind,
             )
         )
-    for group in sets:
-        _order_within_set(ws, element, group)
-    for before, after in zip(sets, sets[1:], strict=False):
-        _order_sets(ws, element, before, after, kind, _is_symmetrical(ws, element, kind))
+    for resource_set in sets:
+        _order_within_set(ws, element, resource_set)
+    for first_set, then_set in zip(sets, sets[1:], strict=False):
+        _order_sets(ws, element, first_set, then_set, kind, _is_symmetrical(ws, element, kind))
 
 
-def _order_within_set(ws: WorkingSet, element: etree._Element, group: _Set) -> None:
+def _order_within_set(ws: WorkingSet, element: etree._Element, resource_set: _ResourceSet) -> None:
     """Order the members of a sequential or serialized set."""
-    flags = _flags(group.kind, group.action, "symmetric" if group.symmetrical else "asymmetric")
-    if group.kind == SERIAL and not group.sequential:
-        for position, first in enumerate(group.resources):
-            for then in group.resources[position + 1 :]:
-                order_tasks(ws, first, group.action, then, group.action, flags, element.get("id"))
+    flags = _relation_flags(
+        resource_set.kind, resource_set.action, "symmetric" if resource_set.symmetrical else "asymmetric"
+    )
+    if resource_set.kind == SERIAL and not resource_set.sequential:
+        for position, first in enumerate(resource_set.resources):
+            for then in resource_set.resources[position + 1 :]:
+                order_tasks(ws, first, resource_set.action, then, resource_set.action, flags, element.get("id"))
         return
-    if group.sequential:
-        for first, then in zip(group.resources, group.resources[1:], strict=False):
-            order_tasks(ws, first, group.action, then, group.action, flags, element.get("id"))
-        if group.kind == SERIAL:
-            for position, first in enumerate(group.resources):
-                for then in group.resources[position + 2 :]:
-                    order_tasks(ws, first, group.action, then, group.action, flags, element.get("id"))
-        if group.symmetrical:
-            inverse = INVERSE.get(group.action)
-            if inverse is None:
+    if resource_set.sequential:
+        for first, then in zip(resource_set.resources, resource_set.resources[1:], strict=False):
+            order_tasks(ws, first, resource_set.action, then, resource_set.action, flags, element.get("id"))
+        if resource_set.kind == SERIAL:
+            for position, first in enumerate(resource_set.resources):
+                for then in resource_set.resources[position + 2 :]:
+                    order_tasks(ws, first, resource_set.action, then, resource_set.action, flags, element.get("id"))
+        if resource_set.symmetrical:
+            inverse_task = INVERSE_TASK.get(resource_set.action)
+            if inverse_task is None:
                 return
-            inverse_flags = _flags(group.kind, group.action, "inverse")
-            for first, then in zip(group.resources, group.resources[1:], strict=False):
-                order_tasks(ws, then, inverse, first, inverse, inverse_flags, element.get("id"))
+            inverse_flags = _relation_flags(resource_set.kind, resource_set.action, "inverse")
+            for first, then in zip(resource_set.resources, resource_set.resources[1:], strict=False):
+                order_tasks(ws, then, inverse_task, first, inverse_task, inverse_flags, element.get("id"))
 
 
 def _order_sets(
     ws: WorkingSet,
     element: etree._Element,
-    before: _Set,
-    after: _Set,
+    first_set: _ResourceSet,
+    then_set: _ResourceSet,
     kind: str,
     symmetrical: bool,
 ) -> None:
     """Order `then_set` after `first_set`, and add the inverse ordering if it is symmetrical."""
     _order_sets_one_way(
-        ws, element, before, after, kind, "symmetric" if symmetrical else "asymmetric", before.action, after.action
+        ws,
+        element,
+        first_set,
+        then_set,
+        kind,
+        "symmetric" if symmetrical else "asymmetric",
+        first_set.action,
+        then_set.action,
     )
     if not symmetrical:
         return
-    inverse_before, inverse_after = INVERSE.get(before.action), INVERSE.get(after.action)
-    if inverse_before is None or inverse_after is None:
+    inverse_first_task, inverse_then_task = INVERSE_TASK.get(first_set.action), INVERSE_TASK.get(then_set.action)
+    if inverse_first_task is None or inverse_then_task is None:
         return
-    _order_sets_one_way(ws, element, after, before, kind, "inverse", inverse_after, inverse_before)
+    _order_sets_one_way(ws, element, then_set, first_set, kind, "inverse", inverse_then_task, inverse_first_task)
 
 
 def _order_sets_one_way(
     ws: WorkingSet,
     element: etree._Element,
-    first: _Set,
-    then: _Set,
+    first: _ResourceSet,
+    then: _ResourceSet,
     kind: str,
     symmetry: str,
     first_task: str,
     then_task: str,
 ) -> None:
-    flags = _flags(kind, first_task, symmetry)
+    flags = _relation_flags(kind, first_task, symmetry)
     constraint_id = element.get("id")
     if symmetry != "inverse" and not first.require_all:
         gate = _create_gate(ws, f"one-or-more:{first.element.get('id')}", first.resources, first_task)

@@ -17,8 +17,7 @@ if TYPE_CHECKING:
 
 
 def expand_reference(ws: WorkingSet, name: str) -> list[str] | None:
-    """Return the resource ids that the name of a resource, tag or template refers to, or None if the name is unknown.
-    """
+    """Return the resource ids that the name of a resource, tag or template refers to, or None if the name is unknown."""
     if name in ws.resource_by_id and ws.resource_by_id[name].number < 0:
         return [name]
     if name in ws.templates:
@@ -55,15 +54,15 @@ def find_resource(ws: WorkingSet, name: str | None) -> Resource | None:
 
 def _known_instance(ws: WorkingSet, name: str) -> Resource | None:
     """Return the instance of an anonymous clone that some node's history records under this name."""
-    first = ws.resource_by_id.get(f"{name}:0")
-    clone = first.enclosing_clone if first is not None else None
+    first_instance = ws.resource_by_id.get(f"{name}:0")
+    clone = first_instance.enclosing_clone if first_instance is not None else None
     if clone is None:
         return None
-    work = list(clone.children)
-    while work:
-        rsc = work.pop(0)
+    queue = list(clone.children)
+    while queue:
+        rsc = queue.pop(0)
         if rsc.children:
-            work += rsc.children
+            queue += rsc.children
         elif rsc.history_id == name and rsc.operations:
             return rsc
     return None
@@ -115,12 +114,12 @@ def resource_sets(ws: WorkingSet, element: etree._Element) -> list[etree._Elemen
     ]
 
 
-def set_resources(ws: WorkingSet, members: etree._Element, element: etree._Element) -> list[Resource] | None:
+def set_resources(ws: WorkingSet, resource_set: etree._Element, element: etree._Element) -> list[Resource] | None:
     """Return the resources of a `resource_set`, with tags and templates expanded. Warn and return None if one is
     unknown.
     """
     resources: list[Resource] = []
-    for reference in members:
+    for reference in resource_set:
         if reference.tag != "resource_ref":
             continue
         name = reference.get("id") or ""

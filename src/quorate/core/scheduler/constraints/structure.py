@@ -69,18 +69,18 @@ def avoid_remote_nodes(ws: WorkingSet, rsc: Resource) -> None:
 
 
 def _container_constraints(ws: WorkingSet, rsc: Resource, container: Resource) -> None:
-    remote: Resource | None = None
+    connection: Resource | None = None
     if rsc.is_remote_connection:
         if not can_run_on_remote_node(container):
             avoid_remote_nodes(ws, container)
         order_tasks(ws, container, "monitor", rsc, "stop", ORDERED)
     elif container.is_remote_connection:
-        remote = container
+        connection = container
     else:
-        remote = guest_connection_in(container)
-    if remote is not None:
+        connection = guest_connection_in(container)
+    if connection is not None:
         for index in rsc.allowed:
-            if ws.nodes[index].remote_resource is not remote:
+            if ws.nodes[index].remote_resource is not connection:
                 rsc.allowed[index] = -INFINITY
         return
     order_tasks(ws, container, "start", rsc, "start", FIRST_IMPLIES_THEN | UNRUNNABLE_FIRST_BLOCKS)
@@ -126,35 +126,35 @@ def group_constraints(ws: WorkingSet, group: Resource) -> None:
     order_tasks(ws, group, "stopped", group, "start", ORDERED)
     order_tasks(ws, group, "start", group, "running", UNRUNNABLE_FIRST_BLOCKS)
     order_tasks(ws, group, "stop", group, "stopped", UNRUNNABLE_FIRST_BLOCKS)
-    ordered, colocated = is_ordered(group), is_colocated(group)
+    is_group_ordered, is_group_colocated = is_ordered(group), is_colocated(group)
     promotable = group.top.promotable
     previous: Resource | None = None
     last_active: Resource | None = None
     for member in group.children:
         internal_constraints(ws, member)
-        down = THEN_IMPLIES_FIRST_GRAPHED
-        post_down = FIRST_IMPLIES_THEN_GRAPHED
+        stop_flags = THEN_IMPLIES_FIRST_GRAPHED
+        stopped_flags = FIRST_IMPLIES_THEN_GRAPHED
         if previous is None:
-            if ordered:
-                down |= ORDERED
-                post_down |= FIRST_IMPLIES_THEN
-        elif colocated:
+            if is_group_ordered:
+                stop_flags |= ORDERED
+                stopped_flags |= FIRST_IMPLIES_THEN
+        elif is_group_colocated:
             add_colocation(ws, "#group-members", member, previous, INFINITY, influence=member.critical)
-        up = UNRUNNABLE_FIRST_BLOCKS | FIRST_IMPLIES_THEN | FIRST_IMPLIES_THEN_GRAPHED
+        started_flags = UNRUNNABLE_FIRST_BLOCKS | FIRST_IMPLIES_THEN | FIRST_IMPLIES_THEN_GRAPHED
         if promotable:
-            order_tasks(ws, group, "demote", member, "demote", down)
-            order_tasks(ws, member, "demote", group, "demoted", post_down)
-            order_tasks(ws, member, "promote", group, "promoted", up)
+            order_tasks(ws, group, "demote", member, "demote", stop_flags)
+            order_tasks(ws, member, "demote", group, "demoted", stopped_flags)
+            order_tasks(ws, member, "promote", group, "promoted", started_flags)
             order_tasks(ws, group, "promote", member, "promote", THEN_IMPLIES_FIRST_GRAPHED)
-        order_stops(ws, group, member, down)
-        order_tasks(ws, member, "stop", group, "stopped", post_down)
+        order_stops(ws, group, member, stop_flags)
+        order_tasks(ws, member, "stop", group, "stopped", stopped_flags)
         order_starts(ws, group, member, THEN_IMPLIES_FIRST_GRAPHED)
-        order_tasks(ws, member, "start", group, "running", up)
-        if not ordered:
-            all_up = UNRUNNABLE_FIRST_BLOCKS | THEN_IMPLIES_FIRST_GRAPHED
-            order_starts(ws, group, member, all_up)
+        order_tasks(ws, member, "start", group, "running", started_flags)
+        if not is_group_ordered:
+            unordered_start_flags = UNRUNNABLE_FIRST_BLOCKS | THEN_IMPLIES_FIRST_GRAPHED
+            order_starts(ws, group, member, unordered_start_flags)
             if promotable:
-                order_tasks(ws, group, "promote", member, "promote", all_up)
+                order_tasks(ws, group, "promote", member, "promote", unordered_start_flags)
         elif previous is None:
             order_starts(ws, group, member, ORDERED)
             if promotable:
@@ -169,7 +169,7 @@ def group_constraints(ws: WorkingSet, group: Resource) -> None:
                 order_tasks(ws, member, "demote", previous, "demote", ORDERED)
         if member.running_on:
             if (
-                ordered
+                is_group_ordered
                 and previous is not None
                 and not previous.running_on
                 and last_active is not None
@@ -192,7 +192,7 @@ def clone_constraints(ws: WorkingSet, clone: Resource) -> None:
     if clone.clone.ordered:
         instances = sorted(instances, key=lambda child: child.number)
         clone.children = instances
-    earlier: list[Resource] = []
+    earlier_instances: list[Resource] = []
     for instance in instances:
         internal_constraints(ws, instance)
         order_starts(ws, clone, instance, UNRUNNABLE_FIRST_BLOCKS | THEN_IMPLIES_FIRST_GRAPHED)
@@ -201,15 +201,15 @@ def clone_constraints(ws: WorkingSet, clone: Resource) -> None:
         order_tasks(ws, instance, "stop", clone, "stopped", FIRST_IMPLIES_THEN_GRAPHED)
         if clone.clone.ordered:
             # Order it after all earlier instances, because one without an action would break a simple chain.
-            for previous in earlier:
+            for previous in earlier_instances:
                 order_starts(ws, previous, instance, ORDERED)
                 order_stops(ws, instance, previous, ORDERED)
-            earlier.append(instance)
+            earlier_instances.append(instance)
     if clone.promotable:
         order_promotions(ws, clone)
 
 
-_STAGES = (  # The (first, then) orderings between the clone's own pseudo-actions.
+_PROMOTION_ORDERINGS = (  # The (first, then) orderings between the clone's own pseudo-actions.
     ("stopped", "start"),
     ("stopped", "promote"),
     ("demoted", "stop"),
@@ -222,33 +222,33 @@ _STAGES = (  # The (first, then) orderings between the clone's own pseudo-action
 
 
 def order_promotions(ws: WorkingSet, clone: Resource) -> None:
-    for first, then in _STAGES:
+    for first, then in _PROMOTION_ORDERINGS:
         order_tasks(ws, clone, first, clone, then, UNRUNNABLE_FIRST_BLOCKS if then.endswith("moted") else ORDERED)
     assert clone.clone is not None
-    one_by_one = clone.clone.ordered
+    is_ordered_clone = clone.clone.ordered
     previous: Resource | None = None
     for instance in clone.children:
         order_tasks(ws, instance, "demote", instance, "promote", ORDERED)
         for task in ("promote", "demote"):
             order_tasks(ws, clone, task, instance, task, THEN_IMPLIES_FIRST_GRAPHED)
             order_tasks(ws, instance, task, clone, f"{task}d", FIRST_IMPLIES_THEN_GRAPHED)
-        if one_by_one and previous is not None:
+        if is_ordered_clone and previous is not None:
             order_tasks(ws, previous, "promote", instance, "promote", ORDERED)
             order_tasks(ws, instance, "demote", previous, "demote", ORDERED)
         previous = instance
 
 
 def bundle_constraints(ws: WorkingSet, bundle: Resource) -> None:
-    info = bundle.bundle
-    assert info is not None
-    clone = info.child
+    bundle_info = bundle.bundle
+    assert bundle_info is not None
+    clone = bundle_info.child
     if clone is not None:
-        pairs = [("start", "running"), ("stop", "stopped")]
+        task_pairs = [("start", "running"), ("stop", "stopped")]
         if clone.promotable:
-            pairs += [("promote", "promoted"), ("demote", "demoted")]
-        for task, done in pairs[:2]:
+            task_pairs += [("promote", "promoted"), ("demote", "demoted")]
+        for task, completion in task_pairs[:2]:
             order_tasks(ws, bundle, task, clone, task, THEN_IMPLIES_FIRST_GRAPHED)
-            order_tasks(ws, clone, done, bundle, done, FIRST_IMPLIES_THEN_GRAPHED)
+            order_tasks(ws, clone, completion, bundle, completion, FIRST_IMPLIES_THEN_GRAPHED)
         internal_constraints(ws, clone)
         if clone.promotable:
             for first, then in (
@@ -261,10 +261,10 @@ def bundle_constraints(ws: WorkingSet, bundle: Resource) -> None:
                 ("demote", "demoted"),
             ):
                 order_tasks(ws, bundle, first, bundle, then, ORDERED)
-        for task, done in pairs[2:]:
+        for task, completion in task_pairs[2:]:
             order_tasks(ws, bundle, task, clone, task, THEN_IMPLIES_FIRST_GRAPHED)
-            order_tasks(ws, clone, done, bundle, done, FIRST_IMPLIES_THEN_GRAPHED)
-    for replica in info.replicas:
+            order_tasks(ws, clone, completion, bundle, completion, FIRST_IMPLIES_THEN_GRAPHED)
+    for replica in bundle_info.replicas:
         container = replica.container
         internal_constraints(ws, container)
         order_starts(ws, bundle, container, UNRUNNABLE_FIRST_BLOCKS | THEN_IMPLIES_FIRST_GRAPHED)

@@ -27,11 +27,11 @@ def unpack_ticket(ws: WorkingSet, element: etree._Element) -> None:
         return
     ticket = ws.ticket(name)
     policy = element.get("loss-policy")
-    members = resource_sets(ws, element)
-    if members:
-        for member in members:
-            for rsc in set_resources(ws, member, element) or []:
-                _add_ticket_constraint(ws, constraint_id, ticket, rsc, parse_role(member.get("role")), policy)
+    sets = resource_sets(ws, element)
+    if sets:
+        for resource_set in sets:
+            for rsc in set_resources(ws, resource_set, element) or []:
+                _add_ticket_constraint(ws, constraint_id, ticket, rsc, parse_role(resource_set.get("role")), policy)
         return
     reference = element.get("rsc") or ""
     for resource_id in expand_reference(ws, reference) or [reference]:

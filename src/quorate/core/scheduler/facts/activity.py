@@ -30,15 +30,15 @@ def apply_history(ws: WorkingSet, rsc: Resource, node: Node, on_fail: OnFail) ->
     """Update the working set from one resource's history on one node. `on_fail` is the most severe recovery that its
     failures require.
     """
-    active = rsc.role > Role.STOPPED
+    is_active = rsc.role > Role.STOPPED
     if rsc.role is not Role.UNKNOWN:
-        holder: Resource | None = rsc
-        while holder is not None:
-            holder.known_on.setdefault(node.index, node)
-            if holder.unique:
+        ancestor: Resource | None = rsc
+        while ancestor is not None:
+            ancestor.known_on.setdefault(node.index, node)
+            if ancestor.unique:
                 break
-            holder = holder.parent
-    if active and not node.online and not node.maintenance and rsc.managed:
+            ancestor = ancestor.parent
+    if is_active and not node.online and not node.maintenance and rsc.managed:
         reason = say("reasons.active", resource=rsc.id)
         if node.is_guest and is_guest_being_probed(ws, node):
             rsc.mark_blocked()
@@ -55,17 +55,17 @@ def apply_history(ws: WorkingSet, rsc: Resource, node: Node, on_fail: OnFail) ->
             fence_node(ws, node, reason)
         elif node.index in ws.extra.get("holding", ()):
             _hold_on_departed_node(ws, rsc, node)
-    elif active and rsc.managed and node.index in ws.extra.get("joining", ()):
+    elif is_active and rsc.managed and node.index in ws.extra.get("joining", ()):
         # The node is about to rejoin, so the resources that keep running there are not moved.
         rsc.mark_blocked()
     original_on_fail = on_fail
     if node.unclean:
         on_fail = OnFail.IGNORE
-    _apply_on_fail(ws, rsc, node, on_fail, active)
+    _apply_on_fail(ws, rsc, node, on_fail, is_active)
     if rsc.failed and rsc.is_remote_connection:
-        remote = ws.node_by_name.get(rsc.id)
-        if remote is not None and remote.unclean:
-            remote.unseen = False
+        remote_node = ws.node_by_name.get(rsc.id)
+        if remote_node is not None and remote_node.unclean:
+            remote_node.unseen = False
     if rsc.role not in (Role.STOPPED, Role.UNKNOWN):
         add_running(ws, rsc, node, failed=original_on_fail is not OnFail.IGNORE)
         if on_fail in (OnFail.DEMOTE, OnFail.BLOCK):
@@ -96,19 +96,19 @@ def holding_node(ws: WorkingSet, rsc: Resource) -> Node | None:
 
 def is_left_running(ws: WorkingSet, rsc: Resource, node: Node) -> bool:
     """Return whether the node is offline and this transition assumes that the resource keeps running there."""
-    is_spared = node.index in ws.extra.get("awaited", ()) or not node.unclean
-    return is_spared and node in rsc.running_on and node.index in ws.extra.get("holding", ())
+    is_not_fenced = node.index in ws.extra.get("awaited", ()) or not node.unclean
+    return is_not_fenced and node in rsc.running_on and node.index in ws.extra.get("holding", ())
 
 
 def format_release_advice(node: Node) -> str:
     """Return a message that explains how to release the resources held by a node that left the cluster."""
-    choice = (
+    advice = (
         f"start the cluster software there, or confirm that the machine is off (stonith_admin --confirm {node.name})"
     )
-    return f"{node.name} left the cluster while it ran there; {choice}"
+    return f"{node.name} left the cluster while it ran there; {advice}"
 
 
-def _apply_on_fail(ws: WorkingSet, rsc: Resource, node: Node, on_fail: OnFail, active: bool) -> None:
+def _apply_on_fail(ws: WorkingSet, rsc: Resource, node: Node, on_fail: OnFail, is_active: bool) -> None:
     """Record the recovery that an on-fail policy requires."""
     if on_fail is OnFail.IGNORE:
         return
@@ -127,7 +127,7 @@ def _apply_on_fail(ws: WorkingSet, rsc: Resource, node: Node, on_fail: OnFail, a
     elif on_fail is OnFail.STOP:
         set_next_role(rsc, Role.STOPPED, "on-fail=stop")
     elif on_fail is OnFail.RESTART:
-        if active:
+        if is_active:
             rsc.mark_failed()
             require_stop_of(ws, rsc, node)
     elif on_fail is OnFail.RESTART_CONTAINER:
@@ -136,14 +136,14 @@ def _apply_on_fail(ws: WorkingSet, rsc: Resource, node: Node, on_fail: OnFail, a
             ws.extra.setdefault("containers_to_stop", []).append(rsc.container)
         elif rsc.container is not None:
             require_stop_of(ws, rsc.container, node)
-        elif active:
+        elif is_active:
             require_stop_of(ws, rsc, node)
     elif on_fail is OnFail.RESET_REMOTE:
         rsc.mark_failed()
         if ws.fencing_enabled and rsc.is_remote_connection:
-            remote = ws.node_by_name.get(rsc.id)
-            if remote is not None and remote.is_remote and not remote.remote_was_fenced:
-                fence_node(ws, remote, say("reasons.remote-lost"))
+            remote_node = ws.node_by_name.get(rsc.id)
+            if remote_node is not None and remote_node.is_remote and not remote_node.remote_was_fenced:
+                fence_node(ws, remote_node, say("reasons.remote-lost"))
         if rsc.role > Role.STOPPED:
             require_stop_of(ws, rsc, node)
         if rsc.remote_reconnect_ms:
@@ -189,7 +189,7 @@ def add_running(ws: WorkingSet, rsc: Resource, node: Node, failed: bool = False)
     rsc.running_on.append(node)
     node.running.append(rsc)
     if rsc.kind is ResourceVariant.PRIMITIVE and not failed:
-        _count_priority(ws, rsc, node)
+        _add_node_priority(ws, rsc, node)
     if node.maintenance:
         rsc.managed = False
         rsc.maintenance = True
@@ -199,21 +199,21 @@ def add_running(ws: WorkingSet, rsc: Resource, node: Node, failed: bool = False)
         while instance.parent is not clone and instance.parent is not None:
             instance = instance.parent
         ws.extra.setdefault("instance_on", {}).setdefault((clone.index, node.index), instance)
-    holder: Resource | None = rsc.parent
+    ancestor: Resource | None = rsc.parent
     if not rsc.managed:
         add_node_score(rsc, node, INFINITY)
         rsc.reasons.append(Reason(Cause.UNMANAGED, None, node.index, INFINITY))
-        while holder is not None and node not in holder.running_on:
-            holder.running_on.append(node)
-            holder = holder.parent
+        while ancestor is not None and node not in ancestor.running_on:
+            ancestor.running_on.append(node)
+            ancestor = ancestor.parent
         return
     if rsc.kind is ResourceVariant.PRIMITIVE and len(rsc.running_on) > 1 and _is_multiply_active(rsc):
-        _recover_multiple(ws, rsc)
-    while holder is not None and node not in holder.running_on:
-        holder.running_on.append(node)
-        if not holder.managed:
-            add_node_score(holder, node, INFINITY)
-        holder = holder.parent
+        _recover_multiply_active(ws, rsc)
+    while ancestor is not None and node not in ancestor.running_on:
+        ancestor.running_on.append(node)
+        if not ancestor.managed:
+            add_node_score(ancestor, node, INFINITY)
+        ancestor = ancestor.parent
 
 
 def _is_multiply_active(rsc: Resource) -> bool:
@@ -224,7 +224,7 @@ def _is_multiply_active(rsc: Resource) -> bool:
     return len(nodes) > 1
 
 
-def _recover_multiple(ws: WorkingSet, rsc: Resource) -> None:
+def _recover_multiply_active(ws: WorkingSet, rsc: Resource) -> None:
     if rsc.multiple_active is MultipleActive.STOP_ONLY:
         for index in rsc.allowed:
             rsc.allowed[index] = -INFINITY
@@ -239,17 +239,17 @@ def _recover_multiple(ws: WorkingSet, rsc: Resource) -> None:
                 sibling.mark_blocked()
 
 
-def _count_priority(ws: WorkingSet, rsc: Resource, node: Node) -> None:
+def _add_node_priority(ws: WorkingSet, rsc: Resource, node: Node) -> None:
     """Add the resource's priority to that of its node, for priority-fencing-delay."""
-    points = rsc.priority
-    if not ws.priority_fencing_delay_ms or points == 0:
+    priority = rsc.priority
+    if not ws.priority_fencing_delay_ms or priority == 0:
         return
     if rsc.role is Role.PROMOTED:
-        points += 1
-    node.priority += points
+        priority += 1
+    node.priority += priority
     if node.is_guest and node.remote_resource is not None and node.remote_resource.container is not None:
         for host in node.remote_resource.container.running_on:
-            host.priority += points
+            host.priority += priority
 
 
 def mark_sought(ws: WorkingSet, rsc: Resource, node: Node) -> None:

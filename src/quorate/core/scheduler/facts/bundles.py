@@ -15,11 +15,11 @@ from quorate.model.values import is_true, parse_score
 
 from ..working_set import BundleInfo, BundleReplica, Discovery, NodeKind, Resource, Role, WorkingSet
 from .activity import set_next_role
-from .nodes import add_node, is_quorate_cib, runs_our_daemon
+from .nodes import add_node, is_quorate_cib, runs_quorate_daemon
 from .resources import limit_instances, remote_connection_xml, unpack_resource
 
 REMOTE_PORT = "3121"
-PACEMAKERS_DAEMON = "/usr/sbin/pacemaker-remoted"
+PACEMAKER_REMOTE_DAEMON = "/usr/sbin/pacemaker-remoted"
 BUNDLE_NODE_SCORE = 500
 UNAME = "#uname"  # A placeholder for the name of the node that hosts the container.
 
@@ -34,8 +34,10 @@ def unpack_bundle(ws: WorkingSet, bundle: Resource, element: etree._Element) -> 
     bundle.bundle = info
     promoted_text = container.get("promoted-max") or container.get("masters")
     info.promoted_max = max(0, parse_score(promoted_text, 0) or 0)
-    default = info.promoted_max if info.promoted_max > 0 else 1
-    info.replicas_max = limit_instances(ws, bundle, parse_score(container.get("replicas"), default) or default)
+    default_replicas = info.promoted_max if info.promoted_max > 0 else 1
+    info.replicas_max = limit_instances(
+        ws, bundle, parse_score(container.get("replicas"), default_replicas) or default_replicas
+    )
     info.replicas_per_host = max(1, parse_score(container.get("replicas-per-host"), 1) or 1)
     bundle.unique = info.replicas_per_host > 1
     for name, value in container.attrib.items():
@@ -62,12 +64,14 @@ def unpack_bundle(ws: WorkingSet, bundle: Resource, element: etree._Element) -> 
             ws.warn("bundle-network", say("warnings.bundle-network", bundle=bundle.id), bundle.id, "error")
             return False
         _add_clone(ws, bundle, info, primitive)
-        info.has_our_daemon = runs_our_daemon(ws, info)
-        if not info.has_our_daemon:
+        info.has_quorate_daemon = runs_quorate_daemon(ws, info)
+        if not info.has_quorate_daemon:
             info.mounts.append({"source-dir": "/etc/pacemaker/authkey", "target-dir": "/etc/pacemaker/authkey"})
             info.mounts.append({"source-dir-root": "/var/log/pacemaker/bundles", "target-dir": "/var/log"})
         elif all(mount.get("target-dir", "").rstrip("/") != "/var/log" for mount in info.mounts):
-            info.mounts.append({"source-dir-root": bundles.LOGS, "target-dir": "/var/log", "options": "Z"})
+            info.mounts.append(
+                {"source-dir-root": bundles.HOST_LOG_DIRECTORY, "target-dir": "/var/log", "options": "Z"}
+            )
         port = info.control_port or REMOTE_PORT
         info.ports.append({"port": port})
     _add_replicas(ws, bundle, info, address)
@@ -75,9 +79,9 @@ def unpack_bundle(ws: WorkingSet, bundle: Resource, element: etree._Element) -> 
 
 
 def _add_nvpair_set(parent: etree._Element, tag: str, identifier: str, pairs: dict[str, str]) -> None:
-    block = etree.SubElement(parent, tag, {"id": identifier})
+    nvpair_set = etree.SubElement(parent, tag, {"id": identifier})
     for name, value in pairs.items():
-        etree.SubElement(block, "nvpair", {"id": f"{identifier}-{name}", "name": name, "value": value})
+        etree.SubElement(nvpair_set, "nvpair", {"id": f"{identifier}-{name}", "name": name, "value": value})
 
 
 def _add_clone(ws: WorkingSet, bundle: Resource, info: BundleInfo, primitive: etree._Element) -> None:
@@ -180,18 +184,18 @@ def _create_container_resource(
         options += f" -v {source}:{mount.get('target-dir', '')}"
         if mount.get("options"):
             options += f":{mount['options']}"
-    node = _node_name(ws, bundle, offset)
-    if info.has_our_daemon:  # With SELinux, `Z` lets only this container read the key.
-        options += f" -v {bundles.KEYS}/{node}.key:{bundles.KEY_INSIDE}:ro,Z -e {bundles.VARIABLE}={bundles.KEY_INSIDE}"
+    node_name = _node_name(ws, bundle, offset)
+    if info.has_quorate_daemon:  # With SELinux, `Z` lets only this container read the key.
+        options += f" -v {bundles.HOST_KEY_DIRECTORY}/{node_name}.key:{bundles.CONTAINER_KEY_PATH}:ro,Z -e {bundles.KEY_ENVIRONMENT_VARIABLE}={bundles.CONTAINER_KEY_PATH}"
     for port in info.ports:
-        outer, inner = (
+        host_port, container_port = (
             port.get("port") or port.get("range", ""),
             port.get("internal-port") or port.get("port") or (port.get("range", "")),
         )
         if address is not None:
-            options += f" -p {address}:{outer}:{inner}"
+            options += f" -p {address}:{host_port}:{container_port}"
         elif network != "host":
-            options += f" -p {outer}:{inner}"
+            options += f" -p {host_port}:{container_port}"
     if info.settings.get("options"):
         options += f" {info.settings['options']}"
     options += f" {host_options}" if host_options else " "
@@ -206,7 +210,7 @@ def _create_container_resource(
     }
     command = info.settings.get("run-command")
     if info.child is not None:
-        pairs["run_cmd"] = _daemon_command(command) if info.has_our_daemon else command or PACEMAKERS_DAEMON
+        pairs["run_cmd"] = _daemon_command(command) if info.has_quorate_daemon else command or PACEMAKER_REMOTE_DAEMON
     elif command:
         pairs["run_cmd"] = command
     _add_nvpair_set(primitive, "instance_attributes", f"{name}-attributes", pairs)
@@ -216,8 +220,8 @@ def _create_container_resource(
         container.use_container_ip = True
         if info.replicas_per_host > 1:
             container.unique = True
-        if info.has_our_daemon:
-            container.meta[bundles.NODE] = node
+        if info.has_quorate_daemon:
+            container.meta[bundles.NODE] = node_name
     return container
 
 
@@ -226,8 +230,8 @@ def _daemon_command(command: str | None) -> str:
 
     A configuration from Pacemaker may name Pacemaker's daemon, by its present or its former name. That is replaced too.
     """
-    is_pacemakers = (command or "").strip().rpartition("/")[2] in ("pacemaker-remoted", "pacemaker_remoted")
-    return command if command and not is_pacemakers else bundles.COMMAND
+    is_pacemaker_daemon = (command or "").strip().rpartition("/")[2] in ("pacemaker-remoted", "pacemaker_remoted")
+    return command if command and not is_pacemaker_daemon else bundles.CONTAINER_COMMAND
 
 
 def _node_name(ws: WorkingSet, bundle: Resource, offset: int) -> str:
@@ -256,19 +260,19 @@ def _create_connection(ws: WorkingSet, bundle: Resource, info: BundleInfo, repli
     child.discovery = {node.index: Discovery.EXCLUSIVE}
     if child.parent is not None:
         child.parent.allowed[node.index] = -1_000_000
-    remote = unpack_resource(ws, xml, bundle)
-    if remote is None:
+    connection = unpack_resource(ws, xml, bundle)
+    if connection is None:
         return
     if ws.symmetric:
-        remote.allowed.pop(node.index, None)
-    for index in list(remote.allowed):
+        connection.allowed.pop(node.index, None)
+    for index in list(connection.allowed):
         if ws.nodes[index].is_remote_or_guest:
-            remote.allowed[index] = -1_000_000
-    node.remote_resource = remote
+            connection.allowed[index] = -1_000_000
+    node.remote_resource = connection
     node.attributes["#kind"] = "container"
-    if info.has_our_daemon:
-        remote.meta[bundles.NODE] = name
-    replica.remote = remote
+    if info.has_quorate_daemon:
+        connection.meta[bundles.NODE] = name
+    replica.remote = connection
     ws.have_remote_nodes = True
 
 
@@ -282,7 +286,7 @@ UNSUPPORTED_REASON = "services inside this bundle cannot run"
 def is_unsupported_connection(rsc: Resource) -> bool:
     """Return whether the resource is the connection into a container that does not run quorate's remote daemon."""
     info = rsc.parent.bundle if rsc.is_remote_connection and rsc.parent is not None else None
-    return info is not None and not info.has_our_daemon
+    return info is not None and not info.has_quorate_daemon
 
 
 def disable_unsupported_bundles(ws: WorkingSet) -> None:

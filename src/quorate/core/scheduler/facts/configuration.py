@@ -6,7 +6,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from quorate.model.migration.old_defaults import old_sets
+from quorate.model.migration.old_defaults import old_default_sets
 from quorate.model.options import check_resource_option
 from quorate.model.sentences import say
 from quorate.model.time import parse_interval_ms
@@ -35,7 +35,7 @@ def unpack_configuration(ws: WorkingSet) -> None:
     for tag, target in (("rsc_defaults", "resource_defaults"), ("op_defaults", "op_defaults")):
         element = configuration.find(tag)
         meta_sets = [child for child in element if child.tag == "meta_attributes"] if element is not None else []
-        setattr(ws, target, [*meta_sets, *old_sets(ws.cib, tag)])
+        setattr(ws, target, [*meta_sets, *old_default_sets(ws.cib, tag)])
     unpack_nodes(ws, configuration.find("nodes"))
     resources = configuration.find("resources")
     ws.enable_unfencing = any(
@@ -90,15 +90,15 @@ def _unpack_resources(ws: WorkingSet, resources: etree._Element) -> None:
     for name in templates:
         ws.templates.setdefault(name, [])
     ws.extra["templates"] = templates
-    implied: list[etree._Element] = []
-    ws.extra["implied"] = implied
+    guest_connections: list[etree._Element] = []
+    ws.extra["implied"] = guest_connections
     for element in resources:
         if element.tag not in KIND_OF_TAG:
             continue
         rsc = unpack_resource(ws, element, None)
         if rsc is not None and rsc.kind is ResourceVariant.BUNDLE:
             _add_bundle_parts(ws, rsc)
-    for connection in implied:
+    for connection in guest_connections:
         _add_guest_connection(ws, connection)
     for rsc in ws.all_resources:
         _link_container(ws, rsc)
@@ -137,12 +137,12 @@ def _link_container(ws: WorkingSet, rsc: Resource) -> None:
 
 def _add_guest_connection(ws: WorkingSet, connection: etree._Element) -> None:
     """Add the connection to a guest node that a resource's `remote-node` meta attribute implies."""
-    implied = unpack_resource(ws, connection, None)
-    if implied is None:
+    connection_rsc = unpack_resource(ws, connection, None)
+    if connection_rsc is None:
         return
-    node = ws.node_by_name.get(implied.id)
+    node = ws.node_by_name.get(connection_rsc.id)
     if node is not None:
-        node.remote_resource = implied
+        node.remote_resource = connection_rsc
 
 
 # Warnings about times and amounts that the schema accepts but that are invalid. The fallback values are applied
@@ -163,7 +163,7 @@ def check_values(ws: WorkingSet) -> None:
         for name, effect in _OPERATION_TIMES.items():
             text = op.get(name)
             if text is not None and not _is_time(text):
-                owner = _owner(op)
+                owner = _owner_id(op)
                 ws.warn(
                     "time",
                     say(
@@ -181,12 +181,12 @@ def check_values(ws: WorkingSet) -> None:
         text = pair.get("value")
         _check_meta(ws, pair)
         if pair.get("name") in _META_TIMES and text is not None and not _is_time(text):
-            owner = _owner(pair)
+            owner = _owner_id(pair)
             ws.warn("time", say("warnings.span", name=str(pair.get("name")), owner=owner, value=text), owner, "error")
     for pair in ws.cib.iterfind("configuration//utilization/nvpair"):
         text = pair.get("value") or ""
         if not _is_number(text):
-            owner = _owner(pair)
+            owner = _owner_id(pair)
             ws.warn(
                 "amount", say("warnings.amount", name=str(pair.get("name")), owner=owner, value=text), owner, "error"
             )
@@ -209,7 +209,7 @@ def check_values(ws: WorkingSet) -> None:
 
 
 def _check_meta(ws: WorkingSet, pair: etree._Element) -> None:
-    name, text, owner = pair.get("name") or "", pair.get("value"), _owner(pair)
+    name, text, owner = pair.get("name") or "", pair.get("value"), _owner_id(pair)
     report = None if text is None or name in _CHECKED_ELSEWHERE else check_resource_option(name, text, owner)
     if report is not None:
         ws.warn(report.code, report.what, owner)
@@ -227,7 +227,7 @@ def _is_number(text: str, kind: str | None = "integer") -> bool:
     return True
 
 
-def _owner(element: etree._Element) -> str:
+def _owner_id(element: etree._Element) -> str:
     """Return the id of the resource or node that contains the element."""
     parent = element.getparent()
     while parent is not None and parent.tag in ("operations", "meta_attributes", "utilization", "op"):

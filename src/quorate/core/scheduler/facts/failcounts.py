@@ -26,11 +26,11 @@ class FailCount(NamedTuple):
     last_failure: int  # Wall-clock seconds, or 0 if unknown.
 
 
-_INSTANCE = lazy_pattern(r":\d+$")
+_INSTANCE_SUFFIX = lazy_pattern(r":\d+$")
 
 
 def strip_instance(name: str) -> str:
-    return _INSTANCE.sub("", name)
+    return _INSTANCE_SUFFIX.sub("", name)
 
 
 def fail_name(rsc: Resource) -> str:
@@ -54,11 +54,11 @@ class FailTable:
             times: dict[str, list[tuple[str, str]]] = {}
             for name, value in node.attributes.items():
                 if name.startswith("fail-count-"):
-                    rsc, _, operation = name[11:].partition("#")
-                    counts.setdefault(rsc, []).append((operation, value))
+                    resource_name, _, operation = name[11:].partition("#")
+                    counts.setdefault(resource_name, []).append((operation, value))
                 elif name.startswith("last-failure-"):
-                    rsc, _, operation = name[13:].partition("#")
-                    times.setdefault(rsc, []).append((operation, value))
+                    resource_name, _, operation = name[13:].partition("#")
+                    times.setdefault(resource_name, []).append((operation, value))
             self.counts[node.index] = counts
             self.times[node.index] = times
         return counts, self.times[node.index]
@@ -86,7 +86,7 @@ def fail_count(
     if not counts and not times and not fillers:
         return FailCount(0, 0)
     name = fail_name(rsc)
-    count = last = 0
+    count = last_failure = 0
     for candidate, entries in counts.items():
         if candidate == name or (not rsc.unique and strip_instance(candidate) == name):
             for _, value in entries:
@@ -94,20 +94,20 @@ def fail_count(
     for candidate, entries in times.items():
         if candidate == name or (not rsc.unique and strip_instance(candidate) == name):
             for _, value in entries:
-                last = max(last, parse_score_integer(value))
+                last_failure = max(last_failure, parse_score_integer(value))
     if count and rsc.failure_timeout_ms and blocks_on_failure(ws, rsc, node, operation):
         rsc.failure_timeout_ms = 0  # From now on, none of its failures expires.
-    if count and last and Count.EFFECTIVE in flags and rsc.failure_timeout_ms:
-        expires = last + rsc.failure_timeout_ms // 1000 + 1
-        if ws.now >= expires:
+    if count and last_failure and Count.EFFECTIVE in flags and rsc.failure_timeout_ms:
+        expires_at = last_failure + rsc.failure_timeout_ms // 1000 + 1
+        if ws.now >= expires_at:
             count = 0
         else:
-            ws.recheck(expires)
+            ws.request_recheck(expires_at)
     for filler in fillers:
         filler_count = fail_count(ws, node, filler, flags & ~Count.FILLERS)
         count = add_scores(count, filler_count.count)
-        last = max(last, filler_count.last_failure)
-    return FailCount(count, last)
+        last_failure = max(last_failure, filler_count.last_failure)
+    return FailCount(count, last_failure)
 
 
 def parse_score_integer(text: str) -> int:
@@ -121,15 +121,15 @@ def blocks_on_failure(ws: WorkingSet, rsc: Resource, node: Node, operation: Oper
 
     With `operation`, only that entry is checked; otherwise the resource's whole history on the node.
     """
-    blocking = [op for op in rsc.configured if op.xml.get("on-fail") == "block"]
-    if not blocking:
+    blocking_operations = [op for op in rsc.configured if op.xml.get("on-fail") == "block"]
+    if not blocking_operations:
         return False
     if operation is not None:
         entries = [operation]
     else:
         histories = ws.extra.get("histories", {})
         entries = histories.get((node.name, rsc.history_id)) or histories.get((node.name, fail_name(rsc))) or []
-    return any(_is_failure_of(op, entry) for op in blocking for entry in entries)
+    return any(_is_failure_of(op, entry) for op in blocking_operations for entry in entries)
 
 
 def _is_failure_of(op: ConfiguredOperation, entry: Operation) -> bool:

@@ -66,7 +66,7 @@ def _is_dangling_guest(node: Node) -> bool:
 def _record_fencing(ws: WorkingSet, node: Node, reason: Said, priority_delay: bool) -> None:
     if node.fence_reason is None:
         node.fence_reason = reason
-    if ws.acting:
+    if ws.can_create_actions:
         fence_action(ws, node, None, True, reason, priority_delay)
     else:
         ws.early_actions.append(("fence", None, node, ""))
@@ -111,12 +111,12 @@ def _priority_delay(ws: WorkingSet, node: Node) -> int:
     """Return the delay in seconds for fencing this node. It protects the node that runs the highest-priority resources."""
     if node.is_remote_or_guest or node.online:  # An online node is in our partition.
         return 0
-    members = [other for other in ws.nodes if not other.is_remote_or_guest]
-    online = [other for other in members if other.online]
-    if len(online) > len(members) / 2:
+    cluster_nodes = [other for other in ws.nodes if not other.is_remote_or_guest]
+    online_nodes = [other for other in cluster_nodes if other.online]
+    if len(online_nodes) > len(cluster_nodes) / 2:
         return 0
-    top = max(other.priority for other in members)
-    low = min(other.priority for other in members)
-    if top == low or node.priority < top:
+    highest_priority = max(other.priority for other in cluster_nodes)
+    lowest_priority = min(other.priority for other in cluster_nodes)
+    if highest_priority == lowest_priority or node.priority < highest_priority:
         return 0
     return seconds(ws.priority_fencing_delay_ms)

@@ -15,7 +15,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from quorate.model.cib import status_marks
-from quorate.model.cib.holdings import FIRST, NEVER_BEGUN
+from quorate.model.cib.holdings import FIRST_PROBE_ATTRIBUTE, NEVER_STARTED_ATTRIBUTE
 
 from ..working_set import Node, OnFail, Operation, Resource, ResourceVariant, Role, WorkingSet
 from . import in_flight, resource_options, unseen
@@ -59,13 +59,13 @@ from .history_entries import (
     apply_shutdown_lock,
     create_removed_resource,
     find_resource,
-    in_order,
     is_masked_probe,
     is_probe,
     parse_operation,
     request_removed_probe,
+    sorted_by_time,
 )
-from .history_migration import Migrations
+from .history_migration import MigrationReader
 from .operations import DigestMatch, compare_digests, needs_host_name, operation_settings
 
 if TYPE_CHECKING:
@@ -93,8 +93,8 @@ def unpack_node_history(ws: WorkingSet, node: Node, state: etree._Element) -> No
     resources = lrm.find("lrm_resources") if lrm is not None else None
     if resources is None:
         return
-    entries = ws.extra.setdefault("histories", {})
-    parsed: list[tuple[etree._Element, str, list[Operation]]] = []
+    histories = ws.extra.setdefault("histories", {})
+    parsed_histories: list[tuple[etree._Element, str, list[Operation]]] = []
     for element in resources.iterchildren("lrm_resource"):
         identifier = element.get("id")
         if not identifier:
@@ -104,11 +104,13 @@ def unpack_node_history(ws: WorkingSet, node: Node, state: etree._Element) -> No
             operation = parse_operation(child, node, identifier)
             if operation is not None:
                 operations.append(operation)
-        known = entries.get((node.name, identifier))
-        entries[(node.name, identifier)] = operations if known is None else known + operations
-        parsed.append((element, identifier, operations))
-    ws.extra.setdefault("history_elements", {}).setdefault(node.name, []).extend(parsed)
-    for element, identifier, operations in parsed:
+        earlier_operations = histories.get((node.name, identifier))
+        histories[(node.name, identifier)] = (
+            operations if earlier_operations is None else earlier_operations + operations
+        )
+        parsed_histories.append((element, identifier, operations))
+    ws.extra.setdefault("history_elements", {}).setdefault(node.name, []).extend(parsed_histories)
+    for element, identifier, operations in parsed_histories:
         if unseen.is_unseen(operations):
             ws.extra.setdefault("doubts", []).append((node, element, identifier, operations))
             continue
@@ -118,14 +120,14 @@ def unpack_node_history(ws: WorkingSet, node: Node, state: etree._Element) -> No
 
 def unpack_unseen_histories(ws: WorkingSet) -> None:
     """Unpack the deferred histories of unseen resources. All other histories must have been unpacked."""
-    doubts = ws.extra.pop("doubts", [])
-    noted = [unseen.record_unseen(ws, *doubt) for doubt in doubts]
-    for doubt, unseen_rsc in zip(doubts, noted, strict=True):
-        if unseen_rsc is not None and unseen_rsc.is_served:
+    deferred_histories = ws.extra.pop("doubts", [])
+    unseen_resources = [unseen.record_unseen(ws, *history) for history in deferred_histories]
+    for history, unseen_rsc in zip(deferred_histories, unseen_resources, strict=True):
+        if unseen_rsc is not None and unseen_rsc.is_active_elsewhere:
             unseen.ban_unseen(ws, unseen_rsc)
         else:
-            _unpack_lrm_resource(ws, *doubt)
-    if doubts:
+            _unpack_lrm_resource(ws, *history)
+    if deferred_histories:
         _link_removed_fillers(ws)
 
 
@@ -169,33 +171,35 @@ def _unpack_resource_history(
         return None
     if lock_time > 0:
         apply_shutdown_lock(ws, rsc, node, lock_time)
-    if operations and all(is_probe(op) and op.status == PENDING and in_flight.is_ours(op) for op in operations):
+    if operations and all(
+        is_probe(op) and op.status == PENDING and in_flight.is_written_by_quorate(op) for op in operations
+    ):
         ws.extra.setdefault("doubted", set()).add((node.index, identifier))
         if rsc.removed:
             mark_sought(ws, rsc, node)
     previous_role = rsc.role
     rsc.role = Role.UNKNOWN
-    ordered = in_order(operations)
-    rsc.operations.extend(ordered)
-    if len(ordered) == 1 and _is_inactive_probe(rsc, ordered[0]):
+    sorted_operations = sorted_by_time(operations)
+    rsc.operations.extend(sorted_operations)
+    if len(sorted_operations) == 1 and _is_inactive_probe(rsc, sorted_operations[0]):
         rsc.role = Role.STOPPED
         set_next_role(rsc, Role.UNKNOWN, "not running")
         apply_history(ws, rsc, node, OnFail.IGNORE)
     else:
         reader = _HistoryReader(ws, rsc, node)
-        for operation in ordered:
-            reader.read(operation)
-        _record_recurring(ws, rsc, node, ordered)
+        for operation in sorted_operations:
+            reader.process_entry(operation)
+        _record_recurring(ws, rsc, node, sorted_operations)
         if (
             rsc.role is Role.UNKNOWN
             and node.index in ws.extra.get("holding", ())
-            and all(FIRST not in op.xml.attrib for op in ordered)
+            and all(FIRST_PROBE_ATTRIBUTE not in op.xml.attrib for op in sorted_operations)
         ):
             set_active(rsc)  # It was being probed when the node left.
         apply_history(ws, rsc, node, reader.on_fail)
-    target = resource_options.target_role(rsc)
-    if target is not None and (rsc.next_role is Role.UNKNOWN or target < rsc.next_role):
-        set_next_role(rsc, target, "target-role")
+    target_role = resource_options.target_role(rsc)
+    if target_role is not None and (rsc.next_role is Role.UNKNOWN or target_role < rsc.next_role):
+        set_next_role(rsc, target_role, "target-role")
     if previous_role > rsc.role:
         rsc.role = previous_role
     return rsc
@@ -227,12 +231,12 @@ def _is_inactive_probe(rsc: Resource, op: Operation) -> bool:
     )
 
 
-def _record_recurring(ws: WorkingSet, rsc: Resource, node: Node, ordered: list[Operation]) -> None:
+def _record_recurring(ws: WorkingSet, rsc: Resource, node: Node, sorted_operations: list[Operation]) -> None:
     """Record the recurring operations that are still running on the node, so that actions are created for them."""
     if not node.online:
         return
-    start, stop = active_span(op.xml for op in ordered)
-    for position, op in enumerate(ordered):
+    start, stop = active_span(op.xml for op in sorted_operations)
+    for position, op in enumerate(sorted_operations):
         if start < stop and position <= stop or position < start or op.interval_ms == 0:
             continue
         if op.xml.get("op-status") == "-1":
@@ -247,14 +251,14 @@ class _HistoryReader:
 
     def __init__(self, ws: WorkingSet, rsc: Resource, node: Node) -> None:
         self.ws, self.rsc, self.node = ws, rsc, node
-        self.migrations = Migrations(ws, rsc, node)
+        self.migrations = MigrationReader(ws, rsc, node)
         self.last_failure: Operation | None = None
         self.on_fail = OnFail.IGNORE
 
-    def read(self, op: Operation) -> None:
+    def process_entry(self, op: Operation) -> None:
         """Update the resource's role and the required recovery from one entry."""
         ws, rsc, node = self.ws, self.rsc, self.node
-        if op.status == PENDING and in_flight.is_ours(op):
+        if op.status == PENDING and in_flight.is_written_by_quorate(op):
             self._on_in_flight(op)
             return
         if (
@@ -294,14 +298,14 @@ class _HistoryReader:
         settings = operation_settings(ws, rsc, node, op.task, op.interval_ms)
         recovery = settings.on_fail
         # No node is fenced for a resource that is not known to be running.
-        if op.task == "stop" and op.xml.get(NEVER_BEGUN) == "true":
+        if op.task == "stop" and op.xml.get(NEVER_STARTED_ATTRIBUTE) == "true":
             if rsc.removed or original_rc == NOT_INSTALLED or op.status == EXEC_NOT_INSTALLED:
                 self._on_success(op, op.expected_rc)
                 self._record_failure(op)
                 ban(ws, hard_error_scope(rsc), node, "hard-error")
                 return
             recovery = min(recovery, OnFail.BLOCK)
-        elif is_probe(op) and op.xml.get(NEVER_BEGUN) == "true":
+        elif is_probe(op) and op.xml.get(NEVER_STARTED_ATTRIBUTE) == "true":
             recovery = OnFail.BLOCK  # Its stop has failed before.
         if op.status == EXEC_NOT_INSTALLED:
             if recovery is OnFail.IGNORE:
@@ -351,7 +355,7 @@ class _HistoryReader:
             op.rc = OK if op.rc == DEGRADED else RUNNING_PROMOTED
             if not op.expired and (not self.node.shutdown or self.node.online):
                 self._record_failure(op)
-        probe = is_probe(op)
+        is_probe_result = is_probe(op)
         if is_masked:
             op.status = DONE
             op.rc = NOT_RUNNING
@@ -361,24 +365,24 @@ class _HistoryReader:
             return
         op.status = DONE
         if op.expected_rc < 0:
-            op.status = DONE if op.rc == OK or op.rc == NOT_RUNNING and probe else ERROR
-            if op.rc == NOT_RUNNING and probe:
+            op.status = DONE if op.rc == OK or op.rc == NOT_RUNNING and is_probe_result else ERROR
+            if op.rc == NOT_RUNNING and is_probe_result:
                 op.expected_rc = NOT_RUNNING
             elif op.rc == OK:
                 op.expected_rc = OK
         elif op.expected_rc != op.rc:
             op.status = ERROR
         if op.rc == OK:
-            if probe and op.expected_rc == NOT_RUNNING:
+            if is_probe_result and op.expected_rc == NOT_RUNNING:
                 op.status = DONE
         elif op.rc == NOT_RUNNING:
-            if probe or op.expected_rc == op.rc or not rsc.managed:
+            if is_probe_result or op.expected_rc == op.rc or not rsc.managed:
                 op.status = DONE
                 rsc.role = Role.STOPPED
                 self.on_fail = OnFail.IGNORE
                 set_next_role(rsc, Role.UNKNOWN, "not running")
         elif op.rc == RUNNING_PROMOTED:
-            if probe and op.rc != op.expected_rc:
+            if is_probe_result and op.rc != op.expected_rc:
                 op.status = DONE
             if not op.expired or op.rc == op.expected_rc:
                 rsc.role = Role.PROMOTED
@@ -406,26 +410,26 @@ class _HistoryReader:
         is due.
         """
         ws, rsc, node = self.ws, self.rsc, self.node
-        expired = False
-        last_failure_entry = op.id.endswith("_last_failure_0")
+        is_expired = False
+        is_last_failure_entry = op.id.endswith("_last_failure_0")
         clear_reason: str | None = None
-        unexpired = 0
+        unexpired_count = 0
         if rsc.failure_timeout_ms > 0 and op.last_change is not None:
             timeout = rsc.failure_timeout_ms // 1000
             if ws.now >= op.last_change + timeout and not self._must_keep_failure(op):
-                expired = True
+                is_expired = True
             elif op.rc != op.target_rc:
-                ws.recheck(op.last_change + timeout)
-            unexpired = fail_count(ws, node, rsc, Count.EFFECTIVE, op).count
-        if expired:
+                ws.request_recheck(op.last_change + timeout)
+            unexpired_count = fail_count(ws, node, rsc, Count.EFFECTIVE, op).count
+        if is_expired:
             if fail_count(ws, node, rsc, Count.DEFAULT, op).count:
-                if unexpired == 0:
+                if unexpired_count == 0:
                     clear_reason = "it expired"
                 else:
-                    expired = False
-            elif last_failure_entry and rsc.remote_reconnect_ms:
+                    is_expired = False
+            elif is_last_failure_entry and rsc.remote_reconnect_ms:
                 clear_reason = "reconnect interval is set"
-        if not expired and last_failure_entry and op.task in ("start", "monitor"):
+        if not is_expired and is_last_failure_entry and op.task in ("start", "monitor"):
             if needs_host_name(ws, rsc):
                 ws.deferred_checks.append((rsc, node, op))
             elif compare_digests(ws, rsc, node, op.xml, op.task, op.interval_ms) in (
@@ -436,13 +440,13 @@ class _HistoryReader:
         if clear_reason is not None:
             ws.early_actions.append(("clear_failcount", rsc, node, clear_reason))
         if (
-            expired
+            is_expired
             and op.interval_ms == 0
             and op.task == "monitor"
             and op.rc in (OK, NOT_RUNNING, RUNNING_PROMOTED, DEGRADED, DEGRADED_PROMOTED)
         ):
-            expired = False
-        return expired
+            is_expired = False
+        return is_expired
 
     def _must_keep_failure(self, op: Operation) -> bool:
         """Return whether this is a failed connection to a remote node, which must not expire before the node is fenced."""
@@ -453,8 +457,8 @@ class _HistoryReader:
             and rsc.remote_reconnect_ms
             and (op.interval_ms != 0 and op.task == "monitor")
         ):
-            remote = self.ws.node_by_name.get(rsc.id)
-            if remote is not None and not remote.remote_was_fenced:
+            remote_node = self.ws.node_by_name.get(rsc.id)
+            if remote_node is not None and not remote_node.remote_was_fenced:
                 return True
         return False
 
@@ -489,7 +493,7 @@ class _HistoryReader:
         """Record a pending operation for the status display."""
         rsc = self.rsc
         if is_probe(op):
-            rsc.is_looked_for |= self.node.online
+            rsc.is_being_probed |= self.node.online
         elif rsc.pending_action is None:
             rsc.pending_action = op.task
             rsc.pending_task = _PENDING_TEXT.get(op.task)
@@ -498,35 +502,35 @@ class _HistoryReader:
     def _on_success(self, op: Operation, rc: int) -> None:
         """Update the role from a result that counts as a success, and clear the earlier failures that it supersedes."""
         rsc = self.rsc
-        clears = False
+        clears_failures = False
         if rc == NOT_INSTALLED or (not rsc.is_bundled and is_masked_probe(op)):
             rsc.role = Role.STOPPED
         elif rc == NOT_RUNNING:
-            clears = True
+            clears_failures = True
         elif op.task == "monitor":
             if self.last_failure is not None and self.last_failure.key == op.key:
-                clears = True
+                clears_failures = True
             if rsc.role < Role.STARTED:
                 set_active(rsc)
         elif op.task in ("start", "migrate_from"):
             rsc.role = Role.STARTED
-            clears = True
+            clears_failures = True
         elif op.task == "stop":
             rsc.role = Role.STOPPED
             if self.node in rsc.dangling:
                 rsc.dangling.remove(self.node)
-            clears = True
+            clears_failures = True
         elif op.task == "promote":
             rsc.role = Role.PROMOTED
-            clears = True
+            clears_failures = True
         elif op.task == "demote":
-            clears = self.on_fail is OnFail.DEMOTE
+            clears_failures = self.on_fail is OnFail.DEMOTE
             rsc.role = Role.UNPROMOTED
         elif op.task == "migrate_to":
             self.migrations.on_migrate_to_succeeded(op)
         elif rsc.role < Role.STARTED:
             set_active(rsc)
-        if not clears:
+        if not clears_failures:
             return
         if self.on_fail in (OnFail.BLOCK, OnFail.IGNORE, OnFail.DEMOTE, OnFail.RESTART, OnFail.RESTART_CONTAINER) or (
             self.on_fail is OnFail.RESET_REMOTE and not rsc.remote_reconnect_ms
@@ -565,5 +569,5 @@ class _HistoryReader:
         if role_after is not Role.STARTED and rsc.next_role < role_after:
             set_next_role(rsc, role_after, "failure")
         if role_after is Role.STOPPED:
-            subject = rsc.top if rsc.top.kind is ResourceVariant.CLONE and not rsc.top.unique else rsc
-            ban_everywhere(ws, subject)
+            banned_rsc = rsc.top if rsc.top.kind is ResourceVariant.CLONE and not rsc.top.unique else rsc
+            ban_everywhere(ws, banned_rsc)

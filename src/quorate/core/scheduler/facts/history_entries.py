@@ -71,9 +71,9 @@ def parse_operation(element: etree._Element, node: Node, history_id: str) -> Ope
     identifier = get("id")
     if task is None or identifier is None:
         return None
-    change = get("last-rc-change")
+    last_change_text = get("last-rc-change")
     transition = parse_transition_key(get("transition-key"))
-    target = transition[2] if transition is not None else -1
+    target_rc = transition[2] if transition is not None else -1
     return Operation(
         identifier,
         get("operation_key") or identifier,
@@ -85,10 +85,10 @@ def parse_operation(element: etree._Element, node: Node, history_id: str) -> Ope
         node,
         history_id,
         element,
-        target,
-        target,
+        target_rc,
+        target_rc,
         get("exit-reason") or "",
-        parse_score_integer(change) if change is not None else None,
+        parse_score_integer(last_change_text) if last_change_text is not None else None,
     )
 
 
@@ -110,11 +110,11 @@ def compare_operations(a: Operation, b: Operation, same_node: bool = True) -> in
     if b.call_id >= 0 and a.call_id > b.call_id:
         return 1
     if b.call_id >= 0 and a.call_id == b.call_id:
-        first = a.last_change if a.last_change is not None else -1
-        second = b.last_change if b.last_change is not None else -1
-        if first >= 0 and first < second:
+        time_a = a.last_change if a.last_change is not None else -1
+        time_b = b.last_change if b.last_change is not None else -1
+        if time_a >= 0 and time_a < time_b:
             return -1
-        if second >= 0 and first > second:
+        if time_b >= 0 and time_a > time_b:
             return 1
         return 0
     key_a, key_b = _transition_key(a), _transition_key(b)
@@ -141,24 +141,24 @@ def _transition_key(op: Operation) -> tuple[int, int, int, str] | None:
     return parse_transition_key(key)
 
 
-_by_call = functools.cmp_to_key(compare_operations)
+_operation_sort_key = functools.cmp_to_key(compare_operations)
 
 
-def in_order(operations: list[Operation]) -> list[Operation]:
+def sorted_by_time(operations: list[Operation]) -> list[Operation]:
     """Return the operations sorted by when they happened. Of two simultaneous ones, the later entry in the list comes
     first.
     """
-    return operations if len(operations) < 2 else sorted(reversed(operations), key=_by_call)
+    return operations if len(operations) < 2 else sorted(reversed(operations), key=_operation_sort_key)
 
 
-def active_span(ordered: Iterable[etree._Element]) -> tuple[int, int]:
+def active_span(entries: Iterable[etree._Element]) -> tuple[int, int]:
     """Return the positions of the sorted entries in which the resource was last started and last stopped, or -1 where
     there is none.
 
     A promotion, or a monitor that found the resource running, counts as a start that is not recorded.
     """
     start = stop = implied_monitor = implied_clone = -1
-    for position, op in enumerate(ordered):
+    for position, op in enumerate(entries):
         task = op.get("operation")
         if task == "stop" and op.get("op-status") == "0":
             stop = position
@@ -192,17 +192,21 @@ def primitive_by_name(ws: WorkingSet, identifier: str) -> Resource | None:
     if rsc is not None:
         return rsc if rsc.kind is ResourceVariant.PRIMITIVE else None
     for base in dict.fromkeys((identifier, strip_instance(identifier))):
-        first = ws.resource_by_id.get(f"{base}:0")
-        if first is not None and not first.unique and first.kind is ResourceVariant.PRIMITIVE:
-            return first
+        first_instance = ws.resource_by_id.get(f"{base}:0")
+        if (
+            first_instance is not None
+            and not first_instance.unique
+            and first_instance.kind is ResourceVariant.PRIMITIVE
+        ):
+            return first_instance
     return None
 
 
 def find_resource(ws: WorkingSet, node: Node, identifier: str) -> Resource | None:
     """Return the configured resource that a node's history of this name belongs to, and set its `history_id`."""
     rsc = primitive_by_name(ws, identifier)
-    parent = rsc.top if rsc is not None else None
-    if parent is not None and parent.kind is ResourceVariant.CLONE and not parent.unique:
+    top_rsc = rsc.top if rsc is not None else None
+    if top_rsc is not None and top_rsc.kind is ResourceVariant.CLONE and not top_rsc.unique:
         assert rsc is not None
         if rsc.is_bundled:
             bundle = rsc.top_with_bundle
@@ -212,7 +216,7 @@ def find_resource(ws: WorkingSet, node: Node, identifier: str) -> Resource | Non
                 if replica.node is node:
                     rsc = replica.child
         else:
-            rsc = _anonymous_instance(ws, node, parent, strip_instance(identifier))
+            rsc = _anonymous_instance(ws, node, top_rsc, strip_instance(identifier))
     if rsc is not None and identifier != rsc.id and identifier != rsc.history_id:
         rsc.history_id = identifier
     return rsc
@@ -254,7 +258,7 @@ def _anonymous_instance(ws: WorkingSet, node: Node, clone: Resource, base: str) 
         and member.requires < Requires.FENCING
         and (not node.online or node.unclean)
         and not node.is_guest
-        and not _is_everywhere(ws, clone)
+        and not _runs_on_every_node(ws, clone)
     ):
         member = None
     if member is None:
@@ -269,21 +273,21 @@ def _free_instance(ws: WorkingSet, node: Node, clone: Resource, base: str) -> Re
 
     If no instance is on the node, return the member of the first inactive instance.
     """
-    by_node = ws.extra.setdefault("instance_on", {}).get((clone.index, node.index))
-    if by_node is not None:
-        member = find_member(by_node, base)
+    instance_on_node = ws.extra.setdefault("instance_on", {}).get((clone.index, node.index))
+    if instance_on_node is not None:
+        member = find_member(instance_on_node, base)
         return None if member is None or member.running_on else member
-    inactive: Resource | None = None
+    inactive_member: Resource | None = None
     for child in clone.children:
         locations = _locations(child)
         if locations and locations[0] is node and (member := find_member(child, base)) is not None:
             return None if member.running_on else member
-        if not locations and inactive is None and not child.blocked:
-            inactive = find_member(child, base)
-    return inactive
+        if not locations and inactive_member is None and not child.blocked:
+            inactive_member = find_member(child, base)
+    return inactive_member
 
 
-def _is_everywhere(ws: WorkingSet, clone: Resource) -> bool:
+def _runs_on_every_node(ws: WorkingSet, clone: Resource) -> bool:
     assert clone.clone is not None
     return not clone.unique and clone.clone.clone_max == len(ws.nodes)
 
@@ -300,14 +304,14 @@ def create_removed_resource(ws: WorkingSet, element: etree._Element) -> Resource
     if rsc is None:
         return None
     if rsc.is_remote_connection and identifier in ws.node_by_name:
-        remote = ws.node_by_name[identifier]
-        if remote.remote_resource is None:
-            remote.remote_resource = rsc
+        remote_node = ws.node_by_name[identifier]
+        if remote_node.remote_resource is None:
+            remote_node.remote_resource = rsc
     elif rsc.is_remote_connection:
-        remote = nodes.add_node(ws, identifier, identifier, NodeKind.REMOTE)
-        remote.configured = False
-        remote.remote_resource = rsc
-        remote.shutdown = True
+        remote_node = nodes.add_node(ws, identifier, identifier, NodeKind.REMOTE)
+        remote_node.configured = False
+        remote_node.remote_resource = rsc
+        remote_node.shutdown = True
         ws.have_remote_nodes = True
     if element.get("container") is not None:
         rsc.removed_filler = True
@@ -332,11 +336,11 @@ def request_removed_probe(ws: WorkingSet, node: Node, element: etree._Element) -
 
 def apply_shutdown_lock(ws: WorkingSet, rsc: Resource, node: Node, lock_time: int) -> None:
     """Lock the resource to the node that was shut down, or record that the lock has expired."""
-    expires = lock_time + seconds(ws.shutdown_lock_ms) + 1
-    if ws.shutdown_lock_ms > 0 and ws.now >= expires:
+    expires_at = lock_time + seconds(ws.shutdown_lock_ms) + 1
+    if ws.shutdown_lock_ms > 0 and ws.now >= expires_at:
         ws.extra.setdefault("expired_locks", []).append((rsc, node))
         return
     if ws.shutdown_lock_ms > 0:
-        ws.recheck(expires)
+        ws.request_recheck(expires_at)
     rsc.lock_node = node
     rsc.lock_time = lock_time

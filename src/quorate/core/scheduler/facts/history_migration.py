@@ -5,7 +5,7 @@ The "departure" is the migrate_to entry on the source, and the "arrival" is the 
 
 from __future__ import annotations
 
-from quorate.model.cib.holdings import ARRIVING, may_run
+from quorate.model.cib.holdings import ARRIVING_FROM_ATTRIBUTE, may_run
 
 from ..working_set import Node, Operation, Resource, Role, WorkingSet
 from .activity import add_running
@@ -13,7 +13,7 @@ from .failcounts import parse_score_integer
 from .history_entries import DONE, NOT_RUNNING, OK, PENDING, RC_UNKNOWN, compare_operations, parse_operation
 
 
-class Migrations:
+class MigrationReader:
     """Interprets the migration entries in one resource's history on `node`."""
 
     __slots__ = ("ws", "rsc", "node")
@@ -22,9 +22,9 @@ class Migrations:
         self.ws, self.rsc, self.node = ws, rsc, node
 
     def _history(self, node_name: str) -> list[Operation]:
-        entries: dict[tuple[str, str], list[Operation]] = self.ws.extra.get("histories", {})
+        histories: dict[tuple[str, str], list[Operation]] = self.ws.extra.get("histories", {})
         name = self.rsc.history_id
-        operations = entries.get((node_name, name))
+        operations = histories.get((node_name, name))
         if operations is None:
             operations = _read_ahead(self.ws, node_name, name)
         return operations
@@ -52,11 +52,11 @@ class Migrations:
 
     def _has_acted_after(self, node_name: str, op: Operation) -> bool:
         """Return whether the node's history has a start, stop or migration that is newer than `op`."""
-        same = node_name == op.node.name
+        is_same_node = node_name == op.node.name
         return any(
             entry.task in ("start", "stop", "migrate_to", "migrate_from")
             and entry.xml is not op.xml
-            and compare_operations(entry, op, same) > 0
+            and compare_operations(entry, op, is_same_node) > 0
             for entry in self._history(node_name)
         )
 
@@ -90,16 +90,16 @@ class Migrations:
         failed.
         """
         ws, rsc = self.ws, self.rsc
-        ends = self._source_and_target(op)
-        if ends is None:
+        endpoints = self._source_and_target(op)
+        if endpoints is None:
             return
-        source, target = ends
-        source_newer = self._has_acted_after(source, op)
+        source, target = endpoints
+        is_source_newer = self._has_acted_after(source, op)
         arrival = self._arrival(op, source, target)
-        if arrival is not None and source_newer:
+        if arrival is not None and is_source_newer:
             return
-        target_newer = self._has_newer_state(target, op, arrival)
-        if source_newer and target_newer:
+        is_target_newer = self._has_newer_state(target, op, arrival)
+        if is_source_newer and is_target_newer:
             return
         if arrival is not None and arrival.xml.get("rc-code") == "0" and arrival.xml.get("op-status", "0") == "0":
             rsc.role = Role.STOPPED
@@ -109,24 +109,24 @@ class Migrations:
             return
         rsc.role = Role.STARTED
         online_target = self._online_node(target)
-        pending = arrival is None or parse_score_integer(arrival.xml.get("op-status") or "0") == PENDING
-        if pending and online_target is not None and self._is_unknown_on(target):
+        is_pending = arrival is None or parse_score_integer(arrival.xml.get("op-status") or "0") == PENDING
+        if is_pending and online_target is not None and self._is_unknown_on(target):
             return  # The history was cleaned up there, so the target will be probed.
-        if online_target is not None and not target_newer:
+        if online_target is not None and not is_target_newer:
             add_running(ws, rsc, online_target)
             source_node = self._online_node(source)
-            if pending and source_node is not None:
+            if is_pending and source_node is not None:
                 rsc.partial_target = online_target
                 rsc.partial_source = source_node
-        elif not pending or not source_newer:
+        elif not is_pending or not is_source_newer:
             rsc.mark_failed()
             rsc.migratable = False
 
     def on_migrate_to_failed(self, op: Operation) -> None:
-        ends = self._record_failed_migration(op)
-        if ends is None:
+        endpoints = self._record_failed_migration(op)
+        if endpoints is None:
             return
-        source, target = ends
+        source, target = endpoints
         arrival = _if_succeeded(self._arrival(op, source, target))
         if not self._is_unknown_on(target) and not self._has_newer_state(target, op, arrival):
             self._mark_running_on(target)
@@ -134,10 +134,10 @@ class Migrations:
             self.rsc.dangling.append(self.node)  # The target's state is known, or will be probed.
 
     def on_migrate_from_failed(self, op: Operation) -> None:
-        ends = self._record_failed_migration(op)
-        if ends is None:
+        endpoints = self._record_failed_migration(op)
+        if endpoints is None:
             return
-        source, target = ends
+        source, target = endpoints
         departure = _if_succeeded(self._find_entry(source, "migrate_to", "migrate_target", target))
         if not self._is_unknown_on(source) and not self._has_newer_state(source, departure, op):
             self._mark_running_on(source)
@@ -146,10 +146,10 @@ class Migrations:
         """Mark the resource as started, because a failed migration leaves it active somewhere. Return the source and
         the target.
         """
-        ends = self._source_and_target(op)
-        if ends is not None:
+        endpoints = self._source_and_target(op)
+        if endpoints is not None:
             self.rsc.role = Role.STARTED
-        return ends
+        return endpoints
 
     def _online_node(self, node_name: str) -> Node | None:
         node = self.ws.node_by_name.get(node_name)
@@ -193,7 +193,7 @@ def _is_arriving(ws: WorkingSet, identifier: str, op: Operation) -> bool:
                 for history in state.iterfind("lrm/lrm_resources/lrm_resource")
                 if history.get("id") == identifier
             )
-            return any(history.get(ARRIVING) == op.xml.get("migrate_source") for history in histories)
+            return any(history.get(ARRIVING_FROM_ATTRIBUTE) == op.xml.get("migrate_source") for history in histories)
     return False
 
 

@@ -13,7 +13,7 @@ actions wait for its real result.
 - An operation that the transition does not need is not adopted. The controller blocks other actions for that resource
   on that node until the operation has finished.
 
-This applies only to history entries that quorate's replicated log has written (`ORIGIN`), and never to scheduler inputs
+This applies only to history entries that quorate's replicated log has written (`PENDING_ORIGIN`), and never to scheduler inputs
 that Pacemaker recorded.
 """
 
@@ -21,13 +21,13 @@ from __future__ import annotations
 
 import msgspec
 
-from quorate.model.cib.status_marks import ORIGIN
+from quorate.model.cib.status_marks import PENDING_ORIGIN
 
 from ..working_set import Node, Operation, Resource, Role, WorkingSet
 from .activity import set_active
 
 # The tasks that undo a start or a promotion.
-UNDOES = {"start": ("stop", "migrate_to"), "promote": ("demote", "stop")}
+UNDOING_TASKS = {"start": ("stop", "migrate_to"), "promote": ("demote", "stop")}
 OperationKey = tuple[str, str, str]  # resource, node, task
 
 
@@ -44,9 +44,9 @@ class PendingOperation(msgspec.Struct, eq=False):
         return self.rsc.id, self.node.name, self.op.task
 
 
-def is_ours(op: Operation) -> bool:
+def is_written_by_quorate(op: Operation) -> bool:
     """Return whether quorate, rather than Pacemaker, wrote this history entry."""
-    return op.xml.get("crm-debug-origin") == ORIGIN
+    return op.xml.get("crm-debug-origin") == PENDING_ORIGIN
 
 
 def pending_operations(ws: WorkingSet) -> list[PendingOperation]:
@@ -71,4 +71,4 @@ def record_pending(ws: WorkingSet, rsc: Resource, node: Node, op: Operation) -> 
         rsc.start_pending = True
     if op.task == "stop":
         rsc.migratable = False
-    return op.task in UNDOES
+    return op.task in UNDOING_TASKS

@@ -8,8 +8,8 @@ import bisect
 import re
 from typing import TYPE_CHECKING
 
-from quorate.model.cib.bundles import RESTING
-from quorate.model.cib.status_marks import ORIGIN
+from quorate.model.cib.bundles import OLD_MEMBERS_ATTRIBUTE
+from quorate.model.cib.status_marks import PENDING_ORIGIN
 from quorate.model.rules import RuleInput
 from quorate.model.sentences import say
 from quorate.model.values import parse_digits, parse_score
@@ -93,12 +93,14 @@ def is_quorate_cib(ws: WorkingSet) -> bool:
 
     A replaced configuration may lack dc-version, so the node states are checked too: only the cluster writes those.
     """
-    known = ws.extra.get("is_ours")
-    if known is None:
+    is_quorate = ws.extra.get("is_ours")
+    if is_quorate is None:
         states = ws.cib.iterfind("status/node_state")
-        is_named = (ws.options.dc_version or "").startswith(DC_VERSION_PREFIX)
-        known = ws.extra["is_ours"] = is_named or any(state.get("crm-debug-origin") == ORIGIN for state in states)
-    return bool(known)
+        has_quorate_version = (ws.options.dc_version or "").startswith(DC_VERSION_PREFIX)
+        is_quorate = ws.extra["is_ours"] = has_quorate_version or any(
+            state.get("crm-debug-origin") == PENDING_ORIGIN for state in states
+        )
+    return bool(is_quorate)
 
 
 def is_guest_being_probed(ws: WorkingSet, node: Node) -> bool:
@@ -112,13 +114,20 @@ def is_guest_being_probed(ws: WorkingSet, node: Node) -> bool:
     if connection is None or connection.container is None or "doubted" not in ws.extra or not is_quorate_cib(ws):
         return False
     parts = (connection, connection.container)
-    doubted = {name for index, name in ws.extra["doubted"] if ws.nodes[index].online and not ws.nodes[index].unclean}
+    probed_names = {
+        name for index, name in ws.extra["doubted"] if ws.nodes[index].online and not ws.nodes[index].unclean
+    }
     if any(part.failed or any(host.unclean for host in part.running_on) for part in parts):
         return False
-    unknown = [part for part in parts if part.role is not Role.STARTED]
-    return bool(unknown) and all(part.id in doubted for part in unknown)
+    unknown_parts = [part for part in parts if part.role is not Role.STARTED]
+    return bool(unknown_parts) and all(part.id in probed_names for part in unknown_parts)
 
 
-def runs_our_daemon(ws: WorkingSet, info: BundleInfo) -> bool:
+def runs_quorate_daemon(ws: WorkingSet, info: BundleInfo) -> bool:
     """Return whether `quorate remote` is the main process of the bundle's containers."""
-    return info.child is not None and info.agent != "rkt" and is_quorate_cib(ws) and RESTING not in ws.cib.attrib
+    return (
+        info.child is not None
+        and info.agent != "rkt"
+        and is_quorate_cib(ws)
+        and OLD_MEMBERS_ATTRIBUTE not in ws.cib.attrib
+    )

@@ -81,8 +81,8 @@ def _config_for(rsc: Resource, task: str, interval_ms: int) -> ConfiguredOperati
 
 
 def _shortest_monitor(rsc: Resource) -> ConfiguredOperation | None:
-    recurring = (op for op in rsc.configured if op.name == "monitor" and op.enabled and op.interval_ms > 0)
-    return min(recurring, key=lambda op: op.interval_ms, default=None)
+    monitors = (op for op in rsc.configured if op.name == "monitor" and op.enabled and op.interval_ms > 0)
+    return min(monitors, key=lambda op: op.interval_ms, default=None)
 
 
 def operation_settings(
@@ -158,9 +158,9 @@ def _read_settings(ws: WorkingSet, rsc: Resource, node: Node | None, task: str, 
         sets_of(ws, config, "instance_attributes").merge(settings.extra, rule_input, ws)
     timeout = parse_interval_ms(meta.get("timeout"), None)
     if rsc.is_fencing_device and (task in ("start",) or is_probe):
-        device = parameters(ws, rsc, node).get("pcmk_monitor_timeout")
-        if device is not None:
-            timeout = parse_interval_ms(device, timeout)
+        device_timeout = parameters(ws, rsc, node).get("pcmk_monitor_timeout")
+        if device_timeout is not None:
+            timeout = parse_interval_ms(device_timeout, timeout)
     settings.timeout_ms = timeout if timeout is not None and timeout > 0 else DEFAULT_TIMEOUT_MS
     meta["timeout"] = str(settings.timeout_ms)
     _set_start_delay(ws, meta, interval_ms)
@@ -184,8 +184,8 @@ def _set_start_delay(ws: WorkingSet, meta: dict[str, str], interval_ms: int) -> 
             return
         seconds = interval_ms // 1000
         if seconds > 0:
-            rest = (ws.now - origin) % seconds if ws.now >= origin else -(origin - ws.now) % seconds
-            meta["start-delay"] = str((seconds - rest) % seconds * 1000 if rest else 0)
+            remainder = (ws.now - origin) % seconds if ws.now >= origin else -(origin - ws.now) % seconds
+            meta["start-delay"] = str((seconds - remainder) % seconds * 1000 if remainder else 0)
 
 
 def _set_on_fail(
@@ -278,9 +278,9 @@ def _is_promoted_monitor(op: ConfiguredOperation) -> bool:
 # ran.
 
 
-_DROPPED = frozenset(("id", "crm_feature_set", "op-digest", "on_node", "on_node_uuid", "pcmk_external_ip"))
+_EXCLUDED_FROM_DIGEST = frozenset(("id", "crm_feature_set", "op-digest", "on_node", "on_node_uuid", "pcmk_external_ip"))
 
-_SECRET = frozenset(("passwd", "password", "user"))
+_SECRET_PARAMETERS = frozenset(("passwd", "password", "user"))
 
 
 class DigestMatch(enum.Enum):
@@ -302,7 +302,7 @@ def operation_parameters(
     pairs = {
         name: value
         for name, value in parameters(ws, rsc, node).items()
-        if name not in _DROPPED and not name.startswith("CRM_meta_")
+        if name not in _EXCLUDED_FROM_DIGEST and not name.startswith("CRM_meta_")
     }
     if rsc.is_remote_connection and pairs.get("addr") == "#uname" and rsc.container is not None:
         host = rsc.container.assigned or current_node(rsc.container)
@@ -319,37 +319,43 @@ def compare_digests(
     ws: WorkingSet, rsc: Resource, node: Node, entry: etree._Element, task: str, interval_ms: int
 ) -> DigestMatch:
     """Compare a history entry's digests with the current configuration."""
-    secure = entry.get("op-secure-digest")
+    secure_digest = entry.get("op-secure-digest")
     if (
-        secure is not None
+        secure_digest is not None
         and _is_masked(ws, rsc, node, entry)
         and _is_secure_digest_equal(ws, rsc, node, entry, task, interval_ms)
     ):
         return DigestMatch.MATCH
-    recorded = entry.get("op-digest")
-    restart = entry.get("op-restart-digest")
+    recorded_digest = entry.get("op-digest")
+    restart_digest = entry.get("op-restart-digest")
     pairs: dict[str, str] | None = None
-    if restart is not None:
+    if restart_digest is not None:
         pairs = operation_parameters(ws, rsc, node, task, interval_ms)
         names = entry.get("op-force-restart")
-        kept = pairs if names is None else {name: value for name, value in pairs.items() if f" {name} " in names}
-        if parameters_digest(kept) != restart:
+        restart_pairs = (
+            pairs if names is None else {name: value for name, value in pairs.items() if f" {name} " in names}
+        )
+        if parameters_digest(restart_pairs) != restart_digest:
             return DigestMatch.RESTART
-    if recorded is None:
+    if recorded_digest is None:
         return DigestMatch.UNKNOWN
     parameters(ws, rsc, node)  # Called for its side effect of setting `rsc.parameters_vary`.
     # The instances of a clone share one definition.
     key = (rsc.parameters_vary, rsc.xml, node.index if rsc.parameters_vary else -1, task, interval_ms)
     cache: dict[object, str] = ws.extra.setdefault("digests", {})
-    current = cache.get(key)
-    if current is None:
-        current = parameters_digest(
+    current_digest = cache.get(key)
+    if current_digest is None:
+        current_digest = parameters_digest(
             pairs if pairs is not None else operation_parameters(ws, rsc, node, task, interval_ms)
         )
-        cache[key] = current
-    if current == recorded:
+        cache[key] = current_digest
+    if current_digest == recorded_digest:
         return DigestMatch.MATCH
-    if secure is not None and rsc.parameters_vary and _is_secure_digest_equal(ws, rsc, node, entry, task, interval_ms):
+    if (
+        secure_digest is not None
+        and rsc.parameters_vary
+        and _is_secure_digest_equal(ws, rsc, node, entry, task, interval_ms)
+    ):
         return DigestMatch.MATCH
     if interval_ms == 0 and operation_settings(ws, rsc, node, task, interval_ms).extra:
         return DigestMatch.RESTART
@@ -369,38 +375,40 @@ def _is_secure_digest_equal(
     names = entry.get("op-secure-params") or ""
     pairs = operation_parameters(ws, rsc, node, task, interval_ms)
     pairs.pop("CRM_meta_timeout", None)
-    kept = {name: value for name, value in pairs.items() if f" {name} " not in names}
-    plain = {name: value for name, value in kept.items() if not name.startswith("pcmk_")}
-    return entry.get("op-secure-digest") in (parameters_digest(kept), parameters_digest(plain))
+    public_pairs = {name: value for name, value in pairs.items() if f" {name} " not in names}
+    agent_pairs = {name: value for name, value in public_pairs.items() if not name.startswith("pcmk_")}
+    return entry.get("op-secure-digest") in (parameters_digest(public_pairs), parameters_digest(agent_pairs))
 
 
 def add_fencing_digests(ws: WorkingSet, action: Action, node: Node) -> None:
     """Add the parameter digests of the unfencing devices to a fencing action. Changed parameters require a new
     unfencing.
     """
-    everything, secure = "", ""
-    recorded = (node.attributes.get("#digests-all") or "").split(",")
+    all_digests, secure_digests = "", ""
+    recorded_all = (node.attributes.get("#digests-all") or "").split(",")
     recorded_secure = (node.attributes.get("#digests-secure") or "").split(",")
     for rsc in ws.all_resources:
         if not rsc.is_unfencing_device:
             continue
         pairs = parameters(ws, rsc, node)
-        public = {
-            name: value for name, value in pairs.items() if name not in _SECRET and not is_cluster_parameter(name)
+        public_pairs = {
+            name: value
+            for name, value in pairs.items()
+            if name not in _SECRET_PARAMETERS and not is_cluster_parameter(name)
         }
         all_entry = f"{rsc.id}:{rsc.agent_type}:{parameters_digest(pairs)}"
-        secure_entry = f"{rsc.id}:{rsc.agent_type}:{parameters_digest(public)}"
-        everything += all_entry + ","
-        secure += secure_entry + ","
+        secure_entry = f"{rsc.id}:{rsc.agent_type}:{parameters_digest(public_pairs)}"
+        all_digests += all_entry + ","
+        secure_digests += secure_entry + ","
         if (
             node.is_remote
             and action.meta.get("stonith_action") == "on"
-            and all_entry not in recorded
+            and all_entry not in recorded_all
             and secure_entry not in recorded_secure
         ):
             action.require(f"the definition of {rsc.id} changed")
-    action.meta["digests_all"] = everything
-    action.meta["digests_secure"] = secure
+    action.meta["digests_all"] = all_digests
+    action.meta["digests_secure"] = secure_digests
 
 
 def needs_host_name(ws: WorkingSet, rsc: Resource) -> bool:

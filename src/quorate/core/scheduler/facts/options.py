@@ -28,17 +28,17 @@ def seconds(span_ms: int) -> int:
 def unpack_options(ws: WorkingSet) -> None:
     """Fill the working set's options from the configuration, as of `ws.now`."""
     reading = read_options(ws.cib, ws.now)
-    ws.recheck(reading.next_change)
+    ws.request_recheck(reading.next_change)
     _report_rule_problems(ws, reading.problems)
-    for doubt in reading.doubts:
-        if doubt.default is None:
-            message = say("warnings.option", problem=doubt.text)
+    for invalid_option in reading.invalid_options:
+        if invalid_option.default is None:
+            message = say("warnings.option", problem=invalid_option.message)
         else:
-            message = say("warnings.option-default", problem=doubt.text, default=doubt.default)
-        ws.warn("option-value", message, doubt.name, "error")
+            message = say("warnings.option-default", problem=invalid_option.message, default=invalid_option.default)
+        ws.warn("option-value", message, invalid_option.name, "error")
     options = ws.options = reading.options
-    ws.options_set = reading.given
-    ws.undefended = options.is_undefended
+    ws.options_set = reading.configured_texts
+    ws.undefended = options.lacks_split_brain_protection
     ws.fencing_enabled = options.stonith_enabled
     ws.fencing_action = options.stonith_action
     ws.fencing_timeout_ms = options.stonith_timeout_ms
@@ -86,11 +86,11 @@ def update_node_health(ws: WorkingSet) -> None:
         total = base
         for name, value in node.attributes.items():
             if name.startswith("#health"):
-                part = _health_score(ws, value)
-                if part <= -INFINITY or total <= -INFINITY:
+                score = _health_score(ws, value)
+                if score <= -INFINITY or total <= -INFINITY:
                     total = -INFINITY
                 else:
-                    total = clamp(total + part)
+                    total = clamp(total + score)
         node.health = total
 
 
@@ -121,23 +121,23 @@ class AttributeSets(PairSets):
         super().__init__(blocks, partial(resolve, ws), first_id)
 
     def merge(
-        self, into: dict[str, str], rule_input: RuleInput | None, ws: WorkingSet, overwrite: bool = False
+        self, values: dict[str, str], rule_input: RuleInput | None, ws: WorkingSet, overwrite: bool = False
     ) -> None:
         """Put the sets' values into `values`, as `apply` does. Record the rules' problems and their next change time in
         the working set.
         """
-        self.apply(into, rule_input, overwrite)
+        self.apply(values, rule_input, overwrite)
         if self.has_rules and rule_input is not None:
-            ws.recheck(rule_input.next_change)
+            ws.request_recheck(rule_input.next_change)
             _report_rule_problems(ws, rule_input.problems)
 
 
 def _report_rule_problems(ws: WorkingSet, problems: Iterable[Said]) -> None:
     """Report each invalid rule condition once, however often it is evaluated. Such a condition counts as false."""
-    reported: set[Said] = ws.extra.setdefault("rule_problems", set())
+    reported_problems: set[Said] = ws.extra.setdefault("rule_problems", set())
     for problem in problems:
-        if problem not in reported:
-            reported.add(problem)
+        if problem not in reported_problems:
+            reported_problems.add(problem)
             ws.warn("rule", say("warnings.rule", problem=problem), level="error")
 
 

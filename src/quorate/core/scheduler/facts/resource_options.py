@@ -54,9 +54,9 @@ def read_meta(ws: WorkingSet, rsc: Resource) -> None:
         if defaults is None:
             defaults = ws.extra["rsc_defaults"] = AttributeSets(ws, ws.resource_defaults)
         defaults.merge(meta, rule_input, ws)
-    for old, new in META_RENAMED.items():
-        if old in meta and new not in meta:
-            meta[new] = meta[old]
+    for old_name, new_name in META_RENAMED.items():
+        if old_name in meta and new_name not in meta:
+            meta[new_name] = meta[old_name]
     rsc.meta = meta
 
 
@@ -65,7 +65,7 @@ def apply_meta(ws: WorkingSet, rsc: Resource) -> None:
     meta = rsc.meta
     resource_id = rsc.id
 
-    def score(name: str, default: int) -> int:
+    def meta_score(name: str, default: int) -> int:
         value = parse_score(meta.get(name), default)
         if value is None:
             ws.warn(
@@ -74,7 +74,7 @@ def apply_meta(ws: WorkingSet, rsc: Resource) -> None:
             return default
         return value
 
-    rsc.priority = score("priority", 0)
+    rsc.priority = meta_score("priority", 0)
     rsc.critical = resource_value("critical", meta.get("critical")) is True
     rsc.notify = is_true(meta.get("notify"))
     rsc.is_remote_connection = (
@@ -98,8 +98,8 @@ def apply_meta(ws: WorkingSet, rsc: Resource) -> None:
     else:
         rsc.unique = True
     rsc.multiple_active = MultipleActive(resource_value("multiple-active", meta.get("multiple-active")))
-    rsc.stickiness = score("resource-stickiness", 0)
-    threshold = score("migration-threshold", INFINITY)
+    rsc.stickiness = meta_score("resource-stickiness", 0)
+    threshold = meta_score("migration-threshold", INFINITY)
     if threshold < 0:
         ws.warn("meta-value", say("warnings.threshold", resource=resource_id), resource_id)
         threshold = INFINITY
@@ -115,13 +115,13 @@ def apply_meta(ws: WorkingSet, rsc: Resource) -> None:
         if reconnect is not None:
             rsc.failure_timeout_ms = rsc.remote_reconnect_ms  # The failure prevents a new start until then.
         ws.have_remote_nodes = True
-    target = meta.get("target-role")
-    if target is not None and target.lower() not in ("started", "default"):
-        role = parse_role(target)
+    target_role_text = meta.get("target-role")
+    if target_role_text is not None and target_role_text.lower() not in ("started", "default"):
+        role = parse_role(target_role_text)
         if role is Role.UNKNOWN:
             ws.warn(
                 "meta-value",
-                say("warnings.meta-value", value=target, name="target-role", resource=resource_id),
+                say("warnings.meta-value", value=target_role_text, name="target-role", resource=resource_id),
                 resource_id,
                 "error",
             )
@@ -193,7 +193,7 @@ def parameters(ws: WorkingSet, rsc: Resource, node: Node | None) -> dict[str, st
     if cached is not None:
         return cached
     values: dict[str, str] = {}
-    vary = False
+    depends_on_node = False
     rule_input = RuleInput(
         now=ws.now,
         node_attributes=node.attributes if node is not None else None,
@@ -201,13 +201,13 @@ def parameters(ws: WorkingSet, rsc: Resource, node: Node | None) -> dict[str, st
         resource_provider=rsc.agent_provider,
         resource_type=rsc.agent_type or None,
     )
-    holder: Resource | None = rsc
-    while holder is not None:
-        sets = sets_of(ws, holder.xml, "instance_attributes")
-        vary = vary or sets.has_rules
+    ancestor: Resource | None = rsc
+    while ancestor is not None:
+        sets = sets_of(ws, ancestor.xml, "instance_attributes")
+        depends_on_node = depends_on_node or sets.has_rules
         sets.merge(values, rule_input, ws)
-        holder = holder.parent
-    if not vary:
+        ancestor = ancestor.parent
+    if not depends_on_node:
         rsc.parameters_vary = False
         key = -1
     rsc.parameter_cache[key] = values

@@ -27,9 +27,9 @@ KIND_OF_TAG = {
 
 def guest_name(primitive: etree._Element) -> str | None:
     """Return the name of the guest node that a primitive provides (its `remote-node` meta attribute), or None."""
-    for block in primitive:
-        if block.tag == "meta_attributes":
-            for pair in block.iter("nvpair"):
+    for attribute_set in primitive:
+        if attribute_set.tag == "meta_attributes":
+            for pair in attribute_set.iter("nvpair"):
                 if pair.get("name") == "remote-node":
                     return pair.get("value")
     return None
@@ -113,29 +113,29 @@ def _expand_template(ws: WorkingSet, element: etree._Element) -> etree._Element 
             "no-template", say("warnings.no-template", resource=str(element.get("id")), template=name), level="error"
         )
         return None
-    merged = deepcopy(element)
+    merged_element = deepcopy(element)
     for key, value in template.attrib.items():
         if key not in ("id", "description"):
-            merged.set(key, value)
+            merged_element.set(key, value)
     own_ops = {_op_identity(op) for op in element.iterfind("operations/op")}
-    operations = merged.find("operations")
-    inherited = 0  # The template's sets are inserted before the resource's own; the later set wins.
+    operations = merged_element.find("operations")
+    inherited_count = 0  # The template's sets are inserted before the resource's own; the later set wins.
     for child in template:
         if child.tag == "operations":
-            kept = deepcopy(child)
-            for op in list(kept):
+            template_operations = deepcopy(child)
+            for op in list(template_operations):
                 if _op_identity(op) in own_ops:
-                    kept.remove(op)
+                    template_operations.remove(op)
             if operations is None:
-                merged.append(kept)
+                merged_element.append(template_operations)
             else:
-                for op in list(kept):
+                for op in list(template_operations):
                     operations.append(op)
         else:
-            merged.insert(inherited, deepcopy(child))
-            inherited += 1
+            merged_element.insert(inherited_count, deepcopy(child))
+            inherited_count += 1
     ws.templates.setdefault(name, []).append(str(element.get("id")))
-    return merged
+    return merged_element
 
 
 def unpack_resource(
@@ -153,33 +153,33 @@ def unpack_resource(
     if not base_id or kind is None:
         ws.warn("resource-incomplete", say("warnings.without-id", element=str(element.tag)), level="error")
         return None
-    expanded = _expand_template(ws, element) if kind is ResourceVariant.PRIMITIVE else element
-    if expanded is None:
+    expanded_element = _expand_template(ws, element) if kind is ResourceVariant.PRIMITIVE else element
+    if expanded_element is None:
         return None
     identifier = base_id if number is None else f"{base_id}:{number}"
-    rsc = Resource(len(ws.all_resources), kind, identifier, identifier, expanded)
+    rsc = Resource(len(ws.all_resources), kind, identifier, identifier, expanded_element)
     rsc.parent = parent
     rsc.number = -1 if number is None else number
     rsc.removed = removed
     if kind is ResourceVariant.PRIMITIVE:
-        rsc.agent_class = expanded.get("class") or ""
-        rsc.agent_provider = expanded.get("provider")
-        rsc.agent_type = expanded.get("type") or ""
+        rsc.agent_class = expanded_element.get("class") or ""
+        rsc.agent_provider = expanded_element.get("provider")
+        rsc.agent_type = expanded_element.get("type") or ""
         if rsc.agent_class == "ocf" and not rsc.agent_provider:
             rsc.agent_provider = "heartbeat"
     read_meta(ws, rsc)
     # The name of this removed resource now belongs to another resource.
-    obsolete = removed and parent is None and identifier in ws.resource_by_id
-    if identifier in ws.resource_by_id and not obsolete:
+    is_name_reused = removed and parent is None and identifier in ws.resource_by_id
+    if identifier in ws.resource_by_id and not is_name_reused:
         ws.warn("resource-twice", say("warnings.resource-twice", resource=identifier), level="error")
         return None
-    rsc.configured = [read_operation(op) for op in _operations(ws, expanded)]
+    rsc.configured = [read_operation(op) for op in _operations(ws, expanded_element)]
     if kind is ResourceVariant.CLONE and element.tag == "master":
         rsc.meta["promotable"] = "true"
     rsc.promotable = kind is ResourceVariant.CLONE and is_true(rsc.meta.get("promotable"))
     apply_meta(ws, rsc)
     ws.all_resources.append(rsc)
-    if not obsolete:
+    if not is_name_reused:
         ws.resource_by_id[identifier] = rsc
     if parent is not None:
         parent.children.append(rsc)
@@ -193,13 +193,13 @@ def unpack_resource(
     if parent is None:
         ws.resources.append(rsc)
     if kind is ResourceVariant.GROUP:
-        _unpack_group(ws, rsc, expanded, number, removed)
+        _unpack_group(ws, rsc, expanded_element, number, removed)
     elif kind is ResourceVariant.CLONE:
-        if not _unpack_clone(ws, rsc, expanded):
+        if not _unpack_clone(ws, rsc, expanded_element):
             discard_resource(ws, rsc)
             return None
     if kind is ResourceVariant.PRIMITIVE and parent is None and not removed:
-        connection = _guest_connection_xml(ws, expanded)
+        connection = _guest_connection_xml(ws, expanded_element)
         if connection is not None:
             ws.extra.setdefault("implied", []).append(connection)
     return rsc
@@ -242,20 +242,20 @@ def _unpack_group(ws: WorkingSet, rsc: Resource, element: etree._Element, number
 
 
 def _unpack_clone(ws: WorkingSet, rsc: Resource, element: etree._Element) -> bool:
-    info = CloneInfo()
-    rsc.clone = info
+    clone_info = CloneInfo()
+    rsc.clone = clone_info
     meta = rsc.meta
     child_xml = next((child for child in element if child.tag in ("primitive", "group")), None)
     if child_xml is None:
         ws.warn("clone-empty", say("warnings.clone-empty", clone=rsc.id), rsc.id, level="error")
         return False
-    info.child_xml = child_xml
+    clone_info.child_xml = child_xml
     rsc.promotable = is_true(meta.get("promotable"))
     if rsc.promotable and any(primitive.get("class") not in (None, "ocf") for primitive in child_xml.iter("primitive")):
         ws.warn("clone-promotable", say("warnings.clone-promotable", clone=rsc.id), rsc.id, level="error")
         return False
 
-    def number(name: str, default: int) -> int:
+    def meta_number(name: str, default: int) -> int:
         value = parse_score(meta.get(name), default)
         if value is None:
             ws.warn(
@@ -265,51 +265,53 @@ def _unpack_clone(ws: WorkingSet, rsc: Resource, element: etree._Element) -> boo
         return max(0, value)
 
     if rsc.promotable:
-        info.promoted_max = number("promoted-max", 1)
-        info.promoted_node_max = number("promoted-node-max", 1)
+        clone_info.promoted_max = meta_number("promoted-max", 1)
+        clone_info.promoted_node_max = meta_number("promoted-node-max", 1)
         meta.setdefault("promoted-max", "1")
         meta.setdefault("promoted-node-max", "1")
-    info.clone_node_max = number("clone-node-max", 1)
-    info.clone_max = limit_instances(ws, rsc, number("clone-max", max(1, len(ws.nodes))))
-    info.clone_min = number("clone-min", 0)
-    info.ordered = is_true(meta.get("ordered"))
-    info.interleave = is_true(meta.get("interleave"))
-    rsc.unique = is_true(meta.get("globally-unique"), info.clone_node_max > 1)
+    clone_info.clone_node_max = meta_number("clone-node-max", 1)
+    clone_info.clone_max = limit_instances(ws, rsc, meta_number("clone-max", max(1, len(ws.nodes))))
+    clone_info.clone_min = meta_number("clone-min", 0)
+    clone_info.ordered = is_true(meta.get("ordered"))
+    clone_info.interleave = is_true(meta.get("interleave"))
+    rsc.unique = is_true(meta.get("globally-unique"), clone_info.clone_node_max > 1)
     if rsc.unique and any(
         primitive.get("class") not in (None, "ocf", "stonith") for primitive in child_xml.iter("primitive")
     ):
         ws.warn("clone-unique", say("warnings.clone-unique", clone=rsc.id), rsc.id)
         rsc.unique = False
-        info.clone_node_max = 1
-        info.clone_max = min(info.clone_max, len(ws.nodes))
-    if not rsc.unique and info.clone_node_max > 1:
+        clone_info.clone_node_max = 1
+        clone_info.clone_max = min(clone_info.clone_max, len(ws.nodes))
+    if not rsc.unique and clone_info.clone_node_max > 1:
         ws.warn("clone-node-max", say("warnings.clone-node-max", clone=rsc.id), rsc.id)
-        info.clone_node_max = 1
-    meta["clone-max"] = str(info.clone_max)
-    meta["clone-node-max"] = str(info.clone_node_max)
+        clone_info.clone_node_max = 1
+    meta["clone-max"] = str(clone_info.clone_max)
+    meta["clone-node-max"] = str(clone_info.clone_node_max)
     meta["globally-unique"] = "true" if rsc.unique else "false"
     meta["notify"] = "true" if rsc.notify else "false"
     if "resource-stickiness" not in meta:
         meta["resource-stickiness"] = "1"
         rsc.stickiness = 1
-    for _ in range(max(1, info.clone_max)):
+    for _ in range(max(1, clone_info.clone_max)):
         if create_instance(ws, rsc) is None:
             return False
-    if info.clone_max == 0:
+    if clone_info.clone_max == 0:
         for child in rsc.children:
             _mark_removed(child)
     return True
 
 
-def limit_instances(ws: WorkingSet, rsc: Resource, requested: int) -> int:
+def limit_instances(ws: WorkingSet, rsc: Resource, requested_count: int) -> int:
     """Return the requested number of instances of a clone or bundle, up to a limit.
 
     Each instance costs time in every scheduler run, whether or not it can ever run.
     """
     limit = max(INSTANCES_MAX, len(ws.nodes))
-    if requested > limit:
-        ws.warn("instances-max", say("warnings.instances-max", resource=rsc.id, wanted=requested, most=limit), rsc.id)
-    return min(requested, limit)
+    if requested_count > limit:
+        ws.warn(
+            "instances-max", say("warnings.instances-max", resource=rsc.id, wanted=requested_count, most=limit), rsc.id
+        )
+    return min(requested_count, limit)
 
 
 def _mark_removed(rsc: Resource) -> None:
@@ -320,9 +322,9 @@ def _mark_removed(rsc: Resource) -> None:
 
 def create_instance(ws: WorkingSet, clone: Resource) -> Resource | None:
     """Create the clone's next instance. An instance beyond clone-max counts as removed (an orphan)."""
-    info = clone.clone
-    assert info is not None
-    number = info.anonymous_numbers_made
-    info.anonymous_numbers_made += 1
-    assert info.child_xml is not None
-    return unpack_resource(ws, info.child_xml, clone, number, number >= info.clone_max)
+    clone_info = clone.clone
+    assert clone_info is not None
+    number = clone_info.created_instance_count
+    clone_info.created_instance_count += 1
+    assert clone_info.child_xml is not None
+    return unpack_resource(ws, clone_info.child_xml, clone, number, number >= clone_info.clone_max)

@@ -12,7 +12,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from quorate.model.cib import update_marks
-from quorate.model.cib.holdings import AWAITED, HOLDING
+from quorate.model.cib.holdings import HOLDING_ATTRIBUTE, RETURN_AWAITED_ATTRIBUTE
 from quorate.model.sentences import say
 from quorate.model.values import boolean, is_true, parse_digits, parse_integer
 
@@ -50,7 +50,7 @@ def unpack_status(ws: WorkingSet) -> None:
         if not node.unpacked:
             determine_remote_online(ws, node)
     if (drained_node := ws.node_by_name.get(update_marks.drained_node(ws.cib))) is not None:
-        drained_node.standby = drained_node.is_updated = True
+        drained_node.standby = drained_node.is_drained_for_update = True
 
 
 def _unpack_tickets(ws: WorkingSet, element: etree._Element) -> None:
@@ -63,8 +63,8 @@ def _unpack_tickets(ws: WorkingSet, element: etree._Element) -> None:
                 ticket.state[str(name)] = str(value)
         ticket.granted = is_true(child.get("granted"))
         ticket.standby = is_true(child.get("standby"))
-        last = child.get("last-granted")
-        ticket.last_granted = parse_score_integer(last) if last is not None else None
+        last_granted = child.get("last-granted")
+        ticket.last_granted = parse_score_integer(last_granted) if last_granted is not None else None
 
 
 def _find_node(ws: WorkingSet, node_id: str | None, name: str | None) -> Node | None:
@@ -138,20 +138,20 @@ def _member_since(ws: WorkingSet, text: str | None) -> int | None:
     return parse_integer(text) if text.isdecimal() else None
 
 
-def _process_since(text: str | None) -> int:
+def _controller_online_since(text: str | None) -> int:
     """Return a positive number if the node's controller is online, otherwise 0.
 
     `text` is node_state's crmd: online, offline or, in newer versions, the time since which it is online.
     """
-    folded = (text or "").strip().lower()
-    if folded == "online":
+    normalized_text = (text or "").strip().lower()
+    if normalized_text == "online":
         return 1
-    return parse_digits(folded) if folded.isdecimal() else 0
+    return parse_digits(normalized_text) if normalized_text.isdecimal() else 0
 
 
 def _determine_online(ws: WorkingSet, node: Node, state: etree._Element) -> None:
     member_since = _member_since(ws, state.get("in_ccm"))
-    in_cluster, is_peer = bool(member_since), _process_since(state.get("crmd")) > 0
+    in_cluster, is_controller_online = bool(member_since), _controller_online_since(state.get("crmd")) > 0
     join = state.get("join")
     expected = state.get("expected", "down")
     if node.shutdown:
@@ -159,10 +159,10 @@ def _determine_online(ws: WorkingSet, node: Node, state: etree._Element) -> None
     elif expected == "member":
         node.expected_up = True
     if ws.fencing_enabled:
-        node.online = _determine_online_with_fencing(ws, node, is_peer, join, expected, member_since)
+        node.online = _determine_online_with_fencing(ws, node, is_controller_online, join, expected, member_since)
     else:
         node.online = False
-        if in_cluster and is_peer:
+        if in_cluster and is_controller_online:
             node.online = join == "member"
             # Its services keep running there; Pacemaker would consider them stopped.
             if join == "pending" and is_quorate_cib(ws):
@@ -174,14 +174,14 @@ def _determine_online(ws: WorkingSet, node: Node, state: etree._Element) -> None
 def _determine_online_with_fencing(
     ws: WorkingSet,
     node: Node,
-    is_peer: bool,
+    is_controller_online: bool,
     join: str | None,
     expected: str,
     member_since: int | None,
 ) -> bool:
     """Return whether a cluster node is online when fencing is enabled, and mark it as pending or for fencing as needed."""
     if node.shutdown:
-        return is_peer
+        return is_controller_online
     if member_since is None:
         fence_node(ws, node, say("reasons.peer-unseen"))
         return False
@@ -189,18 +189,18 @@ def _determine_online_with_fencing(
     if join == "banned":
         fence_node(ws, node, say("reasons.peer-failed"))
     elif _is_to_be_terminated(node):
-        if not in_cluster and not is_peer and join == "down":
+        if not in_cluster and not is_controller_online and join == "down":
             return False  # It has already been fenced.
         fence_node(ws, node, say("reasons.peer-requested"))
     elif expected == "down":
-        if in_cluster and not is_peer and _has_join_timed_out(ws, member_since):
+        if in_cluster and not is_controller_online and _has_join_timed_out(ws, member_since):
             fence_node(ws, node, say("reasons.peer-joining"))
-        elif in_cluster or is_peer:
+        elif in_cluster or is_controller_online:
             node.standby = True
             node.pending = True
     elif not in_cluster:
         fence_node(ws, node, say("reasons.peer-gone"), priority_delay=True)
-    elif not is_peer:
+    elif not is_controller_online:
         fence_node(ws, node, say("reasons.peer-process"))
     elif join in ("pending", "down"):
         node.standby = True
@@ -221,7 +221,7 @@ def _has_join_timed_out(ws: WorkingSet, member_since: int) -> bool:
         return False
     deadline = member_since + seconds(ws.node_pending_timeout_ms)
     if ws.now < deadline:
-        ws.recheck(deadline)
+        ws.request_recheck(deadline)
     return ws.now >= deadline
 
 
@@ -231,16 +231,16 @@ def _unpack_histories(ws: WorkingSet, states: list[tuple[Node | None, etree._Ele
 
     A remote node that is no longer configured is discovered through the history of its connection.
     """
-    waiting = list(states)
-    progress = True
-    while waiting and progress:
-        progress = False
-        later: list[tuple[Node | None, etree._Element]] = []
-        for node, element in waiting:
+    pending_states = list(states)
+    made_progress = True
+    while pending_states and made_progress:
+        made_progress = False
+        deferred_states: list[tuple[Node | None, etree._Element]] = []
+        for node, element in pending_states:
             if node is None and ws.node_by_name.get(element.get("uname") or "") is not None:
                 node = _unpack_state(ws, element)
             if node is None:
-                later.append((node, element))
+                deferred_states.append((node, element))
                 continue
             if node.unpacked:
                 continue
@@ -248,19 +248,19 @@ def _unpack_histories(ws: WorkingSet, states: list[tuple[Node | None, etree._Ele
                 ws.extra.setdefault("joining", set()).add(node.index)
             if node.is_remote_or_guest:
                 if not _is_connection_known(ws, node):
-                    later.append((node, element))
+                    deferred_states.append((node, element))
                     continue
-            elif element.get(HOLDING) is not None or element.get(AWAITED) is not None:
+            elif element.get(HOLDING_ATTRIBUTE) is not None or element.get(RETURN_AWAITED_ATTRIBUTE) is not None:
                 ws.extra.setdefault("holding", set()).add(node.index)
-                if element.get(AWAITED) is not None:
+                if element.get(RETURN_AWAITED_ATTRIBUTE) is not None:
                     ws.extra.setdefault("awaited", set()).add(node.index)
             elif not node.online and not ws.fencing_enabled and not ws.shutdown_lock:
                 continue  # Without fencing, the resources on a lost node count as stopped.
             _unpack_history(ws, node, element)
-            progress = True
-        waiting = later
+            made_progress = True
+        pending_states = deferred_states
     history.unpack_unseen_histories(ws)
-    for node, element in waiting:  # Whatever may run on a lost guest or remote node must be recovered.
+    for node, element in pending_states:  # Whatever may run on a lost guest or remote node must be recovered.
         if node is not None and (ws.fencing_enabled or is_guest_being_probed(ws, node)):
             _unpack_history(ws, node, element)
     history.unpack_unseen_histories(ws)

@@ -19,15 +19,15 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from quorate.model.cib.holdings import NEVER_BEGUN
-from quorate.model.cib.status_marks import ASKED, ELSEWHERE, RESTING, mark_of
+from quorate.model.cib.holdings import NEVER_STARTED_ATTRIBUTE
+from quorate.model.cib.status_marks import NEVER_SEEN_SUSPENDED, RETRY_COUNT, SERVED_ELSEWHERE, never_seen_mark
 from quorate.model.sentences import say
 
 from ..working_set import Node, OnFail, Operation, Resource, ResourceVariant, WorkingSet
 from .activity import ban, hard_error_scope
 from .failcounts import parse_score_integer, strip_instance
 from .fencing import fence_node
-from .history_entries import PENDING, find_member, in_order, is_probe, primitive_by_name
+from .history_entries import PENDING, find_member, is_probe, primitive_by_name, sorted_by_time
 from .operations import operation_settings
 
 if TYPE_CHECKING:
@@ -38,18 +38,18 @@ NEVER_SEEN_REASON = "never-seen"  # The reason that is recorded for the ban.
 REPROBES_BEFORE_FENCING = 2
 
 
-class Unseen(msgspec.Struct, frozen=True, eq=False):
+class UnseenResource(msgspec.Struct, frozen=True, eq=False):
     """A resource that was never seen running on a node, because its agent only fails there."""
 
     rsc: Resource
     node: Node
     operations: list[Operation]  # The failed operations on the node, oldest first, and any that are in flight.
-    is_served: bool
+    is_active_elsewhere: bool = msgspec.field(name="is_served")
     managed: bool  # The resource was managed before this history was unpacked.
 
     @property
     def has_failed_stop(self) -> bool:
-        return any(op.xml.get(NEVER_BEGUN) == "true" for op in self.operations)
+        return any(op.xml.get(NEVER_STARTED_ATTRIBUTE) == "true" for op in self.operations)
 
     @property
     def cannot_stop(self) -> bool:
@@ -60,7 +60,7 @@ class Unseen(msgspec.Struct, frozen=True, eq=False):
     @property
     def reprobe_count(self) -> int:
         """The number of times that the resource was probed again since its stop failed."""
-        return max((parse_score_integer(op.xml.get(ASKED) or "0") for op in self.operations), default=0)
+        return max((parse_score_integer(op.xml.get(RETRY_COUNT) or "0") for op in self.operations), default=0)
 
     @property
     def is_suspended(self) -> bool:
@@ -68,7 +68,7 @@ class Unseen(msgspec.Struct, frozen=True, eq=False):
 
         That member would take the agent's result as a sign that the resource is running.
         """
-        return any(RESTING in op.xml.attrib for op in self.operations)
+        return any(NEVER_SEEN_SUSPENDED in op.xml.attrib for op in self.operations)
 
     @property
     def has_failed_reprobe(self) -> bool:
@@ -80,8 +80,8 @@ class Unseen(msgspec.Struct, frozen=True, eq=False):
         return any(op.status == PENDING for op in self.operations)
 
 
-def all_unseen(ws: WorkingSet) -> list[Unseen]:
-    entries: list[Unseen] = ws.extra.setdefault("unseen", [])
+def all_unseen(ws: WorkingSet) -> list[UnseenResource]:
+    entries: list[UnseenResource] = ws.extra.setdefault("unseen", [])
     return entries
 
 
@@ -90,13 +90,13 @@ def is_unseen(operations: list[Operation]) -> bool:
 
     `operations` is the resource's complete history on that node.
     """
-    is_marked = bool(operations) and all(mark_of(op.xml) is not None for op in operations)
+    is_marked = bool(operations) and all(never_seen_mark(op.xml) is not None for op in operations)
     return is_marked and not all(is_probe(op) and op.status == PENDING for op in operations)
 
 
 def record_unseen(
     ws: WorkingSet, node: Node, element: etree._Element, identifier: str, operations: list[Operation]
-) -> Unseen | None:
+) -> UnseenResource | None:
     """Record an unseen resource and return the entry, or None if the resource is no longer configured.
 
     Call this after the resource's state on the other nodes is known.
@@ -104,10 +104,10 @@ def record_unseen(
     rsc = primitive_by_name(ws, identifier)
     if rsc is None or rsc.removed:
         return None
-    is_served = any(mark_of(op.xml) == ELSEWHERE for op in operations) or any(
+    is_active_elsewhere = any(never_seen_mark(op.xml) == SERVED_ELSEWHERE for op in operations) or any(
         active_node is not node for active_node in active_nodes_of(rsc)
     )
-    unseen = Unseen(rsc, node, in_order(operations), is_served, rsc.managed)
+    unseen = UnseenResource(rsc, node, sorted_by_time(operations), is_active_elsewhere, rsc.managed)
     all_unseen(ws).append(unseen)
     return unseen
 
@@ -123,7 +123,7 @@ def active_nodes_of(rsc: Resource) -> Iterator[Node]:
         yield from member.running_on if member is not None else ()
 
 
-def ban_unseen(ws: WorkingSet, unseen: Unseen) -> None:
+def ban_unseen(ws: WorkingSet, unseen: UnseenResource) -> None:
     """Ban an unseen resource that is active elsewhere from its failing node.
 
     The node is fenced or put in standby only if `on-fail` is set explicitly for the probe or the stop.

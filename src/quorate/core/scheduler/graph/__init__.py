@@ -65,7 +65,7 @@ _NO_RESOURCE = _ResourceFields()
 
 def build_graph(ws: WorkingSet) -> model.Graph:
     """Return the transition graph for the actions in the working set."""
-    builder = _Builder(ws)
+    builder = _GraphBuilder(ws)
     builder.disable_invalid_orderings()
     for rsc in ws.resources:
         builder.add_resource(rsc)
@@ -84,7 +84,7 @@ def build_graph(ws: WorkingSet) -> model.Graph:
                 say("warnings.shutdown-blocked", node=action.node.name, resource=action.rsc.id),
                 action.rsc.id,
             )
-        builder.add(action)
+        builder.add_action(action)
     return model.Graph(
         synapses=tuple(builder.synapses),
         transition_id=1,
@@ -100,7 +100,7 @@ def build_graph(ws: WorkingSet) -> model.Graph:
     )
 
 
-class _Builder:
+class _GraphBuilder:
     """Converts scheduled actions to synapses."""
 
     def __init__(self, ws: WorkingSet) -> None:
@@ -123,10 +123,10 @@ class _Builder:
             for child in rsc.children:
                 self.add_resource(child)
             for action in reversed(rsc.actions):
-                self.add(action)
+                self.add_action(action)
             return
         for action in reversed(rsc.actions):
-            self.add(action)
+            self.add_action(action)
         for child in rsc.children:
             self.add_resource(child)
 
@@ -162,34 +162,34 @@ class _Builder:
         """Return whether the input `relation` of `start` itself waits for `start`, directly or indirectly."""
         if not self.should_add_input(start, relation):
             return False
-        seen = {relation.action.id}
+        visited_ids = {relation.action.id}
         stack = [relation.action]
         while stack:
             action = stack.pop()
             if action is start:
                 return True
-            for before in action.before:
-                if before.action.id not in seen and self.should_add_input(action, before):
-                    seen.add(before.action.id)
-                    stack.append(before.action)
+            for input_relation in action.before:
+                if input_relation.action.id not in visited_ids and self.should_add_input(action, input_relation):
+                    visited_ids.add(input_relation.action.id)
+                    stack.append(input_relation.action)
         return False
 
-    def add(self, action: Action) -> None:
+    def add_action(self, action: Action) -> None:
         """Add a synapse for the action, unless it has one already or does not belong in the graph."""
         if action.flags & ADDED or not self.should_add_action(action):
             return
         action.flags |= ADDED
         inputs: list[int] = []
-        seen: set[int] = set()
+        input_ids: set[int] = set()
         for relation in action.before:
-            if relation.action.id not in seen and self.should_add_input(action, relation):
-                seen.add(relation.action.id)
+            if relation.action.id not in input_ids and self.should_add_input(action, relation):
+                input_ids.add(relation.action.id)
                 inputs.append(relation.action.id)
         inputs.sort()
         self.synapses.append(
             model.Synapse(
                 id=len(self.synapses),
-                actions=(self.render(action),),
+                actions=(self.to_graph_action(action),),
                 inputs=tuple(inputs),
                 priority=action.synapse_priority,
             )
@@ -269,7 +269,7 @@ class _Builder:
 
     # -- attributes
 
-    def render(self, action: Action) -> model.Action:
+    def to_graph_action(self, action: Action) -> model.Action:
         """Convert a scheduler action to a graph action with its node, agent parameters and meta-attributes."""
         flags, rsc, node, task = action.flags, action.rsc, action.node, action.task
         if flags & PSEUDO:
@@ -303,17 +303,17 @@ class _Builder:
         if node is not None and node.is_remote_or_guest and not flags & PSEUDO:
             host = remote.router_node(self.ws, action)
             router = host.name if host is not None else None
-        downed: tuple[str, ...] = ()
+        downed_ids: tuple[str, ...] = ()
         if task == "stonith":
-            downed = remote.downed_node_ids(self.ws, action)
+            downed_ids = remote.downed_node_ids(self.ws, action)
         elif task == "do_shutdown" and node is not None:
-            downed = (node.id,)
+            downed_ids = (node.id,)
         target_node = node if not flags & PSEUDO or task == "stonith" else None
         return model.Action(
             id=action.id,
             kind=kind,
             operation=task,
-            key=action.key if rsc is None or fields.keeps_key else self._key(action, rsc),
+            key=action.key if rsc is None or fields.keeps_key else self._history_key(action, rsc),
             node=target_node.name if target_node is not None else None,
             node_uuid=target_node.id if target_node is not None else None,
             router=router,
@@ -323,30 +323,30 @@ class _Builder:
             resource_provider=fields.agent_provider,
             resource_type=fields.agent_type,
             attributes=attributes,
-            downed=downed,
+            downed_nodes=downed_ids,
             priority=action.synapse_priority,
             reason=action.reason or "" if task == "stonith" else "",
         )
 
     def _build_fields(self, rsc: Resource) -> _ResourceFields:
         """Build and cache the fields that all actions of a resource share."""
-        primitive = rsc.kind is ResourceVariant.PRIMITIVE
+        is_primitive = rsc.kind is ResourceVariant.PRIMITIVE
         short_id = rsc.id
-        if primitive and not rsc.unique:
+        if is_primitive and not rsc.unique:
             short_id = rsc.history_id if rsc.removed else strip_instance(rsc.id)
         fields = self.fields_by_resource[rsc.index] = _ResourceFields(
-            is_primitive=primitive,
-            keeps_key=not primitive or rsc.history_id == rsc.id,
+            is_primitive=is_primitive,
+            keeps_key=not is_primitive or rsc.history_id == rsc.id,
             resource=short_id,
             resource_long=rsc.id if short_id != rsc.id else None,
-            agent_class=rsc.agent_class if primitive else None,
-            agent_provider=rsc.agent_provider if primitive else None,
-            agent_type=rsc.agent_type if primitive else None,
+            agent_class=rsc.agent_class if is_primitive else None,
+            agent_provider=rsc.agent_provider if is_primitive else None,
+            agent_type=rsc.agent_type if is_primitive else None,
             meta=self._graph_meta(rsc),
         )
         return fields
 
-    def _key(self, action: Action, rsc: Resource) -> str:
+    def _history_key(self, action: Action, rsc: Resource) -> str:
         """Return the action's key under the resource's history ID, which differs from its ID for anonymous clone
         instances.
         """
@@ -365,9 +365,9 @@ class _Builder:
             cached = self.parameters[cache_key] = dict(parameters(self.ws, rsc, action.node))
         attributes = cached.copy()
         remote.substitute_address(rsc, attributes)
-        external = rsc.meta.get("external-ip")
-        if external is not None:
-            attributes["pcmk_external_ip"] = external
+        external_ip = rsc.meta.get("external-ip")
+        if external_ip is not None:
+            attributes["pcmk_external_ip"] = external_ip
         return attributes
 
     def _graph_meta(self, rsc: Resource) -> dict[str, str]:
@@ -392,16 +392,16 @@ class _Builder:
                 ancestor = ancestor.parent
         clone = rsc if rsc.kind is ResourceVariant.CLONE else rsc.enclosing_clone
         if clone is not None and clone.clone is not None:
-            info = clone.clone
+            clone_info = clone.clone
             meta["globally_unique"] = "true" if clone.unique else "false"
             meta["notify"] = "true" if clone.notify else "false"
-            meta["clone_max"] = str(info.clone_max)
-            meta["clone_node_max"] = str(info.clone_node_max)
+            meta["clone_max"] = str(clone_info.clone_max)
+            meta["clone_node_max"] = str(clone_info.clone_node_max)
             if clone.promotable:
                 for name in ("promoted_max", "master_max"):
-                    meta[name] = str(info.promoted_max)
+                    meta[name] = str(clone_info.promoted_max)
                 for name in ("promoted_node_max", "master_node_max"):
-                    meta[name] = str(info.promoted_node_max)
+                    meta[name] = str(clone_info.promoted_node_max)
         return meta
 
 
@@ -418,10 +418,10 @@ def _meta_name(name: str) -> str:
 
 def resources_in_graph_order(bundle: Resource) -> list[Resource]:
     """Return the bundle's inner resources in the order in which their actions are added to the graph."""
-    info = bundle.bundle
-    assert info is not None
-    resources: list[Resource] = [info.child] if info.child is not None else []
-    for replica in info.replicas:
+    bundle_info = bundle.bundle
+    assert bundle_info is not None
+    resources: list[Resource] = [bundle_info.child] if bundle_info.child is not None else []
+    for replica in bundle_info.replicas:
         resources += [part for part in (replica.ip, replica.container, replica.remote) if part is not None]
     return resources
 

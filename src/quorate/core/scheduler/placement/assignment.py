@@ -18,7 +18,7 @@ from ..working_set.parts import METHODS, current_node
 from ..working_set.reasons import Cause, Reason
 from ..working_set.terms import OPTIONAL, RUNNABLE
 from .colocations import (
-    Effect,
+    ColocationEffect,
     add_dependent_scores,
     any_available,
     apply_to_priority,
@@ -29,7 +29,7 @@ from .colocations import (
 from .utilization import ban_insufficient_capacity, compare_capacity, consume_capacity, release_capacity
 
 
-def show_scores(ws: WorkingSet, rsc: Resource, label: str) -> None:
+def record_score_lines(ws: WorkingSet, rsc: Resource, label: str) -> None:
     """Append the resource's lines for `crm_simulate --show-scores`, if scores were requested."""
     if ws.score_lines is None or rsc.removed:
         return
@@ -38,7 +38,7 @@ def show_scores(ws: WorkingSet, rsc: Resource, label: str) -> None:
             f"{label}: {rsc.id} allocation score on {ws.nodes[index].name}: {format_score(rsc.allowed[index])}"
         )
     for child in rsc.children:
-        show_scores(ws, child, label)
+        record_score_lines(ws, child, label)
 
 
 def assign(ws: WorkingSet, rsc: Resource, prefer: Node | None = None, stop_if_fail: bool = True) -> Node | None:
@@ -71,7 +71,9 @@ def ignore_colocation(ws: WorkingSet, dependent: Resource, primary: Resource, co
     """Do nothing: when a clone or a bundle is the dependent, the colocation is applied to its instances."""
 
 
-def sort_nodes(ws: WorkingSet, indexes: list[int], scores: dict[int, int] | None, active: Node | None) -> list[int]:
+def sort_nodes(
+    ws: WorkingSet, indexes: list[int], scores: dict[int, int] | None, active_node: Node | None
+) -> list[int]:
     """Return the node indexes, best first: by score, then by load, then `active_node`, then by name."""
     nodes = ws.nodes
     strategy = ws.placement_strategy
@@ -82,7 +84,7 @@ def sort_nodes(ws: WorkingSet, indexes: list[int], scores: dict[int, int] | None
         if not node_available(node):
             score = -INFINITY
         load = 0 if strategy == "minimal" else node.num_resources
-        return (-score, load, 0 if node is active and strategy != "minimal" else 1, node.name)
+        return (-score, load, 0 if node is active_node and strategy != "minimal" else 1, node.name)
 
     if strategy != "balanced":
         return sorted(indexes, key=sort_key)
@@ -104,15 +106,15 @@ def unassign(ws: WorkingSet, rsc: Resource) -> None:
     if rsc.children:
         for child in rsc.children:
             unassign(ws, child)
-    old = rsc.assigned
+    previous_node = rsc.assigned
     rsc.provisional = True
     rsc.assigned = None
-    if old is None:
+    if previous_node is None:
         return
-    if rsc in old.assigned:
-        old.assigned.remove(rsc)
-    old.num_resources -= 1
-    release_capacity(ws, old, rsc)
+    if rsc in previous_node.assigned:
+        previous_node.assigned.remove(rsc)
+    previous_node.num_resources -= 1
+    release_capacity(ws, previous_node, rsc)
 
 
 def set_assignment(
@@ -175,7 +177,7 @@ def assign_primitive(ws: WorkingSet, rsc: Resource, prefer: Node | None, stop_if
         rsc.reasons.append(Reason(Cause.TARGET_ROLE, rsc.next_role_reason, -1, -INFINITY))
     elif rsc.next_role > rsc.role and not ws.has_quorum and ws.quorum_policy is QuorumPolicy.FREEZE:
         set_next_role(rsc, rsc.role, "no-quorum-policy=freeze")
-    show_scores(ws, rsc, "pcmk__primitive_assign")
+    record_score_lines(ws, rsc, "pcmk__primitive_assign")
     if ws.fencing_enabled and not ws.have_fencing_device:
         rsc.managed = False
     if not rsc.managed:
@@ -240,12 +242,12 @@ def _apply_this_with(ws: WorkingSet, constraint: Colocation, rsc: Resource) -> N
     primary = constraint.primary
     if primary.provisional:
         assign(ws, primary)
-    before = None if ws.ledger is None else dict(rsc.allowed)
+    previous_scores = None if ws.ledger is None else dict(rsc.allowed)
     apply_colocation(ws, rsc, primary, constraint, True)
     if saved_scores is not None and not any_available(ws, rsc.allowed):
         rsc.allowed = saved_scores
-    if ws.ledger is not None and before is not None:
-        ws.ledger.record_changes(rsc, Cause.COLOCATION, constraint, before)
+    if ws.ledger is not None and previous_scores is not None:
+        ws.ledger.record_changes(rsc, Cause.COLOCATION, constraint, previous_scores)
 
 
 def follow_primary(ws: WorkingSet, dependent: Resource, primary: Resource, constraint: Colocation) -> None:
@@ -256,44 +258,44 @@ def follow_primary(ws: WorkingSet, dependent: Resource, primary: Resource, const
 def attract_to_primitive(ws: WorkingSet, dependent: Resource, primary: Resource, constraint: Colocation) -> None:
     """Apply a colocation whose primary is a primitive, to the dependent's node scores or to its promotion priority."""
     effect = effect_of(dependent, primary, constraint)
-    if effect == Effect.LOCATION:
+    if effect == ColocationEffect.LOCATION:
         apply_to_scores(ws, dependent, primary, constraint)
-    elif effect == Effect.ROLE:
+    elif effect == ColocationEffect.ROLE:
         apply_to_priority(dependent, primary, constraint)
 
 
 def _assign_best_node(ws: WorkingSet, rsc: Resource, prefer: Node | None, stop_if_fail: bool) -> None:
     """Assign the primitive to the best allowed node that has enough capacity."""
-    before = None if ws.ledger is None else dict(rsc.allowed)
-    emptiest = ban_insufficient_capacity(ws, rsc)
-    if ws.ledger is not None and before is not None:
-        ws.ledger.record_changes(rsc, Cause.UTILIZATION, None, before)
-    if prefer is None and emptiest is not None:
-        prefer = emptiest
+    previous_scores = None if ws.ledger is None else dict(rsc.allowed)
+    emptiest_node = ban_insufficient_capacity(ws, rsc)
+    if ws.ledger is not None and previous_scores is not None:
+        ws.ledger.record_changes(rsc, Cause.UTILIZATION, None, previous_scores)
+    if prefer is None and emptiest_node is not None:
+        prefer = emptiest_node
     allowed = rsc.allowed
     nodes = ws.nodes
-    ordered = sort_nodes(ws, list(allowed), allowed, current_node(rsc)) if allowed else []
+    sorted_indexes = sort_nodes(ws, list(allowed), allowed, current_node(rsc)) if allowed else []
     best_node: Node | None = None
     score = 0
     if prefer is not None:
         preferred_score = allowed.get(prefer.index)
-        if preferred_score is not None and ordered and preferred_score >= 0:
-            best = allowed[ordered[0]]
-            if preferred_score >= best and node_available(prefer):
+        if preferred_score is not None and sorted_indexes and preferred_score >= 0:
+            best_score = allowed[sorted_indexes[0]]
+            if preferred_score >= best_score and node_available(prefer):
                 best_node, score = prefer, preferred_score
-    if best_node is None and ordered:
-        index = ordered[0]
+    if best_node is None and sorted_indexes:
+        index = sorted_indexes[0]
         best_node, score = nodes[index], allowed[index]
         clone = rsc.parent
-        unique_instance = clone is not None and clone.kind is ResourceVariant.CLONE and clone.unique
-        if not unique_instance and score > 0 and node_available(best_node):
-            running = current_node(rsc)
-            if running is not None and node_available(running):
-                for other in ordered[1:]:
-                    if allowed[other] != score:
+        is_unique_instance = clone is not None and clone.kind is ResourceVariant.CLONE and clone.unique
+        if not is_unique_instance and score > 0 and node_available(best_node):
+            running_node = current_node(rsc)
+            if running_node is not None and node_available(running_node):
+                for other_index in sorted_indexes[1:]:
+                    if allowed[other_index] != score:
                         break
-                    if nodes[other] is running:
-                        best_node = running
+                    if nodes[other_index] is running_node:
+                        best_node = running_node
     set_assignment(ws, rsc, best_node, False, stop_if_fail, score)
     rsc.reasons.append(
         Reason(
@@ -307,12 +309,12 @@ def _assign_best_node(ws: WorkingSet, rsc: Resource, prefer: Node | None, stop_i
 
 def _on_connection_assigned(ws: WorkingSet, rsc: Resource) -> None:
     """Mark a remote node as online or as shutting down, depending on whether its connection resource will run."""
-    remote = ws.node_by_name.get(rsc.id)
-    if remote is None:
+    remote_node = ws.node_by_name.get(rsc.id)
+    if remote_node is None:
         return
     if rsc.assigned is not None and rsc.next_role is not Role.STOPPED:
-        remote.online = True
-        if remote.unseen:
-            remote.unclean = False
+        remote_node.online = True
+        if remote_node.unseen:
+            remote_node.unclean = False
     else:
-        remote.shutdown = True
+        remote_node.shutdown = True

@@ -43,17 +43,17 @@ def assign_group(ws: WorkingSet, group: Resource, prefer: Node | None, stop_if_f
         return None
     group.assigning = True
     group.role = group.children[0].role
-    assignment.show_scores(ws, group, "pcmk__group_assign")
-    first: Node | None = None
+    assignment.record_score_lines(ws, group, "pcmk__group_assign")
+    first_node: Node | None = None
     for member in group.children:
         node = assignment.assign(ws, member, prefer, stop_if_fail)
-        if first is None:
-            first = node
+        if first_node is None:
+            first_node = node
     set_next_role(group, group.children[0].next_role, "first group member")
     group.assigning = False
     group.provisional = False
     group.assigned = None
-    return first if is_colocated(group) else None
+    return first_node if is_colocated(group) else None
 
 
 def follow_with_group(
@@ -111,12 +111,12 @@ def assign_clone(ws: WorkingSet, clone: Resource, prefer: Node | None, stop_if_f
         assignment.assign(ws, constraint.primary, prefer, stop_if_fail)
     for constraint in with_this(clone):
         add_dependent_scores(ws, constraint, clone)
-    assignment.show_scores(ws, clone, "pcmk__clone_assign")
-    info = clone.clone
-    assert info is not None
-    ordered = sorted(clone.children, key=functools.cmp_to_key(functools.partial(compare_instances, ws)))
-    clone.children = ordered
-    assign_instances(ws, clone, ordered, info.clone_max, info.clone_node_max)
+    assignment.record_score_lines(ws, clone, "pcmk__clone_assign")
+    clone_info = clone.clone
+    assert clone_info is not None
+    sorted_instances = sorted(clone.children, key=functools.cmp_to_key(functools.partial(compare_instances, ws)))
+    clone.children = sorted_instances
+    assign_instances(ws, clone, sorted_instances, clone_info.clone_max, clone_info.clone_node_max)
     if clone.promotable:
         choose_promoted_instances(ws, clone)
     clone.provisional = False
@@ -189,21 +189,21 @@ def _instances_per_node(rsc: Resource) -> int:
 
 def assign_bundle(ws: WorkingSet, bundle: Resource, prefer: Node | None, stop_if_fail: bool) -> None:
     """Assign the bundle's containers, then the other parts of each replica, then the bundled clone."""
-    info = bundle.bundle
-    assert info is not None
+    bundle_info = bundle.bundle
+    assert bundle_info is not None
     if bundle.assigning:
         return
-    assignment.show_scores(ws, bundle, "pcmk__bundle_assign")
+    assignment.record_score_lines(ws, bundle, "pcmk__bundle_assign")
     if not bundle.provisional:
         return
     bundle.assigning = True
     containers = sorted(containers_of(bundle), key=functools.cmp_to_key(functools.partial(compare_instances, ws)))
-    assign_instances(ws, bundle, containers, info.replicas_max, info.replicas_per_host)
-    for replica in info.replicas:
+    assign_instances(ws, bundle, containers, bundle_info.replicas_max, bundle_info.replicas_per_host)
+    for replica in bundle_info.replicas:
         _assign_replica(ws, replica, prefer, stop_if_fail)
-    clone = info.child
+    clone = bundle_info.child
     if clone is not None:
-        bundle_nodes = {replica.node.index for replica in info.replicas if replica.node is not None}
+        bundle_nodes = {replica.node.index for replica in bundle_info.replicas if replica.node is not None}
         for index in clone.allowed:
             clone.allowed[index] = 0 if index in bundle_nodes else -INFINITY
         assignment.assign(ws, clone, prefer, stop_if_fail)

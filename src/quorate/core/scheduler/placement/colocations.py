@@ -77,7 +77,7 @@ def _is_colocated_by_host(rsc: Resource) -> bool:
     return top.kind is ResourceVariant.CLONE and top.parent is not None
 
 
-class Effect:
+class ColocationEffect:
     """What a colocation affects: nothing, the dependent's location, or the dependent's role."""
 
     NOTHING, LOCATION, ROLE = range(3)
@@ -88,7 +88,7 @@ def effect_of(dependent: Resource, primary: Resource, constraint: Colocation, pr
     assigned yet.
     """
     if not preview and primary.provisional:
-        return Effect.NOTHING
+        return ColocationEffect.NOTHING
     role_dependent, role_primary = role_resource(dependent), role_resource(primary)
     if (
         constraint.dependent_role >= Role.UNPROMOTED
@@ -96,14 +96,14 @@ def effect_of(dependent: Resource, primary: Resource, constraint: Colocation, pr
         and role_dependent.top.promotable
         and not role_dependent.provisional
     ):
-        return Effect.ROLE
+        return ColocationEffect.ROLE
     if not preview and not dependent.provisional:
-        return Effect.NOTHING
+        return ColocationEffect.NOTHING
     if constraint.dependent_role is not Role.UNKNOWN and constraint.dependent_role is not role_dependent.next_role:
-        return Effect.NOTHING
+        return ColocationEffect.NOTHING
     if constraint.primary_role is not Role.UNKNOWN and constraint.primary_role is not role_primary.next_role:
-        return Effect.NOTHING
-    return Effect.LOCATION
+        return ColocationEffect.NOTHING
+    return ColocationEffect.LOCATION
 
 
 def apply_to_scores(ws: WorkingSet, dependent: Resource, primary: Resource, constraint: Colocation) -> None:
@@ -167,14 +167,16 @@ def _round(value: float) -> int:
     return int(value - 0.5) if value < 0 else int(value + 0.5)
 
 
-def _best_matching(ws: WorkingSet, rsc: Resource, name: str, value: str | None, constraint: Colocation | None) -> int:
+def _best_matching_score(
+    ws: WorkingSet, rsc: Resource, name: str, value: str | None, constraint: Colocation | None
+) -> int:
     """Return the resource's best score among the available nodes whose attribute `name` equals `value`."""
-    best = -INFINITY
+    best_score = -INFINITY
     for index, score in allowed_for(ws, rsc, constraint).items():
         node = ws.nodes[index]
-        if score > best and node_available(node) and colocation_attribute(node, name, rsc) == value:
-            best = score
-    return best
+        if score > best_score and node_available(node) and colocation_attribute(node, name, rsc) == value:
+            best_score = score
+    return best_score
 
 
 def allowed_for(ws: WorkingSet, rsc: Resource, constraint: Colocation | None) -> dict[int, int]:
@@ -193,11 +195,11 @@ def allowed_for(ws: WorkingSet, rsc: Resource, constraint: Colocation | None) ->
         or group.children[0] is rsc
     ):
         return rsc.allowed
-    extra = [location for location in group.locations if location.role in (Role.UNKNOWN, rsc.next_role)]
-    if not extra:
+    group_locations = [location for location in group.locations if location.role in (Role.UNKNOWN, rsc.next_role)]
+    if not group_locations:
         return rsc.allowed
     scores = dict(rsc.allowed)
-    for location in extra:
+    for location in group_locations:
         for index, score in location.scores.items():
             if index in scores:
                 scores[index] = add_scores(scores[index], score)
@@ -225,37 +227,37 @@ def merge_scores(
 ) -> None:
     """Add the source's scores, scaled by `factor`, to `scores`. Nodes are matched by the constraint's attribute."""
     name = constraint.node_attribute if constraint is not None else "#uname"
-    by_name = name == "#uname" and not _is_colocated_by_host(target)
+    matches_by_name = name == "#uname" and not _is_colocated_by_host(target)
     nodes = ws.nodes
     allowed = allowed_for(ws, source, constraint)
     cache: dict[str | None, int] = {}
-    for index, weight in scores.items():
+    for index, current_score in scores.items():
         node = nodes[index]
-        if by_name:
+        if matches_by_name:
             score = allowed.get(index, -INFINITY)
             if score > -INFINITY and not node_available(node):
                 score = -INFINITY
         else:
             value = colocation_attribute(node, name, target)
             if value not in cache:
-                cache[value] = _best_matching(ws, source, name, value, constraint)
+                cache[value] = _best_matching_score(ws, source, name, value, constraint)
             score = cache[value]
         if factor < 0 and score < 0 and (constraint is None or not _can_displace_primary(constraint, score)):
             continue
-        if weight == FILTERED:
+        if current_score == FILTERED:
             continue
-        exact = factor * score
-        delta = _round(exact)
+        scaled_score = factor * score
+        delta = _round(scaled_score)
         if delta == 0 and score != 0:
             if factor > 0.0:
                 delta = 1
             elif factor < 0.0:
                 delta = -1
-        total = add_scores(max(-INFINITY, min(INFINITY, delta)), weight)
-        if nonnegative and total < 0 and weight > 0:
+        total = add_scores(max(-INFINITY, min(INFINITY, delta)), current_score)
+        if nonnegative and total < 0 and current_score > 0:
             scores[index] = FILTERED
             continue
-        if nonnegative and total < 0 and weight == 0:
+        if nonnegative and total < 0 and current_score == 0:
             continue
         scores[index] = total
 
@@ -289,15 +291,15 @@ def add_colocated_scores(
             merge_scores(ws, scores, source, target, constraint, factor, bool(flags & SELECT_NONNEGATIVE))
         if any_available(ws, scores):
             for other_constraint in this_with(source) if flags & SELECT_THIS_WITH else with_this(source):
-                other = other_constraint.primary if flags & SELECT_THIS_WITH else other_constraint.dependent
+                other_rsc = other_constraint.primary if flags & SELECT_THIS_WITH else other_constraint.dependent
                 if not flags & SELECT_THIS_WITH and not has_influence(other_constraint):
                     continue
                 other_factor = factor * other_constraint.score / INFINITY
-                merged = add_colocated_scores(
-                    ws, other, target, scores, other_constraint, other_factor, flags | SELECT_ACTIVE
+                merged_scores = add_colocated_scores(
+                    ws, other_rsc, target, scores, other_constraint, other_factor, flags | SELECT_ACTIVE
                 )
-                if merged is not None:
-                    scores = merged
+                if merged_scores is not None:
+                    scores = merged_scores
         elif flags & SELECT_ACTIVE:
             return nodes
         if flags & SELECT_NONNEGATIVE:
@@ -334,9 +336,9 @@ def add_dependent_scores(ws: WorkingSet, constraint: Colocation, target: Resourc
         return
     factor = constraint.score / INFINITY
     flags = SELECT_ACTIVE | (SELECT_NONNEGATIVE if target.kind is ResourceVariant.CLONE else 0)
-    merged = add_colocated_scores(ws, constraint.dependent, target, target.allowed, constraint, factor, flags)
-    if merged is not None:
-        before = target.allowed
-        target.allowed = merged
+    merged_scores = add_colocated_scores(ws, constraint.dependent, target, target.allowed, constraint, factor, flags)
+    if merged_scores is not None:
+        previous_scores = target.allowed
+        target.allowed = merged_scores
         if ws.ledger is not None:
-            ws.ledger.record_changes(target, Cause.COLOCATION, constraint, before)
+            ws.ledger.record_changes(target, Cause.COLOCATION, constraint, previous_scores)

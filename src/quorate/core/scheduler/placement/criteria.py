@@ -15,7 +15,7 @@ from ..facts.failcounts import Count, fail_count, fail_name, fail_table, strip_i
 from ..facts.fencing import can_fence, fence_node
 from ..facts.nodes import is_quorate_cib
 from ..facts.operations import operation_settings
-from ..facts.unseen import REPROBES_BEFORE_FENCING, Unseen, all_unseen
+from ..facts.unseen import REPROBES_BEFORE_FENCING, UnseenResource, all_unseen
 from ..working_set import (
     Action,
     Discovery,
@@ -171,7 +171,7 @@ def _apply_shutdown_lock(ws: WorkingSet, rsc: Resource) -> None:
         return
     if ws.shutdown_lock_ms > 0:
         # `apply_shutdown_lock` will find the lock expired by then.
-        ws.recheck(rsc.lock_time + ws.shutdown_lock_ms // 1000 + 1)
+        ws.request_recheck(rsc.lock_time + ws.shutdown_lock_ms // 1000 + 1)
     for index in rsc.allowed:
         if index != rsc.lock_node.index:
             rsc.allowed[index] = -INFINITY
@@ -185,15 +185,15 @@ def _apply_shutdown_lock(ws: WorkingSet, rsc: Resource) -> None:
 # retried after `RETRY_MS`, unless they have a `failure-timeout`.
 
 RETRY_MS = 30_000
-OWN_PROVIDER, OWN_OTHERS = (
+SHIPPED_PROVIDER, OTHER_SHIPPED_AGENTS = (
     "quorate",
     (("heartbeat", "makeRAID"),),
-# quorate's own OCF provider, and the agents that it ships under a provider and name that users already know.
+    # quorate's own OCF provider, and the agents that it ships under a provider and name that users already know.
 )
 
 
 def _has_shipped_agent(rsc: Resource) -> bool:
-    is_shipped = rsc.agent_provider == OWN_PROVIDER or (rsc.agent_provider, rsc.agent_type) in OWN_OTHERS
+    is_shipped = rsc.agent_provider == SHIPPED_PROVIDER or (rsc.agent_provider, rsc.agent_type) in OTHER_SHIPPED_AGENTS
     return rsc.agent_class == "ocf" and is_shipped
 
 
@@ -207,13 +207,13 @@ def _retry_at(ws: WorkingSet, rsc: Resource, node: Node) -> int:
     if "failure-timeout" in rsc.meta or any(op.xml.get("on-fail") == "block" for op in rsc.configured):
         return 0
     name = fail_name(rsc)
-    failed = {
+    failed_operations = {
         operation
         for candidate, entries in fail_table(ws).for_node(node)[0].items()
         if candidate == name or (not rsc.unique and strip_instance(candidate) == name)
         for operation, _ in entries
     }
-    if "start_0" not in failed or "stop_0" in failed:
+    if "start_0" not in failed_operations or "stop_0" in failed_operations:
         return 0
     return fail_count(ws, node, rsc, Count.DEFAULT).last_failure + RETRY_MS // 1000
 
@@ -230,7 +230,7 @@ def threshold_reached(ws: WorkingSet, rsc: Resource, node: Node) -> Resource | N
     if retry_at and ws.now >= retry_at:
         clear_fail_count(ws, rsc, node, "it is tried again")
         return None
-    ws.recheck(retry_at or None)
+    ws.request_recheck(retry_at or None)
     count = fail_count(ws, node, rsc).count
     if count > 0 and count >= rsc.migration_threshold:
         return rsc if rsc.unique else rsc.top
@@ -260,10 +260,10 @@ def apply_fail_limits(ws: WorkingSet) -> None:
         for node in nodes_with_failures:
             if node in clearing_nodes:
                 continue  # A fail count that is about to be cleared causes no ban.
-            subject = threshold_reached(ws, rsc, node)
-            if subject is not None:
-                add_node_score(subject, node, -INFINITY)
-                subject.reasons.append(Reason(Cause.FAIL_COUNT, rsc.id, node.index, -INFINITY))
+            banned_rsc = threshold_reached(ws, rsc, node)
+            if banned_rsc is not None:
+                add_node_score(banned_rsc, node, -INFINITY)
+                banned_rsc.reasons.append(Reason(Cause.FAIL_COUNT, rsc.id, node.index, -INFINITY))
 
 
 # The rest handles "unseen" resources (`facts/unseen`), which may be running on just one node, where the agent has only
@@ -280,7 +280,7 @@ def fence_for_unseen_resources(ws: WorkingSet) -> None:
     for unseen in all_unseen(ws):
         rsc, node = unseen.rsc, unseen.node
         if (
-            unseen.is_served
+            unseen.is_active_elsewhere
             or not unseen.managed
             or unseen.has_pending_operation
             or unseen.reprobe_count < REPROBES_BEFORE_FENCING
@@ -298,11 +298,11 @@ def fence_for_unseen_resources(ws: WorkingSet) -> None:
             rsc.managed, rsc.blocked = True, False  # Fencing the node stops the resource there.
 
 
-def _has_alternative_node(ws: WorkingSet, unseen: Unseen) -> bool:
+def _has_alternative_node(ws: WorkingSet, unseen: UnseenResource) -> bool:
     """Return whether another allowed node has reported the resource as stopped.
 
     On a node without such a report, the resource would count as running too.
     """
     rsc = unseen.rsc
-    others = [node for node in ws.nodes if node is not unseen.node and node.index in rsc.known_on]
-    return any(node_available(node, rsc.allowed.get(node.index, -1)) for node in others)
+    other_nodes = [node for node in ws.nodes if node is not unseen.node and node.index in rsc.known_on]
+    return any(node_available(node, rsc.allowed.get(node.index, -1)) for node in other_nodes)

@@ -22,7 +22,7 @@ from ..facts.activity import ban, hard_error_scope
 from ..facts.failcounts import strip_instance
 from ..facts.fencing import can_fence, fence_node
 from ..facts.operations import operation_settings
-from ..facts.unseen import REPROBES_BEFORE_FENCING, Unseen, active_nodes_of, all_unseen
+from ..facts.unseen import REPROBES_BEFORE_FENCING, UnseenResource, active_nodes_of, all_unseen
 from ..working_set import Node, OnFail, QuorumPolicy, Resource, WorkingSet
 from ..working_set.terms import Hold
 
@@ -37,17 +37,17 @@ def tightened_holds(ws: WorkingSet, graph: Graph) -> Holds:
     doubt.
     """
     doubts = list(_doubts(ws))
-    tighter = dict(ws.holds)
+    new_holds = dict(ws.holds)
     for action in (action for synapse in graph.synapses for action in synapse.actions) if doubts else ():
         hold_kind = _HOLD_KINDS.get(action.operation)
-        if hold_kind is None or action.kind is not ActionKind.RESOURCE or action.under_way:
+        if hold_kind is None or action.kind is not ActionKind.RESOURCE or action.in_flight_key:
             continue
         for rsc in (doubt.rsc for doubt in doubts if _conflicts(ws, doubt.rsc, hold_kind, action.resource or "")):
-            tighter[rsc.id, hold_kind] = Hold(min(ws.holds.get((rsc.id, hold_kind), Hold.NONE) + 1, Hold.EVERYWHERE))
-    return tighter
+            new_holds[rsc.id, hold_kind] = Hold(min(ws.holds.get((rsc.id, hold_kind), Hold.NONE) + 1, Hold.EVERYWHERE))
+    return new_holds
 
 
-def guard_doubts(ws: WorkingSet) -> None:
+def apply_holds_and_fence(ws: WorkingSet) -> None:
     """Apply the holds, and fence the nodes whose doubt must be resolved now. Call this before resources are assigned."""
     doubts = list(_doubts(ws))
     for doubt in doubts:
@@ -66,14 +66,14 @@ def is_promotion_held(ws: WorkingSet, clone: Resource, *, is_promoted: bool) -> 
     return max(holds, default=Hold.NONE) >= (Hold.EVERYWHERE if is_promoted else Hold.IN_PLACE)
 
 
-def is_kept_by_doubt(ws: WorkingSet, node: Node) -> bool:
+def is_shutdown_blocked_by_doubt(ws: WorkingSet, node: Node) -> bool:
     """Return whether the node may not leave the cluster, because it could not stop a service whose state is in doubt."""
     return any(
         doubt.node is node and doubt.managed and doubt.cannot_stop and not node.maintenance for doubt in _doubts(ws)
     )
 
 
-def _doubts(ws: WorkingSet) -> Iterator[Unseen]:
+def _doubts(ws: WorkingSet) -> Iterator[UnseenResource]:
     """Yield the doubts about services that a second instance could harm.
 
     Lost nodes are skipped, because they are fenced before any start anyway.
@@ -81,10 +81,10 @@ def _doubts(ws: WorkingSet) -> Iterator[Unseen]:
     for unseen in all_unseen(ws):
         rsc = unseen.rsc
         if (
-            unseen.is_served
+            unseen.is_active_elsewhere
             and unseen.node.online
             and not rsc.is_fencing_device
-            and (_is_limited(ws, rsc) or _is_promotable(rsc))
+            and (_has_instance_limit(ws, rsc) or _is_promotable(rsc))
         ):
             if (
                 operation_settings(ws, rsc, unseen.node, "stop", 0).on_fail is not OnFail.IGNORE
@@ -97,7 +97,7 @@ def _is_promotable(rsc: Resource) -> bool:
     return rsc.enclosing_clone is not None and rsc.enclosing_clone.promotable
 
 
-def _is_limited(ws: WorkingSet, rsc: Resource) -> bool:
+def _has_instance_limit(ws: WorkingSet, rsc: Resource) -> bool:
     """Return whether one more instance could be too many. That is not so for an anonymous clone that may run on every node."""
     clone = rsc.enclosing_clone
     if clone is None or clone.unique:
@@ -114,7 +114,7 @@ def _conflicts(ws: WorkingSet, rsc: Resource, hold_kind: str, name: str) -> bool
     has_same_base_name = strip_instance(name) == strip_instance(rsc.id)
     if hold_kind == "promote":
         return has_same_base_name
-    return _is_limited(ws, rsc) and (name == rsc.id if rsc.unique else has_same_base_name)
+    return _has_instance_limit(ws, rsc) and (name == rsc.id if rsc.unique else has_same_base_name)
 
 
 def _hold_starts(ws: WorkingSet, rsc: Resource) -> None:
@@ -125,22 +125,24 @@ def _hold_starts(ws: WorkingSet, rsc: Resource) -> None:
     hold = ws.holds.get((rsc.id, "start"), Hold.NONE)
     if hold is Hold.NONE:
         return
-    allowed = list(active_nodes_of(rsc)) if hold is Hold.IN_PLACE or not rsc.unique else []
+    allowed_nodes = list(active_nodes_of(rsc)) if hold is Hold.IN_PLACE or not rsc.unique else []
     for node in ws.nodes:
-        if node not in allowed:
+        if node not in allowed_nodes:
             ban(ws, hard_error_scope(rsc), node, IN_DOUBT)
 
 
-def _may_fence(ws: WorkingSet, doubt: Unseen) -> bool:
+def _may_fence(ws: WorkingSet, doubt: UnseenResource) -> bool:
     node = doubt.node
     on_fail = operation_settings(ws, doubt.rsc, node, "stop", 0).on_fail
-    is_demanded = (
+    is_fencing_configured = (
         on_fail is OnFail.FENCE or on_fail is OnFail.RESTART_CONTAINER and node.is_guest
     )  # Restarting its container is how a guest node is fenced.
-    return is_demanded and doubt.cannot_stop and doubt.managed and not node.maintenance and can_fence(ws, node)
+    return (
+        is_fencing_configured and doubt.cannot_stop and doubt.managed and not node.maintenance and can_fence(ws, node)
+    )
 
 
-def _must_fence(ws: WorkingSet, doubt: Unseen, doubts: list[Unseen]) -> bool:
+def _must_fence(ws: WorkingSet, doubt: UnseenResource, doubts: list[UnseenResource]) -> bool:
     """Return whether the doubt must be resolved by fencing now.
 
     Fencing that loses quorum stops all services until the node has rebooted. It is the last resort, used only for a
@@ -148,22 +150,26 @@ def _must_fence(ws: WorkingSet, doubt: Unseen, doubts: list[Unseen]) -> bool:
     """
     if doubt.node.shutdown:
         return True
-    nodes = {other.node.index for other in doubts if strip_instance(other.rsc.id) == strip_instance(doubt.rsc.id)}
+    node_indexes = {
+        other.node.index for other in doubts if strip_instance(other.rsc.id) == strip_instance(doubt.rsc.id)
+    }
     is_held = any((doubt.rsc.id, hold_kind) in ws.holds for hold_kind in ("start", "promote"))
     is_persistent = doubt.reprobe_count >= REPROBES_BEFORE_FENCING and not doubt.has_pending_operation
-    if _keeps_quorum(ws, nodes):
+    if _keeps_quorum(ws, node_indexes):
         return is_held or is_persistent and bool(list(active_nodes_of(doubt.rsc)))
-    return is_held and is_persistent and len(nodes) == 1
+    return is_held and is_persistent and len(node_indexes) == 1
 
 
-def _keeps_quorum(ws: WorkingSet, fenced: set[int]) -> bool:
+def _keeps_quorum(ws: WorkingSet, fenced_indexes: set[int]) -> bool:
     """Return whether the cluster can continue after fencing the nodes with these indexes. One node of a two-node
     cluster can.
     """
     members = [node for node in ws.nodes if not node.is_remote_or_guest]
-    if not any(node.index in fenced for node in members):
+    if not any(node.index in fenced_indexes for node in members):
         return True
-    survivors = sum(node.online and not node.unclean and node.index not in fenced for node in members)
+    survivor_count = sum(node.online and not node.unclean and node.index not in fenced_indexes for node in members)
     return (
-        2 * survivors > len(members) or survivors > 0 and (len(members) == 2 or ws.quorum_policy is QuorumPolicy.IGNORE)
+        2 * survivor_count > len(members)
+        or survivor_count > 0
+        and (len(members) == 2 or ws.quorum_policy is QuorumPolicy.IGNORE)
     )

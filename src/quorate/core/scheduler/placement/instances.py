@@ -20,8 +20,8 @@ def _cmp(a: int | bool, b: int | bool) -> int:
     return (a > b) - (a < b)
 
 
-def _did_fail(instance: Resource) -> bool:
-    return instance.failed or any(_did_fail(child) for child in instance.children)
+def _has_failed(instance: Resource) -> bool:
+    return instance.failed or any(_has_failed(child) for child in instance.children)
 
 
 def compare_instances(ws: WorkingSet, a: Resource, b: Resource) -> int:
@@ -59,7 +59,7 @@ def compare_instances(ws: WorkingSet, a: Resource, b: Resource) -> int:
         count_order = _cmp(parent.counts.get(node_a.index, 0), parent.counts.get(node_b.index, 0))
         if count_order:
             return count_order
-    failed_a, failed_b = _did_fail(a), _did_fail(b)
+    failed_a, failed_b = _has_failed(a), _has_failed(b)
     if failed_a != failed_b:
         return 1 if failed_a else -1
     # The instance whose colocated resources give its node the higher score goes first.
@@ -74,15 +74,17 @@ def _colocated_score(ws: WorkingSet, rsc: Resource, node: Node) -> int:
     """Return the score that the instance's colocations give to its current node."""
     scores = {node.index: 0}
     for constraint in this_with(rsc):
-        merged = add_colocated_scores(ws, constraint.primary, rsc, scores, constraint, constraint.score / INFINITY, 0)
-        scores = merged if merged is not None else scores
+        merged_scores = add_colocated_scores(
+            ws, constraint.primary, rsc, scores, constraint, constraint.score / INFINITY, 0
+        )
+        scores = merged_scores if merged_scores is not None else scores
     for constraint in with_this(rsc):
         if not has_influence(constraint, rsc):
             continue
-        merged = add_colocated_scores(
+        merged_scores = add_colocated_scores(
             ws, constraint.dependent, rsc, scores, constraint, constraint.score / INFINITY, SELECT_NONNEGATIVE
         )
-        scores = merged if merged is not None else scores
+        scores = merged_scores if merged_scores is not None else scores
     return scores[node.index]
 
 
@@ -100,29 +102,29 @@ def assign_instances(
     """
     counts = collective.counts
     counts.clear()
-    available = 0
+    available_count = 0
     for index in collective.allowed:
         counts[index] = 0
         if node_available(ws.nodes[index]):
-            available += 1
-    optimal = max_total // available if available else 0
-    optimal = min(max(optimal, 1), max_per_node)
-    assigned = 0
+            available_count += 1
+    even_share = max_total // available_count if available_count else 0
+    even_share = min(max(even_share, 1), max_per_node)
+    assigned_count = 0
     for instance in instances:
-        if assigned >= max_total:
+        if assigned_count >= max_total:
             break
         if not instance.provisional:
             continue
-        node = _preferred_node(collective, instance, optimal)
-        if node is not None and _assign_early(ws, collective, instance, node, max_per_node, max_total - assigned):
-            assigned += 1
+        node = _preferred_node(collective, instance, even_share)
+        if node is not None and _assign_early(ws, collective, instance, node, max_per_node, max_total - assigned_count):
+            assigned_count += 1
     for instance in instances:
         if not instance.provisional:
             continue
-        if assigned >= max_total:
+        if assigned_count >= max_total:
             forbid_everywhere(instance)
         if _assign_instance(ws, collective, instance, None, max_per_node) is not None:
-            assigned += 1
+            assigned_count += 1
 
 
 def forbid_everywhere(rsc: Resource) -> None:
@@ -132,7 +134,7 @@ def forbid_everywhere(rsc: Resource) -> None:
         forbid_everywhere(child)
 
 
-def _preferred_node(collective: Resource, instance: Resource, optimal: int) -> Node | None:
+def _preferred_node(collective: Resource, instance: Resource, even_share: int) -> Node | None:
     """Return the instance's current node if the instance is healthy and the node is available and has fewer than
     `even_share` instances.
     """
@@ -143,54 +145,54 @@ def _preferred_node(collective: Resource, instance: Resource, optimal: int) -> N
     node = current_node(instance)
     if node is None or not node_available(node):
         return None
-    if collective.counts.get(node.index, 0) >= optimal:
+    if collective.counts.get(node.index, 0) >= even_share:
         return None
     return node
 
 
-def _save_tables(rsc: Resource) -> list[tuple[Resource, dict[int, int]]]:
-    saved = [(rsc, dict(rsc.allowed))]
+def _save_scores(rsc: Resource) -> list[tuple[Resource, dict[int, int]]]:
+    saved_scores = [(rsc, dict(rsc.allowed))]
     for child in rsc.children:
-        saved += _save_tables(child)
-    return saved
+        saved_scores += _save_scores(child)
+    return saved_scores
 
 
-def _restore_tables(saved: list[tuple[Resource, dict[int, int]]]) -> None:
-    for rsc, table in saved:
-        rsc.allowed = dict(table)
+def _restore_scores(saved_scores: list[tuple[Resource, dict[int, int]]]) -> None:
+    for rsc, scores in saved_scores:
+        rsc.allowed = dict(scores)
 
 
 def _assign_early(
     ws: WorkingSet,
     collective: Resource,
     instance: Resource,
-    current: Node,
+    current_host: Node,
     max_per_node: int,
-    available: int,
+    remaining_count: int,
 ) -> bool:
     """Assign an instance to its current node if that node would get one of the `remaining_count` instances. Return
     whether it did.
     """
-    score = instance.allowed.get(current.index)
-    if score is None or score < 0 or not node_available(current):
+    score = instance.allowed.get(current_host.index)
+    if score is None or score < 0 or not node_available(current_host):
         return False
-    saved = _save_tables(instance)
+    saved_scores = _save_scores(instance)
     counts = dict(collective.counts)
     assigned_node: Node | None = None
-    reserved = 0
-    while reserved < available:
-        assigned_node = _assign_instance(ws, collective, instance, current, max_per_node)
-        if assigned_node is current:
+    reserved_count = 0
+    while reserved_count < remaining_count:
+        assigned_node = _assign_instance(ws, collective, instance, current_host, max_per_node)
+        if assigned_node is current_host:
             break
-        _restore_tables(saved)
+        _restore_scores(saved_scores)
         assignment.unassign(ws, instance)
         if assigned_node is None:
             break
-        reserved += 1
+        reserved_count += 1
     collective.counts = counts
-    if assigned_node is not current:
+    if assigned_node is not current_host:
         return False
-    counts[current.index] = counts.get(current.index, 0) + 1
+    counts[current_host.index] = counts.get(current_host.index, 0) + 1
     return True
 
 
@@ -209,50 +211,52 @@ def _assign_instance(
 
 
 def _ban_unavailable(ws: WorkingSet, collective: Resource, instance: Resource, max_per_node: int) -> None:
-    before = None if ws.ledger is None else dict(instance.allowed)
+    previous_scores = None if ws.ledger is None else dict(instance.allowed)
     for index, score in instance.allowed.items():
         if score == -INFINITY and not instance.children:
             continue
         node = ws.nodes[index]
-        top = collective.allowed.get(index)
+        collective_score = collective.allowed.get(index)
         if (
             instance.removed
             or not node_available(node)
-            or top is None
-            or top < 0
+            or collective_score is None
+            or collective_score < 0
             or collective.counts.get(index, 0) >= max_per_node
         ):
             instance.allowed[index] = -INFINITY
             for child in instance.children:
                 if index in child.allowed:
                     child.allowed[index] = -INFINITY
-    if ws.ledger is not None and before is not None:
-        ws.ledger.record_changes(instance, Cause.CLONE_LIMIT, collective, before)
+    if ws.ledger is not None and previous_scores is not None:
+        ws.ledger.record_changes(instance, Cause.CLONE_LIMIT, collective, previous_scores)
 
 
-def find_compatible_instance(ws: WorkingSet, match: Resource, collective: Resource, current: bool) -> Resource | None:
+def find_compatible_instance(
+    ws: WorkingSet, rsc: Resource, collective: Resource, use_current_node: bool
+) -> Resource | None:
     """Return the instance of `collective` that shares a node with `rsc`.
 
     If `rsc` has no node yet, try its allowed nodes, best first. `use_current_node` selects the current nodes instead of
     the assigned ones.
     """
     instances = instances_of(collective)
-    node = sole_node(match, current)
+    node = sole_node(rsc, use_current_node)
     if node is not None and node.is_bundle_node and collective.kind is ResourceVariant.BUNDLE:
         assert node.remote_resource is not None and node.remote_resource.container is not None
-        node = sole_node(node.remote_resource.container, current)  # Compare the containers' hosts.
+        node = sole_node(node.remote_resource.container, use_current_node)  # Compare the containers' hosts.
     if node is not None:
-        return _instance_on(instances, node, current)
-    for index in assignment.sort_nodes(ws, list(match.allowed), match.allowed, None):
-        instance = _instance_on(instances, ws.nodes[index], current)
+        return _instance_on(instances, node, use_current_node)
+    for index in assignment.sort_nodes(ws, list(rsc.allowed), rsc.allowed, None):
+        instance = _instance_on(instances, ws.nodes[index], use_current_node)
         if instance is not None:
             return instance
     return None
 
 
-def _instance_on(instances: list[Resource], node: Node, current: bool) -> Resource | None:
+def _instance_on(instances: list[Resource], node: Node, use_current_node: bool) -> Resource | None:
     for instance in instances:
-        if sole_node(instance, current) is node and not is_blocked(instance):
+        if sole_node(instance, use_current_node) is node and not is_blocked(instance):
             return instance
     return None
 

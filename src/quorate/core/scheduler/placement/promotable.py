@@ -43,10 +43,10 @@ def add_promotion_scores(ws: WorkingSet, clone: Resource) -> None:
     Positive promotion scores are added to the node scores, and the highest one becomes the instance's priority among
     its siblings. This happens only once, however often the clone is assigned.
     """
-    info = _info(clone)
-    if info.added_promotion_scores:
+    clone_info = _clone_info(clone)
+    if clone_info.added_promotion_scores:
         return
-    info.added_promotion_scores = True
+    clone_info.added_promotion_scores = True
     for instance in clone.children:
         available_nodes = [index for index in instance.allowed if node_available(ws.nodes[index])]
         promotion_scores = {index: promotion_score_on(ws, instance, ws.nodes[index]) or 0 for index in available_nodes}
@@ -82,9 +82,9 @@ def _is_score_trusted(ws: WorkingSet, rsc: Resource, node: Node) -> bool:
     anywhere.
     """
     if not rsc.unique:
-        active, known = _anonymous_siblings(ws, rsc)
-        local_instance = active.get(node.index)
-        if local_instance is rsc or local_instance is None and node.index in known:
+        active_by_node, known_node_indexes = _anonymous_siblings(ws, rsc)
+        local_instance = active_by_node.get(node.index)
+        if local_instance is rsc or local_instance is None and node.index in known_node_indexes:
             return True
     is_known_anywhere = bool(rsc.running_on or rsc.known_on)
     return not is_known_anywhere or node.index in rsc.known_on or node in rsc.running_on
@@ -95,19 +95,19 @@ def _anonymous_siblings(ws: WorkingSet, rsc: Resource) -> tuple[dict[int, Resour
     state is known.
     """
     clone, name = rsc.top, strip_instance(rsc.id)
-    tables: dict[tuple[int, str], tuple[dict[int, Resource], set[int]]] = ws.extra.setdefault("anonymous", {})
-    cached = tables.get((clone.index, name))
+    cache: dict[tuple[int, str], tuple[dict[int, Resource], set[int]]] = ws.extra.setdefault("anonymous", {})
+    cached = cache.get((clone.index, name))
     if cached is not None:
         return cached
-    active: dict[int, Resource] = {}
-    known: set[int] = set()
+    active_by_node: dict[int, Resource] = {}
+    known_node_indexes: set[int] = set()
     for member in _primitives(clone):
         if strip_instance(member.id) == name:
-            known.update(member.known_on)
+            known_node_indexes.update(member.known_on)
             for node in member.running_on:
-                active.setdefault(node.index, member)
-    tables[(clone.index, name)] = active, known
-    return active, known
+                active_by_node.setdefault(node.index, member)
+    cache[(clone.index, name)] = active_by_node, known_node_indexes
+    return active_by_node, known_node_indexes
 
 
 def _primitives(rsc: Resource) -> Iterator[Resource]:
@@ -117,12 +117,12 @@ def _primitives(rsc: Resource) -> Iterator[Resource]:
         yield from _primitives(child)
 
 
-def _info(clone: Resource) -> CloneInfo:
+def _clone_info(clone: Resource) -> CloneInfo:
     assert clone.clone is not None
     return clone.clone
 
 
-def _role(rsc: Resource, current: bool) -> Role:
+def _highest_role(rsc: Resource, current: bool) -> Role:
     """Return the highest current role (if `current`) or next role among the resource's primitives."""
     return max((part.role if current else part.next_role for part in _primitives(rsc)), default=Role.UNKNOWN)
 
@@ -130,57 +130,59 @@ def _role(rsc: Resource, current: bool) -> Role:
 class _PromotionSlots(msgspec.Struct):
     """Tracks how many more instances may be promoted, in total and on each node."""
 
-    free: int
-    per_node: int
+    free_count: int
+    per_node_max: int
     taken: dict[int, int] = msgspec.field(default_factory=dict)  # Promoted instances by node index.
 
     def has_free_slot(self, node: Node) -> bool:
-        return self.taken.get(node.index, 0) < self.per_node
+        return self.taken.get(node.index, 0) < self.per_node_max
 
     def take(self, node: Node) -> None:
-        self.free -= 1
+        self.free_count -= 1
         self.taken[node.index] = self.taken.get(node.index, 0) + 1
 
 
 def choose_promoted_instances(ws: WorkingSet, clone: Resource) -> None:
     """Decide which of the assigned instances are promoted."""
-    info = _info(clone)
+    clone_info = _clone_info(clone)
     clone.counts = dict.fromkeys(clone.allowed, 0)
     for instance in clone.children:
         _set_promotion_priority(ws, clone, instance)
-    if not info.added_promoted_constraints:
-        info.added_promoted_constraints = True
+    if not clone_info.added_promoted_constraints:
+        clone_info.added_promoted_constraints = True
         _rank_instances(ws, clone)
-    slots = _PromotionSlots(info.promoted_max, info.promoted_node_max)
+    slots = _PromotionSlots(clone_info.promoted_max, clone_info.promoted_node_max)
     for instance in clone.children:
         node = sole_node(instance, False)
         if ws.score_lines is not None:
             location_text = f"on {node.name}" if node is not None else "(inactive)"
             ws.score_lines.append(f"{instance.id} promotion score {location_text}: {format_score(instance.sort_index)}")
-        eligible = node is not None and instance.sort_index >= 0 and (slots.free > 0 or not clone.managed)
-        eligible = eligible and not is_promotion_held(ws, clone, is_promoted=_role(instance, True) is Role.PROMOTED)
-        if node is None or not eligible or not _can_promote(instance, clone, slots) or _is_frozen(ws, instance):
+        is_eligible = node is not None and instance.sort_index >= 0 and (slots.free_count > 0 or not clone.managed)
+        is_eligible = is_eligible and not is_promotion_held(
+            ws, clone, is_promoted=_highest_role(instance, True) is Role.PROMOTED
+        )
+        if node is None or not is_eligible or not _can_promote(instance, clone, slots) or _is_frozen(ws, instance):
             _set_instance_role(instance, Role.UNPROMOTED, "not chosen for promotion")
             continue
         slots.take(node)
         _set_instance_role(instance, Role.PROMOTED, "chosen for promotion")
         instance.reasons.append(Reason(Cause.PROMOTION, None, node.index, instance.sort_index))
     clone.counts.update(slots.taken)
-    info.promoted_now = info.promoted_max - slots.free
+    clone_info.promoted_count = clone_info.promoted_max - slots.free_count
 
 
 def _set_promotion_priority(ws: WorkingSet, clone: Resource, instance: Resource) -> None:
     """Compute the instance's promotion priority from its promotion score and the locations and colocations of the
     promoted role.
     """
-    if _role(instance, True) is Role.STARTED:
+    if _highest_role(instance, True) is Role.STARTED:
         for part in (instance, *_primitives(instance)):
             part.role = Role.UNPROMOTED if part.role is Role.STARTED else part.role
     node = sole_node(instance, False)
     if node is None:
         instance.sort_index = -INFINITY
         return
-    next_role = _role(instance, False)
+    next_role = _highest_role(instance, False)
     if next_role in (Role.UNPROMOTED, Role.STOPPED):
         instance.priority = -INFINITY
     elif next_role is not Role.PROMOTED:
@@ -210,7 +212,7 @@ def _rank_instances(ws: WorkingSet, clone: Resource) -> None:
         clone.allowed[node.index] = add_scores(instance.sort_index, clone.allowed.get(node.index, 0))
     for constraint in with_this(clone):
         if constraint.primary_role is Role.PROMOTED and has_influence(constraint):
-            merged = add_colocated_scores(
+            merged_scores = add_colocated_scores(
                 ws,
                 constraint.dependent,
                 clone,
@@ -219,7 +221,7 @@ def _rank_instances(ws: WorkingSet, clone: Resource) -> None:
                 constraint.score / INFINITY,
                 SELECT_ACTIVE | SELECT_NONNEGATIVE,
             )
-            clone.allowed = clone.allowed if merged is None else merged
+            clone.allowed = clone.allowed if merged_scores is None else merged_scores
     if any(
         constraint.role is Role.PROMOTED and (not constraint.ticket.granted or constraint.ticket.standby)
         for constraint in clone.tickets
@@ -232,7 +234,7 @@ def _rank_instances(ws: WorkingSet, clone: Resource) -> None:
             instance.sort_index = INFINITY
 
     def compare(a: Resource, b: Resource) -> int:
-        key_a, key_b = (-a.sort_index, -_role(a, True)), (-b.sort_index, -_role(b, True))
+        key_a, key_b = (-a.sort_index, -_highest_role(a, True)), (-b.sort_index, -_highest_role(b, True))
         return (key_a > key_b) - (key_a < key_b) or compare_instances(ws, a, b)
 
     clone.children = sorted(clone.children, key=functools.cmp_to_key(compare))
@@ -252,7 +254,7 @@ def _can_promote(rsc: Resource, clone: Resource, slots: _PromotionSlots) -> bool
     ):
         return False
     if not rsc.managed:
-        return _role(rsc, True) is Role.PROMOTED
+        return _highest_role(rsc, True) is Role.PROMOTED
     return rsc.priority >= 0 and _can_host(node) and slots.has_free_slot(node)
 
 
@@ -288,7 +290,7 @@ def _instances_in_role(clone: Resource, constraint: Colocation) -> Iterator[tupl
     """
     for instance in clone.children:
         node = sole_node(instance, False)
-        if node is not None and _role(instance, False) is constraint.primary_role:
+        if node is not None and _highest_role(instance, False) is constraint.primary_role:
             yield instance, colocation_attribute(node, constraint.node_attribute, clone)
 
 
@@ -307,8 +309,8 @@ def apply_role_colocation_to_scores(
     if constraint.score < INFINITY:
         matches = [value for _, value in _instances_in_role(clone, constraint)]
         for index, score in dependent.allowed.items():
-            times = matches.count(colocation_attribute(ws.nodes[index], constraint.node_attribute, dependent))
-            for _ in range(times):
+            match_count = matches.count(colocation_attribute(ws.nodes[index], constraint.node_attribute, dependent))
+            for _ in range(match_count):
                 score = add_scores(score, constraint.score)
             dependent.allowed[index] = score
     elif constraint.dependent_role is not Role.PROMOTED or constraint.primary_role is not Role.PROMOTED:

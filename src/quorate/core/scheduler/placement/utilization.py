@@ -9,21 +9,21 @@ from quorate.model.values import INFINITY, parse_score
 from ..constraints.colocations import this_with, with_this
 from ..working_set import Node, Resource, ResourceVariant, UtilizationRecord, WorkingSet
 from ..working_set.parts import is_colocated
-from .colocations import Effect, effect_of, node_available
+from .colocations import ColocationEffect, effect_of, node_available
 
 
 def _record_utilization(
     ws: WorkingSet, resource: str | None, node: Node, comment: str, amounts: dict[str, int]
 ) -> None:
-    if ws.rooms is not None:
-        ws.rooms.append(
+    if ws.utilization_records is not None:
+        ws.utilization_records.append(
             UtilizationRecord(len(ws.score_lines or ()), resource, node.name, comment, tuple(sorted(amounts.items())))
         )
 
 
 def record_capacities(ws: WorkingSet, comment: str) -> None:
     """Record every node's current capacity under the label `comment`, if utilization output was requested."""
-    for node in ws.ordered_nodes if ws.rooms is not None else ():
+    for node in ws.ordered_nodes if ws.utilization_records is not None else ():
         _record_utilization(ws, None, node, comment, node.capacity)
 
 
@@ -37,10 +37,10 @@ def compare_capacity(a: Node, b: Node) -> int:
     """Compare the remaining capacity of two nodes. The result is negative if `a` has more."""
     result = 0
     for name, value in a.capacity.items():
-        other = b.capacity.get(name, 0)
-        if value > other:
+        other_value = b.capacity.get(name, 0)
+        if value > other_value:
             result -= 1
-        elif value < other:
+        elif value < other_value:
             result += 1
     for name, value in b.capacity.items():
         if name not in a.capacity:
@@ -52,7 +52,7 @@ def compare_capacity(a: Node, b: Node) -> int:
 
 
 def consume_capacity(ws: WorkingSet, node: Node, rsc: Resource) -> None:
-    if ws.rooms is not None:
+    if ws.utilization_records is not None:
         _record_utilization(ws, rsc.id, node, "", rsc.utilization)
     if ws.placement_strategy == "default":
         return
@@ -92,7 +92,7 @@ def colocated_resources(
         if (
             primary is not origin
             and constraint.score >= INFINITY
-            and (effect_of(rsc, primary, constraint, True) == Effect.LOCATION)
+            and (effect_of(rsc, primary, constraint, True) == ColocationEffect.LOCATION)
         ):
             colocated_resources(primary, origin, collected)
     for constraint in with_this(rsc):
@@ -101,7 +101,7 @@ def colocated_resources(
             continue
         if rsc.kind is ResourceVariant.CLONE and dependent.kind is not ResourceVariant.CLONE:
             continue  # It is not known which instance the dependent would join.
-        if effect_of(dependent, rsc, constraint, True) == Effect.LOCATION:
+        if effect_of(dependent, rsc, constraint, True) == ColocationEffect.LOCATION:
             colocated_resources(dependent, origin, collected)
     return collected
 
@@ -114,8 +114,8 @@ def _add_needs(rsc: Resource, colocated: list[Resource], needs: dict[str, int]) 
         for name, amount in rsc.utilization.items():
             needs[name] = needs.get(name, 0) + amount
     elif rsc.kind is ResourceVariant.GROUP:
-        whole = is_colocated(rsc) or rsc.parent is not None
-        for member in rsc.children if whole else rsc.children[:1]:
+        is_on_one_node = is_colocated(rsc) or rsc.parent is not None
+        for member in rsc.children if is_on_one_node else rsc.children[:1]:
             if member not in colocated:
                 _add_needs(member, colocated, needs)
     elif rsc.kind is ResourceVariant.CLONE:
@@ -144,12 +144,12 @@ def ban_insufficient_capacity(ws: WorkingSet, rsc: Resource) -> Node | None:
     for other in colocated:
         _add_needs(other, colocated, needs)
     candidates = [ws.nodes[index] for index, score in rsc.allowed.items() if node_available(ws.nodes[index], score)]
-    emptiest: Node | None = None
+    emptiest_node: Node | None = None
     for node in candidates:
-        if emptiest is None or compare_capacity(node, emptiest) < 0:
-            emptiest = node
+        if emptiest_node is None or compare_capacity(node, emptiest_node) < 0:
+            emptiest_node = node
     fits_together = any(_fits(node, needs) for node in candidates)
     for node in candidates:
         if not _fits(node, needs if fits_together else rsc.utilization):
             rsc.allowed[node.index] = -INFINITY
-    return None if fits_together else emptiest
+    return None if fits_together else emptiest_node

@@ -68,7 +68,9 @@ class Node(msgspec.Struct, eq=False, kw_only=True):
     expected_up: bool = False  # The status section expects the node to be a member.
     standby: bool = False
     standby_onfail: bool = False  # The node is in standby because of `on-fail=standby`.
-    is_updated: bool = False  # A rolling update has put the node in standby.
+    is_drained_for_update: bool = msgspec.field(
+        default=False, name="is_updated"
+    )  # A rolling update has put the node in standby.
     maintenance: bool = False
     unpacked: bool = False  # The node's resource history has been unpacked.
     is_dc: bool = False
@@ -176,7 +178,9 @@ class BundleInfo(msgspec.Struct, eq=False, kw_only=True):
     # The attributes of the container element, and those of `<network>` with the prefix "network:".
     settings: dict[str, str] = msgspec.field(default_factory=dict)
     control_port: str | None = None
-    has_our_daemon: bool = False  # The containers run `quorate remote`.
+    has_quorate_daemon: bool = msgspec.field(
+        default=False, name="has_our_daemon"
+    )  # The containers run `quorate remote`.
     add_host: bool = True
     ports: list[dict[str, str]] = msgspec.field(default_factory=list)
     mounts: list[dict[str, str]] = msgspec.field(default_factory=list)
@@ -192,9 +196,9 @@ class CloneInfo(msgspec.Struct, eq=False, kw_only=True):
     interleave: bool = False
     ordered: bool = False
     clone_min: int = 0
-    anonymous_numbers_made: int = 0
+    created_instance_count: int = msgspec.field(default=0, name="anonymous_numbers_made")
     child_xml: etree._Element | None = None
-    promoted_now: int = 0
+    promoted_count: int = msgspec.field(default=0, name="promoted_now")
     stop_notifier: Any = None
     start_notifier: Any = None
     demote_notifier: Any = None
@@ -276,7 +280,9 @@ class Resource(msgspec.Struct, eq=False):
     running_on: list[Node] = msgspec.field(default_factory=list)
     # The nodes on which its state is known, by node index.
     known_on: dict[int, Node] = msgspec.field(default_factory=dict)
-    is_looked_for: bool = False  # A probe is in flight on an online node.
+    is_being_probed: bool = msgspec.field(
+        default=False, name="is_looked_for"
+    )  # A probe is in flight on an online node.
     pending_task: str | None = None  # "Starting", "Promoting", ... for display
     pending_node: Node | None = None
     pending_action: str | None = None  # task name
@@ -378,7 +384,7 @@ class Message(msgspec.Struct, kw_only=True):
     level: str  # "error", "warning", "info"
     code: str  # A stable identifier.
     said: Said  # The localized message, or plain text if it comes from `model`.
-    place: str | None = None  # The ID of the object that the message is about.
+    object_id: str | None = msgspec.field(default=None, name="place")  # The ID of the object that the message is about.
 
     @property
     def text(self) -> str:
@@ -452,12 +458,16 @@ class WorkingSet(msgspec.Struct, eq=False, kw_only=True):
     score_lines: list[str] | None = None  # None unless scores were requested.
     # Records the cause of each score change. None unless explanations were requested.
     ledger: Ledger | None = None
-    rooms: list[UtilizationRecord] | None = None  # None unless utilization output was requested.
+    utilization_records: list[UtilizationRecord] | None = msgspec.field(
+        default=None, name="rooms"
+    )  # None unless utilization output was requested.
     next_action_id: int = 1
     early_actions: list[tuple[str, Resource | None, Node, str]] = msgspec.field(
         default_factory=list
     )  # Actions requested while the status was unpacked, as (task, resource, node, detail).
-    acting: bool = False  # Unpacking has finished, so requested actions are created immediately.
+    can_create_actions: bool = msgspec.field(
+        default=False, name="acting"
+    )  # Unpacking has finished, so requested actions are created immediately.
     # Parameter comparisons that must wait until the containers are assigned to nodes.
     deferred_checks: list[tuple[Resource, Node, Operation]] = msgspec.field(default_factory=list)
     fence_actions: dict[str, Action] = msgspec.field(default_factory=dict)
@@ -474,7 +484,7 @@ class WorkingSet(msgspec.Struct, eq=False, kw_only=True):
     # (resource ID, "start" or "promote"). See `placement/doubts`.
     holds: Mapping[tuple[str, str], Hold] = msgspec.field(default_factory=dict)
 
-    def recheck(self, at: int | None) -> None:
+    def request_recheck(self, at: int | None) -> None:
         """Request another scheduler run at wall-clock second `at`, when the result may change. The earliest future time
         wins.
         """
@@ -488,8 +498,8 @@ class WorkingSet(msgspec.Struct, eq=False, kw_only=True):
             ticket = self.tickets[identifier] = Ticket(id=identifier)
         return ticket
 
-    def warn(self, code: str, message: Said, place: str | None = None, level: str = "warning") -> None:
-        self.messages.append(Message(level=level, code=code, said=message, place=place))
+    def warn(self, code: str, message: Said, object_id: str | None = None, level: str = "warning") -> None:
+        self.messages.append(Message(level=level, code=code, said=message, object_id=object_id))
 
 
 class Relation(msgspec.Struct, eq=False):
@@ -497,7 +507,7 @@ class Relation(msgspec.Struct, eq=False):
 
     action: Action  # The action at the other end.
     flags: int  # The current flags, which later stages may change or clear.
-    asked: int  # The flags with which the ordering was created.
+    original_flags: int = msgspec.field(name="asked")  # The flags with which the ordering was created.
 
 
 class Action(msgspec.Struct, eq=False):

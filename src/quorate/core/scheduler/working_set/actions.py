@@ -47,8 +47,8 @@ def split_own_key(key: str, rsc_id: str) -> tuple[str, int]:
         task, _, interval = key[len(rsc_id) + 1 :].partition("_")
         if interval.isdecimal():
             return task, parse_digits(interval)
-    _, task, number = split_key(key)
-    return task, number
+    _, task, interval_ms = split_key(key)
+    return task, interval_ms
 
 
 def find_action(rsc: Resource, key: str | None, task: str | None, node: Node | None) -> Action | None:
@@ -134,12 +134,12 @@ def order(first: Action | None, then: Action | None, flags: int) -> bool:
     """Order `first` before `then`. Return whether this added a new relation."""
     if first is None or then is None or flags == 0 or first is then:
         return False
-    known = first.related.get(then.id, ())
-    for relation in known:
-        if relation.asked == flags or relation.flags & flags == flags:
+    existing_relations = first.related.get(then.id, ())
+    for relation in existing_relations:
+        if relation.original_flags == flags or relation.flags & flags == flags:
             return False
-    before = Relation(first, flags, flags)
-    first.related[then.id] = (*known, before)
+    relation_to_first = Relation(first, flags, flags)
+    first.related[then.id] = (*existing_relations, relation_to_first)
     first.after.append(Relation(then, flags, flags))
-    then.before.append(before)
+    then.before.append(relation_to_first)
     return True

@@ -25,32 +25,32 @@ def active_node(rsc: Resource) -> tuple[Node | None, int, int]:
     During a partial migration the current node is the source. A resource that does not require fencing prefers a clean
     node.
     """
-    current: Node | None = None
-    clean = 0
-    running = rsc.running_on
+    current_host: Node | None = None
+    clean_count = 0
+    running_nodes = rsc.running_on
     if rsc.kind is not ResourceVariant.PRIMITIVE:
-        running = []
+        running_nodes = []
         for child in rsc.children:
             for node in child.running_on:
-                if node not in running:
-                    running.append(node)
-    for node in running:
+                if node not in running_nodes:
+                    running_nodes.append(node)
+    for node in running_nodes:
         is_clean = node.online and not node.unclean
         if is_clean:
-            clean += 1
+            clean_count += 1
         if rsc.partial_source is not None:
             if node is rsc.partial_source:
-                current = node
+                current_host = node
         elif rsc.requires < Requires.FENCING:
-            if is_clean and (current is None or not (current.online and not current.unclean)):
-                current = node
-            elif current is None:
-                current = node
-        elif current is None:
-            current = node
-    if current is None and running:
-        current = running[0]
-    return current, len(running), clean
+            if is_clean and (current_host is None or not (current_host.online and not current_host.unclean)):
+                current_host = node
+            elif current_host is None:
+                current_host = node
+        elif current_host is None:
+            current_host = node
+    if current_host is None and running_nodes:
+        current_host = running_nodes[0]
+    return current_host, len(running_nodes), clean_count
 
 
 def is_active_now(rsc: Resource) -> bool:
@@ -105,10 +105,10 @@ def is_blocked(rsc: Resource) -> bool:
 def current_role(rsc: Resource) -> Role:
     if rsc.kind is ResourceVariant.PRIMITIVE:
         return rsc.role
-    best = Role.UNKNOWN
+    highest_role = Role.UNKNOWN
     for child in rsc.children:
-        best = max(best, current_role(child))
-    return best
+        highest_role = max(highest_role, current_role(child))
+    return highest_role
 
 
 def is_ordered(group: Resource) -> bool:
@@ -176,7 +176,7 @@ def guest_connection_in(rsc: Resource) -> Resource | None:
 # All stages share one dispatch table, so that no stage has to import a later one. `pipeline` fills it.
 
 
-class Methods(msgspec.Struct, frozen=True, kw_only=True, eq=False):
+class VariantMethods(msgspec.Struct, frozen=True, kw_only=True, eq=False):
     """The functions that implement the scheduler's stages for one resource variant."""
 
     internal_constraints: Callable[[WorkingSet, Resource], None]
@@ -190,4 +190,4 @@ class Methods(msgspec.Struct, frozen=True, kw_only=True, eq=False):
     probe: Callable[[WorkingSet, Resource, Node], bool]
 
 
-METHODS: list[Methods] = []  # Indexed by `ResourceVariant`.
+METHODS: list[VariantMethods] = []  # Indexed by `ResourceVariant`.

@@ -61,15 +61,15 @@ class Ledger:
     def __init__(self) -> None:
         self._entries: dict[int, dict[tuple[Cause, Any, int], Reason]] = {}
 
-    def record_changes(self, rsc: _ScoredResource, cause: Cause, subject: Any, before: dict[int, int]) -> None:
+    def record_changes(self, rsc: _ScoredResource, cause: Cause, subject: Any, previous_scores: dict[int, int]) -> None:
         """Attribute to `subject` every difference between `previous_scores` and `rsc.allowed`. If an assignment is
         retried, the last record wins.
         """
         entries = self._entries.setdefault(rsc.index, {})
         for index, score in rsc.allowed.items():
-            old = before.get(index, 0)
-            if score != old:
-                change = score if abs(score) >= INFINITY else score - old
+            old_score = previous_scores.get(index, 0)
+            if score != old_score:
+                change = score if abs(score) >= INFINITY else score - old_score
                 entries[cause, subject, index] = Reason(cause, subject, index, change)
 
     def reasons_for(self, rsc: _ScoredResource) -> list[Reason]:

@@ -35,7 +35,7 @@ DONE_TASK = {
     "stop": "stopped",
     "promote": "promoted",
     "demote": "demoted",
-# For each task, the pseudo-action that marks that all members of a group, clone or bundle have completed it.
+    # For each task, the pseudo-action that marks that all members of a group, clone or bundle have completed it.
 }
 
 

@@ -26,11 +26,11 @@ _ERROR_TEXTS = {  # cs_error_t of corotypes.h
     21: "operation failed", 22: "message error", 23: "queue full", 24: "queue not available", 25: "bad flags", 26: "too big",
     27: "no sections", 28: "context not found", 30: "too many groups", 100: "security error",
 }  # fmt: skip
-_ONE_NONBLOCKING = 4
+_DISPATCH_ONE_NONBLOCKING = 4
 _MODEL_V1 = 1
 _INITIAL_TOTEM_CONF = 1
 _TRACK_CURRENT_AND_CHANGES = 3
-_AGREED = 2
+_CPG_TYPE_AGREED = 2
 _NAME_MAX = 128
 
 
@@ -42,7 +42,7 @@ class CorosyncError(Exception):
         self.code = code
 
 
-class CorosyncAbsent(Exception):
+class CorosyncNotInstalled(Exception):
     """The libraries cannot be loaded. The message says what to install."""
 
 
@@ -85,12 +85,12 @@ class _QuorumModel(ctypes.Structure):
     _fields_ = [("model", c_int), ("quorum", _QuorumFn), ("nodelist", _NodelistFn)]
 
 
-def load(name: str) -> Any:
+def load_library(name: str) -> Any:
     """Load a library of Corosync. Raises CorosyncNotInstalled."""
     try:
         return ctypes.CDLL(name)
     except OSError:
-        raise CorosyncAbsent(
+        raise CorosyncNotInstalled(
             f'{name} is not installed, and engine = "corosync" needs it: apt-get install {PACKAGES}, '
             'or use engine = "heartbeat"'
         ) from None
@@ -99,8 +99,8 @@ def load(name: str) -> Any:
 def is_installed() -> bool:
     try:
         for name in (_CPG, _QUORUM, _CMAP):
-            load(name)
-    except CorosyncAbsent:
+            load_library(name)
+    except CorosyncNotInstalled:
         return False
     return True
 
@@ -136,15 +136,15 @@ class _Handle:
         CorosyncError if Corosync has exited.
         """
         function = getattr(self._library, f"{self._service}_dispatch")
-        emptied = False
+        is_drained = False
         for _ in range(limit):
-            code = function(self._handle, _ONE_NONBLOCKING)
+            code = function(self._handle, _DISPATCH_ONE_NONBLOCKING)
             if code == TRY_AGAIN:
-                emptied = True
+                is_drained = True
                 break
             _check(f"{self._service}_dispatch", code)
         events, self._events = self._events, []
-        return events, emptied
+        return events, is_drained
 
     def close(self) -> None:
         if self._is_open:
@@ -156,7 +156,7 @@ class GroupHandle(_Handle):
     """Membership in one process group. Only one process per node joins, so members are identified by node ID."""
 
     def __init__(self, name: str) -> None:
-        super().__init__(load(_CPG), "cpg")
+        super().__init__(load_library(_CPG), "cpg")
         value = name.encode()
         if len(value) >= _NAME_MAX:
             raise ValueError(f"{name}: a group's name has at most {_NAME_MAX - 1} bytes")
@@ -201,13 +201,13 @@ class GroupHandle(_Handle):
         "try again".
         """
         vector = _Vector(data, len(data))
-        code = self._library.cpg_mcast_joined(self._handle, _AGREED, byref(vector), 1)
+        code = self._library.cpg_mcast_joined(self._handle, _CPG_TYPE_AGREED, byref(vector), 1)
         if code == TRY_AGAIN:
             return False
         _check("cpg_mcast_joined", code)
         return True
 
-    def _on_deliver(self, _handle: int, _name: Any, node: int, _process: int, data: int, size: int) -> None:
+    def _on_deliver(self, _handle: int, _name: Any, node: int, _pid: int, data: int, size: int) -> None:
         self._events.append(Received(node=node, data=ctypes.string_at(data, size) if size else b""))
 
     def _on_confchg(
@@ -223,21 +223,23 @@ class GroupHandle(_Handle):
     ) -> None:
         self._events.append(
             MembersChanged(
-                members=_unique(members[index].node for index in range(count)),
-                left=_unique(left[index].node for index in range(left_count)),
-                joined=_unique(joined[index].node for index in range(joined_count)),
+                members=_sorted_node_ids(members[index].node for index in range(count)),
+                left=_sorted_node_ids(left[index].node for index in range(left_count)),
+                joined=_sorted_node_ids(joined[index].node for index in range(joined_count)),
             )
         )
 
     def _on_totem(self, _handle: int, ring: _RingId, count: int, nodes: Any) -> None:
-        self._events.append(TotemChanged(ring=_ring(ring), nodes=_unique(nodes[index] for index in range(count))))
+        self._events.append(
+            TotemChanged(ring=_to_ring(ring), nodes=_sorted_node_ids(nodes[index] for index in range(count)))
+        )
 
 
 class QuorumHandle(_Handle):
     """Tracks whether votequorum considers the current ring quorate."""
 
     def __init__(self) -> None:
-        super().__init__(load(_QUORUM), "quorum")
+        super().__init__(load_library(_QUORUM), "quorum")
         self._model = _QuorumModel(_MODEL_V1, _QuorumFn(self._on_quorum), _NodelistFn(self._on_nodelist))
         self._library.quorum_fd_get.argtypes = [c_uint64, POINTER(c_int)]
         self._library.quorum_dispatch.argtypes = [c_uint64, c_int]
@@ -252,19 +254,19 @@ class QuorumHandle(_Handle):
         ]
 
     def open(self) -> None:
-        kind = c_uint32(0)
+        quorum_type = c_uint32(0)
         _check(
             "quorum_model_initialize",
             self._library.quorum_model_initialize(
-                byref(self._handle), _MODEL_V1, byref(self._model), byref(kind), None
+                byref(self._handle), _MODEL_V1, byref(self._model), byref(quorum_type), None
             ),
         )
         self._mark_open()
         _check("quorum_trackstart", self._library.quorum_trackstart(self._handle, _TRACK_CURRENT_AND_CHANGES))
 
     def _on_quorum(self, _handle: int, quorate: int, ring: _RingId, count: int, nodes: Any) -> None:
-        members = _unique(nodes[index] for index in range(count))
-        self._events.append(QuorumChanged(ring=_ring(ring), nodes=members, quorate=bool(quorate)))
+        members = _sorted_node_ids(nodes[index] for index in range(count))
+        self._events.append(QuorumChanged(ring=_to_ring(ring), nodes=members, quorate=bool(quorate)))
 
     def _on_nodelist(self, *_: Any) -> None:
         """Ignore the callback. The quorum callback also comes for every ring, with the same data and more."""
@@ -274,7 +276,7 @@ class MapHandle:
     """Reads Corosync's configuration or statistics by key. Calls return immediately while Corosync runs."""
 
     def __init__(self, statistics: bool = False) -> None:
-        library = load(_CMAP)
+        library = load_library(_CMAP)
         library.cmap_initialize_map.argtypes = [POINTER(c_uint64), c_int]
         library.cmap_finalize.argtypes = [c_uint64]
         library.cmap_iter_init.argtypes = [c_uint64, c_char_p, POINTER(c_uint64)]
@@ -296,14 +298,14 @@ class MapHandle:
             size, kind = c_size_t(0), c_int(0)
             while library.cmap_iter_next(self._handle, iterator, name, byref(size), byref(kind)) == OK:
                 key = name.value
-                value = self._value(key, size.value, kind.value)
+                value = self._read_value(key, size.value, kind.value)
                 if value is not None:
                     values[key.decode(errors="replace")] = value
         finally:
             library.cmap_iter_finalize(self._handle, iterator)
         return values
 
-    def _value(self, key: bytes, size: int, kind: int) -> int | float | str | None:
+    def _read_value(self, key: bytes, size: int, kind: int) -> int | float | str | None:
         buffer = ctypes.create_string_buffer(max(size, 8) + 1)
         length, actual_kind = c_size_t(len(buffer)), c_int(0)
         code = self._library.cmap_get(self._handle, key, buffer, byref(length), byref(actual_kind))
@@ -322,9 +324,9 @@ class MapHandle:
         self._library.cmap_finalize(self._handle)
 
 
-def _ring(ring: _RingId) -> Ring:
+def _to_ring(ring: _RingId) -> Ring:
     return Ring(sequence=int(ring.sequence), node=int(ring.node))
 
 
-def _unique(nodes: Any) -> tuple[int, ...]:
+def _sorted_node_ids(nodes: Any) -> tuple[int, ...]:
     return tuple(sorted({int(node) for node in nodes}))

@@ -29,7 +29,7 @@ class _LocalEnd(msgspec.Struct):
         return self.address
 
 
-class LinkWatch:
+class LinkMonitor:
     """Watches the state of Corosync's links. Links have their names from quorate.toml; Corosync identifies them by
     number.
     """
@@ -37,7 +37,7 @@ class LinkWatch:
     def __init__(self, node_settings: settings.Settings) -> None:
         self._links = [(link.number, link) for link in node_settings.links if isinstance(link, settings.UdpLink)]
         self._peers = [node for node in node_settings.nodes if node.name != node_settings.node]
-        self._map: MapHandle | None = None
+        self._cmap: MapHandle | None = None
         # whether a link was up at the last poll, by (peer ID, link number)
         self._up: dict[tuple[int, int], bool] = {}
         self._carriers = Carriers(_LocalEnd(link.name, link.addresses[node_settings.node]) for _, link in self._links)
@@ -50,7 +50,7 @@ class LinkWatch:
         """
         diagnoses = []
         for link, cause in self._carriers.faults(now):
-            if link not in self._reported_at or now - self._reported_at[link] >= group.DIAGNOSIS_GAP_NS:
+            if link not in self._reported_at or now - self._reported_at[link] >= group.DIAGNOSIS_INTERVAL_NS:
                 self._reported_at[link] = now
                 diagnoses.append(group.Diagnosis(code="send-error", peer=None, link=link, fields={"cause": cause}))
         self._carriers.turns()  # discard the carrier changes: only quorate's own engine uses them
@@ -59,11 +59,11 @@ class LinkWatch:
     def poll(self) -> list[group.LinkChanged]:
         """Return the link changes since the last call. Raises CorosyncError."""
         changes: list[group.LinkChanged] = []
-        for status, number in self._read():
+        for status, number in self._read_statuses():
             key = (int(status.peer), number)
-            before = self._up.get(key)
+            was_up = self._up.get(key)
             self._up[key] = status.up
-            if before is not None and before != status.up:
+            if was_up is not None and was_up != status.up:
                 if status.up:  # the manager now considers the NIC repaired, so report the next fault at once
                     self._reported_at.pop(status.link, None)
                 cause = "heard again" if status.up else "not heard any more"
@@ -74,20 +74,20 @@ class LinkWatch:
 
     def statuses(self) -> tuple[group.LinkStatus, ...]:
         """Return the state of each link, as Corosync reports it. Raises CorosyncError."""
-        return tuple(status for status, _ in self._read())
+        return tuple(status for status, _ in self._read_statuses())
 
     def close(self) -> None:
-        if self._map is not None:
-            self._map.close()
-            self._map = None
+        if self._cmap is not None:
+            self._cmap.close()
+            self._cmap = None
         self._up.clear()
 
-    def _read(self) -> list[tuple[group.LinkStatus, int]]:
+    def _read_statuses(self) -> list[tuple[group.LinkStatus, int]]:
         """Return (status, link number) for every peer and link."""
-        if self._map is None:
-            self._map = MapHandle(statistics=True)
+        if self._cmap is None:
+            self._cmap = MapHandle(statistics=True)
         statuses: list[tuple[group.LinkStatus, int]] = []
-        statistics = self._map.read(_PREFIX)
+        statistics = self._cmap.read(_PREFIX)
         for peer in self._peers:
             for number, link in self._links:
                 prefix = f"{_PREFIX}node{peer.id}.link{number}."

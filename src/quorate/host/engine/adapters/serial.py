@@ -25,12 +25,12 @@ from . import Link, LinkError
 # cipher; it does not authenticate. A damaged frame is dropped and counted, and decoding restarts at the next zero.
 
 
-_CHECK_BYTES = 4
+_CRC_BYTES = 4
 
 
 def cobs_encode(payload: bytes) -> bytes:
     """Encode a payload as one frame, including its delimiters."""
-    data = payload + zlib.crc32(payload).to_bytes(_CHECK_BYTES, "big")
+    data = payload + zlib.crc32(payload).to_bytes(_CRC_BYTES, "big")
     out = bytearray(b"\0")
     runs = data.split(b"\0")
     for index, run in enumerate(runs):
@@ -60,9 +60,9 @@ def cobs_decode(frame: bytes) -> bytes | None:
         offset = stop
         if code != 255 and offset < end:
             out.append(0)
-    if len(out) < _CHECK_BYTES or zlib.crc32(out[:-_CHECK_BYTES]).to_bytes(_CHECK_BYTES, "big") != out[-_CHECK_BYTES:]:
+    if len(out) < _CRC_BYTES or zlib.crc32(out[:-_CRC_BYTES]).to_bytes(_CRC_BYTES, "big") != out[-_CRC_BYTES:]:
         return None
-    return bytes(out[:-_CHECK_BYTES])
+    return bytes(out[:-_CRC_BYTES])
 
 
 class CobsDecoder:
@@ -73,29 +73,29 @@ class CobsDecoder:
     def __init__(self, payload_bytes_max: int) -> None:
         self._limit = payload_bytes_max + payload_bytes_max // 254 + 16
         self._buffer = bytearray()
-        self.damaged = 0
+        self.damaged_frames = 0
 
     def feed(self, data: bytes) -> list[bytes]:
         payloads: list[bytes] = []
-        *complete, rest = bytes(self._buffer + data).split(b"\0")
-        for piece in complete:
-            if not piece:
+        *frames, rest = bytes(self._buffer + data).split(b"\0")
+        for frame in frames:
+            if not frame:
                 continue
-            payload = cobs_decode(piece) if len(piece) <= self._limit else None
+            payload = cobs_decode(frame) if len(frame) <= self._limit else None
             if payload is None:
-                self.damaged += 1
+                self.damaged_frames += 1
             else:
                 payloads.append(payload)
         if len(rest) > self._limit:
-            self.damaged += 1
+            self.damaged_frames += 1
             rest = b""
         self._buffer = bytearray(rest)
         return payloads
 
 
 _QUEUE_BYTES_MAX = 16 * 1024
-_AHEAD_SECONDS = 0.025
-_AHEAD_BYTES_MIN = 256
+_KERNEL_BACKLOG_SECONDS = 0.025
+_KERNEL_BACKLOG_BYTES_MIN = 256
 _READ_BYTES = 4096
 _PRIORITIES = 4
 _PACKET_BYTES_MAX = 8192 + 64
@@ -107,10 +107,10 @@ def make_raw(descriptor: int, speed: int) -> None:
     Every flag is set explicitly, because a line keeps the flags of its previous user, and `tty.setraw` in Python 3.11
     leaves some of them.
     """
-    control = termios.tcgetattr(descriptor)[6]
-    control[termios.VMIN], control[termios.VTIME] = 1, 0
+    control_characters = termios.tcgetattr(descriptor)[6]
+    control_characters[termios.VMIN], control_characters[termios.VTIME] = 1, 0
     modes = termios.CS8 | termios.CREAD | termios.CLOCAL
-    termios.tcsetattr(descriptor, termios.TCSANOW, [0, 0, modes, 0, speed, speed, control])
+    termios.tcsetattr(descriptor, termios.TCSANOW, [0, 0, modes, 0, speed, speed, control_characters])
 
 
 class SerialLink:
@@ -125,17 +125,17 @@ class SerialLink:
         self._device = device
         self._peer = peer
         self._baud = baud
-        self._kernel_bytes_max = max(_AHEAD_BYTES_MIN, int(baud / 10 * _AHEAD_SECONDS))
+        self._kernel_bytes_max = max(_KERNEL_BACKLOG_BYTES_MIN, int(baud / 10 * _KERNEL_BACKLOG_SECONDS))
         self._descriptor = -1
         self._decoder = CobsDecoder(_PACKET_BYTES_MAX)
         self._queues: list[deque[bytes]] = [deque() for _ in range(_PRIORITIES)]
         self._queued_bytes = 0  # bytes in the queues
-        self._rest = b""  # the unsent rest of a partly written frame
+        self._unsent_bytes = b""  # the unsent rest of a partly written frame
 
     @property
-    def damaged(self) -> int:
+    def damaged_frames(self) -> int:
         """The number of damaged frames since the line was opened."""
-        return self._decoder.damaged
+        return self._decoder.damaged_frames
 
     def open(self) -> None:
         """Open the serial line. Raises LinkError with a message for the operator."""
@@ -157,7 +157,7 @@ class SerialLink:
         if self._descriptor >= 0:
             os.close(self._descriptor)
         self._descriptor = -1
-        self._rest = b""
+        self._unsent_bytes = b""
         self._queued_bytes = 0
         for queue in self._queues:
             queue.clear()
@@ -167,7 +167,7 @@ class SerialLink:
 
     @property
     def wants_write(self) -> bool:
-        return bool(self._queued_bytes or self._rest)
+        return bool(self._queued_bytes or self._unsent_bytes)
 
     def address_of(self, peer: int) -> str:
         return self._device
@@ -191,16 +191,16 @@ class SerialLink:
 
     def receive(self, limit: int) -> list[tuple[bytes, str]]:
         """Read the packets that have arrived. Raises OSError if the device has disappeared."""
-        received: list[tuple[bytes, str]] = []
-        while self._descriptor >= 0 and len(received) < limit:
+        packets: list[tuple[bytes, str]] = []
+        while self._descriptor >= 0 and len(packets) < limit:
             try:
                 data = os.read(self._descriptor, _READ_BYTES)
             except BlockingIOError:
                 break
             if not data:
                 raise OSError(errno.EIO, "the line was hung up")
-            received += [(payload, self._device) for payload in self._decoder.feed(data)]
-        return received
+            packets += [(payload, self._device) for payload in self._decoder.feed(data)]
+        return packets
 
     def send(self, peers: tuple[int, ...], datagrams: Sequence[bytes], priority: int) -> str | None:
         if self._descriptor < 0:
@@ -218,13 +218,13 @@ class SerialLink:
     def flush(self) -> str | None:
         """Write as much as the kernel will send in the next moment. If the device has disappeared, return the cause."""
         try:
-            while self._descriptor >= 0 and (self._rest or self._queued_bytes):
+            while self._descriptor >= 0 and (self._unsent_bytes or self._queued_bytes):
                 if self._queued_in_kernel() > self._kernel_bytes_max:
                     return None
-                if not self._rest:
-                    self._rest = self._next_frame()
-                written = os.write(self._descriptor, self._rest)
-                self._rest = self._rest[written:]
+                if not self._unsent_bytes:
+                    self._unsent_bytes = self._next_frame()
+                written = os.write(self._descriptor, self._unsent_bytes)
+                self._unsent_bytes = self._unsent_bytes[written:]
         except BlockingIOError:
             return None
         except OSError as error:

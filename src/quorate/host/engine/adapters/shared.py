@@ -23,7 +23,7 @@ from . import LinkError
 from .udp import UdpLink, enlarge, mark_urgent, read_datagrams
 
 _IP_MULTICAST_ALL = 49  # linux/in.h; the socket module does not define it
-_INTERFACES_6 = "/proc/net/if_inet6"
+_IPV6_ADDRESS_TABLE = "/proc/net/if_inet6"
 
 
 class SharedLink(UdpLink):
@@ -53,7 +53,7 @@ class SharedLink(UdpLink):
         super().open()
         try:
             self._group_socket = self._open_group_socket()
-            self._prepare()
+            self._configure_sockets()
         except OSError as error:
             self.close()
             raise LinkError(self._format_group_error(error), error) from None
@@ -69,7 +69,7 @@ class SharedLink(UdpLink):
             # other nodes on this machine bind the same address
             sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
             if sock.family == socket.AF_INET6:
-                sock.bind((self._target, self._port, 0, self._interface_6()))
+                sock.bind((self._target, self._port, 0, self._ipv6_interface_index()))
             else:
                 sock.bind((self._target, self._port))
         except OSError:
@@ -79,37 +79,37 @@ class SharedLink(UdpLink):
         mark_urgent(sock)
         return sock
 
-    def _prepare(self) -> None:
+    def _configure_sockets(self) -> None:
         """Set up the sockets for broadcast or multicast, on the interface that has this node's address. Raises OSError."""
         assert self._socket is not None and self._group_socket is not None
         if self.kind == "broadcast":
             self._socket.setsockopt(socket.SOL_SOCKET, socket.SO_BROADCAST, 1)
             return
         if self._socket.family == socket.AF_INET6:
-            interface = self._interface_6()
-            level, join = socket.IPPROTO_IPV6, socket.IPV6_JOIN_GROUP
+            interface = self._ipv6_interface_index()
+            level, join_option = socket.IPPROTO_IPV6, socket.IPV6_JOIN_GROUP
             self._socket.setsockopt(level, socket.IPV6_MULTICAST_IF, interface)
             self._socket.setsockopt(level, socket.IPV6_MULTICAST_HOPS, self._ttl)
             self._socket.setsockopt(level, socket.IPV6_MULTICAST_LOOP, 1)
             membership = socket.inet_pton(socket.AF_INET6, self._target) + struct.pack("@I", interface)
         else:
-            own = socket.inet_aton(self._own)
-            level, join = socket.IPPROTO_IP, socket.IP_ADD_MEMBERSHIP
-            self._socket.setsockopt(level, socket.IP_MULTICAST_IF, own)
+            local_address = socket.inet_aton(self._own)
+            level, join_option = socket.IPPROTO_IP, socket.IP_ADD_MEMBERSHIP
+            self._socket.setsockopt(level, socket.IP_MULTICAST_IF, local_address)
             self._socket.setsockopt(level, socket.IP_MULTICAST_TTL, self._ttl)
             self._socket.setsockopt(level, socket.IP_MULTICAST_LOOP, 1)
             self._group_socket.setsockopt(level, _IP_MULTICAST_ALL, 0)
-            membership = socket.inet_aton(self._target) + own
+            membership = socket.inet_aton(self._target) + local_address
         try:
-            self._group_socket.setsockopt(level, join, membership)
+            self._group_socket.setsockopt(level, join_option, membership)
         except OSError as error:
             if error.errno != errno.EADDRINUSE:  # already a member
                 raise
 
-    def _interface_6(self) -> int:
+    def _ipv6_interface_index(self) -> int:
         """Return the index of the interface that has this node's IPv6 address. Raises OSError."""
         address_hex = socket.inet_pton(socket.AF_INET6, self._own).hex()
-        with open(_INTERFACES_6, errors="replace") as table:
+        with open(_IPV6_ADDRESS_TABLE, errors="replace") as table:
             for line in table:
                 columns = line.split()
                 if columns and columns[0] == address_hex:
@@ -136,11 +136,11 @@ class SharedLink(UdpLink):
 
     def receive(self, limit: int) -> list[tuple[bytes, str]]:
         """Read at most `limit` datagrams from each of the two sockets, and drop those that this node sent."""
-        received: list[tuple[bytes, str]] = []
+        datagrams: list[tuple[bytes, str]] = []
         for sock in (self._group_socket, self._socket):
             if sock is not None:
-                received += (pair for pair in read_datagrams(sock, limit, self._others) if pair[1] != self._own)
-        return received
+                datagrams += (pair for pair in read_datagrams(sock, limit, self._others) if pair[1] != self._own)
+        return datagrams
 
     def send(self, peers: tuple[int, ...], datagrams: Sequence[bytes], priority: int) -> str | None:
         """Send the datagrams once to the group if they are for all peers, and otherwise to each peer."""
@@ -148,7 +148,7 @@ class SharedLink(UdpLink):
             return super().send(peers, datagrams, priority)
         try:
             if self._is_stale:
-                self._prepare()
+                self._configure_sockets()
             for data, size in self._parts_of(datagrams):
                 self._send_part(self._socket, data, size, (self._target, self._port))
             self._is_stale = False

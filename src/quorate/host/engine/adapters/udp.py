@@ -118,9 +118,9 @@ class UdpLink:
             raise LinkError(self._format_open_error(error), error) from None
         try:
             # share the port with the socket that the supervisor (the node's parent process) keeps bound to it
-            listening.share(sock)
+            listening.allow_port_sharing(sock)
             sock.bind((self._own, self._port))
-            if listening.is_divided(sock):
+            if listening.has_other_receiver(sock):
                 raise OSError(errno.EADDRINUSE, os.strerror(errno.EADDRINUSE))
         except OSError as error:
             sock.close()

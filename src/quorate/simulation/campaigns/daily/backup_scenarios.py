@@ -16,8 +16,8 @@ from quorate.simulation.world import Violation
 from .run import Day
 from .scenarios import DailyScenario, move, standby, stop_and_start
 
-ANSWER_NS = 30 * SECOND
-QUIET_NS = 100 * SECOND  # Enough for two slow starts in a row.
+ANSWER_TIMEOUT_NS = 30 * SECOND
+IDLE_TIMEOUT_NS = 100 * SECOND  # Enough for two slow starts in a row.
 
 
 def backup(day: Day) -> str:
@@ -25,42 +25,46 @@ def backup(day: Day) -> str:
     would be refused.
     """
     was_healthy = day.wait_healthy()
-    saved = _save_cib(day)
-    if saved is None:
+    saved_cib = _save_cib(day)
+    if saved_cib is None:
         return ""
     change = day.rng.choice((move, standby, stop_and_start))(day)
     day.wait(0, 6_000)
-    return _restore_cib(day, saved, was_healthy, f"after {change}")
+    return _restore_cib(day, saved_cib, was_healthy, f"after {change}")
 
 
 def same_backup(day: Day) -> str:
     """Restore a CIB right after saving it. Nothing has changed, so no service may be touched."""
     was_healthy = day.wait_healthy()
-    saved = _save_cib(day)
-    return "" if saved is None else _restore_cib(day, saved, was_healthy, "at once")
+    saved_cib = _save_cib(day)
+    return "" if saved_cib is None else _restore_cib(day, saved_cib, was_healthy, "at once")
 
 
 def _save_cib(day: Day) -> bytes | None:
-    name = day.pick(joined=True)
+    name = day.pick_node(joined=True)
     manager = day.cluster.nodes[name].manager if name is not None else None
     return None if manager is None else manager.state.cib.serialize()
 
 
-def _restore_cib(day: Day, saved: bytes, was_healthy: bool, when: str) -> str:
-    name = day.pick(joined=True)
+def _restore_cib(day: Day, saved_cib: bytes, was_healthy: bool, when: str) -> str:
+    name = day.pick_node(joined=True)
     if name is None:
         return ""
     serial, request = day.cluster.new_request("backup")
-    newer = re.sub(rb'admin_epoch="(\d+)"', lambda match: b'admin_epoch="%d"' % (int(match[1]) + 1), saved, count=1)
+    newer_cib = re.sub(
+        rb'admin_epoch="(\d+)"', lambda match: b'admin_epoch="%d"' % (int(match[1]) + 1), saved_cib, count=1
+    )
     answers: list[protocol.Answer] = []
-    day.cluster.ask(name, protocol.CibChange(serial=serial, request=request, kind="replace", xml=newer), answers.append)
-    end = day.world.now + ANSWER_NS
+    day.cluster.ask(
+        name, protocol.CibChange(serial=serial, request=request, kind="replace", xml=newer_cib), answers.append
+    )
+    end = day.world.now + ANSWER_TIMEOUT_NS
     while not answers and day.world.now < end:  # Wait for the answer, as the command does.
         day.wait(10, 10)
-    if not day.wait_idle(QUIET_NS) and was_healthy:
+    if not day.wait_idle(IDLE_TIMEOUT_NS) and was_healthy:
         raise Violation(
             "late-rest",
-            f"a backup was brought back {when}, and {QUIET_NS // SECOND} s later: {idle.busy_reason(day.cluster)}",
+            f"a backup was brought back {when}, and {IDLE_TIMEOUT_NS // SECOND} s later: {idle.busy_reason(day.cluster)}",
         )
     return f"a backup is brought back {when}: {answers}"
 

@@ -18,7 +18,7 @@ from quorate.simulation.faults.surroundings import RemoteCut
 from quorate.simulation.observers import Observer
 
 from . import scenarios
-from .configuration import INSIDE
+from .configuration import BUNDLED_RESOURCE
 from .run import Day
 from .scenarios import DailyScenario
 
@@ -27,14 +27,16 @@ RECOVERY_S = 90  # Time to notice the loss, restart the container, and start and
 
 def _pick_container(day: Day) -> ContainerNode | None:
     """Return a random running container, preferring the one with the promoted instance."""
-    running = [
+    containers = [
         guest for guest in day.cluster.remotes.values() if isinstance(guest, ContainerNode) and guest.machine.is_on
     ]
-    promoted = [guest for guest in running if any(service.is_promoted for service in guest.machine.services.values())]
-    return day.rng.choice(running + promoted) if running else None
+    promoted_containers = [
+        guest for guest in containers if any(service.is_promoted for service in guest.machine.services.values())
+    ]
+    return day.rng.choice(containers + promoted_containers) if containers else None
 
 
-def _check_serves_again(day: Day, context: str) -> None:
+def _check_bundle_recovers(day: Day, context: str) -> None:
     """Check that the bundle recovers by itself. `FencingChecker` ensures that no host is fenced meanwhile."""
     end = day.world.now + RECOVERY_S * SECOND
     day.wait(1_000, 1_000)
@@ -50,7 +52,7 @@ def bundle_container_dies(day: Day) -> str:
         return ""
     KillRemoteDaemon(node=guest.name).inject(day.cluster)
     if was_healthy:
-        _check_serves_again(day, f"{guest.container} has died")
+        _check_bundle_recovers(day, f"{guest.container} has died")
     return f"{guest.container} dies"
 
 
@@ -71,7 +73,7 @@ def bundle_container_hangs(day: Day) -> str:
                 "its container was not stopped",
                 "bundle-stays-down",
             )
-        _check_serves_again(day, f"{guest.name} has hung")
+        _check_bundle_recovers(day, f"{guest.name} has hung")
     return f"{guest.name} hangs"
 
 
@@ -79,15 +81,15 @@ def bundle_stop_fails(day: Day) -> str:
     """Crash the database and make its stop fail. The container must be killed for that, but not its host."""
     if not day.wait_healthy() or (guest := _pick_container(day)) is None:
         return ""
-    boot, fault = guest.machine.boot, ActionsFail(node=guest.name, resource=INSIDE, operations=("stop",))
+    boot, fault = guest.machine.boot, ActionsFail(node=guest.name, resource=BUNDLED_RESOURCE, operations=("stop",))
     fault.inject(day.cluster)
-    ServiceDies(node=guest.name, resource=INSIDE).inject(day.cluster)
+    ServiceDies(node=guest.name, resource=BUNDLED_RESOURCE).inject(day.cluster)
     end = day.world.now + RECOVERY_S * SECOND
     while guest.machine.is_on and guest.machine.boot == boot and day.world.now < end:
         day.wait(100, 100)
     fault.repair(day.cluster)
-    _check_serves_again(day, f"the stop of {INSIDE} has failed in {guest.name}")
-    return f"{INSIDE} cannot be stopped in {guest.name}"
+    _check_bundle_recovers(day, f"the stop of {BUNDLED_RESOURCE} has failed in {guest.name}")
+    return f"{BUNDLED_RESOURCE} cannot be stopped in {guest.name}"
 
 
 def bundle_looked_for(day: Day) -> str:
@@ -96,7 +98,7 @@ def bundle_looked_for(day: Day) -> str:
         return ""
     (host,) = day.cluster.owners(guest.container)
     resource, node = day.rng.choice(
-        ((guest.name, None), (guest.container, None), (None, host), (INSIDE, None), (None, None))
+        ((guest.name, None), (guest.container, None), (None, host), (BUNDLED_RESOURCE, None), (None, None))
     )
     services_before = {remote.name: dict(remote.machine.services) for remote in day.cluster.remotes.values()}
     was_promoted = any(service.is_promoted for service in guest.machine.services.values())
@@ -105,13 +107,13 @@ def bundle_looked_for(day: Day) -> str:
     day.wait(1_000, 1_000)
     day.wait_idle()
     description = f"{resource or 'all'} is looked for on {node or 'all nodes'}"
-    for name, before in services_before.items():
+    for name, old_services in services_before.items():
         if any(
             day.cluster.remotes[name].machine.services.get(resource) is not service
-            for resource, service in before.items()
+            for resource, service in old_services.items()
         ):
             day.fail(description, f"the service in {name} was stopped", "stopped-in-vain")
-    if was_promoted and not guest.machine.services[INSIDE].is_promoted:
+    if was_promoted and not guest.machine.services[BUNDLED_RESOURCE].is_promoted:
         day.fail(description, f"the service in {guest.name} was demoted", "stopped-in-vain")
     return description
 
@@ -125,7 +127,9 @@ class _StopOrderChecker(Observer):
     def on_action_started(self, node: str, effect: fx.RunAgent) -> None:
         for guest in self._day.cluster.remotes.values() if effect.operation == "stop" else ():
             if isinstance(guest, ContainerNode) and guest.container == effect.resource and guest.machine.services:
-                self._day.fail(f"{guest.container} is stopped", f"{INSIDE} still runs in it", "container-not-emptied")
+                self._day.fail(
+                    f"{guest.container} is stopped", f"{BUNDLED_RESOURCE} still runs in it", "container-not-emptied"
+                )
 
 
 def bundle_shrinks(day: Day) -> str:
@@ -137,9 +141,9 @@ def bundle_shrinks(day: Day) -> str:
     is_deleted = day.rng.random() < 0.5
     day.cluster.observers.append(checker := _StopOrderChecker(day))
     if is_deleted:
-        day.crm(f"configure delete --force box {INSIDE}")
+        day.crm(f"configure delete --force box {BUNDLED_RESOURCE}")
     else:
-        day.write("resources", bundle_xml.replace('replicas="2"', 'replicas="1"'))
+        day.write_section("resources", bundle_xml.replace('replicas="2"', 'replicas="1"'))
     day.wait(1_000, 1_000)
     day.wait_idle(RECOVERY_S * SECOND)
     day.cluster.observers.remove(checker)
@@ -149,8 +153,8 @@ def bundle_shrinks(day: Day) -> str:
     ]
     if len(still_running) != (0 if is_deleted else 1):
         day.fail(description, f"these containers run: {' '.join(still_running) or 'none'}", "container-not-emptied")
-    day.write("resources", bundle_xml)
-    _check_serves_again(day, f"{description}, then it is as before")
+    day.write_section("resources", bundle_xml)
+    _check_bundle_recovers(day, f"{description}, then it is as before")
     return description
 
 

@@ -16,14 +16,14 @@ from quorate.model.ids import SECOND
 from quorate.simulation.campaigns.runner import (
     Bug,
     Totals,
-    first_caught,
+    bug_applied,
+    find_first_failure,
     format_counts,
-    outcomes,
     parse_options,
-    planted,
     print_violation,
     replay_options,
     run_mutants,
+    run_seeds,
 )
 from quorate.simulation.faults.table import FAULTS, Campaign
 
@@ -48,44 +48,44 @@ FAULT_SCENARIOS = {
     if Campaign.DAILY in row.drawn_by
 }
 # Scenarios that are drawn only when they are requested by name.
-NAMED = (
+ON_REQUEST_SCENARIOS = (
     update_scenarios.SCENARIOS
     | bundle_scenarios.SCENARIOS
     | fencing_scenarios.SCENARIOS
-    | external_writer_scenarios.NAMED
+    | external_writer_scenarios.ON_REQUEST_SCENARIOS
 )
 SCENARIOS = (
-    scenarios.ACTS
+    scenarios.BASIC_SCENARIOS
     | defences.SCENARIOS
     | backup_scenarios.SCENARIOS
     | external_writer_scenarios.WRITER_SCENARIOS
     | late_scenarios.SCENARIOS
     | drill_scenarios.SCENARIOS
-    | NAMED
+    | ON_REQUEST_SCENARIOS
 )
 SCENARIOS |= FAULT_SCENARIOS
 
 
 def _restore(day: Day) -> None:
-    reload_scenarios.clear_marks(day)
+    reload_scenarios.clear_reload_marks(day)
     remote_scenarios.restore(day)
     defences.restore_protection(day)
     defences.remove_sbd_device(day)
     external_writer_scenarios.lift_ban(day)
 
 
-NON_DISRUPTIVE = scenarios.HARMLESS | backup_scenarios.NON_DISRUPTIVE | external_writer_scenarios.NON_DISRUPTIVE
+NON_DISRUPTIVE = scenarios.NON_DISRUPTIVE | backup_scenarios.NON_DISRUPTIVE | external_writer_scenarios.NON_DISRUPTIVE
 PLAYBOOK = Playbook(
     scenarios=SCENARIOS,
     non_disruptive=NON_DISRUPTIVE,
-    remote=remote_scenarios.REMOTE,
-    named=NAMED,
+    remote=remote_scenarios.REMOTE_SCENARIO_NAMES,
+    on_request=ON_REQUEST_SCENARIOS,
     faults=FAULT_SCENARIOS,
     restore=_restore,
 )
 
 
-def play(day: Day) -> DayOutcome:
+def run_day(day: Day) -> DayOutcome:
     return day.run(PLAYBOOK)
 
 
@@ -93,17 +93,17 @@ def run_seed(
     seed: int, shell: Shell, kinds: tuple[str, ...] = (), pieces: tuple[str, ...] = (), bug: Bug | None = None
 ) -> DayOutcome:
     """Simulate one day, optionally with a mutant (a bug that is patched in on purpose)."""
-    with planted(bug):
-        return play(Day(seed, shell, kinds, pieces))
+    with bug_applied(bug):
+        return run_day(Day(seed, shell, kinds, pieces))
 
 
-def hunt(bug: Bug, seeds: Sequence[int], shell: Shell, jobs: int) -> DayOutcome | None:
+def find_catching_seed(bug: Bug, seeds: Sequence[int], shell: Shell, jobs: int) -> DayOutcome | None:
     """Return the outcome of the first seed that has a violation with the mutant and none without it."""
-    return first_caught(functools.partial(run_seed, shell=shell, pieces=bug.pieces), bug, seeds, jobs)
+    return find_first_failure(functools.partial(run_seed, shell=shell, pieces=bug.pieces), bug, seeds, jobs)
 
 
-def report_violation(outcome: DayOutcome, lines: int, replay_flags: str) -> None:
-    print_violation(outcome, lines, f"--daily{replay_flags}", f", {outcome.nodes} nodes")
+def report_violation(outcome: DayOutcome, trace_lines: int, replay_flags: str) -> None:
+    print_violation(outcome, trace_lines, f"--daily{replay_flags}", f", {outcome.nodes} nodes")
 
 
 def main(arguments: Sequence[str], shell: Shell, bugs: Mapping[str, Bug]) -> int:
@@ -111,7 +111,7 @@ def main(arguments: Sequence[str], shell: Shell, bugs: Mapping[str, Bug]) -> int
     options, kinds = parse_options(arguments, "--daily", description, SCENARIOS, bugs)
     seeds = range(options.first, options.first + options.seeds)
     if options.mutants:
-        return run_mutants(bugs, seeds, lambda bug: hunt(bug, seeds, shell, options.jobs))
+        return run_mutants(bugs, seeds, lambda bug: find_catching_seed(bug, seeds, shell, options.jobs))
     bug = bugs.get(options.mutant)
     kinds = kinds or (bug.acts if bug is not None else ())
     pieces = bug.pieces if bug is not None else ()
@@ -119,12 +119,12 @@ def main(arguments: Sequence[str], shell: Shell, bugs: Mapping[str, Bug]) -> int
     replay_flags = replay_options(options)
     if options.replay is not None:
         return _replay(run(options.replay), options.trace, replay_flags)
-    return _campaign(run, seeds, options.jobs, options.trace, replay_flags)
+    return _run_campaign(run, seeds, options.jobs, options.trace, replay_flags)
 
 
-def _replay(outcome: DayOutcome, lines: int, replay_flags: str) -> int:
+def _replay(outcome: DayOutcome, trace_lines: int, replay_flags: str) -> int:
     if outcome.violation:
-        report_violation(outcome, lines, replay_flags)
+        report_violation(outcome, trace_lines, replay_flags)
         return 1
     print(
         f"seed {outcome.seed}: no violation, {outcome.virtual_s:.0f} s of virtual time, trace digest {outcome.digest:08x}"
@@ -132,20 +132,24 @@ def _replay(outcome: DayOutcome, lines: int, replay_flags: str) -> int:
     return 0
 
 
-def _campaign(run: Callable[[int], DayOutcome], seeds: Sequence[int], jobs: int, lines: int, replay_flags: str) -> int:
+def _run_campaign(
+    run: Callable[[int], DayOutcome], seeds: Sequence[int], jobs: int, trace_lines: int, replay_flags: str
+) -> int:
     start_ns = time.clock_gettime_ns(time.CLOCK_BOOTTIME)
     totals = Totals()
-    for outcome in outcomes(run, seeds, jobs):
+    for outcome in run_seeds(run, seeds, jobs):
         is_first = totals.add(outcome)
         if outcome.violation:
-            report_violation(outcome, lines if is_first else 0, replay_flags)
+            report_violation(outcome, trace_lines if is_first else 0, replay_flags)
         if sys.stderr.isatty() and totals.seeds % 10 == 0:
-            sys.stderr.buffer.write(b"\r%d/%d seeds, %d violations" % (totals.seeds, len(seeds), len(totals.bad_seeds)))
+            sys.stderr.buffer.write(
+                b"\r%d/%d seeds, %d violations" % (totals.seeds, len(seeds), len(totals.failed_seeds))
+            )
             sys.stderr.flush()
-    wall = (time.clock_gettime_ns(time.CLOCK_BOOTTIME) - start_ns) / SECOND
-    print(f"{totals.headline()} in {wall:.0f} s, digest {totals.digest:08x}")
+    elapsed_s = (time.clock_gettime_ns(time.CLOCK_BOOTTIME) - start_ns) / SECOND
+    print(f"{totals.format_headline()} in {elapsed_s:.0f} s, digest {totals.digest:08x}")
     print(f"acts: {format_counts(totals.acts)}")
-    if totals.bad_seeds:
+    if totals.failed_seeds:
         print(f"violations: {format_counts(totals.violations)}")
-        print("seeds with violations: " + " ".join(map(str, totals.bad_seeds)))
-    return 1 if totals.bad_seeds else 0
+        print("seeds with violations: " + " ".join(map(str, totals.failed_seeds)))
+    return 1 if totals.failed_seeds else 0

@@ -22,8 +22,8 @@ if TYPE_CHECKING:
     from quorate.simulation.cluster import SimulatedCluster
 
 SETTLED_NS = 5 * SECOND  # The cluster has noticed a fault after this long.
-LOOP_NS = 30 * SECOND  # LOOP_TRANSITIONS transitions within this time count as an endless loop.
-RACE_NS = 8 * SECOND
+LOOP_WINDOW_NS = 30 * SECOND  # LOOP_TRANSITIONS transitions within this time count as an endless loop.
+MUTUAL_FENCING_WINDOW_NS = 8 * SECOND
 FENCING_NS = 5 * SECOND  # Longer than a fence device takes.
 LOOP_TRANSITIONS = 40
 MONITOR_GAP_NS = 25 * SECOND  # More than the longest monitor interval.
@@ -58,11 +58,11 @@ class OwnerChecker(Observer):
         self._cluster = cluster
         # Resources that were cloned at some time, which are checked only at rest. Never iterated.
         self.was_shared: set[str] = set()
-        self.may_be_two = False  # The operator has explicitly accepted the risk of split brain.
+        self.is_split_brain_accepted = False  # The operator has explicitly accepted the risk of split brain.
 
     def on_service_started(self, node: str, resource: str) -> None:
         owners = self._cluster.owners(resource)
-        if len(owners) < 2 or resource in self.was_shared or self.may_be_two:
+        if len(owners) < 2 or resource in self.was_shared or self.is_split_brain_accepted:
             return
         manager = _manager(self._cluster, node)
         if manager is not None and is_shared(manager.state.cib.configuration, resource):
@@ -71,13 +71,13 @@ class OwnerChecker(Observer):
         raise Violation("two-owners", f"{resource} is active on {' and '.join(owners)}")
 
     def on_promoted(self, node: str, resource: str) -> None:
-        promoted = [
+        promoted_nodes = [
             name
             for name, other in self._cluster.all_nodes.items()
             if (service := other.machine.services.get(resource)) is not None and service.is_promoted
         ]
-        if len(promoted) > 1 and not self.may_be_two:
-            raise Violation("two-promoted", f"{resource} is promoted on {' and '.join(promoted)}")
+        if len(promoted_nodes) > 1 and not self.is_split_brain_accepted:
+            raise Violation("two-promoted", f"{resource} is promoted on {' and '.join(promoted_nodes)}")
 
 
 class OrderChecker(Observer):
@@ -97,15 +97,20 @@ class OrderChecker(Observer):
         manager = _manager(self._cluster, node)
         if manager is None:
             return
-        for first, action, is_same_node in start_prerequisites(manager.state.cib.configuration, effect.resource):
+        for first_primitives, action, is_same_node in start_prerequisites(
+            manager.state.cib.configuration, effect.resource
+        ):
             for name, other in self._cluster.all_nodes.items():
                 if (is_same_node and name != node) or manager.state.presence(name) is Presence.LAPSED:
                     continue
-                for running in other.machine.agents.values():
-                    if running.operation == action and running.resource.partition(":")[0] in first:
+                for running_action in other.machine.agents.values():
+                    if (
+                        running_action.operation == action
+                        and running_action.resource.partition(":")[0] in first_primitives
+                    ):
                         raise Violation(
                             "begun-too-early",
-                            f"{effect.resource} starts on {node} while {running.resource} {action} runs on {name}",
+                            f"{effect.resource} starts on {node} while {running_action.resource} {action} runs on {name}",
                         )
 
 
@@ -121,21 +126,21 @@ def start_prerequisites(configuration: Any, resource: str) -> list[tuple[set[str
         members = [member.get("id") for member in group.iterfind("primitive")]
         if name in members and members.index(name):
             prerequisites.append(({members[members.index(name) - 1]}, "start", group.getparent().tag != "resources"))
-    for rule in configuration.iterfind("constraints/rsc_order"):
-        if rule.get("kind", "Mandatory") != "Mandatory" or rule.get("then-action", "start") != "start":
+    for constraint in configuration.iterfind("constraints/rsc_order"):
+        if constraint.get("kind", "Mandatory") != "Mandatory" or constraint.get("then-action", "start") != "start":
             continue
-        if name not in _members(configuration, rule.get("then")):
+        if name not in _primitives_in(configuration, constraint.get("then")):
             continue
-        action = rule.get("first-action", "start")
-        first = _members(configuration, rule.get("first"))
+        action = constraint.get("first-action", "start")
+        first_primitives = _primitives_in(configuration, constraint.get("first"))
         if action == "promote" or (
-            action == "start" and not any(is_shared(configuration, primitive) for primitive in first)
+            action == "start" and not any(is_shared(configuration, primitive) for primitive in first_primitives)
         ):
-            prerequisites.append((first, action, False))
+            prerequisites.append((first_primitives, action, False))
     return prerequisites
 
 
-def _members(configuration: Any, id: str | None) -> set[str]:
+def _primitives_in(configuration: Any, id: str | None) -> set[str]:
     for top in configuration.find("resources").iter("primitive", "group", "clone"):
         if top.get("id") == id:
             return {member.get("id") for member in top.iter("primitive")}
@@ -163,7 +168,7 @@ class FencingChecker(Observer):
         """Whether the last fault is long enough ago for the cluster to have noticed it."""
         return self._cluster.world.now - self._excused_at >= SETTLED_NS
 
-    def forgive(self) -> None:
+    def clear_excuses(self) -> None:
         """Clear all excuses, because the cluster is healthy again."""
         self._excused.clear()
 
@@ -206,18 +211,19 @@ class FencingChecker(Observer):
             if self._cluster.agents.is_made_to_fail(node, effect):
                 self.excuse(node)
 
-    def on_fence_requested(self, by: str, effect: fx.RunFenceAgent, target: str) -> None:
+    def on_fence_requested(self, requester: str, effect: fx.RunFenceAgent, target: str) -> None:
         # No node may be left to host its connection.
-        is_orphan = target in self._cluster.remotes and bool(self._excused)
+        is_hostless_remote = target in self._cluster.remotes and bool(self._excused)
         # The nodes that saw it leave may have lost power since, and must then assume that it may be running services.
         has_left = target in self._cluster.nodes and self._cluster.nodes[target].departed
         is_unknown = has_left and (bool(self._excused) or target in self._forgotten)
-        if effect.action != "on" and target not in self._excused and not is_orphan and not is_unknown:
-            manager = self._cluster.nodes[by].manager
+        if effect.action != "on" and target not in self._excused and not is_hostless_remote and not is_unknown:
+            manager = self._cluster.nodes[requester].manager
             fences = manager.state.fences.values() if manager is not None else ()
             causes = [fence.request.cause for fence in fences if fence.request.target == target]
             raise Violation(
-                "healthy-fenced", f"{by} fences {target}, which has had no trouble: {causes[-1] if causes else '?'}"
+                "healthy-fenced",
+                f"{requester} fences {target}, which has had no trouble: {causes[-1] if causes else '?'}",
             )
 
 
@@ -229,12 +235,12 @@ class StopChecker(Observer):
     """
 
     def __init__(self) -> None:
-        self.expected = ""
+        self.active_scenario = ""
 
     def on_service_stopped(self, node: str, resource: str) -> None:
-        if self.expected:
+        if self.active_scenario:
             raise Violation(
-                "stopped-in-vain", f"{resource} is stopped on {node}, and all that happened was: {self.expected}"
+                "stopped-in-vain", f"{resource} is stopped on {node}, and all that happened was: {self.active_scenario}"
             )
 
 
@@ -253,12 +259,12 @@ class TransitionLoopChecker(Observer):
     def on_report(self, node: str, report: fx.Report) -> None:
         if report.code != "transition-begun":
             return
-        if self._owners.may_be_two:
+        if self._owners.is_split_brain_accepted:
             self._start_times.clear()
             return
         now = self._cluster.world.now
         self._start_times.append(now)
-        if len(self._start_times) == LOOP_TRANSITIONS and now - self._start_times[0] < LOOP_NS:
+        if len(self._start_times) == LOOP_TRANSITIONS and now - self._start_times[0] < LOOP_WINDOW_NS:
             raise Violation(
                 "restless", f"{LOOP_TRANSITIONS} transitions in {(now - self._start_times[0]) / SECOND:.0f} s"
             )
@@ -272,9 +278,9 @@ class FenceRaceChecker(Observer):
         self._requests: dict[str, tuple[int, str]] = {}  # Target -> (time of the request, requester).
         self._fenced: dict[str, tuple[int, str]] = {}  # Fenced node -> (time of the power cut, requester).
 
-    def on_fence_requested(self, by: str, effect: fx.RunFenceAgent, target: str) -> None:
+    def on_fence_requested(self, requester: str, effect: fx.RunFenceAgent, target: str) -> None:
         if effect.action != "on":
-            self._requests[target] = (self._cluster.world.now, by)
+            self._requests[target] = (self._cluster.world.now, requester)
 
     def on_power_lost(self, node: str) -> None:
         """Check for mutual fencing.
@@ -283,13 +289,17 @@ class FenceRaceChecker(Observer):
         different cause. Neither counts.
         """
         now = self._cluster.world.now
-        requested_at, by = self._requests.pop(node, (0, ""))
-        if len(self._cluster.nodes) != 2 or not by or now - requested_at > FENCING_NS:
+        requested_at, requester = self._requests.pop(node, (0, ""))
+        if len(self._cluster.nodes) != 2 or not requester or now - requested_at > FENCING_NS:
             return
-        self._fenced[node] = (now, by)
-        at, shooter = self._fenced.get(by, (-(10**18), ""))
-        if shooter == node and requested_at <= at and now - at < RACE_NS:
-            raise Violation("shot-each-other", f"{by} and {node} switch each other off")
+        self._fenced[node] = (now, requester)
+        requester_fenced_at, requester_fenced_by = self._fenced.get(requester, (-(10**18), ""))
+        if (
+            requester_fenced_by == node
+            and requested_at <= requester_fenced_at
+            and now - requester_fenced_at < MUTUAL_FENCING_WINDOW_NS
+        ):
+            raise Violation("shot-each-other", f"{requester} and {node} switch each other off")
 
 
 class FreezePolicyChecker(Observer):
@@ -303,7 +313,7 @@ class FreezePolicyChecker(Observer):
 
     def on_action_started(self, node: str, effect: fx.RunAgent) -> None:
         manager = self._cluster.all_nodes[node].manager
-        if effect.operation != "stop" or manager is None or manager.leaving:
+        if effect.operation != "stop" or manager is None or manager.is_leaving:
             return
         if not manager.situation.synced or manager.situation.rights.quorate:
             return
@@ -315,7 +325,7 @@ class FreezePolicyChecker(Observer):
         if (
             service is None
             or expectation is None
-            or not expectation.active
+            or not expectation.active_count
             or not expectation.parameters.items() <= service.parameters.items()
         ):
             return
@@ -336,14 +346,14 @@ class MonitorChecker(Observer):
 
     def check(self, configuration: Any) -> None:
         """Run the check. The cluster must have been idle for longer than `MONITOR_GAP_NS`."""
-        monitored = {
+        monitored_ids = {
             op.getparent().getparent().get("id")
             for op in configuration.iterfind("resources//operations/op[@name='monitor']")
         }
         for name, node in self._cluster.all_nodes.items():
             for resource in sorted(node.machine.services):
-                is_old = self._last_monitor_at.get((name, resource), 0) < self._cluster.world.now - MONITOR_GAP_NS
-                if is_old and resource.partition(":")[0] in monitored:
+                is_overdue = self._last_monitor_at.get((name, resource), 0) < self._cluster.world.now - MONITOR_GAP_NS
+                if is_overdue and resource.partition(":")[0] in monitored_ids:
                     raise Violation(
                         "not-watched",
                         f"{resource} runs on {name}, and no monitor has run for {MONITOR_GAP_NS // SECOND} s",

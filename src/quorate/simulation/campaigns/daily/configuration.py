@@ -23,21 +23,19 @@ class Piece(msgspec.Struct, frozen=True, kw_only=True):
     constraints: str = ""
 
 
-def pairs(holder: str, tag: str, values: dict[str, str]) -> str:
+def format_nvset(owner_id: str, tag: str, values: dict[str, str]) -> str:
     """Return a set of nvpairs, with the ids that the crm shell would generate."""
-    id = holder if tag == "cluster_property_set" else f"{holder}-{tag}"
-    inner = "".join(f'<nvpair id="{id}-{name}" name="{name}" value="{value}"/>' for name, value in values.items())
-    return f'<{tag} id="{id}">{inner}</{tag}>' if values else ""
+    id = owner_id if tag == "cluster_property_set" else f"{owner_id}-{tag}"
+    pairs_xml = "".join(f'<nvpair id="{id}-{name}" name="{name}" value="{value}"/>' for name, value in values.items())
+    return f'<{tag} id="{id}">{pairs_xml}</{tag}>' if values else ""
 
 
-def operation(holder: str, name: str, interval_s: int, timeout_s: int, **more: str) -> str:
-    rest = "".join(f' {key.replace("_", "-")}="{value}"' for key, value in more.items())
-    return (
-        f'<op id="{holder}-{name}-{interval_s}" name="{name}" interval="{interval_s}s" timeout="{timeout_s}s"{rest}/>'
-    )
+def format_operation(resource_id: str, name: str, interval_s: int, timeout_s: int, **attributes: str) -> str:
+    attributes_xml = "".join(f' {key.replace("_", "-")}="{value}"' for key, value in attributes.items())
+    return f'<op id="{resource_id}-{name}-{interval_s}" name="{name}" interval="{interval_s}s" timeout="{timeout_s}s"{attributes_xml}/>'
 
 
-def primitive(
+def format_primitive(
     id: str,
     agent: str,
     parameters: dict[str, str] | None = None,
@@ -46,17 +44,17 @@ def primitive(
     operations: str = "",
     **monitor: str,
 ) -> str:
-    monitor_op = operation(id, "monitor", monitor_s, 20, **monitor) if monitor_s else ""
+    monitor_op = format_operation(id, "monitor", monitor_s, 20, **monitor) if monitor_s else ""
     return (
         f'<primitive id="{id}" class="ocf" provider="simulated" type="{agent}">'
-        f"{pairs(id, 'instance_attributes', parameters or {})}{pairs(id, 'meta_attributes', meta or {})}"
+        f"{format_nvset(id, 'instance_attributes', parameters or {})}{format_nvset(id, 'meta_attributes', meta or {})}"
         f"<operations>{monitor_op}{operations}</operations></primitive>"
     )
 
 
 def web(names: Sequence[str], rng: random.Random) -> Piece:
     """Return a group of an IP address, which needs its parameter, and a server that listens on it."""
-    members = primitive("vip", "Address", {"ip": "10.0.0.100"}) + primitive(
+    members = format_primitive("vip", "Address", {"ip": "10.0.0.100"}) + format_primitive(
         "httpd", rng.choice(("Service", "Reloads")), {"setting": "a"}
     )
     return Piece(id="web", xml=f'<group id="web">{members}</group>')
@@ -64,66 +62,72 @@ def web(names: Sequence[str], rng: random.Random) -> Piece:
 
 def database(names: Sequence[str], rng: random.Random) -> Piece:
     """Return a replicated database and, usually, an application that is ordered after its promotion."""
-    operations = operation("db", "monitor", 11, 20, role="Promoted") + operation("db", "promote", 0, 30)
+    operations = format_operation("db", "monitor", 11, 20, role="Promoted") + format_operation("db", "promote", 0, 30)
     meta = {"promotable": "true", "notify": "true", "interleave": "true"}
-    xml = f'<clone id="ms">{pairs("ms", "meta_attributes", meta)}{primitive("db", "Database", operations=operations)}</clone>'
+    xml = f'<clone id="ms">{format_nvset("ms", "meta_attributes", meta)}{format_primitive("db", "Database", operations=operations)}</clone>'
     if rng.random() < 0.3:
         return Piece(id="ms", xml=xml)
     order = (
         '<rsc_order id="db-first" first="ms" first-action="promote" then="app" then-action="start" kind="Mandatory"/>'
     )
     colocation = '<rsc_colocation id="app-with-db" rsc="app" with-rsc="ms" with-rsc-role="Promoted" score="INFINITY"/>'
-    return Piece(id="ms", xml=xml + primitive("app", "Service"), constraints=order + colocation)
+    return Piece(id="ms", xml=xml + format_primitive("app", "Service"), constraints=order + colocation)
 
 
 def everywhere(names: Sequence[str], rng: random.Random) -> Piece:
     """Return a clone that runs on every node."""
-    return Piece(id="all", xml=f'<clone id="all">{primitive("agent", "Service")}</clone>')
+    return Piece(id="all", xml=f'<clone id="all">{format_primitive("agent", "Service")}</clone>')
 
 
 def layers(names: Sequence[str], rng: random.Random) -> Piece:
     """Return layered storage on every node (a cloned group) and, sometimes, a resource that depends on it."""
-    members = primitive("volumes", "Service") + primitive("files", rng.choice(("Service", "Heavy")), {"setting": "a"})
-    xml = f'<clone id="storage">{pairs("storage", "meta_attributes", {"interleave": "true"})}<group id="layers">{members}</group></clone>'
+    members = format_primitive("volumes", "Service") + format_primitive(
+        "files", rng.choice(("Service", "Heavy")), {"setting": "a"}
+    )
+    xml = f'<clone id="storage">{format_nvset("storage", "meta_attributes", {"interleave": "true"})}<group id="layers">{members}</group></clone>'
     if rng.random() < 0.5:
         return Piece(id="storage", xml=xml)
     order = '<rsc_order id="storage-first" first="storage" then="mount"/>'
     colocation = '<rsc_colocation id="mount-with-storage" rsc="mount" with-rsc="storage" score="INFINITY"/>'
-    return Piece(id="storage", xml=xml + primitive("mount", "Service"), constraints=order + colocation)
+    return Piece(id="storage", xml=xml + format_primitive("mount", "Service"), constraints=order + colocation)
 
 
 def slow(names: Sequence[str], rng: random.Random) -> Piece:
     """Return a service whose start takes most of a minute."""
-    return Piece(id="big", xml=primitive("big", "Slow", operations=operation("big", "start", 0, 120)))
+    return Piece(id="big", xml=format_primitive("big", "Slow", operations=format_operation("big", "start", 0, 120)))
 
 
 def guest(names: Sequence[str], rng: random.Random) -> Piece:
     """Return a virtual machine that live-migrates."""
-    return Piece(id="vm", xml=primitive("vm", "Guest", meta={"allow-migrate": "true"}))
+    return Piece(id="vm", xml=format_primitive("vm", "Guest", meta={"allow-migrate": "true"}))
 
 
 def strict(names: Sequence[str], rng: random.Random) -> Piece:
     """Return a service that leaves a node after one failure, until that failure expires."""
     meta = {"migration-threshold": "1", "failure-timeout": "20s"}
-    return Piece(id="mail", xml=primitive("mail", "Service", meta=meta, monitor_s=5))
+    return Piece(id="mail", xml=format_primitive("mail", "Service", meta=meta, monitor_s=5))
 
 
 def blocking(names: Sequence[str], rng: random.Random) -> Piece:
     """Return a service with on-fail=block, so that a failure waits for an operator."""
-    return Piece(id="bank", xml=primitive("bank", "Service", monitor_s=5, on_fail="block"))
+    return Piece(id="bank", xml=format_primitive("bank", "Service", monitor_s=5, on_fail="block"))
 
 
 def chain(names: Sequence[str], rng: random.Random) -> Piece:
     """Return two services that start one after the other, on any nodes."""
     order = '<rsc_order id="store-first" first="store" then="shop"/>'
-    apart = '<rsc_colocation id="shop-apart" rsc="shop" with-rsc="store" score="-100"/>' if rng.random() < 0.7 else ""
-    xml = primitive("store", "Service") + primitive("shop", "Heavy")
-    return Piece(id="store", xml=xml, constraints=order + apart)
+    anti_colocation = (
+        '<rsc_colocation id="shop-apart" rsc="shop" with-rsc="store" score="-100"/>' if rng.random() < 0.7 else ""
+    )
+    xml = format_primitive("store", "Service") + format_primitive("shop", "Heavy")
+    return Piece(id="store", xml=xml, constraints=order + anti_colocation)
 
 
 def plain(names: Sequence[str], rng: random.Random) -> Piece:
     agent = rng.choice(("Service", "Reloads", "ReloadsOld", "Address", "Heavy"))
-    return Piece(id="one", xml=primitive("one", agent, {"ip": "10.0.0.7"} if agent == "Address" else {"setting": "a"}))
+    return Piece(
+        id="one", xml=format_primitive("one", agent, {"ip": "10.0.0.7"} if agent == "Address" else {"setting": "a"})
+    )
 
 
 PIECES: tuple[Callable[[Sequence[str], random.Random], Piece], ...] = (
@@ -138,23 +142,25 @@ PIECES: tuple[Callable[[Sequence[str], random.Random], Piece], ...] = (
     chain,
     plain,
 )
-REMOTE = "edge"  # The name of the remote node.
+REMOTE_NODE_NAME = "edge"  # The name of the remote node.
 
 
 def remote_site(rng: random.Random) -> Piece:
     """Return a remote node, and a service that prefers it."""
-    operations = operation(REMOTE, "monitor", INTERVAL_S, 30) + operation(REMOTE, "start", 0, 120)
+    operations = format_operation(REMOTE_NODE_NAME, "monitor", INTERVAL_S, 30) + format_operation(
+        REMOTE_NODE_NAME, "start", 0, 120
+    )
     agent = 'class="ocf" provider="pacemaker" type="remote"'
-    connection = f'<primitive id="{REMOTE}" {agent}><operations>{operations}</operations></primitive>'
-    home = f'<rsc_location id="site-home" rsc="site" node="{REMOTE}" score="{rng.choice((50, 500))}"/>'
+    connection = f'<primitive id="{REMOTE_NODE_NAME}" {agent}><operations>{operations}</operations></primitive>'
+    location = f'<rsc_location id="site-home" rsc="site" node="{REMOTE_NODE_NAME}" score="{rng.choice((50, 500))}"/>'
     return Piece(
         id="site",
-        xml=connection + primitive("site", rng.choice(("Service", "Heavy")), {"setting": "a"}),
-        constraints=home,
+        xml=connection + format_primitive("site", rng.choice(("Service", "Heavy")), {"setting": "a"}),
+        constraints=location,
     )
 
 
-INSIDE = "ledger"  # The id of the database inside the bundle.
+BUNDLED_RESOURCE = "ledger"  # The id of the database inside the bundle.
 
 
 def bundle(rng: random.Random) -> Piece:
@@ -163,25 +169,27 @@ def bundle(rng: random.Random) -> Piece:
     The containers may have their own addresses, and the promotion scores are set either on the hosts or in the
     containers.
     """
-    operations = operation(INSIDE, "monitor", 11, 20, role="Promoted") + operation(INSIDE, "promote", 0, 30)
+    operations = format_operation(BUNDLED_RESOURCE, "monitor", 11, 20, role="Promoted") + format_operation(
+        BUNDLED_RESOURCE, "promote", 0, 30
+    )
     network = rng.choice(('control-port="3124"', 'ip-range-start="10.0.1.1"'))
-    meta = pairs("box", "meta_attributes", rng.choice(({}, {"container-attribute-target": "host"})))
-    inside = primitive(INSIDE, "Database", operations=operations)
+    meta = format_nvset("box", "meta_attributes", rng.choice(({}, {"container-attribute-target": "host"})))
+    bundled_primitive = format_primitive(BUNDLED_RESOURCE, "Database", operations=operations)
     runtime = '<podman image="ledger" replicas="2" promoted-max="1"/>'
-    return Piece(id="box", xml=f'<bundle id="box">{runtime}<network {network}/>{meta}{inside}</bundle>')
+    return Piece(id="box", xml=f'<bundle id="box">{runtime}<network {network}/>{meta}{bundled_primitive}</bundle>')
 
 
 # The values to draw from for no-quorum-policy and stonith-enabled. The odd spellings are intentional.
-POLICIES = ("stop", "stop", "stop", "freeze", "Freeze", "demote", "STOP")
-FENCING = ("true", "true", "true", "yes", "TRUE", "ture", "1")
+NO_QUORUM_POLICIES = ("stop", "stop", "stop", "freeze", "Freeze", "demote", "STOP")
+STONITH_ENABLED_VALUES = ("true", "true", "true", "yes", "TRUE", "ture", "1")
 
 
-def power(names: Sequence[str]) -> str:
-    hosts = pairs("power", "instance_attributes", {"pcmk_host_list": " ".join(names)})
+def format_fence_device(names: Sequence[str]) -> str:
+    hosts = format_nvset("power", "instance_attributes", {"pcmk_host_list": " ".join(names)})
     return f'<primitive id="power" class="stonith" type="fence_sim">{hosts}</primitive>'
 
 
-def in_capitals(cib: bytes) -> bytes:
+def with_uppercase_hosts(cib: bytes) -> bytes:
     """Return the CIB with the fence device's host list in upper case, as some hypervisors have it."""
     return re.sub(rb'(name="pcmk_host_list" value=")([^"]*)', lambda match: match[1] + match[2].upper(), cib)
 
@@ -195,32 +203,38 @@ INITIAL_OPTIONS = {
 }
 
 
-def document(
+def format_cib(
     names: Sequence[str], pieces: Sequence[Piece], options: dict[str, str], stickiness: int, remotes: Sequence[str] = ()
 ) -> bytes:
     """Return a complete CIB with an empty status section."""
     nodes = "".join(f'<node id="{i + 1}" uname="{name}"/>' for i, name in enumerate(names))
-    defaults = pairs("rsc", "meta_attributes", {"resource-stickiness": str(stickiness)})
+    defaults = format_nvset("rsc", "meta_attributes", {"resource-stickiness": str(stickiness)})
     return (
         '<cib crm_feature_set="3.16.1" validate-with="pacemaker-3.9" epoch="1" num_updates="0" admin_epoch="0">'
-        f"<configuration><crm_config>{pairs('cib-bootstrap-options', 'cluster_property_set', INITIAL_OPTIONS | options)}</crm_config>"
-        f"<nodes>{nodes}</nodes><resources>{power([*names, *remotes])}{''.join(piece.xml for piece in pieces)}</resources>"
+        f"<configuration><crm_config>{format_nvset('cib-bootstrap-options', 'cluster_property_set', INITIAL_OPTIONS | options)}</crm_config>"
+        f"<nodes>{nodes}</nodes><resources>{format_fence_device([*names, *remotes])}{''.join(piece.xml for piece in pieces)}</resources>"
         f"<constraints>{''.join(piece.constraints for piece in pieces)}</constraints><rsc_defaults>{defaults}</rsc_defaults>"
         "</configuration><status/></cib>"
     ).encode()
 
 
-def draw(names: Sequence[str], rng: random.Random, needed: Sequence[str] = (), has_remote: bool = False) -> bytes:
+def draw_configuration(
+    names: Sequence[str], rng: random.Random, required_names: Sequence[str] = (), has_remote: bool = False
+) -> bytes:
     """Draw the configuration for a seed. `required_names` names pieces that must be included."""
-    sampled = rng.sample(PIECES, rng.choice((2, 2, 3)))
-    required = [make for make in PIECES if make.__name__ in needed and make not in sampled]
-    pieces = [make(names, rng) for make in [*required, *sampled][:3]]
-    if "bundle" in needed:
+    sampled_builders = rng.sample(PIECES, rng.choice((2, 2, 3)))
+    required_builders = [make for make in PIECES if make.__name__ in required_names and make not in sampled_builders]
+    pieces = [make(names, rng) for make in [*required_builders, *sampled_builders][:3]]
+    if "bundle" in required_names:
         pieces = [pieces[0], bundle(rng)]
-    options = {"stonith-enabled": rng.choice(FENCING), "no-quorum-policy": rng.choice(POLICIES), "dc-deadtime": "10s"}
+    options = {
+        "stonith-enabled": rng.choice(STONITH_ENABLED_VALUES),
+        "no-quorum-policy": rng.choice(NO_QUORUM_POLICIES),
+        "dc-deadtime": "10s",
+    }
     if len(names) == 2 and rng.random() < 0.7:
         options["priority-fencing-delay"] = "2s"
     stickiness = rng.choice((0, 100, 100))
     if has_remote:
-        return document(names, [*pieces, remote_site(rng)], options, stickiness, [REMOTE])
-    return document(names, pieces, options, stickiness)
+        return format_cib(names, [*pieces, remote_site(rng)], options, stickiness, [REMOTE_NODE_NAME])
+    return format_cib(names, pieces, options, stickiness)

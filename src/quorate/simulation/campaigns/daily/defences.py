@@ -14,18 +14,18 @@ from quorate.simulation.cluster import FenceDevice
 from quorate.simulation.faults.nodes import ActionsFail, PowerCut, ServiceDies
 from quorate.simulation.faults.surroundings import DeviceTrouble
 
-from .configuration import pairs
+from .configuration import format_nvset
 from .run import Day
-from .scenarios import BACK_S, DailyScenario, check_recovers, configuration_of, cut_off, heal
+from .scenarios import RESTART_TIMEOUT_S, DailyScenario, check_recovers, configuration_of, cut_off, heal
 
 SBD_DEVICE = "sbd"
-FENCED_S = 30  # A node with a failed stop is fenced within this time, which includes its other stops.
-ATTEMPT_S = 65  # The longest that one attempt with a hanging device takes.
+FENCING_DEADLINE_S = 30  # A node with a failed stop is fenced within this time, which includes its other stops.
+HANGING_ATTEMPT_S = 65  # The longest that one attempt with a hanging device takes.
 UNSAFE_OPTIONS = {"no-quorum-policy": "ignore", "stonith-enabled": "false"}
 ACCEPT_RISK_OPTION = "two-nodes-without-defence"
 
 
-def _with_one_owner(day: Day, *names: str) -> list[str]:
+def _singly_active(day: Day, *names: str) -> list[str]:
     return [resource for resource in names if len(day.cluster.owners(resource)) == 1]
 
 
@@ -42,7 +42,7 @@ def stop_that_fails(day: Day) -> str:
     """Make a stop fail. The node must be fenced exactly once, and the resource must then run elsewhere."""
     if not day.wait_healthy():
         return ""
-    resource = day.rng.choice(_with_one_owner(day, "one", "httpd", "store", "shop", "mail") or [""])
+    resource = day.rng.choice(_singly_active(day, "one", "httpd", "store", "shop", "mail") or [""])
     if not resource:
         return ""
     owner = day.cluster.owners(resource)[0]
@@ -50,12 +50,14 @@ def stop_that_fails(day: Day) -> str:
     fault = ActionsFail(node=owner, resource=resource, operations=("stop",))
     fault.inject(day.cluster)
     day.crm(f"node standby {owner}")
-    if not _wait_until(day, lambda: not machine.is_on or machine.boot > boot, FENCED_S):
+    if not _wait_until(day, lambda: not machine.is_on or machine.boot > boot, FENCING_DEADLINE_S):
         day.fail(
-            f"{resource} could not be stopped on {owner}", f"the node is not fenced after {FENCED_S} s", "not-fenced"
+            f"{resource} could not be stopped on {owner}",
+            f"the node is not fenced after {FENCING_DEADLINE_S} s",
+            "not-fenced",
         )
     fault.repair(day.cluster)
-    check_recovers(day, resource, BACK_S, f"could not be stopped on {owner}, which was fenced")
+    check_recovers(day, resource, RESTART_TIMEOUT_S, f"could not be stopped on {owner}, which was fenced")
     _wait_until(day, lambda: machine.is_on and day.wait_idle(0), 40)
     day.wait(5_000, 5_000)
     if machine.boot > boot + 1 or not machine.is_on:
@@ -68,28 +70,31 @@ def device_fails(day: Day) -> str:
     """Lose a node while its fence device is broken. No other node may start its services until the device works again."""
     if not day.wait_healthy():
         return ""
-    resource = day.rng.choice(_with_one_owner(day, "one", "vip", "vm", "mail", "app") or [""])
+    resource = day.rng.choice(_singly_active(day, "one", "vip", "vm", "mail", "app") or [""])
     if not resource:
         return ""
     owner = day.cluster.owners(resource)[0]
-    hangs, is_cut, broken = day.rng.random() < 0.3, day.rng.random() < 0.5, day.rng.randint(3, 30)
+    hangs, is_cut, broken_s = day.rng.random() < 0.3, day.rng.random() < 0.5, day.rng.randint(3, 30)
     fault = DeviceTrouble(hang=1.0) if hangs else DeviceTrouble(fail=1.0)
     fault.inject(day.cluster)
     if is_cut:
         cut_off(day, owner)
     else:
-        day.health.excuse(owner)
+        day.fencing_checker.excuse(owner)
         PowerCut(node=owner).inject(day.cluster)
-    day.wait(broken * 1_000, broken * 1_000)
-    if not is_cut and not day.cluster.all_nodes[owner].machine.is_on and (others := day.cluster.owners(resource)):
-        day.fail(f"{owner} is lost and could not be fenced", f"{resource} is active on {others[0]}", "not-awaited")
+    day.wait(broken_s * 1_000, broken_s * 1_000)
+    if not is_cut and not day.cluster.all_nodes[owner].machine.is_on and (new_owners := day.cluster.owners(resource)):
+        day.fail(f"{owner} is lost and could not be fenced", f"{resource} is active on {new_owners[0]}", "not-awaited")
     fault.repair(day.cluster)
     # Each pause between two attempts is as long as all earlier ones together.
     check_recovers(
-        day, resource, broken + BACK_S + hangs * ATTEMPT_S, f"was on {owner}, whose power switch works again"
+        day,
+        resource,
+        broken_s + RESTART_TIMEOUT_S + hangs * HANGING_ATTEMPT_S,
+        f"was on {owner}, whose power switch works again",
     )
     heal(day)
-    return f"{owner} is {'cut off' if is_cut else 'without power'}, and its power switch {'hangs' if hangs else 'fails'} for {broken} s"
+    return f"{owner} is {'cut off' if is_cut else 'without power'}, and its power switch {'hangs' if hangs else 'fails'} for {broken_s} s"
 
 
 def feigned_fencing(day: Day) -> str:
@@ -99,26 +104,30 @@ def feigned_fencing(day: Day) -> str:
     works again.
     """
     resource = (
-        day.rng.choice(_with_one_owner(day, "one", "vip", "vm", "mail", "app") or [""]) if day.wait_healthy() else ""
+        day.rng.choice(_singly_active(day, "one", "vip", "vm", "mail", "app") or [""]) if day.wait_healthy() else ""
     )
-    hosts = pairs(SBD_DEVICE, "instance_attributes", {"pcmk_host_list": " ".join(day.names), "devices": "/dev/sbd"})
-    if not resource or not day.write(
+    hosts = format_nvset(
+        SBD_DEVICE, "instance_attributes", {"pcmk_host_list": " ".join(day.names), "devices": "/dev/sbd"}
+    )
+    if not resource or not day.write_section(
         "resources", f'<primitive id="{SBD_DEVICE}" class="stonith" type="fence_sbd">{hosts}</primitive>'
     ):
         return ""
     day.wait_idle()
     owners = day.cluster.owners(resource)
-    day.cluster.devices[SBD_DEVICE], fault = FenceDevice(feigns=True), DeviceTrouble(fail=1.0)
-    broken = day.rng.randint(5, 20)
+    day.cluster.devices[SBD_DEVICE], fault = FenceDevice(always_lies=True), DeviceTrouble(fail=1.0)
+    broken_s = day.rng.randint(5, 20)
     if len(owners) == 1:
         fault.inject(day.cluster)
         cut_off(day, owners[0])
-        day.wait(broken * 1_000, broken * 1_000)
+        day.wait(broken_s * 1_000, broken_s * 1_000)
         fault.repair(day.cluster)
-        check_recovers(day, resource, broken + BACK_S, f"was on {owners[0]}, whose power switch works again")
+        check_recovers(
+            day, resource, broken_s + RESTART_TIMEOUT_S, f"was on {owners[0]}, whose power switch works again"
+        )
         heal(day)
     remove_sbd_device(day)
-    return f"{' '.join(owners)} is cut off, the power switch fails for {broken} s, and {SBD_DEVICE} says that it has done it"
+    return f"{' '.join(owners)} is cut off, the power switch fails for {broken_s} s, and {SBD_DEVICE} says that it has done it"
 
 
 def remove_sbd_device(day: Day) -> None:
@@ -137,22 +146,22 @@ def dies_meanwhile(day: Day) -> str:
     is_sticky = configuration is not None and configuration.xpath(
         "rsc_defaults//nvpair[@name='resource-stickiness' and @value > 0]"
     )
-    resource = day.rng.choice(_with_one_owner(day, "one", "vip", "httpd", "vm") or [""])
+    resource = day.rng.choice(_singly_active(day, "one", "vip", "httpd", "vm") or [""])
     if not is_sticky or not resource:
         return ""
     (owner,) = day.cluster.owners(resource)
-    lost = day.rng.choice([name for name in day.names if name != owner])
-    machine, fault = day.cluster.nodes[lost].machine, DeviceTrouble(hang=1.0)
+    lost_node = day.rng.choice([name for name in day.names if name != owner])
+    machine, fault = day.cluster.nodes[lost_node].machine, DeviceTrouble(hang=1.0)
     fault.inject(day.cluster)
-    day.health.excuse(lost)
-    PowerCut(node=lost).inject(day.cluster)
+    day.fencing_checker.excuse(lost_node)
+    PowerCut(node=lost_node).inject(day.cluster)
     day.wait(4_000, 15_000)
     if day.cluster.owners(resource) == [owner]:
         ServiceDies(node=owner, resource=resource).inject(day.cluster)
-        check_recovers(day, resource, BACK_S, f"died on {owner} while the power switch of {lost} hangs")
+        check_recovers(day, resource, RESTART_TIMEOUT_S, f"died on {owner} while the power switch of {lost_node} hangs")
     fault.repair(day.cluster)
-    _wait_until(day, lambda: machine.is_on and day.wait_idle(0), 2 * ATTEMPT_S)
-    return f"{resource} died on {owner} while {lost} is lost and its power switch hangs"
+    _wait_until(day, lambda: machine.is_on and day.wait_idle(0), 2 * HANGING_ATTEMPT_S)
+    return f"{resource} died on {owner} while {lost_node} is lost and its power switch hangs"
 
 
 def without_defence(day: Day) -> str:
@@ -164,8 +173,8 @@ def without_defence(day: Day) -> str:
         "-F configure property " + " ".join(f"{name}={value}" for name, value in UNSAFE_OPTIONS.items())
     ):
         return ""
-    insists = day.rng.random() < 0.2 and day.crm(f"-F configure property {ACCEPT_RISK_OPTION}=accepted") == 0
-    day.owner_checker.may_be_two = insists
+    accepts_risk = day.rng.random() < 0.2 and day.crm(f"-F configure property {ACCEPT_RISK_OPTION}=accepted") == 0
+    day.owner_checker.is_split_brain_accepted = accepts_risk
     day.wait_idle(10 * SECOND)
     name = day.rng.choice(day.names)
     cut_off(day, name)
@@ -173,7 +182,7 @@ def without_defence(day: Day) -> str:
     heal(day)
     day.wait_idle()
     restore_protection(day)
-    return f"nothing keeps the nodes apart{', as the operator insists' if insists else ''}, and {name} is cut off"
+    return f"nothing keeps the nodes apart{', as the operator insists' if accepts_risk else ''}, and {name} is cut off"
 
 
 def restore_protection(day: Day) -> None:

@@ -10,21 +10,21 @@ from __future__ import annotations
 
 import random
 
-from quorate.model.cib.detour import detour
+from quorate.model.cib.detour import build_detour_constraint
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 
 from .external_writer_scenarios import _movable_resources
 from .run import Day
-from .scenarios import ACTS as OTHERS
+from .scenarios import BASIC_SCENARIOS as OTHERS
 from .scenarios import DailyScenario, lose_power
 
 # The range of the time on the target node, and the duration of the return phase.
-AWAY_S, BACK_S = (20, 60), 90
-LATE_S = 45  # Time for the cluster to check the wall clock, and for the move itself.
-EARLY_S = 2  # The nodes' wall clocks do not tick over at the same instant.
-HARD_S = 60  # The extra time of a hard drill, in which the home node is fenced and boots.
-MARK = "drill-simulated"  # The transient attribute that the home node loses when its power is cut.
+AWAY_RANGE_S, RETURN_PHASE_S = (20, 60), 90
+LATE_MARGIN_S = 45  # Time for the cluster to check the wall clock, and for the move itself.
+EARLY_MARGIN_S = 2  # The nodes' wall clocks do not tick over at the same instant.
+HARD_DRILL_EXTRA_S = 60  # The extra time of a hard drill, in which the home node is fenced and boots.
+MARKER_ATTRIBUTE = "drill-simulated"  # The transient attribute that the home node loses when its power is cut.
 FAULT_NAMES = ("restart-manager", "restart-engine", "power", "service-dies")
 
 
@@ -36,18 +36,25 @@ def left_drill(day: Day) -> str:
         return ""
     (home,) = owners
     target = day.rng.choice([name for name in day.names if name != home])
-    is_alone = day.rng.random() < 0.5  # Nothing else fails.
+    is_undisturbed = day.rng.random() < 0.5  # Nothing else fails.
     started_at = day.world.now
     is_hard = (
         random.Random(f"{day.seed}/drill/{started_at}").random() < 1 / 3
     )  # A separate random stream, so that other days are unchanged.
-    return_at = day.cluster.nodes[home].wall + day.rng.randint(*AWAY_S) + HARD_S * is_hard
+    return_at = day.cluster.nodes[home].wall + day.rng.randint(*AWAY_RANGE_S) + HARD_DRILL_EXTRA_S * is_hard
     away_s = return_at - day.cluster.nodes[home].wall
-    if is_hard and not _set_mark(day, home):
+    if is_hard and not _set_marker(day, home):
         return ""
-    if not day.write(
+    if not day.write_section(
         "constraints",
-        detour(resource, home, target, turn=return_at, end=return_at + BACK_S, mark=MARK * is_hard).decode(),
+        build_detour_constraint(
+            resource,
+            home,
+            target,
+            return_at=return_at,
+            end=return_at + RETURN_PHASE_S,
+            marker_attribute=MARKER_ATTRIBUTE * is_hard,
+        ).decode(),
     ):
         return ""
     day.wait(0, 15_000)
@@ -55,30 +62,30 @@ def left_drill(day: Day) -> str:
         if day.is_sticky and day.cluster.owners(resource) != owners:
             day.fail(f"the power of {home} was still to be cut for a drill", f"{resource} has left it", "drill-early")
         lose_power(day, home, 0, 3)
-    description = "" if is_alone else OTHERS[day.rng.choice(FAULT_NAMES)](day)
-    end = started_at + (away_s + LATE_S) * SECOND
-    if is_alone:
-        day.world.run_until(started_at + (away_s - EARLY_S) * SECOND)
+    description = "" if is_undisturbed else OTHERS[day.rng.choice(FAULT_NAMES)](day)
+    end = started_at + (away_s + LATE_MARGIN_S) * SECOND
+    if is_undisturbed:
+        day.world.run_until(started_at + (away_s - EARLY_MARGIN_S) * SECOND)
         if day.is_healthy() and target not in day.cluster.owners(resource) and _may_run(day, resource, target):
             day.fail(
                 f"a drill has moved {resource} to {target}", f"it is on {day.cluster.owners(resource)}", "drill-ignored"
             )
     day.world.run_until(end)
-    if is_alone and day.wait_healthy() and list(day.cluster.owners(resource)) != [home]:
+    if is_undisturbed and day.wait_healthy() and list(day.cluster.owners(resource)) != [home]:
         day.fail(f"a drill of {resource} was left alone", f"it has not come back to {home}", "drill-left")
-    day.world.run_until(max(day.world.now, started_at + (away_s + BACK_S) * SECOND))
+    day.world.run_until(max(day.world.now, started_at + (away_s + RETURN_PHASE_S) * SECOND))
     day.crm(f"resource clear {resource}")
     return f"{resource} is drilled from {home} to {target}{', hard' * is_hard}, and left alone" + (
         f"; {description}" if description else ""
     )
 
 
-def _set_mark(day: Day, home: str) -> bool:
+def _set_marker(day: Day, home: str) -> bool:
     serial, request = day.cluster.new_request("drill")
     answers: list[protocol.Answer] = []
     day.cluster.ask(
         home,
-        protocol.AttributeSet(serial=serial, request=request, name=MARK, value="1", node=home, wait=True),
+        protocol.AttributeSet(serial=serial, request=request, name=MARKER_ATTRIBUTE, value="1", node=home, wait=True),
         answers.append,
     )
     day.world.run_until(day.world.now + SECOND)
@@ -90,9 +97,9 @@ def _may_run(day: Day, resource: str, target: str) -> bool:
     manager = day.cluster.nodes[target].manager
     if manager is None:
         return False
-    rules = manager.state.cib.configuration.find("constraints")
-    return rules is None or not any(
-        resource in rule.attrib.values() for rule in rules if rule.get("id") != f"cli-prefer-{resource}"
+    constraints = manager.state.cib.configuration.find("constraints")
+    return constraints is None or not any(
+        resource in rule.attrib.values() for rule in constraints if rule.get("id") != f"cli-prefer-{resource}"
     )
 
 

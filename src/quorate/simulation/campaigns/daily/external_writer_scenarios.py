@@ -13,9 +13,9 @@ from quorate.simulation.expected import has_unmanaged, is_granted
 
 from .run import Day
 from .scenarios import (
-    ACTS,
-    BACK_S,
-    WRITES_NS,
+    BASIC_SCENARIOS,
+    RESTART_TIMEOUT_S,
+    STOP_TIMEOUT_NS,
     DailyScenario,
     _check_stopped,
     _resources,
@@ -24,10 +24,10 @@ from .scenarios import (
 )
 
 TICKET = "site-a"
-BAN = "written-by-others"
+BAN_ID = "written-by-others"
 FAULT_NAMES = ("restart-manager", "restart-engine", "power", "cut", "standby", "refresh")
-FIRST_MS = 24_000  # Longer than the longest monitor interval plus the monitor itself.
-QUIET_MS, PLANS_MAX = 10_000, 3  # How long the scheduler is watched, and how often it may run in that time.
+FIRST_RESULTS_MS = 24_000  # Longer than the longest monitor interval plus the monitor itself.
+QUIET_MS, SCHEDULER_RUNS_MAX = 10_000, 3  # How long the scheduler is watched, and how often it may run in that time.
 BOOTH_TRIES = 20  # Booth repeats its command until it succeeds.
 
 
@@ -38,7 +38,7 @@ def booth(day: Day) -> str:
     descriptions = []
     for _ in range(day.rng.randint(1, 3)):
         if day.rng.random() < 0.4:
-            descriptions.append(ACTS[day.rng.choice(FAULT_NAMES)](day))
+            descriptions.append(BASIC_SCENARIOS[day.rng.choice(FAULT_NAMES)](day))
             day.wait(0, 5_000)
         is_grant = day.rng.random() < 0.5
         if not _write_ticket(day, is_grant):
@@ -82,7 +82,7 @@ def _add_ticket_service(day: Day) -> bool:
         return False
     policy = day.rng.choice(("stop", "stop", "fence"))
     if policy == "fence":
-        day.health.excuse()  # A node that has already started it is running it without the ticket.
+        day.fencing_checker.excuse()  # A node that has already started it is running it without the ticket.
     return day.crm(f"-F configure rsc_ticket branch-needs-it {TICKET}: branch loss-policy={policy}") == 0
 
 
@@ -90,7 +90,7 @@ def _write_ticket(day: Day, is_grant: bool) -> bool:
     """Grant or revoke the ticket as booth's `ticket_write` does, with the owner, expiry and term in the same call."""
     flag, expires = ("-g", 1_700_000_600 + day.world.now // SECOND) if is_grant else ("-r", 0)
     for owner in day.cluster.owners("branch"):
-        day.health.excuse(owner)  # With loss-policy=fence, it is fenced when the ticket is lost.
+        day.fencing_checker.excuse(owner)  # With loss-policy=fence, it is fenced when the ticket is lost.
     for _ in range(BOOTH_TRIES):
         if (
             day.crm(
@@ -111,10 +111,12 @@ def _check_ticket(day: Day, is_grant: bool) -> None:
     A grant may be lost with the node that accepted it, if that node loses a two-node fence race just then. That is
     safe: nothing runs without the ticket, and booth grants it again.
     """
-    runs = {name: (node.machine.boot, node.manager_process.run) for name, node in day.cluster.nodes.items()}
-    dc = idle.dc_of(day.cluster) if day.wait_idle() else None
-    unbroken = [runs[name] == (node.machine.boot, node.manager_process.run) for name, node in day.cluster.nodes.items()]
-    should_persist = all(unbroken) if is_grant else any(unbroken)
+    incarnations = {name: (node.machine.boot, node.manager_process.run) for name, node in day.cluster.nodes.items()}
+    dc = idle.find_dc(day.cluster) if day.wait_idle() else None
+    is_unrestarted = [
+        incarnations[name] == (node.machine.boot, node.manager_process.run) for name, node in day.cluster.nodes.items()
+    ]
+    should_persist = all(is_unrestarted) if is_grant else any(is_unrestarted)
     if dc is None or not should_persist or has_unmanaged(dc.state.cib.configuration):
         return  # When all nodes restart, no ticket is granted.
     if is_granted(dc.state.cib.configuration, TICKET) is not is_grant:
@@ -139,7 +141,7 @@ def writing_agent(day: Day) -> str:
     if kind == "Writer" and day.wait_healthy():
         _check_scheduler_quiet(day)
     if day.wait_healthy() and day.crm("resource stop writers") == 0:
-        day.wait_idle(WRITES_NS)
+        day.wait_idle(STOP_TIMEOUT_NS)
         _check_stopped(day, "writers", {"writer"})
     day.crm("-F configure delete writers writer")
     return f"a clone whose agent ({kind}) writes an attribute at each monitor"
@@ -151,14 +153,14 @@ def _check_scheduler_quiet(day: Day) -> None:
     It first waits until each monitor has reported its first result. A few runs are allowed, because a failure may
     expire meanwhile.
     """
-    day.wait(FIRST_MS, FIRST_MS)
-    before = sum(node.plans for node in day.cluster.nodes.values())
+    day.wait(FIRST_RESULTS_MS, FIRST_RESULTS_MS)
+    runs_before = sum(node.scheduler_run_count for node in day.cluster.nodes.values())
     day.wait(QUIET_MS, QUIET_MS)
-    plan_count = sum(node.plans for node in day.cluster.nodes.values()) - before
-    if plan_count > PLANS_MAX:
+    run_count = sum(node.scheduler_run_count for node in day.cluster.nodes.values()) - runs_before
+    if run_count > SCHEDULER_RUNS_MAX:
         day.fail(
             "an agent writes the same attribute again and again",
-            f"{plan_count} plans were made for it",
+            f"{run_count} plans were made for it",
             "planned-in-vain",
         )
 
@@ -179,16 +181,16 @@ def ban_in_capitals(day: Day) -> str:
         return ""
     (owner,) = day.cluster.owners(resource)
     name = owner.upper()
-    rule = f'<rule id="{BAN}-rule" score="-INFINITY"><expression id="{BAN}-e" attribute="#uname" operation="eq" value="{name}"/></rule>'
-    plain = f'<rsc_location id="{BAN}" rsc="{resource}" node="{name}" score="-INFINITY"/>'
-    xml = plain if day.rng.random() < 0.5 else f'<rsc_location id="{BAN}" rsc="{resource}">{rule}</rsc_location>'
-    if not day.write("constraints", xml):
+    rule = f'<rule id="{BAN_ID}-rule" score="-INFINITY"><expression id="{BAN_ID}-e" attribute="#uname" operation="eq" value="{name}"/></rule>'
+    plain_ban = f'<rsc_location id="{BAN_ID}" rsc="{resource}" node="{name}" score="-INFINITY"/>'
+    xml = plain_ban if day.rng.random() < 0.5 else f'<rsc_location id="{BAN_ID}" rsc="{resource}">{rule}</rsc_location>'
+    if not day.write_section("constraints", xml):
         return ""
     if day.wait_idle() and resource in day.cluster.all_nodes[owner].machine.services:
         day.fail(f"{resource} was banned from {name}", f"it runs on {owner}", "forbidden-node")
     lift_ban(day)
     if day.is_healthy():
-        check_recovers(day, resource, BACK_S, f"was banned from {name}, and is allowed again")
+        check_recovers(day, resource, RESTART_TIMEOUT_S, f"was banned from {name}, and is allowed again")
     return f"{resource} is banned from {name} for a moment"
 
 
@@ -196,9 +198,9 @@ def unreadable_ban(day: Day) -> str:
     """Add a ban with a date in an everyday format that rules cannot parse. It must ban nothing."""
     resource = day.rng.choice(_resources(day, "primitive", "group", "clone") or [""])
     date = day.rng.choice(("24.12.2026", "12/24/2026", "tomorrow"))
-    when = f'<date_expression id="{BAN}-date" operation="gt" start="{date}"/>'
-    ban = f'<rsc_location id="{BAN}" rsc="{resource}"><rule id="{BAN}-rule" score="-INFINITY">{when}</rule></rsc_location>'
-    if not resource or not day.write("constraints", ban):
+    date_expression = f'<date_expression id="{BAN_ID}-date" operation="gt" start="{date}"/>'
+    ban = f'<rsc_location id="{BAN_ID}" rsc="{resource}"><rule id="{BAN_ID}-rule" score="-INFINITY">{date_expression}</rule></rsc_location>'
+    if not resource or not day.write_section("constraints", ban):
         return ""
     day.wait_idle()
     lift_ban(day)
@@ -207,8 +209,8 @@ def unreadable_ban(day: Day) -> str:
 
 def lift_ban(day: Day) -> None:
     configuration = configuration_of(day)
-    if configuration is not None and configuration.find(f"constraints/rsc_location[@id='{BAN}']") is not None:
-        day.crm(f"-F configure delete {BAN}")
+    if configuration is not None and configuration.find(f"constraints/rsc_location[@id='{BAN_ID}']") is not None:
+        day.crm(f"-F configure delete {BAN_ID}")
 
 
 WRITER_SCENARIOS: dict[str, DailyScenario] = {
@@ -216,4 +218,4 @@ WRITER_SCENARIOS: dict[str, DailyScenario] = {
 }
 NON_DISRUPTIVE = {"unreadable-ban"}
 # Scenarios that are drawn only when they are requested by name.
-NAMED: dict[str, DailyScenario] = {"upgrade-with-ticket": upgrade_with_ticket}
+ON_REQUEST_SCENARIOS: dict[str, DailyScenario] = {"upgrade-with-ticket": upgrade_with_ticket}

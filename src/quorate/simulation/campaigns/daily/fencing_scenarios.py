@@ -13,15 +13,15 @@ from quorate.simulation.faults.nodes import ActionsFail
 from quorate.simulation.faults.surroundings import Partition
 from quorate.simulation.ground_truth import RunningService
 
-from .late_scenarios import FAILING_OPERATIONS, JOINS_S
+from .late_scenarios import FAILING_OPERATIONS, JOIN_S
 from .run import Day
 from .scenarios import DailyScenario, _resources, check_recovers, lose_power
 
 # Counted from the partition. The loss is noticed after a second, so one to five requests are refused.
-REFUSES_MS = (1_200, 2_500)
+REFUSAL_RANGE_MS = (1_200, 2_500)
 RACE_S = 40
 UNFENCED_S = 40  # Longer than the two-node fencing delay, a failed attempt and a start together.
-DOUBT_S = 100  # Time for a probe, a stop, two more probes with their pauses, and a fencing.
+UNKNOWN_STATE_S = 100  # Time for a probe, a stop, two more probes with their pauses, and a fencing.
 
 
 def refused_fencing(day: Day) -> str:
@@ -31,26 +31,32 @@ def refused_fencing(day: Day) -> str:
     if len(day.names) != 2 or day.cluster.remotes or not day.wait_healthy():
         return ""
     counts = {name: len(node.machine.services) for name, node in day.cluster.nodes.items()}
-    standby, serving = sorted(counts, key=counts.__getitem__)
-    if day.crm("-F configure property priority-fencing-delay=12s") or day.crm(f"node standby {standby}"):
+    standby_node, active_node = sorted(counts, key=counts.__getitem__)
+    if day.crm("-F configure property priority-fencing-delay=12s") or day.crm(f"node standby {standby_node}"):
         return ""
-    dc = idle.dc_of(day.cluster) if day.wait_idle(120 * SECOND) else None
-    if dc is None or day.cluster.nodes[standby].machine.services or not day.cluster.nodes[serving].machine.services:
+    dc = idle.find_dc(day.cluster) if day.wait_idle(120 * SECOND) else None
+    if (
+        dc is None
+        or day.cluster.nodes[standby_node].machine.services
+        or not day.cluster.nodes[active_node].machine.services
+    ):
         return ""
     day.wait(2_000, 2_000)
-    machine, device = day.cluster.nodes[serving].machine, day.cluster.power_switch
-    boot, cut = machine.boot, Partition.of_all(day.cluster)
-    day.health.excuse()
-    device.fail = 1.0
-    cut.inject(day.cluster)
-    day.wait(*REFUSES_MS)
-    device.fail = 0.0
+    machine, device = day.cluster.nodes[active_node].machine, day.cluster.fence_device
+    boot, partition = machine.boot, Partition.isolating_all(day.cluster)
+    day.fencing_checker.excuse()
+    device.fail_probability = 1.0
+    partition.inject(day.cluster)
+    day.wait(*REFUSAL_RANGE_MS)
+    device.fail_probability = 0.0
     day.wait(RACE_S * 1_000, RACE_S * 1_000)
     if machine.boot != boot or not machine.is_on:
-        day.fail("the fence device refused for a moment", f"{serving}, which served, was fenced", "serving-node-fenced")
-    cut.repair(day.cluster)
-    day.crm(f"node online {standby}")
-    return f"the nodes lose each other, and the fence device refuses the first orders of {serving}"
+        day.fail(
+            "the fence device refused for a moment", f"{active_node}, which served, was fenced", "serving-node-fenced"
+        )
+    partition.repair(day.cluster)
+    day.crm(f"node online {standby_node}")
+    return f"the nodes lose each other, and the fence device refuses the first orders of {active_node}"
 
 
 def started_at_boot(day: Day) -> str:
@@ -62,16 +68,16 @@ def started_at_boot(day: Day) -> str:
     if cluster.remotes or not day.is_sticky or not day.wait_healthy() or len(cluster.owners("one")) != 1:
         return ""
     (owner,) = cluster.owners("one")
-    stray = day.rng.choice([name for name in day.names if name != owner])
-    machine, healthy = cluster.nodes[stray].machine, cluster.nodes[owner].machine.services["one"]
-    fault = ActionsFail(node=stray, resource="one", operations=FAILING_OPERATIONS)
+    stray_node = day.rng.choice([name for name in day.names if name != owner])
+    machine, healthy_service = cluster.nodes[stray_node].machine, cluster.nodes[owner].machine.services["one"]
+    fault = ActionsFail(node=stray_node, resource="one", operations=FAILING_OPERATIONS)
     fault.inject(cluster)
-    lose_power(day, stray, 10, 15)
+    lose_power(day, stray_node, 10, 15)
     while not machine.is_on:
         day.wait(10, 10)
-    boot, end = machine.boot, day.world.now + (JOINS_S + DOUBT_S) * SECOND
+    boot, end = machine.boot, day.world.now + (JOIN_S + UNKNOWN_STATE_S) * SECOND
     machine.services["one"] = RunningService(
-        since=day.world.now, agent=healthy.agent, parameters=dict(healthy.parameters)
+        since=day.world.now, agent=healthy_service.agent, parameters=dict(healthy_service.parameters)
     )
     day.wait(5_000, 20_000)
     event = day.rng.choice(("nothing happens", "it fails", "its node is emptied"))
@@ -79,14 +85,14 @@ def started_at_boot(day: Day) -> str:
         cluster.crash_service(owner, "one")
     elif event == "its node is emptied":
         day.crm(f"node standby {owner}")
-    while machine.is_on and machine.boot == boot and day.world.now < end and cluster.owners("one") != [stray]:
+    while machine.is_on and machine.boot == boot and day.world.now < end and cluster.owners("one") != [stray_node]:
         day.wait(100, 100)
     if len(cluster.owners("one")) > 1:
-        day.fail(f"{stray} has started one by itself", "it still runs on two nodes", "two-owners")
+        day.fail(f"{stray_node} has started one by itself", "it still runs on two nodes", "two-owners")
     day.wait(15_000, 15_000)
     fault.repair(cluster)
     day.crm(f"node online {owner}")
-    return f"{stray} starts one by itself and its agent fails there; to the healthy instance: {event}"
+    return f"{stray_node} starts one by itself and its agent fails there; to the healthy instance: {event}"
 
 
 def unfenced_loss(day: Day) -> str:
@@ -116,13 +122,13 @@ def _lose_owner_unfenced(day: Day) -> str:
         return ""
     if not day.wait_idle() or not cluster.owners("one") == cluster.owners("light") == [owner]:
         return ""
-    cluster.power_switch.fail = 1.0
+    cluster.fence_device.fail_probability = 1.0
     lose_power(day, owner, UNFENCED_S + 5, UNFENCED_S + 10)
     check_recovers(day, "light", UNFENCED_S, "requires only quorum, and its node was lost")
     day.wait(2_000, 2_000)
     if cluster.owners("one"):
         day.fail(f"{owner} is lost and not fenced", "one was started all the same", "started-unfenced")
-    cluster.power_switch.fail = 0.0
+    cluster.fence_device.fail_probability = 0.0
     return f"{owner} loses its power while the fence device fails"
 
 

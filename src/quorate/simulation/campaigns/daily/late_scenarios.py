@@ -14,7 +14,7 @@ from .run import Day
 from .scenarios import DailyScenario, check_recovers, lose_power
 
 FAILING_OPERATIONS = ("monitor", "stop", "start")
-JOINS_S = 40  # Time for a node to boot and join the cluster.
+JOIN_S = 40  # Time for a node to boot and join the cluster.
 RECOVERY_S = 170  # Time for a probe, a stop, two more probes with their pauses, a fencing and a start.
 POLL_MS = 200
 
@@ -31,23 +31,25 @@ def late_daemon(day: Day) -> str:
     if not resource or day.cluster.owners(resource)[0] not in day.cluster.nodes:
         return ""
     (owner,) = day.cluster.owners(resource)
-    late = day.rng.choice([name for name in day.names if name != owner])
+    late_node = day.rng.choice([name for name in day.names if name != owner])
     hangs, seconds = day.rng.random() < 0.5, day.rng.randint(5, 40)
-    fault = ActionsFail(node=late, resource=resource, operations=FAILING_OPERATIONS, hangs=hangs)
+    fault = ActionsFail(node=late_node, resource=resource, operations=FAILING_OPERATIONS, hangs=hangs)
     fault.inject(day.cluster)
-    lose_power(day, late, 3, 10)
-    end = day.world.now + (JOINS_S + seconds) * SECOND
-    until = 0
-    while day.world.now < (until or end):
+    lose_power(day, late_node, 3, 10)
+    end = day.world.now + (JOIN_S + seconds) * SECOND
+    fault_end = 0
+    while day.world.now < (fault_end or end):
         if day.cluster.owners(resource) != [owner]:
-            context = f"{late} has booted, and its agent for {resource} {'hangs' if hangs else 'fails'}"
+            context = f"{late_node} has booted, and its agent for {resource} {'hangs' if hangs else 'fails'}"
             day.fail(context, f"{resource} was stopped on {owner}", "good-one-stopped")
-        if not until and day.has_joined(late):
-            until = day.world.now + seconds * SECOND
+        if not fault_end and day.has_joined(late_node):
+            fault_end = day.world.now + seconds * SECOND
         day.wait(POLL_MS, POLL_MS)
     fault.repair(day.cluster)
     day.crm(f"resource cleanup {resource}")
-    return f"the agent for {resource} {'hangs' if hangs else 'fails'} on {late} for {seconds} s after it has booted"
+    return (
+        f"the agent for {resource} {'hangs' if hangs else 'fails'} on {late_node} for {seconds} s after it has booted"
+    )
 
 
 def never_ready(day: Day) -> str:
@@ -60,22 +62,20 @@ def never_ready(day: Day) -> str:
     )
     if not resource or day.cluster.remotes or not day.wait_healthy():
         return ""
-    late, hangs = day.rng.choice(day.names), day.rng.random() < 0.5
-    fault = ActionsFail(node=late, resource=resource, operations=FAILING_OPERATIONS, hangs=hangs)
+    late_node, hangs = day.rng.choice(day.names), day.rng.random() < 0.5
+    fault = ActionsFail(node=late_node, resource=resource, operations=FAILING_OPERATIONS, hangs=hangs)
     fault.inject(day.cluster)
-    day.health.excuse()
+    day.fencing_checker.excuse()
     Blackout(off_ns=tuple(day.rng.randint(3, 10) * SECOND for _ in day.names)).inject(day.cluster)
     check_recovers(
         day,
         resource,
-        JOINS_S + RECOVERY_S,
-        f"was lost with all nodes, and its agent {'hangs' if hangs else 'fails'} on {late}",
+        JOIN_S + RECOVERY_S,
+        f"was lost with all nodes, and its agent {'hangs' if hangs else 'fails'} on {late_node}",
     )
     fault.repair(day.cluster)
     day.crm(f"resource cleanup {resource}")
-    return (
-        f"all nodes lose their power, and the agent for {resource} {'hangs' if hangs else 'fails'} on {late} for good"
-    )
+    return f"all nodes lose their power, and the agent for {resource} {'hangs' if hangs else 'fails'} on {late_node} for good"
 
 
 SCENARIOS: dict[str, DailyScenario] = {"late-daemon": late_daemon, "never-ready": never_ready}

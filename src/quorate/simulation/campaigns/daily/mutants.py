@@ -37,7 +37,7 @@ from quorate.core.scheduler.working_set import WorkingSet
 from quorate.core.update import facts as sight
 from quorate.core.update import steps, updater
 from quorate.model.cib import private, status
-from quorate.model.cib.detour import detour
+from quorate.model.cib.detour import build_detour_constraint
 from quorate.model.cib.remotes import remote_names
 from quorate.model.entries import ActionResult, HistoryCleared
 from quorate.model.fencing import devices
@@ -51,7 +51,7 @@ from quorate.tools.pacemaker_commands import crm_ticket, resource_changes
 from . import drill_scenarios
 
 BUGS: dict[str, Bug] = {}
-TRUE = ("true", "on", "yes", "y", "1")
+TRUE_WORDS = ("true", "on", "yes", "y", "1")
 bug = functools.partial(register, BUGS)
 
 
@@ -82,11 +82,11 @@ def last_order_counts() -> list[Any]:
     """Apply only the last of several changes in one call of crm_ticket."""
     original = crm_ticket.parse_update
 
-    def order_of(parsed: Any) -> Any:
-        order = original(parsed)
-        return msgspec.structs.replace(order, values=dict(list(order.values.items())[-1:]))
+    def parse_last_only(parsed: Any) -> Any:
+        update = original(parsed)
+        return msgspec.structs.replace(update, values=dict(list(update.values.items())[-1:]))
 
-    return [mock.patch.object(crm_ticket, "parse_update", order_of)]
+    return [mock.patch.object(crm_ticket, "parse_update", parse_last_only)]
 
 
 @bug("tickets are lost when all nodes are upgraded in maintenance mode", "upgrade-with-ticket", "plain")
@@ -104,13 +104,13 @@ def device_minds_letters() -> list[Any]:
 @bug("a ban on N1 does not match the node n1", "ban-in-capitals", "plain")
 def ban_minds_letters() -> list[Any]:
     """Make node names in location constraints case-sensitive."""
-    original = locations.unpack_single
+    original = locations.unpack_resource_location
 
     def unpack_single(ws: Any, element: Any, rsc: Any, role_text: Any, match: Any, set_score: Any = None) -> None:
         if element.get("node") in (None, *(node.name for node in ws.nodes)):
             original(ws, element, rsc, role_text, match, set_score)
 
-    return [mock.patch.object(locations, "unpack_single", unpack_single)]
+    return [mock.patch.object(locations, "unpack_resource_location", unpack_single)]
 
 
 @bug("a ban with an invalid date applies on every node", "unreadable-ban")
@@ -136,7 +136,11 @@ def no_way_back() -> list[Any]:
     """Omit the return from the constraint of a drill (a test failover)."""
     return [
         mock.patch.object(
-            drill_scenarios, "detour", lambda *args, turn, end, **kwargs: detour(*args, turn=turn, end=turn, **kwargs)
+            drill_scenarios,
+            "build_detour_constraint",
+            lambda *args, return_at, end, **kwargs: build_detour_constraint(
+                *args, return_at=return_at, end=return_at, **kwargs
+            ),
         )
     ]
 
@@ -146,7 +150,11 @@ def drill_without_end() -> list[Any]:
     """Never end the outbound phase of a drill's constraint."""
     return [
         mock.patch.object(
-            drill_scenarios, "detour", lambda *args, turn, end, **kwargs: detour(*args, turn=end, end=end + 1, **kwargs)
+            drill_scenarios,
+            "build_detour_constraint",
+            lambda *args, return_at, end, **kwargs: build_detour_constraint(
+                *args, return_at=end, end=end + 1, **kwargs
+            ),
         )
     ]
 
@@ -155,16 +163,22 @@ def drill_without_end() -> list[Any]:
 def hard_drill_stays() -> list[Any]:
     """Omit the preference for the target from the constraint of a hard drill."""
 
-    def constraint(resource: str, home: str, target: str, *, mark: str, **times: Any) -> bytes:
-        return detour(resource, home, None if mark else target, **times)
+    def constraint(resource: str, home: str, target: str, *, marker_attribute: str, **times: Any) -> bytes:
+        return build_detour_constraint(resource, home, None if marker_attribute else target, **times)
 
-    return [mock.patch.object(drill_scenarios, "detour", constraint)]
+    return [mock.patch.object(drill_scenarios, "build_detour_constraint", constraint)]
 
 
 @bug("a hard drill moves the service before the power is cut", "left-drill", "plain")
 def hard_drill_moves_first() -> list[Any]:
     """Apply the constraint of a hard drill without waiting for the power cut."""
-    return [mock.patch.object(drill_scenarios, "detour", lambda *args, mark, **times: detour(*args, **times))]
+    return [
+        mock.patch.object(
+            drill_scenarios,
+            "build_detour_constraint",
+            lambda *args, marker_attribute, **times: build_detour_constraint(*args, **times),
+        )
+    ]
 
 
 @bug("an updater acts on a step that is not committed", "update", "plain")
@@ -182,10 +196,10 @@ def update_twice_begun() -> list[Any]:
 @bug("the mark that drains a node is cleared when the node leaves", "update", "everywhere")
 def update_mark_dropped() -> list[Any]:
     """Clear the marker that keeps services off a node as soon as the node starts installing."""
-    enter = steps.enter_step
+    original = steps.enter_step
 
     def enter_step(run: UpdateRun, step: UpdateStep, wall: int, **changes: Any) -> UpdateRun:
-        return enter(run, step, wall, **changes | ({"drained_node": ""} if step is UpdateStep.INSTALLING else {}))
+        return original(run, step, wall, **changes | ({"drained_node": ""} if step is UpdateStep.INSTALLING else {}))
 
     return [mock.patch.object(steps, "enter_step", enter_step)]
 
@@ -199,9 +213,11 @@ def update_as_member() -> list[Any]:
 @bug("a node that missed its deadline takes services when it returns", "bad-update", "everywhere")
 def update_late_forgiven() -> list[Any]:
     """Let a node that missed its update deadline take services when it returns."""
-    late = steps.stop_as_late
+    original = steps.stop_as_late
     return [
-        mock.patch.object(steps, "stop_as_late", lambda run, seen: msgspec.structs.replace(late(run, seen), emptied=""))
+        mock.patch.object(
+            steps, "stop_as_late", lambda run, seen: msgspec.structs.replace(original(run, seen), drained_node="")
+        )
     ]
 
 
@@ -233,13 +249,13 @@ def leaver_is_empty() -> list[Any]:
 )
 def reload_forgets() -> list[Any]:
     """Treat a reloaded manager like a killed one, so that its resources show as stopped until they are probed."""
-    return [mock.patch.object(establish, "is_replaced", lambda cib, node: False)]
+    return [mock.patch.object(establish, "is_reloading", lambda cib, node: False)]
 
 
 @bug("a reloaded manager is assumed to still run its monitors", "reload")
 def reload_keeps_monitors() -> list[Any]:
     """Assume that a reloaded manager still runs its recurring monitors."""
-    return [mock.patch.object(establish, "hand_over", lambda cib, node, active, arrivals: None)]
+    return [mock.patch.object(establish, "hand_over_history", lambda cib, node, active, trust_migrations: None)]
 
 
 @bug("new transitions and their stops do not wait for probes", "restart-manager refresh", "chain")
@@ -301,9 +317,7 @@ def starts_despite_doubt() -> list[Any]:
     return [mock.patch.object(doubts, "tightened_holds", lambda ws, graph: {})]
 
 
-@bug(
-    "a service's unknown state on a node is never resolved while it runs elsewhere", "started-at-boot", "plain"
-)
+@bug("a service's unknown state on a node is never resolved while it runs elsewhere", "started-at-boot", "plain")
 def doubt_never_ends() -> list[Any]:
     """Never resolve a resource's unknown state on a node while it runs elsewhere."""
     return [mock.patch.object(doubts, "REPROBES_BEFORE_FENCING", 1_000)]
@@ -315,7 +329,9 @@ def requires_ignored() -> list[Any]:
     return [mock.patch.object(graph, "relaxed_start_requirement", lambda ws, rsc, task: "")]
 
 
-@bug("a promotion in flight counts as complete when a new transition is computed", "turmoil-while-promoting", "database")
+@bug(
+    "a promotion in flight counts as complete when a new transition is computed", "turmoil-while-promoting", "database"
+)
 def promotion_is_done() -> list[Any]:
     """Treat a promotion in flight as complete when a new transition is computed."""
     return [mock.patch.object(in_flight, "lasting_activations", lambda ws: frozenset())]
@@ -340,16 +356,14 @@ def nobody_tells_it() -> list[Any]:
     return [mock.patch.object(firing, "overdue_notifications", lambda *args: iter(()))]
 
 
-@bug(
-    "the controller parses stonith-enabled itself, and treats an invalid value as false", "power cut misspell"
-)
+@bug("the controller parses stonith-enabled itself, and treats an invalid value as false", "power cut misspell")
 def option_read_twice() -> list[Any]:
     """Parse stonith-enabled separately in the controller, treating an invalid value as false."""
     original = Controller.options
 
     def options(self: Controller, state: Any) -> Any:
         pair = state.cib.configuration.find("crm_config//nvpair[@name='stonith-enabled']")
-        enabled = pair is None or pair.get("value", "").lower() in TRUE
+        enabled = pair is None or pair.get("value", "").lower() in TRUE_WORDS
         return msgspec.structs.replace(original(self, state), stonith_enabled=enabled)
 
     return [mock.patch.object(Controller, "options", options)]
@@ -374,14 +388,14 @@ def cleanup_leaves_it_failing() -> list[Any]:
 @bug("an agent that cannot reload is asked to, and its refusal counts as success", "set-parameter")
 def reload_of_what_cannot() -> list[Any]:
     """Reload an agent that does not support it, and treat its refusal as success."""
-    facts, outcome = results.read_facts, results.exit_outcome
+    original_read_facts, original_exit_outcome = results.read_facts, results.exit_outcome
 
     def read_facts(xml: bytes) -> Any:
-        agent_facts = facts(xml)
+        agent_facts = original_read_facts(xml)
         return agent_facts if agent_facts is None else msgspec.structs.replace(agent_facts, restart=())
 
     def patched_outcome(event: Any, request: Any) -> results.Outcome:
-        return (0, 0, "") if request.operation in ("reload", "reload-agent") else outcome(event, request)
+        return (0, 0, "") if request.operation in ("reload", "reload-agent") else original_exit_outcome(event, request)
 
     return [
         mock.patch.object(results, "read_facts", read_facts),
@@ -396,8 +410,12 @@ def reload_of_what_cannot() -> list[Any]:
 )
 def looks_too_early() -> list[Any]:
     """Recheck one second before a failure expires, and so miss the expiry."""
-    original = WorkingSet.recheck
-    return [mock.patch.object(WorkingSet, "recheck", lambda self, at: original(self, None if at is None else at - 1))]
+    original = WorkingSet.request_recheck
+    return [
+        mock.patch.object(
+            WorkingSet, "request_recheck", lambda self, at: original(self, None if at is None else at - 1)
+        )
+    ]
 
 
 @bug("a new transition waits for all actions in flight", "recovery", "slow plain")
@@ -419,7 +437,9 @@ def engine_not_awaited() -> list[Any]:
 
 
 @bug(
-    "resources ordered after a lost node's services are stopped while its fencing is held back", "restart-engine", "chain"
+    "resources ordered after a lost node's services are stopped while its fencing is held back",
+    "restart-engine",
+    "chain",
 )
 def stops_before_fencing() -> list[Any]:
     """Stop the resources that are ordered after a lost node's resources while its fencing is still held back."""
@@ -446,12 +466,12 @@ def each_failure_is_new() -> list[Any]:
     """Reset the backoff after every failure."""
     original = Controller._update_backoff
 
-    def count(self: Controller, event: Any, now: int, state: Any) -> None:
+    def update_backoff(self: Controller, event: Any, now: int, state: Any) -> None:
         original(self, event, now, state)
         if isinstance(event.entry, ActionResult) and event.entry.rc:
-            self._backoff.forget(HistoryCleared(request="", node=None, resource=None))
+            self._backoff.reset_counts(HistoryCleared(request="", node=None, resource=None))
 
-    return [mock.patch.object(Controller, "_update_backoff", count)]
+    return [mock.patch.object(Controller, "_update_backoff", update_backoff)]
 
 
 @bug("resources are started without any protection against split brain", "without-defence")
@@ -469,7 +489,7 @@ def restarts_wait_for_fencing() -> list[Any]:
 @bug("a fence device is trusted although it does not stop the node", "feigned-fencing", "plain")
 def feigned_fencing_counts() -> list[Any]:
     """Trust a fence device that reports success without stopping the node."""
-    return [mock.patch.object(plan, "is_proof", lambda devices, cib, node: True)]
+    return [mock.patch.object(plan, "proves_node_off", lambda devices, cib, node: True)]
 
 
 @bug("a remote node that is lost counts as fenced before it is", "remote-cut", "remote")
@@ -517,7 +537,7 @@ def remote_not_called() -> list[Any]:
 @bug("a container whose daemon does not answer counts as stopped without being stopped", "bundle-container-hangs")
 def container_not_stopped() -> list[Any]:
     """Turn the stop of a failed container into a pseudo-action, so that it never runs."""
-    original = graph._Builder.render
+    original = graph._GraphBuilder.to_graph_action
 
     def render(self: Any, action: Any) -> Any:
         rendered = original(self, action)
@@ -526,4 +546,4 @@ def container_not_stopped() -> list[Any]:
         )
         return msgspec.structs.replace(rendered, kind=ActionKind.PSEUDO) if is_failed_container_stop else rendered
 
-    return [mock.patch.object(graph._Builder, "render", render)]
+    return [mock.patch.object(graph._GraphBuilder, "to_graph_action", render)]

@@ -8,26 +8,26 @@ returns a description of what it did, or "" if it could not run.
 from __future__ import annotations
 
 from quorate.model.cib import status
-from quorate.model.cib.handovers import ATTRIBUTE, is_replaced
+from quorate.model.cib.handovers import RELOAD_ATTRIBUTE, is_reloading
 from quorate.model.cib.holdings import may_run
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import protocol
 from quorate.simulation.faults.nodes import ServiceDies
 
 from .run import Day
-from .scenarios import act, harmless
+from .scenarios import non_disruptive_scenario, scenario
 
 POLL_NS = 20 * MILLISECOND
 REJOIN_NS = 60 * SECOND
 
 
-@harmless
+@non_disruptive_scenario
 def reload(day: Day) -> str:
-    name = day.pick(joined=True)
+    name = day.pick_node(joined=True)
     if name is None or not _can_reload(day):
         return ""
     node = day.cluster.nodes[name]
-    set_mark(day, name, str(node.wall))
+    set_reload_mark(day, name, str(node.wall))
     day.wait(200, 200)
     for replace in (node.replace_engine, node.replace_manager):
         replace()
@@ -39,19 +39,19 @@ def reload(day: Day) -> str:
     while day.world.now < end:
         _step_and_check(day, name)
     day.wait_idle()
-    clear_marks(day)
+    clear_reload_marks(day)
     return f"the processes of {name} are replaced"
 
 
-@act
+@scenario
 def reload_meanwhile(day: Day) -> str:
     """Stop, restart or crash a service while the processes of its node are replaced."""
-    name = day.pick(joined=True)
+    name = day.pick_node(joined=True)
     resources = sorted(day.cluster.nodes[name].machine.services) if name is not None else []
     if name is None or not resources or not _can_reload(day):
         return ""
     node, resource = day.cluster.nodes[name], day.rng.choice(resources)
-    set_mark(day, name, str(node.wall))
+    set_reload_mark(day, name, str(node.wall))
     day.wait(200, 200)
     event = day.rng.choice(("stop", "restart", "dies"))
     for replace in (node.replace_engine, node.replace_manager):
@@ -66,7 +66,7 @@ def reload_meanwhile(day: Day) -> str:
         while not day.has_joined(name) and node.machine.is_on and day.world.now < end:
             day.wait(100, 100)
     day.wait(0, 8_000)
-    clear_marks(day)
+    clear_reload_marks(day)
     if event == "stop":
         day.crm(f"resource start {resource.partition(':')[0]}")
     return f"the processes of {name} are replaced while {resource} {event}"
@@ -79,21 +79,23 @@ def _can_reload(day: Day) -> bool:
     node.
     """
     managers = [node.manager for node in day.cluster.nodes.values()]
-    return all(manager is not None and manager.situation.synced and not manager.leaving for manager in managers)
+    return all(manager is not None and manager.situation.synced and not manager.is_leaving for manager in managers)
 
 
-def set_mark(day: Day, name: str, value: str | None) -> None:
+def set_reload_mark(day: Day, name: str, value: str | None) -> None:
     """Set or clear the private attribute that announces a node's reload."""
     serial, request = day.cluster.new_request("reload")
-    change = protocol.AttributeSet(serial=serial, request=request, name=ATTRIBUTE, value=value, private=True, node=name)
+    change = protocol.AttributeSet(
+        serial=serial, request=request, name=RELOAD_ATTRIBUTE, value=value, private=True, node=name
+    )
     day.cluster.ask(name, change)
 
 
-def clear_marks(day: Day) -> None:
+def clear_reload_marks(day: Day) -> None:
     """Clear the reload attribute on all nodes, as the command does when it finishes."""
     for name, node in day.cluster.nodes.items():
-        if node.manager is not None and is_replaced(node.manager.state.cib, name):
-            set_mark(day, name, None)
+        if node.manager is not None and is_reloading(node.manager.state.cib, name):
+            set_reload_mark(day, name, None)
 
 
 def _step_and_check(day: Day, name: str) -> None:
@@ -101,7 +103,7 @@ def _step_and_check(day: Day, name: str) -> None:
     stopped.
     """
     day.world.run_until(day.world.now + POLL_NS)
-    for other, node in day.cluster.nodes.items() if day.stop_checker.expected else ():
+    for other, node in day.cluster.nodes.items() if day.stop_checker.active_scenario else ():
         if node.manager is None or not node.manager.situation.synced:
             continue
         for resource in sorted(day.cluster.nodes[name].machine.services):

@@ -8,29 +8,29 @@ from __future__ import annotations
 
 from quorate.core import events as ev
 from quorate.model.cib import status
-from quorate.model.cib.holdings import host_of
-from quorate.model.cib.private import known_attribute
+from quorate.model.cib.holdings import connection_host
+from quorate.model.cib.private import get_any_attribute
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
-from quorate.simulation.expected import returns_soon
+from quorate.simulation.expected import recovers_quickly
 from quorate.simulation.faults.nodes import KillRemoteDaemon, ServiceDies
 from quorate.simulation.faults.surroundings import RemoteCut
 from quorate.simulation.remotes import SimulatedRemote
 
 from . import scenarios
 from .run import Day
-from .scenarios import DailyScenario, act, check_recovers, harmless
+from .scenarios import DailyScenario, check_recovers, non_disruptive_scenario, scenario
 
-REMOTE: set[str] = set()
-NOTICED_S = 40  # Time for the loss of the connection, the next monitor, a stop and a start.
-LEAVES_S = 30  # Time for the remote node to stop its services.
+REMOTE_SCENARIO_NAMES: set[str] = set()
+RECOVERY_S = 40  # Time for the loss of the connection, the next monitor, a stop and a start.
+SHUTDOWN_S = 30  # Time for the remote node to stop its services.
 RACE_S = 30  # By then one of two partitioned nodes has been fenced.
 RECONNECT_S = 40  # Time for its daemon to start, and for the cluster to call it and start the connection.
 
 
-def remote(run: DailyScenario) -> DailyScenario:
+def needs_remote(run: DailyScenario) -> DailyScenario:
     """Mark a scenario as one that needs a remote node."""
-    REMOTE.add(run.__name__.replace("_", "-"))
+    REMOTE_SCENARIO_NAMES.add(run.__name__.replace("_", "-"))
     return run
 
 
@@ -45,8 +45,8 @@ def _reachable_remote(day: Day) -> SimulatedRemote | None:
     )
 
 
-@remote
-@harmless
+@needs_remote
+@non_disruptive_scenario
 def remote_restart(day: Day) -> str:
     remote_node = _reachable_remote(day)
     if remote_node is None:
@@ -55,11 +55,11 @@ def remote_restart(day: Day) -> str:
     return f"the daemon of {remote_node.name} is killed, and started again"
 
 
-@remote
-@harmless
+@needs_remote
+@non_disruptive_scenario
 def remote_moves(day: Day) -> str:
     """Move the connection of a remote node to another cluster node while its services run."""
-    remote_node, target = _reachable_remote(day), day.pick(joined=True)
+    remote_node, target = _reachable_remote(day), day.pick_node(joined=True)
     if remote_node is None or target is None or day.crm(f"resource move {remote_node.name} {target}"):
         return ""
     day.wait_idle()
@@ -67,14 +67,14 @@ def remote_moves(day: Day) -> str:
     return f"{remote_node.name} is served by {target}"
 
 
-@remote
-@act
+@needs_remote
+@scenario
 def remote_cut(day: Day) -> str:
     """Make a remote node unreachable, either briefly or for so long that it is fenced."""
     remote_node = _reachable_remote(day)
     if remote_node is None:
         return ""
-    day.health.excuse(remote_node.name)
+    day.fencing_checker.excuse(remote_node.name)
     seconds = day.rng.choice((2, 6, 14, 30))
     RemoteCut(node=remote_node.name, ns=seconds * SECOND).inject(day.cluster)
     if seconds > 20:
@@ -82,8 +82,8 @@ def remote_cut(day: Day) -> str:
     return f"{remote_node.name} is out of reach for {seconds} s"
 
 
-@remote
-@act
+@needs_remote
+@scenario
 def remote_power(day: Day) -> str:
     remote_node = _reachable_remote(day)
     if remote_node is None:
@@ -92,35 +92,35 @@ def remote_power(day: Day) -> str:
     return f"{remote_node.name} loses power"
 
 
-@remote
-@act
+@needs_remote
+@scenario
 def remote_restart_and_death(day: Day) -> str:
     """Restart the remote daemon, then crash a service. Monitoring must have resumed, so the crash must be noticed."""
     remote_node = _reachable_remote(day)
     if remote_node is None or not day.wait_healthy():
         return ""
     configuration = scenarios.configuration_of(day)
-    running = [
+    running_resources = [
         candidate
         for candidate in sorted(remote_node.machine.services)
-        if configuration is not None and returns_soon(configuration, candidate)
+        if configuration is not None and recovers_quickly(configuration, candidate)
     ]
-    if not running:
+    if not running_resources:
         return ""
     KillRemoteDaemon(node=remote_node.name).inject(day.cluster)
     day.wait(3_000, 5_000)
     day.wait_idle()
-    running = [candidate for candidate in running if candidate in remote_node.machine.services]
-    if not running:
+    running_resources = [candidate for candidate in running_resources if candidate in remote_node.machine.services]
+    if not running_resources:
         return "the daemon is restarted"
-    resource = day.rng.choice(running)
+    resource = day.rng.choice(running_resources)
     ServiceDies(node=remote_node.name, resource=resource).inject(day.cluster)
-    check_recovers(day, resource, NOTICED_S, f"died on {remote_node.name} after its daemon was restarted")
+    check_recovers(day, resource, RECOVERY_S, f"died on {remote_node.name} after its daemon was restarted")
     return f"{resource} dies on {remote_node.name}, whose daemon was restarted"
 
 
-@remote
-@act
+@needs_remote
+@scenario
 def remote_reboot(day: Day) -> str:
     """Reboot a remote node, possibly for longer than any cluster node keeps trying to connect. It must be reconnected
     once it is back.
@@ -128,34 +128,34 @@ def remote_reboot(day: Day) -> str:
     remote_node = _reachable_remote(day)
     if remote_node is None or not day.wait_healthy():
         return ""
-    day.health.excuse(remote_node.name)
+    day.fencing_checker.excuse(remote_node.name)
     off_s = day.rng.choice((20, 100, 500))
     remote_node.reboot(off_s * SECOND)
-    day.wait(1_000 * (off_s + LEAVES_S), 1_000 * (off_s + LEAVES_S))
+    day.wait(1_000 * (off_s + SHUTDOWN_S), 1_000 * (off_s + SHUTDOWN_S))
     _check_reconnects(day, remote_node, f"{remote_node.name} was rebooted")
     return f"{remote_node.name} is rebooted, and is off for {off_s} s"
 
 
-@remote
-@act
+@needs_remote
+@scenario
 def remote_gone(day: Day) -> str:
     """Make a remote node unreachable for so long that every cluster node has failed to connect to it."""
     remote_node = _reachable_remote(day)
     if remote_node is None or not day.wait_healthy():
         return ""
-    day.health.excuse(remote_node.name)
+    day.fencing_checker.excuse(remote_node.name)
     cut = RemoteCut(node=remote_node.name)
     cut.inject(day.cluster)
     day.wait(400_000, 700_000)
-    day.health.excuse(remote_node.name)
+    day.fencing_checker.excuse(remote_node.name)
     cut.repair(day.cluster)
     remote_node.boot()
     _check_reconnects(day, remote_node, f"{remote_node.name} can be reached again")
     return f"{remote_node.name} was out of reach for long"
 
 
-@remote
-@act
+@needs_remote
+@scenario
 def remote_decides(day: Day) -> str:
     """Partition two nodes. The services on a remote node count toward the priority of its host, so that host must
     survive.
@@ -204,29 +204,29 @@ def remote_decides(day: Day) -> str:
     return f"{host} and {other} lose each other, and {remote_node.name} decides"
 
 
-@remote
-@act
+@needs_remote
+@scenario
 def remote_private(day: Day) -> str:
     """Let root on a remote node set a private attribute. When a member sets one of the same name, the scheduler must
     still see that one.
     """
-    remote_node, member = _reachable_remote(day), day.pick(joined=True)
+    remote_node, member = _reachable_remote(day), day.pick_node(joined=True)
     if remote_node is None or remote_node.daemon is None or member is None or not day.wait_healthy():
         return ""
     serial, request = day.cluster.new_request("private")
     name = f"pingd-{serial}"
-    private = protocol.AttributeSet(
+    private_update = protocol.AttributeSet(
         serial=serial, request=request, node=remote_node.name, name=name, value="1", private=True
     )
     day.cluster.nodes[remote_node.daemon.host].deliver(
-        ev.Asked(client=serial, uid=0, user="root", request=private, remote=remote_node.name)
+        ev.Asked(client=serial, uid=0, user="root", request=private_update, remote=remote_node.name)
     )
     day.wait(500, 2_000)
     serial, request = day.cluster.new_request("public")
     day.cluster.ask(member, protocol.AttributeSet(serial=serial, request=request, name=name, value="1000"))
     day.wait(500, 2_000)
     manager = day.cluster.nodes[member].manager
-    if manager is not None and known_attribute(manager.state.cib, member, name) != status.get_attribute(
+    if manager is not None and get_any_attribute(manager.state.cib, member, name) != status.get_attribute(
         manager.state.cib, member, name
     ):
         day.fail(
@@ -241,7 +241,7 @@ def _check_reconnects(day: Day, remote_node: SimulatedRemote, context: str) -> N
     """Check that the remote node is reconnected soon, without any action by the administrator."""
     end = day.world.now + RECONNECT_S * SECOND
     while not any(
-        node.manager is not None and host_of(node.manager.state.cib, remote_node.name)
+        node.manager is not None and connection_host(node.manager.state.cib, remote_node.name)
         for node in day.cluster.nodes.values()
     ):
         if day.world.now >= end:
@@ -254,4 +254,4 @@ def restore(day: Day) -> None:
     for remote_node in day.cluster.remotes.values():
         remote_node.is_plugged = True
         remote_node.boot()
-    scenarios.put_right(day)
+    scenarios.restore_cluster(day)

@@ -24,7 +24,7 @@ from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.containers import add_containers
 from quorate.simulation.expected import has_unmanaged
 from quorate.simulation.faults import Fault
-from quorate.simulation.standstill import Standstill
+from quorate.simulation.standstill import StallChecker
 from quorate.simulation.world import Violation, World, format_violation
 
 from . import configuration
@@ -42,12 +42,12 @@ from .checkers import (
 )
 from .unexplained_outage import UnexplainedOutageChecker
 
-FORM_NS = 120 * SECOND  # A slow service may start twice, because it is moved when other nodes join.
+STARTUP_TIMEOUT_NS = 120 * SECOND  # A slow service may start twice, because it is moved when other nodes join.
 IDLE_TIMEOUT_NS = 30 * SECOND
 RECOVERY_NS = 240 * SECOND
 POLL_NS = 500 * MILLISECOND
-ANSWER_NS = 30 * SECOND
-WITH_FAULTS = 0.25  # The share of days that also draw from the fault table.
+ANSWER_TIMEOUT_NS = 30 * SECOND
+FAULT_DAY_SHARE = 0.25  # The share of days that also draw from the fault table.
 
 
 class Shell(Protocol):
@@ -76,12 +76,12 @@ class Playbook(msgspec.Struct, frozen=True, kw_only=True):
     scenarios: Mapping[str, Callable[[Day], str]]
     non_disruptive: Collection[str]  # These must not stop any service.
     remote: Collection[str] = ()  # These need a remote node.
-    named: Collection[str] = ()  # These are drawn only when they are requested by name.
+    on_request: Collection[str] = ()  # These are drawn only when they are requested by name.
     faults: Collection[str] = ()  # These come from the fault table, and only some days draw them.
     restore: Callable[[Day], None]  # Undoes the administrator's temporary changes.
 
 
-def _busy_machine(rng: random.Random) -> Callable[[str, fx.RunAgent], int | None]:
+def _slow_monitor_timing(rng: random.Random) -> Callable[[str, fx.RunAgent], int | None]:
     """Return a timing function that makes some monitors slow, so that commands arrive while they run."""
 
     def duration_ns(node: str, effect: fx.RunAgent) -> int | None:
@@ -123,20 +123,22 @@ class Day:
             for name in names
         ]
         # A separate random stream, so that this choice does not change other days.
-        is_wanted = "remote" in pieces or any(kind.startswith("remote-") for kind in kinds)
-        has_remote = fixed_cib is None and (is_wanted or not kinds and random.Random(f"{seed}/remote").random() < 0.2)
+        is_remote_requested = "remote" in pieces or any(kind.startswith("remote-") for kind in kinds)
+        has_remote = fixed_cib is None and (
+            is_remote_requested or not kinds and random.Random(f"{seed}/remote").random() < 0.2
+        )
         pieces += ("bundle",) if any(kind.startswith("bundle-") for kind in kinds) else ()
-        cib = fixed_cib or configuration.draw(names, self.rng, pieces, has_remote)
+        cib = fixed_cib or configuration.draw_configuration(names, self.rng, pieces, has_remote)
         if "capitals" in pieces or fixed_cib is None and not kinds and random.Random(f"{seed}/letters").random() < 0.3:
-            cib = configuration.in_capitals(cib)
+            cib = configuration.with_uppercase_hosts(cib)
         self.is_sticky = (
             b'name="resource-stickiness" value="0"' not in cib
         )  # Without stickiness, services may move whenever nodes come and go.
         self.cluster = SimulatedCluster(self.world, settings, cib)
         if has_remote:
-            self.cluster.add_remote(configuration.REMOTE)
+            self.cluster.add_remote(configuration.REMOTE_NODE_NAME)
         add_containers(self.cluster, parse_fragment(cib))
-        self.owner_checker, self.health, self.stop_checker, self.monitor_checker = (
+        self.owner_checker, self.fencing_checker, self.stop_checker, self.monitor_checker = (
             OwnerChecker(self.cluster),
             FencingChecker(self.cluster),
             StopChecker(),
@@ -146,16 +148,16 @@ class Day:
         self.cluster.observers += [
             self.owner_checker,
             OrderChecker(cluster),
-            self.health,
+            self.fencing_checker,
             self.stop_checker,
             TransitionLoopChecker(cluster, self.owner_checker),
             FenceRaceChecker(cluster),
             FreezePolicyChecker(cluster),
             self.monitor_checker,
         ]
-        Standstill(cluster).watch()
+        StallChecker(cluster).watch()
         UnexplainedOutageChecker(cluster, self._explain).watch()
-        self.cluster.agents.times = _busy_machine(random.Random(f"{seed}/monitors"))
+        self.cluster.agents.duration_override = _slow_monitor_timing(random.Random(f"{seed}/monitors"))
         self._shell = shell
         self._kinds = kinds
         self._active_faults: list[Fault] = []  # Faults from the table that have not ended yet.
@@ -165,7 +167,7 @@ class Day:
     def names(self) -> list[str]:
         return list(self.cluster.nodes)
 
-    def pick(self, *, joined: bool = False) -> str | None:
+    def pick_node(self, *, joined: bool = False) -> str | None:
         """Return a random node that is on, or None. With `joined`, its manager must also have joined the cluster."""
         candidates = [
             name
@@ -178,7 +180,7 @@ class Day:
 
     def crm(self, text: str, program: str = "crm") -> int:
         """Run `crm TEXT`, or another program, on a random node and return its exit code."""
-        node = self.pick(joined=True)
+        node = self.pick_node(joined=True)
         if node is None:
             return 1
         self.world.note("admin", f"on {node}: {program} {text}")
@@ -188,28 +190,28 @@ class Day:
         return code
 
     def _explain(self, resource: str) -> str:
-        dc = idle.dc_of(self.cluster)
+        dc = idle.find_dc(self.cluster)
         code, output = (
             self._shell(self.cluster, dc.configuration.node, resource, "explain") if dc is not None else (1, "")
         )
         return output if code == 0 else ""
 
-    def write(self, section: str, inner: str) -> bool:
+    def write_section(self, section: str, section_xml: str) -> bool:
         """Write XML into a section of the configuration as a program would, without the shell's checks. Return whether
         it succeeded.
         """
-        node = self.pick(joined=True)
+        node = self.pick_node(joined=True)
         if node is None:
             return False
         serial, request = self.cluster.new_request("written")
         answers: list[protocol.Answer] = []
-        xml = f"<{section}>{inner}</{section}>".encode()
+        xml = f"<{section}>{section_xml}</{section}>".encode()
         change = protocol.CibChange(
             serial=serial, request=request, kind="modify", section=section, xml=xml, allow_create=True
         )
-        self.world.note("program", f"on {node}: {inner}")
+        self.world.note("program", f"on {node}: {section_xml}")
         self.cluster.ask(node, change, answers.append)
-        end = self.world.now + ANSWER_NS
+        end = self.world.now + ANSWER_TIMEOUT_NS
         while not answers and self.world.now < end:
             self.world.run_until(self.world.now + 10 * MILLISECOND)
         return bool(answers) and not getattr(answers[0], "rc", 1)
@@ -226,7 +228,7 @@ class Day:
         if fault.ns is not None:
             self._active_faults.append(fault)
             self.world.after(fault.ns, lambda: self._end_fault(fault))
-        return fault.text()
+        return fault.format_trace_line()
 
     def _end_fault(self, fault: Fault) -> None:
         if fault in self._active_faults:
@@ -236,7 +238,7 @@ class Day:
 
     def _excuse_for(self, fault: Fault) -> None:
         if nodes := fault.fenceable_nodes(self.cluster):
-            self.health.excuse(*nodes)
+            self.fencing_checker.excuse(*nodes)
 
     def wait(self, low_ms: int, high_ms: int) -> None:
         """Advance virtual time by a random duration from `low_ms` to `high_ms`."""
@@ -263,16 +265,16 @@ class Day:
         all_up = all_up and all(remote.machine.is_on and remote.is_plugged for remote in self.cluster.remotes.values())
         return (
             all_up
-            and self.health.is_settled
+            and self.fencing_checker.is_settled
             and not self.cluster.network.has_cuts()
             and not idle.missing_service(self.cluster)
         )
 
     def wait_healthy(self) -> bool:
         """Wait for the cluster to become idle. Return whether it is healthy and allowed to manage all its services."""
-        if not self.health.is_settled:
+        if not self.fencing_checker.is_settled:
             self.world.run_until(self.world.now + SETTLED_NS)
-        dc = idle.dc_of(self.cluster) if self.wait_idle() and self.is_healthy() else None
+        dc = idle.find_dc(self.cluster) if self.wait_idle() and self.is_healthy() else None
         return dc is not None and not has_unmanaged(dc.state.cib.configuration)
 
     def fail(self, context: str, observation: str, code: str) -> None:
@@ -297,7 +299,7 @@ class Day:
             self.world.after(i * MILLISECOND, node.boot)
         for remote in self.cluster.remotes.values():
             remote.boot()
-        end = self.world.now + FORM_NS
+        end = self.world.now + STARTUP_TIMEOUT_NS
         self.world.run_until(2 * SECOND)
         while reason := idle.busy_reason(self.cluster) or idle.missing_service(self.cluster):
             if self.world.now > end:
@@ -305,37 +307,37 @@ class Day:
             self.world.run_until(self.world.now + POLL_NS)
 
     def _run_scenarios(self, playbook: Playbook) -> None:
-        regular = (
+        regular_scenarios = (
             scenario
             for scenario in playbook.scenarios
-            if scenario not in playbook.named and scenario not in playbook.faults
+            if scenario not in playbook.on_request and scenario not in playbook.faults
         )
         kinds = self._kinds or tuple(
-            scenario for scenario in regular if self.cluster.remotes or scenario not in playbook.remote
+            scenario for scenario in regular_scenarios if self.cluster.remotes or scenario not in playbook.remote
         )
         selection = self.rng.sample(kinds, min(len(kinds), 8))
         if (
-            not self._kinds and random.Random(f"{self.seed}/faults").random() < WITH_FAULTS
+            not self._kinds and random.Random(f"{self.seed}/faults").random() < FAULT_DAY_SHARE
         ):  # A separate random stream, so that other days are unchanged.
             selection += 2 * list(playbook.faults)
         for _ in range(self.rng.randint(3, 5)):
             is_idle = self.rng.random() < 0.6 and self.wait_idle()
             if is_idle:
-                idle.check_known(self.cluster)
+                idle.check_status_complete(self.cluster)
             name = self.rng.choice(selection)
-            self.stop_checker.expected = ""
+            self.stop_checker.active_scenario = ""
             if is_idle and name in playbook.non_disruptive and self.is_healthy():
-                self.health.forgive()
-                self.stop_checker.expected = name if self.is_sticky else ""
+                self.fencing_checker.clear_excuses()
+                self.stop_checker.active_scenario = name if self.is_sticky else ""
             description = playbook.scenarios[name](self)
             if description:
                 self.outcome.acts[name] += 1
                 self.world.note("act", f"{name}: {description}")
-            if self.stop_checker.expected:
+            if self.stop_checker.active_scenario:
                 self.wait_idle()
             else:
                 self.wait(0, 3_000)
-        self.stop_checker.expected = ""
+        self.stop_checker.active_scenario = ""
 
     def _recover(self, playbook: Playbook) -> None:
         """End all faults, undo the temporary changes, and check that the cluster recovers completely."""
@@ -343,7 +345,7 @@ class Day:
         for fault in tuple(self._active_faults):
             self._end_fault(fault)
         playbook.restore(self)
-        self.owner_checker.may_be_two = False
+        self.owner_checker.is_split_brain_accepted = False
         end, next_restore_at = self.world.now + RECOVERY_NS, self.world.now + 40 * SECOND
         while reason := idle.busy_reason(self.cluster) or idle.missing_service(self.cluster):
             if self.world.now > end:
@@ -352,11 +354,11 @@ class Day:
                 next_restore_at = self.world.now + 40 * SECOND
                 playbook.restore(self)
             self.world.run_until(self.world.now + POLL_NS)
-        idle.check(self.cluster)
+        idle.check_idle_cluster(self.cluster)
         self._check_monitors()
 
     def _check_monitors(self) -> None:
         self.world.run_until(self.world.now + MONITOR_GAP_NS + SECOND)
-        dc = idle.dc_of(self.cluster)
+        dc = idle.find_dc(self.cluster)
         if dc is not None and not idle.busy_reason(self.cluster):
             self.monitor_checker.check(dc.state.cib.configuration)

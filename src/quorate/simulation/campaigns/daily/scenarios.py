@@ -20,25 +20,25 @@ from quorate.simulation.faults.surroundings import Partition, RemoteCut
 from .run import Day
 
 DailyScenario = Callable[[Day], str]
-ACTS: dict[str, DailyScenario] = {}
-HARMLESS: set[str] = set()  # The scenarios that must not stop any service.
+BASIC_SCENARIOS: dict[str, DailyScenario] = {}
+NON_DISRUPTIVE: set[str] = set()  # The scenarios that must not stop any service.
 
 
-def act(run: DailyScenario) -> DailyScenario:
+def scenario(run: DailyScenario) -> DailyScenario:
     """Register a scenario under the name of its function. This is used as a decorator."""
-    ACTS[run.__name__.replace("_", "-")] = run
+    BASIC_SCENARIOS[run.__name__.replace("_", "-")] = run
     return run
 
 
-def harmless(run: DailyScenario) -> DailyScenario:
+def non_disruptive_scenario(run: DailyScenario) -> DailyScenario:
     """Register a scenario that must not stop any service."""
-    HARMLESS.add(run.__name__.replace("_", "-"))
-    return act(run)
+    NON_DISRUPTIVE.add(run.__name__.replace("_", "-"))
+    return scenario(run)
 
 
 def configuration_of(day: Day) -> Any:
     """Return the configuration section from a random joined node, or None if no node has joined."""
-    node = day.pick(joined=True)
+    node = day.pick_node(joined=True)
     manager = day.cluster.nodes[node].manager if node is not None else None
     return None if manager is None else manager.state.cib.configuration
 
@@ -50,35 +50,35 @@ def _resources(day: Day, *tags: str) -> list[str]:
     configuration = configuration_of(day)
     if configuration is None:
         return []
-    top = [
+    top_resources = [
         element
         for element in configuration.find("resources")
         if element.get("class") != "stonith" and element.get("id") not in day.cluster.remotes
     ]
-    ids = [element.get("id") for element in top if not tags or element.tag in tags]
+    ids = [element.get("id") for element in top_resources if not tags or element.tag in tags]
     if "member" in tags:
         ids += [
             member.get("id")
-            for element in top
+            for element in top_resources
             for group in element.iter("group")
             for member in group.iterfind("primitive")
         ]
     return ids
 
 
-def _one(day: Day, *tags: str) -> str | None:
-    found = _resources(day, *tags)
-    return day.rng.choice(found) if found else None
+def _pick_resource(day: Day, *tags: str) -> str | None:
+    resources = _resources(day, *tags)
+    return day.rng.choice(resources) if resources else None
 
 
-WRITES_NS = 60 * SECOND  # Longer than it takes to stop anything.
-LEAVES_S = 90  # A leaving node waits for a start that takes most of a minute.
+STOP_TIMEOUT_NS = 60 * SECOND  # Longer than it takes to stop anything.
+LEAVE_TIMEOUT_S = 90  # A leaving node waits for a start that takes most of a minute.
 
 
 def _ask_to_stop(day: Day, name: str) -> None:
     """Ask a node to leave. If no other member sees that, nodes that join later have never seen it and may fence it."""
     if not any(day.has_joined(other) for other in day.cluster.nodes if other != name):
-        day.health.excuse(name)
+        day.fencing_checker.excuse(name)
     day.cluster.nodes[name].ask_to_stop()
 
 
@@ -87,7 +87,7 @@ def _upgrade(day: Day, name: str) -> None:
     node = day.cluster.nodes[name]
     _ask_to_stop(day, name)
     day.wait(1_000, 6_000)
-    end = day.world.now + LEAVES_S * SECOND
+    end = day.world.now + LEAVE_TIMEOUT_S * SECOND
     while node.machine.is_on and not node.departed and day.world.now < end:
         day.wait(500, 500)
     if node.machine.is_on:
@@ -96,14 +96,14 @@ def _upgrade(day: Day, name: str) -> None:
 
 def _end_maintenance(day: Day, names: Sequence[str], command: str) -> None:
     """End maintenance with `command`. The cluster may then fence those of `names` that have not rejoined."""
-    if offline := [name for name in names if not day.has_joined(name)]:
-        day.health.excuse(*offline)
+    if offline_nodes := [name for name in names if not day.has_joined(name)]:
+        day.fencing_checker.excuse(*offline_nodes)
     day.crm(command)
 
 
-@harmless
+@non_disruptive_scenario
 def upgrade_in_node_maintenance(day: Day) -> str:
-    name = day.pick(joined=True)
+    name = day.pick_node(joined=True)
     if name is None or day.crm(f"node maintenance {name}"):
         return ""
     day.wait_idle(10 * SECOND)
@@ -113,7 +113,7 @@ def upgrade_in_node_maintenance(day: Day) -> str:
     return f"the software of {name} is renewed in maintenance"
 
 
-@harmless
+@non_disruptive_scenario
 def upgrade_in_maintenance_mode(day: Day) -> str:
     if day.crm("-F configure property maintenance-mode=true"):
         return ""
@@ -126,17 +126,17 @@ def upgrade_in_maintenance_mode(day: Day) -> str:
     return f"the software of {' '.join(names)} is renewed in maintenance mode"
 
 
-@act
+@scenario
 def maintenance_ends_too_early(day: Day) -> str:
     """End a node's maintenance while its cluster software is still stopped."""
-    name = day.pick(joined=True)
+    name = day.pick_node(joined=True)
     if name is None or day.crm(f"node maintenance {name}"):
         return ""
     day.wait_idle(10 * SECOND)
     node = day.cluster.nodes[name]
     node.ask_to_stop()
     day.wait(1_000, 8_000)
-    day.health.excuse(name)
+    day.fencing_checker.excuse(name)
     day.crm(f"node ready {name}")
     day.wait(0, 15_000)
     if node.machine.is_on:
@@ -144,9 +144,9 @@ def maintenance_ends_too_early(day: Day) -> str:
     return f"the maintenance of {name} ends before its software runs"
 
 
-@act
+@scenario
 def unmanaged_upgrade(day: Day) -> str:
-    resource, name = _one(day), day.pick(joined=True)
+    resource, name = _pick_resource(day), day.pick_node(joined=True)
     if resource is None or name is None or day.crm(f"resource unmanage {resource}"):
         return ""
     day.wait_idle(10 * SECOND)
@@ -157,10 +157,10 @@ def unmanaged_upgrade(day: Day) -> str:
     return f"the software of {name} is renewed while {resource} is unmanaged"
 
 
-@act
+@scenario
 def leave(day: Day) -> str:
     """Shut a node down cleanly, with all its services, and start it again."""
-    name = day.pick(joined=True)
+    name = day.pick_node(joined=True)
     if name is None:
         return ""
     node = day.cluster.nodes[name]
@@ -169,10 +169,10 @@ def leave(day: Day) -> str:
     return f"{name} is asked to leave"
 
 
-@act
+@scenario
 def stop_and_start(day: Day) -> str:
     """Stop a resource of any kind, and start it a moment later."""
-    resource = _one(day, "primitive", "group", "clone", "member")
+    resource = _pick_resource(day, "primitive", "group", "clone", "member")
     if resource is None:
         return ""
     day.crm(f"resource stop {resource}")
@@ -181,10 +181,10 @@ def stop_and_start(day: Day) -> str:
     return f"{resource} is stopped and started"
 
 
-@act
+@scenario
 def stop_while_looked_at(day: Day) -> str:
     """Stop a service again while its first monitor is running."""
-    resource = _one(day, "primitive")
+    resource = _pick_resource(day, "primitive")
     if (
         resource is None
         or day.crm(f"resource stop {resource}")
@@ -195,23 +195,23 @@ def stop_while_looked_at(day: Day) -> str:
 
     def is_being_monitored() -> bool:
         machines = [node.machine for node in day.cluster.all_nodes.values() if resource in node.machine.services]
-        running = [action for machine in machines for action in machine.agents.values()]
-        return any((action.resource, action.operation) == (resource, "monitor") for action in running)
+        running_actions = [action for machine in machines for action in machine.agents.values()]
+        return any((action.resource, action.operation) == (resource, "monitor") for action in running_actions)
 
     end = day.world.now + 20 * SECOND
     while day.world.now < end and not is_being_monitored():
         day.world.run_until(day.world.now + MILLISECOND)
     day.crm(f"resource stop {resource}")
     if day.wait_idle():
-        idle.check_known(day.cluster)
+        idle.check_status_complete(day.cluster)
     day.crm(f"resource start {resource}")
     return f"{resource} is stopped again when its first monitor begins"
 
 
-@act
+@scenario
 def stop_whole(day: Day) -> str:
     """Stop a top-level resource, and check that all its members stop."""
-    resource = _one(day, "primitive", "group", "clone")
+    resource = _pick_resource(day, "primitive", "group", "clone")
     configuration = configuration_of(day)
     if resource is None or configuration is None or not day.wait_healthy():
         return ""
@@ -225,30 +225,30 @@ def stop_whole(day: Day) -> str:
     return f"{resource} is stopped until nothing of it runs"
 
 
-@act
+@scenario
 def write_the_same(day: Day) -> str:
     """Stop a clone while an agent keeps writing the same permanent attribute, as RabbitMQ's does at each monitor."""
     clones = _resources(day, "clone")
-    name = day.pick(joined=True)
+    name = day.pick_node(joined=True)
     if not clones or name is None or not day.wait_healthy():
         return ""
     node = day.cluster.nodes[name]
     pair = f'<nvpair id="nodes-{node.id}-seen" name="seen" value="yes"/>'
     xml = f'<nodes><node id="{node.id}"><instance_attributes id="nodes-{node.id}">{pair}</instance_attributes></node></nodes>'
-    until = day.world.now + WRITES_NS
+    write_until = day.world.now + STOP_TIMEOUT_NS
 
-    def write() -> None:
-        if node.manager is not None and day.world.now < until:
+    def write_attribute() -> None:
+        if node.manager is not None and day.world.now < write_until:
             serial, key = day.cluster.new_request("same")
             change = protocol.CibChange(
                 serial=serial, request=key, kind="modify", section="nodes", xml=xml.encode(), allow_create=True
             )
             day.cluster.ask(name, change)
-            day.world.after(300 * MILLISECOND, write)
+            day.world.after(300 * MILLISECOND, write_attribute)
 
-    write()
+    write_attribute()
     if day.crm(f"resource stop {clones[0]}") == 0:
-        day.wait_idle(WRITES_NS)
+        day.wait_idle(STOP_TIMEOUT_NS)
         _check_stopped(day, clones[0], set(_members(day, clones[0])))
     day.crm(f"resource start {clones[0]}")
     return f"{clones[0]} is stopped while {name} writes the same attribute again and again"
@@ -264,40 +264,42 @@ def _check_stopped(day: Day, resource: str, members: set[str]) -> None:
     instances = [
         (instance, node.name) for node in day.cluster.nodes.values() for instance in sorted(node.machine.services)
     ]
-    if running := [f"{instance} on {name}" for instance, name in instances if instance.partition(":")[0] in members]:
-        day.fail(f"{resource} was stopped", f"{', '.join(running)} still runs", "not-stopped")
+    if running_instances := [
+        f"{instance} on {name}" for instance, name in instances if instance.partition(":")[0] in members
+    ]:
+        day.fail(f"{resource} was stopped", f"{', '.join(running_instances)} still runs", "not-stopped")
 
 
-@act
+@scenario
 def stop_group(day: Day) -> str:
     """Stop a whole group after one of its members was stopped and started on its own."""
     groups = _resources(day, "group")
     if not groups:
         return ""
-    member = _one(day, "member")
+    member = _pick_resource(day, "member")
     day.crm(f"resource stop {member}")
     day.wait(0, 3_000)
     day.crm(f"resource start {member}")
     day.crm(f"resource stop {groups[0]}")
-    dc = idle.dc_of(day.cluster) if day.wait_idle() else None
+    dc = idle.find_dc(day.cluster) if day.wait_idle() else None
     if dc is not None and not has_unmanaged(dc.state.cib.configuration):
         _check_stopped(day, groups[0], {"vip", "httpd"})
     day.crm(f"resource start {groups[0]}")
     return f"{groups[0]} is stopped as a whole"
 
 
-@act
+@scenario
 def standby(day: Day) -> str:
-    name = day.pick()
+    name = day.pick_node()
     day.crm(f"node standby {name}")
     day.wait(0, 8_000)
     day.crm(f"node online {name}")
     return f"{name} is emptied and taken back"
 
 
-@act
+@scenario
 def move(day: Day) -> str:
-    resource, name = _one(day, "primitive", "group"), day.pick()
+    resource, name = _pick_resource(day, "primitive", "group"), day.pick_node()
     if resource is None:
         return ""
     day.crm(f"resource move {resource} {name}")
@@ -306,23 +308,23 @@ def move(day: Day) -> str:
     return f"{resource} is moved to {name}"
 
 
-@harmless
+@non_disruptive_scenario
 def refresh(day: Day) -> str:
-    resource = _one(day)
+    resource = _pick_resource(day)
     if "ms" in _resources(day):
-        day.stop_checker.expected = ""  # What is ordered after a promotion is restarted, as in Pacemaker.
+        day.stop_checker.active_scenario = ""  # What is ordered after a promotion is restarted, as in Pacemaker.
     command = "refresh" if resource is None or day.rng.random() < 0.5 else f"refresh {resource}"
     day.crm(f"resource {command}")
     return command
 
 
-@harmless
+@non_disruptive_scenario
 def cleanup(day: Day) -> str:
     day.crm("resource cleanup")
     return "cleanup"
 
 
-@act
+@scenario
 def set_parameter(day: Day) -> str:
     """Change a parameter. Some agents can reload, in the old or the new way, and the others are restarted."""
     configuration = configuration_of(day)
@@ -343,10 +345,10 @@ def set_parameter(day: Day) -> str:
     return f"{resource} gets {name}={value}"
 
 
-@act
+@scenario
 def clone_the_running(day: Day) -> str:
     """Clone a resource that is already running, with anonymous or unique instances."""
-    resource = _one(day, "primitive")
+    resource = _pick_resource(day, "primitive")
     if resource is None:
         return ""
     meta = day.rng.choice(("", " meta globally-unique=true", " meta clone-max=2"))
@@ -355,7 +357,7 @@ def clone_the_running(day: Day) -> str:
     return f"{resource} is cloned{meta}"
 
 
-@act
+@scenario
 def address_then_clone(day: Day) -> str:
     """Paste two lines from a manual: create an address, and clone it before it has started."""
     if "shared" in str(_resources(day)):
@@ -365,10 +367,10 @@ def address_then_clone(day: Day) -> str:
     return "a new address is cloned at once"
 
 
-@act
+@scenario
 def delete(day: Day) -> str:
     """Delete a resource, either after stopping it or while it runs."""
-    resource = _one(day, "primitive")
+    resource = _pick_resource(day, "primitive")
     if resource is None or len(_resources(day)) < 2:
         return ""
     if day.rng.random() < 0.5:
@@ -378,16 +380,16 @@ def delete(day: Day) -> str:
     return f"{resource} is deleted"
 
 
-@act
+@scenario
 def rename(day: Day) -> str:
-    resource = _one(day, "primitive")
+    resource = _pick_resource(day, "primitive")
     if resource is None:
         return ""
     day.crm(f"-F configure rename {resource} {resource}x")
     return f"{resource} is renamed"
 
 
-@harmless
+@non_disruptive_scenario
 def add_broken(day: Day) -> str:
     """Add a resource whose start fails at once on every node."""
     if "bad" in _resources(day):
@@ -396,7 +398,7 @@ def add_broken(day: Day) -> str:
     return "a resource that cannot start is added"
 
 
-@act
+@scenario
 def endless(day: Day) -> str:
     """Add a service that crashes as soon as it runs, with no limit on its failures."""
     if "flaky" in _resources(day):
@@ -406,7 +408,7 @@ def endless(day: Day) -> str:
     return "a service that dies at once is added"
 
 
-@act
+@scenario
 def stubborn(day: Day) -> str:
     """Add a resource that cannot start and is retried on one node forever."""
     if "bad" in _resources(day):
@@ -417,7 +419,7 @@ def stubborn(day: Day) -> str:
     return "a resource that cannot start is tried for ever"
 
 
-@harmless
+@non_disruptive_scenario
 def add_remote(day: Day) -> str:
     """Configure a connection to a remote node that does not exist. It must fail without affecting anything else."""
     day.crm("-F configure primitive far ocf:pacemaker:remote params server=10.0.0.99 op start timeout=10s interval=0")
@@ -428,7 +430,7 @@ def add_remote(day: Day) -> str:
     return "a remote node that does not exist is configured, and deleted"
 
 
-@harmless
+@non_disruptive_scenario
 def misspell(day: Day) -> str:
     option = day.rng.choice(
         ("stonith-enabled=ture", "no-quorum-policy=Freeze", "stonith-enabled=Yes", "startup-fencing=flase")
@@ -437,18 +439,18 @@ def misspell(day: Day) -> str:
     return option
 
 
-@harmless
+@non_disruptive_scenario
 def restart_manager(day: Day) -> str:
-    name = day.pick()
+    name = day.pick_node()
     if name is None:
         return ""
     KillManager(node=name).inject(day.cluster)
     return f"the manager of {name} is killed, and started again"
 
 
-@harmless
+@non_disruptive_scenario
 def restart_engine(day: Day) -> str:
-    name = day.pick()
+    name = day.pick_node()
     if name is None:
         return ""
     KillEngine(node=name).inject(day.cluster)
@@ -456,13 +458,13 @@ def restart_engine(day: Day) -> str:
 
 
 def lose_power(day: Day, name: str, low_s: int, high_s: int) -> None:
-    day.health.excuse(name)
+    day.fencing_checker.excuse(name)
     PowerCut(node=name, ns=day.rng.randint(low_s, high_s) * SECOND).inject(day.cluster)
 
 
-@act
+@scenario
 def power(day: Day) -> str:
-    name = day.pick()
+    name = day.pick_node()
     if name is None:
         return ""
     lose_power(day, name, 3, 25)
@@ -471,8 +473,10 @@ def power(day: Day) -> str:
 
 def cut_off(day: Day, name: str) -> None:
     """Cut a node off from all others. Any node may be fenced for that."""
-    day.health.excuse(*day.cluster.all_nodes)
-    (RemoteCut(node=name) if name in day.cluster.remotes else Partition.around(day.cluster, [name])).inject(day.cluster)
+    day.fencing_checker.excuse(*day.cluster.all_nodes)
+    (RemoteCut(node=name) if name in day.cluster.remotes else Partition.isolating(day.cluster, [name])).inject(
+        day.cluster
+    )
 
 
 def heal(day: Day) -> None:
@@ -482,10 +486,10 @@ def heal(day: Day) -> None:
     day.cluster.wires_changed()
 
 
-@act
+@scenario
 def cut(day: Day) -> str:
     """Cut one node off for a moment."""
-    name = day.pick()
+    name = day.pick_node()
     if name is None:
         return ""
     cut_off(day, name)
@@ -494,13 +498,13 @@ def cut(day: Day) -> str:
     return f"{name} is cut off for {seconds} s"
 
 
-@act
+@scenario
 def service_dies(day: Day) -> str:
     fault = ServiceDies.draw(day.cluster, day.rng)
     if fault is None:
         return ""
     fault.inject(day.cluster)
-    return fault.text()
+    return fault.format_trace_line()
 
 
 def check_recovers(day: Day, resource: str, seconds: int, context: str) -> None:
@@ -516,40 +520,40 @@ def check_recovers(day: Day, resource: str, seconds: int, context: str) -> None:
         day.world.run_until(day.world.now + 500 * MILLISECOND)
 
 
-def _is_served(day: Day, resource: str) -> bool:
+def _runs_on_one_node(day: Day, resource: str) -> bool:
     """Return whether exactly one node runs a resource that is still configured under this name."""
     return len(day.cluster.owners(resource)) == 1 and resource in _resources(day) + _resources(day, "member")
 
 
-BACK_S = 22  # The longest monitor interval, plus time for a stop and a start.
+RESTART_TIMEOUT_S = 22  # The longest monitor interval, plus time for a stop and a start.
 EXPIRY_S = 20  # The failure-timeout of the piece `strict`. The failure is noticed up to 5 s later.
 
 
-@act
+@scenario
 def recovery(day: Day) -> str:
     """Crash a service in a healthy cluster, possibly while an unrelated slow resource is starting."""
-    candidates = [candidate for candidate in ("one", "vip", "httpd", "vm") if _is_served(day, candidate)]
+    candidates = [candidate for candidate in ("one", "vip", "httpd", "vm") if _runs_on_one_node(day, candidate)]
     if not candidates or not day.wait_healthy():
         return ""
     resource = day.rng.choice(candidates)
-    busy = ""
+    context_suffix = ""
     if day.cluster.owners("big"):
         day.crm("resource stop big")
         day.wait_idle()
         day.crm("resource start big")
         day.wait(300, 3_000)
-        busy = " while something slow starts"
+        context_suffix = " while something slow starts"
     if not day.cluster.owners(resource):
         return ""
     ServiceDies(node=day.cluster.owners(resource)[0], resource=resource).inject(day.cluster)
-    check_recovers(day, resource, BACK_S, f"died{busy}")
-    return f"{resource} died{busy}, and is back"
+    check_recovers(day, resource, RESTART_TIMEOUT_S, f"died{context_suffix}")
+    return f"{resource} died{context_suffix}, and is back"
 
 
-@act
+@scenario
 def fails_everywhere(day: Day) -> str:
     """Crash a service with migration-threshold=1 on every node. It must come back when its first failure expires."""
-    if not _is_served(day, "mail") or not day.wait_healthy():
+    if not _runs_on_one_node(day, "mail") or not day.wait_healthy():
         return ""
     started_at = day.world.now
     for _ in day.names:
@@ -563,7 +567,7 @@ def fails_everywhere(day: Day) -> str:
     return "mail failed on every node, and is back"
 
 
-@act
+@scenario
 def blocked_until_cleanup(day: Day) -> str:
     if len(day.cluster.owners("bank")) != 1 or not day.wait_healthy() or not day.cluster.owners("bank"):
         return ""
@@ -571,31 +575,31 @@ def blocked_until_cleanup(day: Day) -> str:
     day.wait(8_000, 12_000)
     if not day.cluster.owners("bank"):
         day.crm("resource cleanup bank")
-        check_recovers(day, "bank", BACK_S, "was blocked, and cleaned up")
+        check_recovers(day, "bank", RESTART_TIMEOUT_S, "was blocked, and cleaned up")
     return "bank failed, and was cleaned up"
 
 
-@act
+@scenario
 def turmoil_while_promoting(day: Day) -> str:
     """Lose the node of the promoted instance. During or just after the next promotion, a node joins or the DC dies."""
     nodes = day.cluster.nodes
-    promoted = [
+    promoted_instances = [
         (name, instance)
         for name, node in nodes.items()
         for instance, service in node.machine.services.items()
         if service.is_promoted
     ]
-    if not promoted:
+    if not promoted_instances:
         return ""
-    name, resource = promoted[0]
+    name, resource = promoted_instances[0]
     lose_power(day, name, 2, 9)
     end = day.world.now + 20 * SECOND
 
     def is_promoting() -> bool:
         return any(
-            running.operation == "promote"
+            action.operation == "promote"
             for node in day.cluster.nodes.values()
-            for running in node.machine.agents.values()
+            for action in node.machine.agents.values()
         )
 
     while day.world.now < end and not is_promoting():
@@ -603,7 +607,7 @@ def turmoil_while_promoting(day: Day) -> str:
     if day.rng.random() < 0.5:
         while day.world.now < end and is_promoting():
             day.world.run_until(day.world.now + MILLISECOND)
-    dc = idle.dc_of(day.cluster)
+    dc = idle.find_dc(day.cluster)
     if dc is None or day.rng.random() < 0.3:
         return f"{name}, where {resource} was promoted, loses power"
     node = day.cluster.nodes[dc.configuration.node]
@@ -614,12 +618,12 @@ def turmoil_while_promoting(day: Day) -> str:
     return f"{name}, where {resource} was promoted, loses power, and the manager of the DC {node.name} is killed"
 
 
-def put_right(day: Day) -> None:
+def restore_cluster(day: Day) -> None:
     """Restore the cluster: end all faults, power on all nodes, undo temporary changes and clean up failures."""
     cluster = day.cluster
     heal(day)
-    cluster.agents.failing.clear()
-    cluster.agents.hanging.clear()
+    cluster.agents.failing_actions.clear()
+    cluster.agents.hanging_actions.clear()
     cluster.devices.clear()
     for node in cluster.nodes.values():
         if not node.machine.is_on:
@@ -648,7 +652,7 @@ def put_right(day: Day) -> None:
             day.crm(f"resource start {element.get('id')}")
         if meta.get("is-managed", "").lower() == "false":
             day.crm(f"resource manage {element.get('id')}")
-    for rule in configuration.iterfind("constraints/rsc_location"):
-        if (rule.get("id") or "").startswith("cli-"):
-            day.crm(f"resource clear {rule.get('rsc')}")
+    for constraint in configuration.iterfind("constraints/rsc_location"):
+        if (constraint.get("id") or "").startswith("cli-"):
+            day.crm(f"resource clear {constraint.get('rsc')}")
     day.crm("resource cleanup")

@@ -22,10 +22,10 @@ if TYPE_CHECKING:
     from quorate.simulation.cluster import SimulatedCluster
 
 POLL_NS = 5 * SECOND
-PLANNED_NS = 2 * POLL_NS  # The execution of a transition starts well within this time.
-LONG_NS = 60 * SECOND  # Longer than the slowest start.
+SCHEDULING_GRACE_NS = 2 * POLL_NS  # The execution of a transition starts well within this time.
+LONG_OUTAGE_NS = 60 * SECOND  # Longer than the slowest start.
 # The keys of `quorate explain --json` that give a reason.
-CAUSES = ("not_running", "blocked", "awaited", "failures")
+CAUSE_KEYS = ("not_running", "blocked", "awaited", "failures")
 
 Explain = Callable[[str], str]
 """Returns the output of `quorate explain RESOURCE --json`, or "" if no node can be asked."""
@@ -37,50 +37,52 @@ class UnexplainedOutageChecker:
     def __init__(self, cluster: SimulatedCluster, explain: Explain) -> None:
         self._cluster = cluster
         self._explain = explain
-        self._planned_at = 0  # When the DC last had nothing to schedule.
-        self._down: dict[str, int] = {}  # Primitive -> since when it has run nowhere.
+        self._last_idle_at = 0  # When the DC last had nothing to schedule.
+        self._down_since: dict[str, int] = {}  # Primitive -> since when it has run nowhere.
         self._unexplained: set[str] = set()  # The resources that had no explanation at the last check.
 
     def watch(self) -> None:
-        long_down = self._long_down()
-        self._unexplained &= set(long_down)
-        for resource in long_down:
+        long_outages = self._long_outages()
+        self._unexplained &= set(long_outages)
+        for resource in long_outages:
             self._check_explanation(resource)
         self._cluster.world.after(POLL_NS, self.watch)
 
-    def _long_down(self) -> list[str]:
+    def _long_outages(self) -> list[str]:
         cluster, now = self._cluster, self._cluster.world.now
-        dc = idle.dc_of(cluster)
+        dc = idle.find_dc(cluster)
         if dc is None:
-            self._down.clear()
+            self._down_since.clear()
             return []
-        active = {
+        active_resources = {
             resource.partition(":")[0] for node in cluster.all_nodes.values() for resource in node.machine.services
         }
-        should_run = {
+        expected_active = {
             name
             for name, expectation in expected_resources(dc.state.cib.configuration, len(cluster.all_nodes)).items()
-            if expectation.least
+            if expectation.min_active_count
         }
-        self._down = {name: self._down.get(name, now) for name in sorted(should_run - active)}
+        self._down_since = {
+            name: self._down_since.get(name, now) for name in sorted(expected_active - active_resources)
+        }
         has_pending_action = any(
             not request.interval_ms for request in dc.state.pending.values()
         )  # A start, a stop or a probe.
-        is_planning = not dc.controller.is_idle and now - self._planned_at < PLANNED_NS
-        self._planned_at = self._planned_at if is_planning else now
+        is_planning = not dc.controller.is_idle and now - self._last_idle_at < SCHEDULING_GRACE_NS
+        self._last_idle_at = self._last_idle_at if is_planning else now
         return (
             []
             if has_pending_action or is_planning
-            else [name for name, since in self._down.items() if now - since > LONG_NS]
+            else [name for name, since in self._down_since.items() if now - since > LONG_OUTAGE_NS]
         )
 
     def _check_explanation(self, resource: str) -> None:
-        since, output = self._down[resource], self._explain(resource)
+        since, output = self._down_since[resource], self._explain(resource)
         if not output:
             return
         report = json.loads(output)
         if report["waiting"] or any(_has_cause(primitive) for primitive in report["primitives"]):
-            self._down[resource] = self._cluster.world.now  # It is checked again later.
+            self._down_since[resource] = self._cluster.world.now  # It is checked again later.
         elif resource in self._unexplained:
             seconds = (self._cluster.world.now - since) // SECOND
             raise Violation("down-untold", f"{resource} has run nowhere for {seconds} s, and nothing says why")
@@ -89,4 +91,4 @@ class UnexplainedOutageChecker:
 
 
 def _has_cause(explanation: dict[str, Any]) -> bool:
-    return any(explanation[cause] for cause in CAUSES)
+    return any(explanation[cause] for cause in CAUSE_KEYS)

@@ -26,53 +26,53 @@ from quorate.simulation.world import Violation
 
 from .run import Day
 
-DIES_NS = 2 * SECOND  # How long after its start a service crashes on a node with the bad package.
+CRASH_DELAY_NS = 2 * SECOND  # How long after its start a service crashes on a node with the bad package.
 
 
-class Patching(TaskModel, Observer):
+class UpdateModel(TaskModel, Observer):
     """Simulates the tasks of the nodes' updaters, and checks the invariants of an update."""
 
     def __init__(self, day: Day, *, reboots: bool) -> None:
         self._day, self._cluster = day, day.cluster
         self._reboots = reboots
-        self.fails: set[Task] = set()  # Tasks that fail on every node.
-        self.breaks = ""  # The service that crashes on a node with the new packages.
-        self.slow_ns = 0  # If set, how long an installation takes.
-        self.patched: list[str] = []  # The nodes that have started to install, in order.
-        self.installed: set[str] = set()
-        self.unchecked: set[str] = set()  # Nodes that have started to install and have not been checked since.
+        self.failing_tasks: set[Task] = set()  # Tasks that fail on every node.
+        self.broken_service = ""  # The service that crashes on a node with the new packages.
+        self.install_ns = 0  # If set, how long an installation takes.
+        self.touched_nodes: list[str] = []  # The nodes that have started to install, in order.
+        self.installed_nodes: set[str] = set()
+        self.unchecked_nodes: set[str] = set()  # Nodes that have started to install and have not been checked since.
         # Nodes that have left and not yet rejoined, with their boot number when they left.
-        self.out: dict[str, int] = {}
-        self.is_doubted = False  # Something has failed, so no further node may be updated.
-        self._done: Counter[tuple[str, str, Task]] = Counter()
+        self.absent_nodes: dict[str, int] = {}
+        self.must_stop = False  # Something has failed, so no further node may be updated.
+        self._task_counts: Counter[tuple[str, str, Task]] = Counter()
 
     def duration_ns(self, node: str, task: Task) -> int:
-        if task is Task.INSTALL and self.slow_ns:
-            return self.slow_ns
+        if task is Task.INSTALL and self.install_ns:
+            return self.install_ns
         low, high = (3_000, 12_000) if task in (Task.INSTALL, Task.REBOOT) else (100, 2_000)
         return self._day.rng.randint(low, high) * MILLISECOND
 
     def result(self, node: str, task: Task, job: UpdateJob) -> TaskResult:
         if task is Task.JOIN:
-            self.out.pop(node, None)
-        if task in self.fails:
-            self.is_doubted = True
+            self.absent_nodes.pop(node, None)
+        if task in self.failing_tasks:
+            self.must_stop = True
             return TaskResult(problem=f"{task.value} fails")
         if task is Task.SURVEY:
-            return TaskResult(survey=Survey(manager="simulated", count=int(node not in self.installed)))
+            return TaskResult(survey=Survey(manager="simulated", count=int(node not in self.installed_nodes)))
         if task is Task.CLEAR:
-            return TaskResult(problem=self._objection_to_leaving(node, job))
+            return TaskResult(problem=self._reason_not_to_leave(node, job))
         if task is Task.CHECK:
-            self.unchecked.discard(node)
+            self.unchecked_nodes.discard(node)
         if task is Task.INSTALL:
-            self.installed.add(node)
+            self.installed_nodes.add(node)
             return TaskResult(reboot="a kernel" if self._reboots else "")
         return TaskResult()
 
-    def _objection_to_leaving(self, node: str, job: UpdateJob) -> str:
+    def _reason_not_to_leave(self, node: str, job: UpdateJob) -> str:
         """Return why the node must not leave the cluster now, or "" if it may."""
         answers: list[protocol.Answer] = []
-        if (queried_node := node if node in self._cluster.nodes else self._day.pick(joined=True)) is not None:
+        if (queried_node := node if node in self._cluster.nodes else self._day.pick_node(joined=True)) is not None:
             self._cluster.ask(
                 queried_node, protocol.StatusQuery(serial=self._cluster.new_request("clear")[0]), answers.append
             )
@@ -88,8 +88,8 @@ class Patching(TaskModel, Observer):
     def on_task_started(self, node: str, task: Task, job: UpdateJob) -> None:
         machine = self._cluster.all_nodes[node].machine
         if task in (Task.LEAVE, Task.INSTALL):
-            self._done[node, job.key, task] += 1
-            if self._done[node, job.key, task] > 1:
+            self._task_counts[node, job.key, task] += 1
+            if self._task_counts[node, job.key, task] > 1:
                 raise Violation("twice", f"{node} begins to {task.value} a second time for one order")
         if task is Task.LEAVE:
             self._check_leave(node, job)
@@ -99,51 +99,57 @@ class Patching(TaskModel, Observer):
                     "installs-as-member",
                     f"{node} installs, and has not left the cluster or runs {sorted(machine.services)}",
                 )
-            self.patched += [node] if node not in self.patched else []
-            self.unchecked.add(node)
+            self.touched_nodes += [node] if node not in self.touched_nodes else []
+            self.unchecked_nodes.add(node)
         if task is Task.REBOOT and not job.key:
-            self._mark_out(node)
+            self._mark_absent(node)
 
     def _check_leave(self, node: str, job: UpdateJob) -> None:
-        self._mark_out(node)
-        if self.is_doubted and node not in self.patched:
-            raise Violation("goes-on", f"there was a doubt about {self.patched[-1:]}, and {node} is updated")
+        self._mark_absent(node)
+        if self.must_stop and node not in self.touched_nodes:
+            raise Violation("goes-on", f"there was a doubt about {self.touched_nodes[-1:]}, and {node} is updated")
         machine = self._cluster.all_nodes[node].machine
         if services := [resource for resource in sorted(machine.services) if self._is_service(resource)]:
             raise Violation("not-empty", f"{node} leaves for its update, and runs {' '.join(services)}")
-        holders = [member for member in self._cluster.nodes.values() if _has_order(member.machine.disk, job.key)]
-        present = [member for member in self._cluster.nodes.values() if member.machine.is_on and not member.departed]
+        nodes_with_order = [
+            member for member in self._cluster.nodes.values() if _has_order(member.machine.disk, job.key)
+        ]
+        online_nodes = [
+            member for member in self._cluster.nodes.values() if member.machine.is_on and not member.departed
+        ]
         if (
-            len(present) == len(self._cluster.nodes)
-            and 2 * len(holders) <= len(present)
+            len(online_nodes) == len(self._cluster.nodes)
+            and 2 * len(nodes_with_order) <= len(online_nodes)
             and not self._cluster.network.has_cuts()
         ):
-            raise Violation("uncommitted", f"{node} acts on an order that only {len(holders)} disks have")
+            raise Violation("uncommitted", f"{node} acts on an order that only {len(nodes_with_order)} disks have")
 
     def _is_service(self, resource: str) -> bool:
         return resource != "power" and resource not in self._cluster.remotes
 
-    def _mark_out(self, node: str) -> None:
-        if others := [name for name in self.out if name != node and not self._has_joined(name)]:
-            raise Violation("two-out", f"{node} leaves for an update or a reboot while {others[0]} is out for one")
-        self.out = {node: self._cluster.all_nodes[node].machine.boot}
+    def _mark_absent(self, node: str) -> None:
+        if other_absent_nodes := [name for name in self.absent_nodes if name != node and not self._has_joined(name)]:
+            raise Violation(
+                "two-out", f"{node} leaves for an update or a reboot while {other_absent_nodes[0]} is out for one"
+            )
+        self.absent_nodes = {node: self._cluster.all_nodes[node].machine.boot}
 
     def _has_joined(self, name: str) -> bool:
         node = self._cluster.all_nodes[name]
         manager = node.manager
-        is_here = manager is not None and manager.situation.synced and not manager.leaving
-        return is_here and (node.machine.boot != self.out[name] or name in self.patched)
+        is_member = manager is not None and manager.situation.synced and not manager.is_leaving
+        return is_member and (node.machine.boot != self.absent_nodes[name] or name in self.touched_nodes)
 
     def on_action_started(self, node: str, effect: fx.RunAgent) -> None:
-        if effect.operation == "start" and node in self.unchecked and self._is_service(effect.resource):
+        if effect.operation == "start" and node in self.unchecked_nodes and self._is_service(effect.resource):
             raise Violation("unchecked", f"{effect.resource} starts on {node}, which was not checked after its update")
 
     def on_service_started(self, node: str, resource: str) -> None:
-        if resource.partition(":")[0] == self.breaks and node in self.installed:
-            self._cluster.world.after(DIES_NS, lambda: self._crash_if_broken(node, resource))
+        if resource.partition(":")[0] == self.broken_service and node in self.installed_nodes:
+            self._cluster.world.after(CRASH_DELAY_NS, lambda: self._crash_if_broken(node, resource))
 
     def _crash_if_broken(self, node: str, resource: str) -> None:
-        if self.breaks:
+        if self.broken_service:
             self._cluster.crash_service(node, resource)
 
 
@@ -151,5 +157,5 @@ def _has_order(disk: SimulatedDisk, key: str) -> bool:
     """Return whether a disk has this update order, or a later one of the same run."""
     updates = updates_in(replay_journal(disk.cib, disk.journal).cib) if disk.cib else None
     id, _, order = key.partition("/")
-    runs = (updates.run, *updates.earlier) if updates is not None else ()
+    runs = (updates.run, *updates.finished_runs) if updates is not None else ()
     return any(run is not None and run.id == id and run.order >= int(order) for run in runs)

@@ -23,40 +23,40 @@ from quorate.simulation.updaters import SimulatedUpdater, updates_of
 
 from . import scenarios
 from .external_writer_scenarios import _movable_resources
-from .run import ANSWER_NS, Day
+from .run import ANSWER_TIMEOUT_NS, Day
 from .scenarios import DailyScenario
-from .update_checks import Patching
+from .update_checks import UpdateModel
 
 POLL_NS = 100 * MILLISECOND
 TIMEOUT_S, WATCH_S = 150, 25  # A start may take most of a minute, and a monitor runs within 20 s.
 SLOW_DISK_NS = (500 * MILLISECOND, 900 * MILLISECOND)
-RUN_NS = 1800 * SECOND
+RUN_TIMEOUT_NS = 1800 * SECOND
 # The steps in which a fault may be injected.
-STEPS = (UpdateStep.FETCHING, UpdateStep.WAITING, *PER_NODE_STEPS, UpdateStep.FINISHING)
+FAULT_STEPS = (UpdateStep.FETCHING, UpdateStep.WAITING, *PER_NODE_STEPS, UpdateStep.FINISHING)
 FAULT_NAMES = ("restart-manager", "restart-engine", "power", "service-dies")
 
 
-class Update:
+class Rollout:
     """One update run on a day's cluster, as its administrator sees it."""
 
-    def __init__(self, day: Day, patching: Patching) -> None:
-        self.day, self.patching = day, patching
+    def __init__(self, day: Day, update_model: UpdateModel) -> None:
+        self.day, self.update_model = day, update_model
         self.id = day.cluster.new_request("run")[1]
         self.updaters = {
-            name: SimulatedUpdater(day.cluster, node, patching) for name, node in day.cluster.all_nodes.items()
+            name: SimulatedUpdater(day.cluster, node, update_model) for name, node in day.cluster.all_nodes.items()
         }
 
-    def run(self) -> UpdateRun | None:
+    def current_run(self) -> UpdateRun | None:
         updates = updates_of(self.day.cluster)
-        runs = (updates.run, *updates.earlier) if updates is not None else ()
+        runs = (updates.run, *updates.finished_runs) if updates is not None else ()
         return next((run for run in runs if run is not None and run.id == self.id), None)
 
     def wait_until(self, condition: Callable[[UpdateRun], bool]) -> UpdateRun:
         """Wait until `condition` holds, the run is over, or it waits for an operator. It is a violation if none of
         these happens.
         """
-        day, end = self.day, self.day.world.now + RUN_NS
-        while (run := self.run()) is None or not (
+        day, end = self.day, self.day.world.now + RUN_TIMEOUT_NS
+        while (run := self.current_run()) is None or not (
             condition(run) or run.step in (*PAUSED_STEPS, UpdateStep.DONE, UpdateStep.ABANDONED)
         ):
             if day.world.now > end:
@@ -68,7 +68,7 @@ class Update:
             day.world.run_until(day.world.now + POLL_NS)
         return run
 
-    def end(self) -> UpdateRun:
+    def wait_for_end(self) -> UpdateRun:
         return self.wait_until(lambda run: False)
 
     def request(
@@ -87,7 +87,7 @@ class Update:
                 serial=serial, request=key, verb=verb, run=self.id, turns=turns, options=options
             )
             day.cluster.ask(node, change, answers.append)
-        end = day.world.now + ANSWER_NS
+        end = day.world.now + ANSWER_TIMEOUT_NS
         while len(answers) < len(nodes) and day.world.now < end:
             day.world.run_until(day.world.now + POLL_NS)
         day.world.note("admin", f"update {verb}: {[getattr(answer, 'message', '') for answer in answers]}")
@@ -97,21 +97,21 @@ class Update:
         """Plan and start an update, with `trials` on the first node. Return whether it started."""
         names = self.day.rng.sample(list(self.updaters), len(self.updaters))
         turns = tuple(Turn(node=name, trials=trials if name == names[0] else ()) for name in names)
-        accepted = self.request("plan", turns, twice=True)
-        if accepted > 1:
+        accepted_count = self.request("plan", turns, twice=True)
+        if accepted_count > 1:
             self.day.fail("two administrators began an update at once", "both were told yes", "two-updates")
         return (
-            bool(accepted)
+            bool(accepted_count)
             and self.wait_until(lambda run: run.step is UpdateStep.PLANNED).step is UpdateStep.PLANNED
             and bool(self.request("begin", turns))
         )
 
     def repair(self) -> None:
         """Repair everything that is wrong, as far as an administrator can."""
-        day, patching = self.day, self.patching
-        patching.fails, patching.breaks, patching.slow_ns = set(), "", 0
+        day, update_model = self.day, self.update_model
+        update_model.failing_tasks, update_model.broken_service, update_model.install_ns = set(), "", 0
         scenarios.heal(day)
-        end = day.world.now + RUN_NS
+        end = day.world.now + RUN_TIMEOUT_NS
         while (
             any(
                 simulated_updater.task is not None
@@ -131,11 +131,11 @@ class Update:
         day.wait_idle(120 * SECOND)
         day.crm("resource cleanup")
         day.wait_idle(120 * SECOND)
-        patching.is_doubted = False
+        update_model.must_stop = False
 
     def run_to_end(self) -> UpdateRun:
         """Drive an update to its end. After each stop, repair everything and then resume the run or give up."""
-        run = self.end()
+        run = self.wait_for_end()
         for _ in range(3):
             if run.step not in PAUSED_STEPS:
                 break
@@ -143,37 +143,37 @@ class Update:
             self.repair()
             if self.day.rng.random() < 0.25 or not self.request("resume"):
                 break
-            run = self.end()
+            run = self.wait_for_end()
         return run
 
 
 @contextmanager
-def _updating(day: Day) -> Iterator[Update]:
+def _updating(day: Day) -> Iterator[Rollout]:
     """Provide an update for the block. Afterwards, end the run and check that it has left a node that the user put in
     standby as it was.
     """
-    patching = Patching(day, reboots=day.rng.random() < 0.6)
-    update = Update(day, patching)
+    update_model = UpdateModel(day, reboots=day.rng.random() < 0.6)
+    update = Rollout(day, update_model)
     day.crm("resource cleanup")
     standby_node = day.rng.choice(day.names) if len(day.names) > 2 and day.rng.random() < 0.2 else ""
     if standby_node:
         day.crm(f"node standby {standby_node}")
     day.wait_idle(120 * SECOND)
-    day.cluster.observers.append(patching)
+    day.cluster.observers.append(update_model)
     yield update
     for _ in range(5):
         updates = updates_of(day.cluster)
         if updates is not None and updates.run is None:
             break
         update.repair()
-        patching.unchecked.clear()  # The administrator accepts the node as it is.
+        update_model.unchecked_nodes.clear()  # The administrator accepts the node as it is.
         update.request("abandon")
         day.wait(5_000, 5_000)
     else:
         day.fail("an update was abandoned", "it is not over", "update-left")
-    day.cluster.observers.remove(patching)
+    day.cluster.observers.remove(update_model)
     for updater in update.updaters.values():
-        updater.end()
+        updater.stop()
     if (
         standby_node
         and day.wait_idle(120 * SECOND)
@@ -185,8 +185,8 @@ def _updating(day: Day) -> Iterator[Update]:
         day.crm(f"node online {standby_node}")
 
 
-def _check_complete(update: Update, run: UpdateRun) -> None:
-    if run.step is UpdateStep.DONE and (not_installed := set(update.updaters) - update.patching.installed):
+def _check_complete(update: Rollout, run: UpdateRun) -> None:
+    if run.step is UpdateStep.DONE and (not_installed := set(update.updaters) - update.update_model.installed_nodes):
         update.day.fail(
             "an update is done", f"{' '.join(sorted(not_installed))} has not installed", "update-incomplete"
         )
@@ -204,9 +204,9 @@ def update(day: Day) -> str:
             node.machine.disk.delay_ns = delay_ns
         if not rollout.begin(tuple(_movable_resources(day)[:1])):
             return ""
-        run = rollout.end()
+        run = rollout.wait_for_end()
         if run.step is not UpdateStep.DONE and (
-            len(rollout.patching.patched) > sum(turn.is_done for turn in run.turns) or run.emptied
+            len(rollout.update_model.touched_nodes) > sum(turn.is_done for turn in run.turns) or run.drained_node
         ):
             day.fail("an update met no trouble", f"it stopped: {in_words(cause_of(run))}", "update-stops")
         _check_complete(rollout, run)
@@ -222,46 +222,49 @@ def bad_update(day: Day) -> str:
     if not day.wait_healthy():
         return ""
     with _updating(day) as rollout:
-        patching = rollout.patching
+        update_model = rollout.update_model
         service = day.rng.choice(_movable_resources(day) or [""])
         failure = day.rng.choice(
             ("install", "confirm", "check", "verify", "slow", *(("service",) * 3 if service else ()))
         )
         if failure == "service":
-            patching.breaks = service
+            update_model.broken_service = service
         elif failure == "slow":
-            patching.slow_ns = (TIMEOUT_S + 60) * SECOND
+            update_model.install_ns = (TIMEOUT_S + 60) * SECOND
         else:
-            patching.fails = {Task(failure)}
+            update_model.failing_tasks = {Task(failure)}
         if not rollout.begin((service,) if service else ()):
             return ""
-        first = rollout.wait_until(lambda run: run.step is UpdateStep.INSTALLING).node
-        patching.is_doubted |= failure == "slow" and bool(rollout.wait_until(lambda run: bool(patching.patched)))
+        first_node = rollout.wait_until(lambda run: run.step is UpdateStep.INSTALLING).node
+        update_model.must_stop |= failure == "slow" and bool(
+            rollout.wait_until(lambda run: bool(update_model.touched_nodes))
+        )
         run = rollout.wait_until(lambda run: run.step is UpdateStep.WATCHING)
-        if failure == "service" and first in day.cluster.owners(service) and run.step is UpdateStep.WATCHING:
-            patching.is_doubted = True
-        run = rollout.end()
+        if failure == "service" and first_node in day.cluster.owners(service) and run.step is UpdateStep.WATCHING:
+            update_model.must_stop = True
+        run = rollout.wait_for_end()
         day.wait(20_000, 90_000)
-        if patching.is_doubted and (run.step is not UpdateStep.STOPPED or len(patching.patched) > 1):
+        if update_model.must_stop and (run.step is not UpdateStep.STOPPED or len(update_model.touched_nodes) > 1):
             day.fail(
-                f"the {failure} of {first} went wrong",
-                f"the run is {run.step.value} with {patching.patched}",
+                f"the {failure} of {first_node} went wrong",
+                f"the run is {run.step.value} with {update_model.touched_nodes}",
                 "bad-spreads",
             )
         _check_complete(rollout, rollout.run_to_end())
     return f"the nodes are updated, and the {failure} goes wrong"
 
 
-def _update_with_fault(day: Day, inject: Callable[[Update, UpdateRun], str]) -> str:
+def _update_with_fault(day: Day, inject: Callable[[Rollout, UpdateRun], str]) -> str:
     if not day.wait_healthy():
         return ""
     with _updating(day) as rollout:
         if not rollout.begin(tuple(_movable_resources(day)[:1])):
             return ""
-        step, passed = day.rng.choice(STEPS), day.rng.randrange(len(day.names))
+        step, done_count = day.rng.choice(FAULT_STEPS), day.rng.randrange(len(day.names))
         run = rollout.wait_until(
             lambda run: (
-                run.step is step and (step is UpdateStep.FETCHING or sum(turn.is_done for turn in run.turns) >= passed)
+                run.step is step
+                and (step is UpdateStep.FETCHING or sum(turn.is_done for turn in run.turns) >= done_count)
             )
         )
         day.wait(0, 12_000 if step is UpdateStep.INSTALLING else 1_200)
@@ -273,8 +276,8 @@ def _update_with_fault(day: Day, inject: Callable[[Update, UpdateRun], str]) -> 
 
 
 def update_leader_dies(day: Day) -> str:
-    def kill_dc(rollout: Update, run: UpdateRun) -> str:
-        dc = idle.dc_of(day.cluster)
+    def kill_dc(rollout: Rollout, run: UpdateRun) -> str:
+        dc = idle.find_dc(day.cluster)
         if dc is not None:
             scenarios.lose_power(day, dc.configuration.node, 3, 25)
         return "the DC loses power"
@@ -283,7 +286,7 @@ def update_leader_dies(day: Day) -> str:
 
 
 def update_among_troubles(day: Day) -> str:
-    def inject_random_fault(rollout: Update, run: UpdateRun) -> str:
+    def inject_random_fault(rollout: Rollout, run: UpdateRun) -> str:
         node = run.node or day.rng.choice(day.names)
         fault = day.rng.choice(("node", "node", "all", "cut", "updater", "replace", "abandon", "other", "other"))
         if fault in ("node", "all"):
@@ -299,7 +302,7 @@ def update_among_troubles(day: Day) -> str:
         elif fault == "abandon":
             rollout.request("abandon")
         else:
-            return scenarios.ACTS[day.rng.choice(FAULT_NAMES)](day)
+            return scenarios.BASIC_SCENARIOS[day.rng.choice(FAULT_NAMES)](day)
         return f"{fault} ({node})"
 
     return _update_with_fault(day, inject_random_fault)
@@ -307,7 +310,7 @@ def update_among_troubles(day: Day) -> str:
 
 def _replace_configuration(day: Day) -> None:
     """Replace the configuration with a copy of itself, as restoring a backup does."""
-    node = day.pick(joined=True)
+    node = day.pick_node(joined=True)
     answers: list[protocol.Answer] = []
     if node is not None:
         day.cluster.ask(
@@ -332,14 +335,14 @@ def reboots_at_once(day: Day) -> str:
         for name in day.names:
             if (updater := rollout.updaters[name].updater) is not None:
                 updater.wants_reboot = True
-        end = day.world.now + RUN_NS
-        while remaining := [
+        end = day.world.now + RUN_TIMEOUT_NS
+        while remaining_nodes := [
             name
             for name, boot in boots.items()
             if day.cluster.all_nodes[name].machine.boot == boot or not day.has_joined(name)
         ]:
             if day.world.now > end:
-                day.fail("all nodes wanted to reboot", f"{' '.join(remaining)} never did", "reboot-hangs")
+                day.fail("all nodes wanted to reboot", f"{' '.join(remaining_nodes)} never did", "reboot-hangs")
             day.wait(500, 500)
         day.wait_idle(120 * SECOND)
         day.wait(3_000, 3_000)

@@ -27,9 +27,9 @@ from .checkers import GroupChecker
 from .cluster import CLUSTER, EngineNode, StubManager
 
 NETWORKS = ("blue", "green", "red")
-NODES = 5
+NODES_MAX = 5
 TOKENS_MS = (200, 500, 1000, 3000)
-KINDS = ("add-node", "remove-node", "add-link", "remove-link", "move-link", "token")
+CHANGE_KINDS = ("add-node", "remove-node", "add-link", "remove-link", "move-link", "token")
 SUBMIT_INTERVAL_NS = 97 * MILLISECOND
 
 
@@ -57,21 +57,21 @@ def make_settings(nodes: tuple[int, ...], links: dict[int, str], token_ms: int, 
 class ChangingCluster:
     """A cluster of engines that receive new settings through `change`."""
 
-    def __init__(self, seed: int | str, first: Agreed, loss: float = 0.0) -> None:
+    def __init__(self, seed: int | str, initial_settings: Agreed, loss: float = 0.0) -> None:
         self.world = World(seed)
         self.network = Network(self.world, NETWORKS)
         for conditions in self.network.conditions.values():
             conditions.loss = loss
-        self.agreed = first
-        self.checker = GroupChecker(self.world, self.network, first.token_ms * MILLISECOND)
+        self.agreed = initial_settings
+        self.checker = GroupChecker(self.world, self.network, initial_settings.token_ms * MILLISECOND)
         self.nodes: dict[int, EngineNode] = {}
         self.managers: dict[int, StubManager] = {}
         self.events: dict[int, list[group.EngineEvent]] = {}
         self._machines: dict[int, tuple[EngineNode, StubManager]] = {}  # includes the machines that are off
-        for number in range(1, NODES + 1):
+        for number in range(1, NODES_MAX + 1):
             # no node listens at this address yet
             self.network.attach(number, lambda link, source, datagram: None)
-        for node in first.nodes:
+        for node in initial_settings.nodes:
             self.start(node.id)
 
     def start(self, number: int) -> None:
@@ -164,8 +164,8 @@ def run_changes(seed: int, changes: int = 4) -> ChangesRun:
     networks = list(NETWORKS)
     rng.shuffle(networks)
     links = {number: networks[number] for number in range(rng.randint(1, 2))}
-    first = make_settings(nodes, links, rng.choice(TOKENS_MS))
-    cluster = ChangingCluster(seed, first, rng.choice((0.0, 0.02, 0.1)))
+    initial_settings = make_settings(nodes, links, rng.choice(TOKENS_MS))
+    cluster = ChangingCluster(seed, initial_settings, rng.choice((0.0, 0.02, 0.1)))
     run = ChangesRun(seed)
     try:
         cluster.run_until_common_view(20)
@@ -183,7 +183,7 @@ def run_changes(seed: int, changes: int = 4) -> ChangesRun:
 def _run_change(cluster: ChangingCluster, run: ChangesRun, rng: random.Random) -> None:
     """Apply one random change of the settings, wait until it is complete, and check the nodes that stay."""
     former = cluster.agreed
-    kinds = tuple(rng.sample(KINDS, rng.choice((1, 1, 2, 3))))
+    kinds = tuple(rng.sample(CHANGE_KINDS, rng.choice((1, 1, 2, 3))))
     new_settings = former
     for kind in kinds:
         new_settings = _draw_settings(kind, new_settings, rng)
@@ -194,46 +194,46 @@ def _run_change(cluster: ChangingCluster, run: ChangesRun, rng: random.Random) -
         f"{kinds}: nodes {[n.id for n in new_settings.nodes]} token {new_settings.token_ms} "
         f"links {[(link.number, _network(link)) for link in new_settings.links]}",
     )
-    staying = tuple(node.id for node in new_settings.nodes if node.id in cluster.nodes)
-    event_counts = {number: len(cluster.events[number]) for number in staying}
-    slowest = rng.choice((0.0, 0.3, 4.0))
-    cluster.change(new_settings, {number: int(rng.uniform(0, slowest) * SECOND) for number in staying})
-    added = [node.id for node in new_settings.nodes if node.id not in cluster.nodes]
-    removed = [number for number in cluster.nodes if new_settings.name_of(number) is None]
-    for number in added:
-        cluster.run(rng.uniform(0, slowest) / len(added))
+    staying_nodes = tuple(node.id for node in new_settings.nodes if node.id in cluster.nodes)
+    event_counts = {number: len(cluster.events[number]) for number in staying_nodes}
+    max_delay_s = rng.choice((0.0, 0.3, 4.0))
+    cluster.change(new_settings, {number: int(rng.uniform(0, max_delay_s) * SECOND) for number in staying_nodes})
+    added_nodes = [node.id for node in new_settings.nodes if node.id not in cluster.nodes]
+    removed_nodes = [number for number in cluster.nodes if new_settings.name_of(number) is None]
+    for number in added_nodes:
+        cluster.run(rng.uniform(0, max_delay_s) / len(added_nodes))
         cluster.start(number)
-    cluster.run(slowest + 5 * max(former.token_ms, new_settings.token_ms) / 1000 + 1)
-    for number in removed:
+    cluster.run(max_delay_s + 5 * max(former.token_ms, new_settings.token_ms) / 1000 + 1)
+    for number in removed_nodes:
         cluster.stop(number)
     cluster.run_until_common_view(60)
     while not cluster.is_settled():
         cluster.run(0.1)
         if cluster.world.now > 10_000 * SECOND:
             raise Violation("the settings are not settled")
-    for number in staying:
-        _check_staying_node(number, cluster.events[number][event_counts[number] :], staying)
+    for number in staying_nodes:
+        _check_staying_node(number, cluster.events[number][event_counts[number] :], staying_nodes)
 
 
 def _draw_settings(kind: str, former: Agreed, rng: random.Random) -> Agreed:
     """Return settings with one random change of this kind, or unchanged settings if that kind is not possible."""
     nodes = tuple(node.id for node in former.nodes)
     links = {link.number: _network(link) for link in former.links}
-    free = [network for network in NETWORKS if network not in links.values()]
+    free_networks = [network for network in NETWORKS if network not in links.values()]
     token_ms = former.token_ms
     match kind:
-        case "add-node" if len(nodes) < NODES:
-            unused = [number for number in range(1, NODES + 1) if number not in nodes]
-            nodes += tuple(rng.sample(unused, rng.randint(1, min(3, len(unused)))))
+        case "add-node" if len(nodes) < NODES_MAX:
+            unused_ids = [number for number in range(1, NODES_MAX + 1) if number not in nodes]
+            nodes += tuple(rng.sample(unused_ids, rng.randint(1, min(3, len(unused_ids)))))
         case "remove-node" if len(nodes) > 2:
-            removed = rng.choice(nodes)
-            nodes = tuple(number for number in nodes if number != removed)
-        case "add-link" if free:
-            links[max(links) + 1] = free[0]
+            removed_node = rng.choice(nodes)
+            nodes = tuple(number for number in nodes if number != removed_node)
+        case "add-link" if free_networks:
+            links[max(links) + 1] = free_networks[0]
         case "remove-link" if len(links) > 1:
             del links[rng.choice(sorted(links))]
-        case "move-link" if free:
-            links[rng.choice(sorted(links))] = free[0]
+        case "move-link" if free_networks:
+            links[rng.choice(sorted(links))] = free_networks[0]
         case "token":
             token_ms = rng.choice(TOKENS_MS)
     return make_settings(nodes, links, token_ms, former.epoch)
@@ -244,12 +244,12 @@ def _network(link: Link) -> str:
     return next(iter(link.addresses.values())).partition(":")[0]
 
 
-def _check_staying_node(number: int, events: list[group.EngineEvent], staying: tuple[int, ...]) -> None:
+def _check_staying_node(number: int, events: list[group.EngineEvent], staying_nodes: tuple[int, ...]) -> None:
     """Check that every view in `events` has all the nodes that stay, and that no submission was lost."""
     for event in events:
-        if isinstance(event, group.ViewChanged) and not set(staying) <= set(event.view.members):
+        if isinstance(event, group.ViewChanged) and not set(staying_nodes) <= set(event.view.members):
             raise Violation(
-                f"node {number}: view {event.view.id} of {event.view.members} lacks some of {staying}, which stay"
+                f"node {number}: view {event.view.id} of {event.view.members} lacks some of {staying_nodes}, which stay"
             )
         if isinstance(event, group.SubmissionLost):
             raise Violation(f"node {number}: a submission is lost: {event.cause}")

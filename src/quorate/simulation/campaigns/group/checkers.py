@@ -35,14 +35,14 @@ STANDSTILL_TOKENS = 8  # a node is stalled if its messages wait this long and no
 REJOINING_NS = 32 * SECOND
 
 
-class _Order(msgspec.Struct):
+class _ViewOrder(msgspec.Struct):
     """The total order of a view. Every member that was in the view from its beginning must see a prefix of it."""
 
     entries: list[str] = msgspec.field(default_factory=list)
     positions: dict[str, int] = msgspec.field(default_factory=dict)  # "view <minor>" -> index in `entries`
 
 
-class _Run(msgspec.Struct):
+class _ManagerRun(msgspec.Struct):
     """One run of one manager."""
 
     number: int
@@ -50,18 +50,18 @@ class _Run(msgspec.Struct):
     pending: dict[int, bytes] = msgspec.field(default_factory=dict)
     view: group.View | None = None
     position: int | None = None  # index in the view's order; None: it joined at a point that is not known yet
-    early: list[str] = msgspec.field(default_factory=list)  # the entries seen while `position` is None
-    seen: set[bytes] = msgspec.field(default_factory=set)  # Never iterated, so its order does not matter.
-    last: dict[int, tuple[int, int]] = msgspec.field(default_factory=dict)  # sender -> (run, token)
+    unplaced_entries: list[str] = msgspec.field(default_factory=list)  # the entries seen while `position` is None
+    delivered_payloads: set[bytes] = msgspec.field(default_factory=set)  # Never iterated, so its order does not matter.
+    last_delivered: dict[int, tuple[int, int]] = msgspec.field(default_factory=dict)  # sender -> (run, token)
     has_left: bool = False
-    room: int | None = None
+    room_bytes: int | None = None
     progress_at: int = 0  # time of the last delivery or view, or of the submission that began the wait
 
 
-class _Change(msgspec.Struct):
+class _ViewEntry(msgspec.Struct):
     """How one member entered a view."""
 
-    former: ViewKey  # the view that it came from
+    previous_view: ViewKey  # the view that it came from
     position: int | None  # how many entries of that view it had seen
     transitional: tuple[int, ...]  # the members that came with it
     run: int
@@ -74,77 +74,77 @@ class GroupChecker:
         self._world = world
         self._network = network
         self._token_ns = token_ns
-        self._runs: dict[int, _Run] = {}
-        self._last_id: dict[int, ViewId] = {}
-        self._contents: dict[ViewId, tuple[tuple[int, ...], tuple[int, ...]]] = {}
-        self._orders: dict[ViewKey, _Order] = {}
-        self._changes: dict[ViewKey, dict[int, _Change]] = {}
-        self._submitted: dict[bytes, int] = {}
+        self._runs: dict[int, _ManagerRun] = {}
+        self._last_view_ids: dict[int, ViewId] = {}
+        self._view_contents: dict[ViewId, tuple[tuple[int, ...], tuple[int, ...]]] = {}
+        self._orders: dict[ViewKey, _ViewOrder] = {}
+        self._view_entries: dict[ViewKey, dict[int, _ViewEntry]] = {}
+        self._submitters: dict[bytes, int] = {}
         self._up_since: dict[int, int] = {}
-        self._paused: dict[int, int] = {}
+        self._paused_since: dict[int, int] = {}
         self._paused_at: dict[int, int] = {}  # the start of each node's latest pause
         # node -> (time of the pause, time of the resumption, nodes of its view before)
-        self._woken: dict[int, tuple[int, int, tuple[int, ...]]] = {}
+        self._resumed: dict[int, tuple[int, int, tuple[int, ...]]] = {}
         self._all_nodes: set[int] = set()
         self._last_pause_at = -(10**18)
-        self.changes = 0  # counts the events that can establish or break convergence
+        self.event_count = 0  # counts the events that can establish or break convergence
         self.views = 0
         self.deliveries = 0
         self.submissions = 0
         self.lost = 0
-        self.pauses_watched = 0
+        self.pauses_checked = 0
 
     def on_started(self, node: int) -> None:
-        self.changes += 1
+        self.event_count += 1
         self._all_nodes.add(node)
         self._up_since[node] = self._world.now
 
     def on_crashed(self, node: int) -> None:
-        self.changes += 1
+        self.event_count += 1
         self._up_since.pop(node, None)
         self._runs.pop(node, None)
-        self._paused.pop(node, None)
-        self._woken.pop(node, None)
+        self._paused_since.pop(node, None)
+        self._resumed.pop(node, None)
 
     def on_removed(self, node: int) -> None:
         """Record that a node was removed from the settings. It still runs, but no view has to include it."""
         self._up_since.pop(node, None)
 
     def on_joined(self, node: int, run: int) -> None:
-        self.changes += 1
-        self._runs[node] = _Run(run)
+        self.event_count += 1
+        self._runs[node] = _ManagerRun(run)
 
     def on_left(self, node: int) -> None:
         """Record that the manager asked to leave. Its submissions are still answered, and then no more events come."""
-        self.changes += 1
+        self.event_count += 1
         self._runs[node].has_left = True
 
     def on_killed(self, node: int) -> None:
-        self.changes += 1
+        self.event_count += 1
         self._runs.pop(node, None)
 
     def on_submitted(self, node: int, token: int, payload: bytes) -> None:
-        self.changes += 1
+        self.event_count += 1
         run = self._runs[node]
         if not run.pending:
             run.progress_at = self._world.now
         run.pending[token] = payload
-        self._submitted[payload] = node
+        self._submitters[payload] = node
         self.submissions += 1
 
     def on_paused(self, node: int) -> None:
-        self._paused[node] = self._last_pause_at = self._paused_at[node] = self._world.now
-        self._woken.pop(node, None)
+        self._paused_since[node] = self._last_pause_at = self._paused_at[node] = self._world.now
+        self._resumed.pop(node, None)
 
     def on_resumed(self, node: int) -> None:
-        since = self._paused.pop(node, self._world.now)
+        since = self._paused_since.pop(node, self._world.now)
         run = self._runs.get(node)
         if self._world.now - since > self._token_ns and run is not None and run.view is not None:
-            self._woken[node] = (since, self._world.now, tuple(run.view.nodes))
+            self._resumed[node] = (since, self._world.now, tuple(run.view.nodes))
 
     def on_event(self, node: int, event: group.EngineEvent) -> None:
         """Check an event that the engine of `node` has sent to its manager."""
-        self.changes += 1
+        self.event_count += 1
         run = self._runs.get(node)
         if run is None:
             return
@@ -163,73 +163,87 @@ class GroupChecker:
                     self._fail(node, f"token {token} is reported lost ({cause}) but has no open submission")
                 self.lost += 1
             case group.FlowControl(room_bytes=room):
-                run.room = room
+                run.room_bytes = room
             case _:
                 pass
 
-    def _on_view(self, node: int, run: _Run, view: group.View) -> None:
+    def _on_view(self, node: int, run: _ManagerRun, view: group.View) -> None:
         self.views += 1
-        last = self._last_id.get(node)
-        if last is not None and view.id <= last:
-            self._fail(node, f"view {view.id} does not grow over {last}")
-        self._last_id[node] = view.id
+        last_view_id = self._last_view_ids.get(node)
+        if last_view_id is not None and view.id <= last_view_id:
+            self._fail(node, f"view {view.id} does not grow over {last_view_id}")
+        self._last_view_ids[node] = view.id
         content = (tuple(view.nodes), tuple(view.members))
-        if self._contents.setdefault(view.id, content) != content:
-            self._fail(node, f"view {view.id} has two contents: {self._contents[view.id]} and {content}")
+        if self._view_contents.setdefault(view.id, content) != content:
+            self._fail(node, f"view {view.id} has two contents: {self._view_contents[view.id]} and {content}")
         if node not in view.nodes or node not in view.members or node not in view.transitional:
             self._fail(node, f"view {view.id} lacks the node itself: {view}")
         if list(view.nodes) != sorted(set(view.nodes)) or not set(view.transitional) <= set(view.members) <= set(
             view.nodes
         ):
             self._fail(node, f"view {view.id} is not sorted or not nested: {view}")
-        key = _key(view.id)
-        former, position = run.view, run.position
-        if former is not None and _key(former.id) == key:
-            if view.id.minor != former.id.minor + 1:
-                self._fail(node, f"from view {former.id} to {view.id}")
+        key = _view_key(view.id)
+        previous_view, position = run.view, run.position
+        if previous_view is not None and _view_key(previous_view.id) == key:
+            if view.id.minor != previous_view.id.minor + 1:
+                self._fail(node, f"from view {previous_view.id} to {view.id}")
             self._check_entry(node, run, key, f"view {view.id.minor}")
-            if not set(former.members) & set(view.members) >= set(view.transitional):
+            if not set(previous_view.members) & set(view.members) >= set(view.transitional):
                 self._fail(node, f"transitional of {view.id} is more than who stayed: {view}")
         else:
-            self._enter_view(node, run, view, key, former, position)
+            self._enter_view(node, run, view, key, previous_view, position)
         run.view = view
 
     def _enter_view(
-        self, node: int, run: _Run, view: group.View, key: ViewKey, former: group.View | None, position: int | None
+        self,
+        node: int,
+        run: _ManagerRun,
+        view: group.View,
+        key: ViewKey,
+        previous_view: group.View | None,
+        position: int | None,
     ) -> None:
         if view.id.minor == 0:
-            run.position, run.early = 0, []
-            self._orders.setdefault(key, _Order())
-            self._compare_change(node, run, view, key, former, position)
+            run.position, run.unplaced_entries = 0, []
+            self._orders.setdefault(key, _ViewOrder())
+            self._compare_view_entries(node, run, view, key, previous_view, position)
             if view.id.coordinator == node:
-                self._check_reach(node, view)
-                self._check_left_out(node, view)
+                self._check_reachability(node, view)
+                self._check_no_node_excluded(node, view)
             self._check_view_after_pause(node, view)
         else:
-            run.position, run.early = None, []
+            run.position, run.unplaced_entries = None, []
             self._check_entry(node, run, key, f"view {view.id.minor}")
 
-    def _compare_change(
-        self, node: int, run: _Run, view: group.View, key: ViewKey, former: group.View | None, position: int | None
+    def _compare_view_entries(
+        self,
+        node: int,
+        run: _ManagerRun,
+        view: group.View,
+        key: ViewKey,
+        previous_view: group.View | None,
+        position: int | None,
     ) -> None:
         """Check that members that move from one view to the next together have delivered the same messages."""
-        change = _Change(_key(former.id) if former else (0, 0), position, tuple(view.transitional), run.number)
-        changes = self._changes.setdefault(key, {})
+        change = _ViewEntry(
+            _view_key(previous_view.id) if previous_view else (0, 0), position, tuple(view.transitional), run.number
+        )
+        changes = self._view_entries.setdefault(key, {})
         for other, other_change in changes.items():
-            together = other in change.transitional
-            if together != (node in other_change.transitional):
+            came_together = other in change.transitional
+            if came_together != (node in other_change.transitional):
                 self._fail(node, f"in view {view.id} nodes {node} and {other} differ on whether they came together")
-            if not together:
+            if not came_together:
                 continue
-            if other_change.former != change.former:
+            if other_change.previous_view != change.previous_view:
                 self._fail(
                     node,
-                    f"{node} and {other} come to {view.id} together from {change.former} and {other_change.former}",
+                    f"{node} and {other} come to {view.id} together from {change.previous_view} and {other_change.previous_view}",
                 )
             if None not in (position, other_change.position) and position != other_change.position:
                 self._fail(
                     node,
-                    f"{node} and {other} went from {change.former} to {view.id} after "
+                    f"{node} and {other} went from {change.previous_view} to {view.id} after "
                     f"{position} and {other_change.position} entries",
                 )
             if set(change.transitional) != set(other_change.transitional):
@@ -239,7 +253,7 @@ class GroupChecker:
                 )
         changes[node] = change
 
-    def _on_delivered(self, node: int, run: _Run, event: group.Delivered) -> None:
+    def _on_delivered(self, node: int, run: _ManagerRun, event: group.Delivered) -> None:
         self.deliveries += 1
         view = run.view
         if view is None or event.view != view.id:
@@ -247,15 +261,17 @@ class GroupChecker:
             return
         if event.sender not in view.members:
             self._fail(node, f"sender {event.sender} is no member of {view.id}")
-        if self._submitted.get(event.payload) != event.sender:
+        if self._submitters.get(event.payload) != event.sender:
             self._fail(node, f"{event.sender} never submitted {_message_name(event.payload)}")
-        if event.payload in run.seen:
+        if event.payload in run.delivered_payloads:
             self._fail(node, f"{_message_name(event.payload)} is delivered twice")
-        run.seen.add(event.payload)
+        run.delivered_payloads.add(event.payload)
         number = _message_number(event.payload)
-        if number <= run.last.get(event.sender, (0, 0)):
-            self._fail(node, f"{_message_name(event.payload)} of {event.sender} comes after {run.last[event.sender]}")
-        run.last[event.sender] = number
+        if number <= run.last_delivered.get(event.sender, (0, 0)):
+            self._fail(
+                node, f"{_message_name(event.payload)} of {event.sender} comes after {run.last_delivered[event.sender]}"
+            )
+        run.last_delivered[event.sender] = number
         if event.sender == node and number[0] == run.number:
             if event.token is None or run.pending.pop(event.token, None) != event.payload:
                 self._fail(
@@ -263,18 +279,18 @@ class GroupChecker:
                 )
         elif event.token is not None:
             self._fail(node, f"message of another carries token {event.token}")
-        self._check_entry(node, run, _key(view.id), _message_name(event.payload))
+        self._check_entry(node, run, _view_key(view.id), _message_name(event.payload))
 
-    def _check_entry(self, node: int, run: _Run, key: ViewKey, entry: str) -> None:
+    def _check_entry(self, node: int, run: _ManagerRun, key: ViewKey, entry: str) -> None:
         """Check the next entry that this member sees against the view's order, or append it to that order."""
-        order = self._orders.setdefault(key, _Order())
+        order = self._orders.setdefault(key, _ViewOrder())
         if run.position is None:
-            run.early.append(entry)
-            start = order.positions.get(run.early[0])
+            run.unplaced_entries.append(entry)
+            start = order.positions.get(run.unplaced_entries[0])
             if start is None:
                 return
             run.position = start
-            entries, run.early = run.early, []
+            entries, run.unplaced_entries = run.unplaced_entries, []
         else:
             entries = [entry]
         for next_entry in entries:
@@ -291,7 +307,7 @@ class GroupChecker:
                     order.positions[next_entry] = run.position
             run.position += 1
 
-    def _check_reach(self, node: int, view: group.View) -> None:
+    def _check_reachability(self, node: int, view: group.View) -> None:
         """Check that all nodes of a view could recently reach each other in both directions."""
         limit = self._world.now - 2 * self._token_ns
         for a in view.nodes:
@@ -302,7 +318,7 @@ class GroupChecker:
                         node, f"view {view.id} has {a} and {b}, but {a} has not reached {b} since {since / SECOND:.3f}"
                     )
 
-    def _check_left_out(self, node: int, view: group.View) -> None:
+    def _check_no_node_excluded(self, node: int, view: group.View) -> None:
         """Check that a majority view includes every node that has been running steadily, provided that only engines
         have failed.
         """
@@ -319,25 +335,25 @@ class GroupChecker:
 
     def _check_view_after_pause(self, node: int, view: group.View) -> None:
         """Check that a node's first view after a pause includes every peer that was running and reachable all the time."""
-        woken = self._woken.pop(node, None)
-        if woken is None:
+        pause_record = self._resumed.pop(node, None)
+        if pause_record is None:
             return
-        paused_at, woken_at, former = woken
-        for other in former:
+        paused_at, resumed_at, previous_nodes = pause_record
+        for other in previous_nodes:
             if other in view.nodes or other == node:
                 continue
             up_since = self._up_since.get(other)
-            if up_since is None or up_since > paused_at or other in self._paused or other in self._woken:
+            if up_since is None or up_since > paused_at or other in self._paused_since or other in self._resumed:
                 continue
             unreachable_since = [self._network.unreachable_since(*pair) for pair in ((node, other), (other, node))]
             if not self._was_quiet(paused_at) or unreachable_since != [None, None]:
                 continue
             self._fail(
                 node,
-                f"paused {(woken_at - paused_at) / MILLISECOND:.0f} ms, "
+                f"paused {(resumed_at - paused_at) / MILLISECOND:.0f} ms, "
                 f"its next view {view.id} lacks {other}, who runs",
             )
-        self.pauses_watched += 1
+        self.pauses_checked += 1
 
     def _was_quiet(self, since: int) -> bool:
         return self._network.last_fault_at < since - 2 * self._token_ns
@@ -348,7 +364,7 @@ class GroupChecker:
         An unreachable node does not remain a member for long, so it cannot block delivery for long.
         """
         limit = self._world.now - STANDSTILL_TOKENS * self._token_ns
-        if self._paused or self._last_pause_at > limit:
+        if self._paused_since or self._last_pause_at > limit:
             return
         for node, run in sorted(self._runs.items()):
             was_paused = self._paused_at.get(node, -REJOINING_NS) > limit - REJOINING_NS
@@ -359,14 +375,14 @@ class GroupChecker:
                     f"{len(run.pending)} messages wait, and nothing has been delivered in {run.view.id} since {since:.3f}",
                 )
 
-    def is_converged(self, up: tuple[int, ...], joined: tuple[int, ...]) -> bool:
-        for node in joined:
+    def is_converged(self, up_nodes: tuple[int, ...], joined_nodes: tuple[int, ...]) -> bool:
+        for node in joined_nodes:
             run = self._runs.get(node)
             if run is None or run.view is None or run.pending:
                 return False
-            if tuple(run.view.nodes) != up or tuple(run.view.members) != joined:
+            if tuple(run.view.nodes) != up_nodes or tuple(run.view.members) != joined_nodes:
                 return False
-        return len({self._runs[node].view.id for node in joined}) <= 1  # type: ignore[union-attr]
+        return len({self._runs[node].view.id for node in joined_nodes}) <= 1  # type: ignore[union-attr]
 
     def format_divergence(self) -> str:
         return "; ".join(
@@ -381,7 +397,7 @@ class GroupChecker:
             if run.pending:
                 self._fail(node, f"{len(run.pending)} submissions have no fate, first token {min(run.pending)}")
             if run.position is not None and run.view is not None:
-                entries = len(self._orders[_key(run.view.id)].entries)
+                entries = len(self._orders[_view_key(run.view.id)].entries)
                 if run.position != entries:
                     self._fail(node, f"saw {run.position} of {entries} entries of view {run.view.id}")
 
@@ -389,15 +405,17 @@ class GroupChecker:
 
     def _compare_late_joiners(self) -> None:
         """Check the views that began without managers: a manager that joined later must see what the first one sees."""
-        late: dict[ViewKey, list[tuple[int, int, list[str]]]] = {}
+        late_joiners: dict[ViewKey, list[tuple[int, int, list[str]]]] = {}
         for node, run in sorted(self._runs.items()):
-            if run.early and run.view is not None:
-                late.setdefault(_key(run.view.id), []).append((int(run.early[0].split()[1]), node, run.early))
-        for key, joiners in sorted(late.items()):
-            (_, first, reference), *others = sorted(joiners)
-            for _, node, entries in others:
+            if run.unplaced_entries and run.view is not None:
+                late_joiners.setdefault(_view_key(run.view.id), []).append(
+                    (int(run.unplaced_entries[0].split()[1]), node, run.unplaced_entries)
+                )
+        for key, joiners in sorted(late_joiners.items()):
+            (_, first_node, reference), *other_joiners = sorted(joiners)
+            for _, node, entries in other_joiners:
                 if entries[0] not in reference or reference[reference.index(entries[0]) :] != entries:
-                    self._fail(node, f"does not see the same of view {key} as {first}")
+                    self._fail(node, f"does not see the same of view {key} as {first_node}")
 
     def _note(self, node: int, text: str) -> None:
         self._world.note(f"m{node}", text)
@@ -406,7 +424,7 @@ class GroupChecker:
         raise Violation(f"at {self._world.now / SECOND:.3f} s, node {node}: {text}")
 
 
-def _key(view_id: ViewId) -> ViewKey:
+def _view_key(view_id: ViewId) -> ViewKey:
     return (view_id.counter, view_id.coordinator)
 
 

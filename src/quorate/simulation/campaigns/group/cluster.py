@@ -49,7 +49,7 @@ from quorate.simulation.world import Computer, Violation, World
 
 from .checkers import GroupChecker
 
-SEAL = bytes(wire.SEAL_BYTES)
+FAKE_AEAD_TAG = bytes(wire.AEAD_TAG_BYTES)
 SOCKET_DELAY_NS = 30_000  # manager to engine
 CLUSTER = "simulated"
 CURRENT_VERSIONS = (wire.VERSION_OLDEST, wire.VERSION_NEWEST)
@@ -66,7 +66,12 @@ Listener = Callable[[group.EngineEvent], None]
 
 
 def engine_configuration(
-    node: int, nodes: int, links: tuple[str, ...], token_ms: int, speaks: Versions = CURRENT_VERSIONS, **shared: int
+    node: int,
+    nodes: int,
+    links: tuple[str, ...],
+    token_ms: int,
+    versions: Versions = CURRENT_VERSIONS,
+    **shared_settings: int,
 ) -> EngineConfiguration:
     """Build the engine configuration of `node` in a cluster of the nodes 1..`nodes`.
 
@@ -77,7 +82,7 @@ def engine_configuration(
     members = tuple(ConfiguredNode(name=f"node{n}", id=n) for n in ids)
     agreed = Agreed(cluster=CLUSTER, nodes=members, links=(), engine="heartbeat", token_ms=token_ms, quorum=Quorum())
     return EngineConfiguration(
-        agreed=msgspec.structs.replace(agreed, **shared),
+        agreed=msgspec.structs.replace(agreed, **shared_settings),
         node=NodeId(node),
         nodes=tuple(NodeConfiguration(id=NodeId(member.id), name=member.name) for member in members),
         links=tuple(
@@ -91,7 +96,7 @@ def engine_configuration(
             )
             for number, name in enumerate(links)
         ),
-        speaks=speaks,
+        protocol_versions=versions,
         fragment_large_bytes=0 if any(name.startswith("serial") for name in links) else LARGE_BYTES,
     )
 
@@ -131,7 +136,7 @@ class EngineNode:
         self.engine: HeartbeatEngine | None = None
         self.reports: dict[str, int] = {}
         self._make_engine = make_engine
-        self._births = world.births
+        self._start_count_by_incarnation = world.incarnation_boots
         self._random = world.stream(f"engine{self.id}")
         self._probe_random = world.stream(f"probes{self.id}")
         self._stored_counter = 0
@@ -140,11 +145,11 @@ class EngineNode:
         self._update_routes(configuration, {})
         self._gatekeeper = Gatekeeper(())
         # For each peer: the highest start count ("life") of its computer that this engine has received a packet from.
-        self._lives: dict[int, int] = {}
+        self._latest_start_counts: dict[int, int] = {}
         network.attach(self.id, self._on_datagram)
 
     def _update_routes(
-        self, configuration: EngineConfiguration, former: dict[tuple[int, int], tuple[str, ...]]
+        self, configuration: EngineConfiguration, kept_routes: dict[tuple[int, int], tuple[str, ...]]
     ) -> None:
         """Record the networks that reach each peer on each link, just as the host's driver opens its sockets.
 
@@ -152,22 +157,22 @@ class EngineNode:
         """
         self._routed_configuration = configuration
         self._links = {link.name: link for link in configuration.links}
-        self._names = {link.number: link.name for link in configuration.links}
-        self._routes = dict(former)
+        self._link_names = {link.number: link.name for link in configuration.links}
+        self._routes = dict(kept_routes)
         for link in configuration.links:
             for peer, address in link.peers:
                 network_name = address.partition(":")[0]
-                known = self._routes.get((link.number, int(peer)), ())
-                if network_name not in known:
-                    self._routes[link.number, int(peer)] = (*known, network_name)
+                known_networks = self._routes.get((link.number, int(peer)), ())
+                if network_name not in known_networks:
+                    self._routes[link.number, int(peer)] = (*known_networks, network_name)
 
     @property
     def is_up(self) -> bool:
         return self.computer.is_on
 
-    def install(self, speaks: Versions) -> None:
+    def install_release(self, versions: Versions) -> None:
         """Install a release that supports other protocol versions. It takes effect at the next start."""
-        self.configuration = msgspec.structs.replace(self.configuration, speaks=speaks)
+        self.configuration = msgspec.structs.replace(self.configuration, protocol_versions=versions)
 
     def start(self) -> None:
         self.computer.switch_on()
@@ -176,8 +181,8 @@ class EngineNode:
         self._update_routes(self.configuration, {})
         self._gatekeeper = Gatekeeper(tuple(n.id for n in self.configuration.nodes if int(n.id) != self.id))
         self.engine = self._make_engine(self.configuration)
-        self._lives = {}
-        self._births[self.incarnation] = self.computer.life
+        self._latest_start_counts = {}
+        self._start_count_by_incarnation[self.incarnation] = self.computer.boot_count
         self.handle(Started(incarnation=self.incarnation, counter_floor=self._stored_counter))
 
     def crash(self) -> None:
@@ -194,10 +199,10 @@ class EngineNode:
 
     def request(self, request: group.EngineRequest) -> None:
         """Pass a request from the manager to the engine, after the delay of the socket."""
-        life = self.computer.life
+        life = self.computer.boot_count
 
         def arrive() -> None:
-            if self.computer.life == life:
+            if self.computer.boot_count == life:
                 self.computer.receive(lambda: self.handle(ManagerRequest(request=request)))
 
         self.world.after(SOCKET_DELAY_NS, arrive)
@@ -234,18 +239,18 @@ class EngineNode:
     def _send(
         self, link: str, peers: tuple[NodeId, ...], packet: wire.Packet, version: int, datagram_bytes: int = 0
     ) -> None:
-        oldest, newest = self.configuration.speaks
+        oldest, newest = self.configuration.protocol_versions
         if not oldest <= version <= newest:
             raise Violation(f"node {self.id} speaks {oldest} to {newest} and writes version {version}")
         if link not in self._links:
             return  # the link has been closed in the meantime
         link_config = self._links[link]
-        reached: dict[str, list[int]] = {}
+        receivers_by_network: dict[str, list[int]] = {}
         for peer in link_config.recipients(peers, packet):
             for network_name in self._routes.get((link_config.number, int(peer)), ()):
-                reached.setdefault(network_name, []).append(int(peer))
-        body = _scramble(wire.encode(packet), version) + SEAL
-        for network_name, receivers in reached.items():
+                receivers_by_network.setdefault(network_name, []).append(int(peer))
+        body = _scramble(wire.encode(packet), version) + FAKE_AEAD_TAG
+        for network_name, receivers in receivers_by_network.items():
             datagram = self._header(link_config.number, version).pack() + body
             if len(datagram) > wire.PACKET_BYTES_MAX:
                 raise Violation(f"a packet of {len(datagram)} bytes: {type(packet).__name__}")
@@ -253,7 +258,7 @@ class EngineNode:
             if (
                 frames > 1
                 and version < wire.LARGE_BLOCKS_SINCE
-                and isinstance(packet, wire.Submitted | wire.Ordered | wire.Filled)
+                and isinstance(packet, wire.Submitted | wire.Ordered | wire.FetchReply)
             ):
                 raise Violation(
                     f"blocks of {len(datagram)} bytes in a packet of version {version}, which cannot go in parts"
@@ -262,7 +267,7 @@ class EngineNode:
             frames = -(-len(datagram) // datagram_bytes) if datagram_bytes else frames
             for node in receivers:
                 if _is_mtu_probe(packet):
-                    self.network.send_aside(network_name, self.id, node, datagram)
+                    self.network.send_with_separate_rng(network_name, self.id, node, datagram)
                 else:
                     self.network.send(network_name, self.id, node, datagram, frames, frame_bytes)
 
@@ -276,7 +281,7 @@ class EngineNode:
             incarnation=self.incarnation,
             sequence=self._sequences[number],
             version=version,
-            oldest=self.configuration.speaks[0],
+            oldest=self.configuration.protocol_versions[0],
         )
 
     def _on_datagram(self, link: str, source: int, datagram: bytes) -> None:
@@ -285,21 +290,24 @@ class EngineNode:
     def _process_datagram(self, network_name: str, datagram: bytes) -> None:
         header = wire.unpack_header(datagram)
         source = NodeId(header.source)
-        if network_name not in self._routes.get((header.link, header.source), ()) or header.link not in self._names:
+        if (
+            network_name not in self._routes.get((header.link, header.source), ())
+            or header.link not in self._link_names
+        ):
             is_known = self.engine is not None and source in self.engine.detector.peers
             peer = source if is_known else None
             self.handle(LinkProblem(code="garbage" if is_known else "unknown-node", peer=peer, link=network_name))
             return
-        link = self._names[header.link]
+        link = self._link_names[header.link]
         if self._gatekeeper.is_replay(source, header.link, header.incarnation, header.sequence):
             self.handle(LinkProblem(code="replay", peer=source, link=link))
             return
-        oldest, newest = self.configuration.speaks
+        oldest, newest = self.configuration.protocol_versions
         if not oldest <= header.version <= newest:
             fields = (("oldest", str(header.oldest)), ("version", str(header.version)))
             self.handle(LinkProblem(code="version", peer=source, link=link, fields=fields))
             return
-        packet = wire.decode(_scramble(datagram[wire.HEADER_BYTES : -wire.SEAL_BYTES], header.version))
+        packet = wire.decode(_scramble(datagram[wire.HEADER_BYTES : -wire.AEAD_TAG_BYTES], header.version))
         outcome = self._gatekeeper.check_packet(
             source,
             header.link,
@@ -314,22 +322,22 @@ class EngineNode:
         if outcome.code is not None:
             self.handle(LinkProblem(code=outcome.code, peer=source, link=link))
         if outcome.deliver:
-            self._check_life(header)
+            self._check_not_from_earlier_start(header)
             self.handle(
                 PacketReceived(
                     link=link, peer=source, incarnation=header.incarnation, packet=packet, size=len(datagram)
                 )
             )
 
-    def _check_life(self, header: wire.Header) -> None:
+    def _check_not_from_earlier_start(self, header: wire.Header) -> None:
         """Check that no packet of a peer's earlier life reaches the engine once it has heard from a later life."""
-        life = self._births[header.incarnation]
-        if life < self._lives.get(header.source, 0):
+        life = self._start_count_by_incarnation[header.incarnation]
+        if life < self._latest_start_counts.get(header.source, 0):
             raise Violation(
                 f"at {self.world.now / SECOND:.3f} s, node {self.id}: a packet of life {life} of node {header.source} "
-                f"comes after life {self._lives[header.source]}"
+                f"comes after life {self._latest_start_counts[header.source]}"
             )
-        self._lives[header.source] = life
+        self._latest_start_counts[header.source] = life
 
 
 class StubManager:
@@ -365,10 +373,10 @@ class StubManager:
     def kill(self) -> None:
         """Kill the manager process. Its engine sees the socket close."""
         if self.is_joined:
-            self.vanish()
+            self.die_with_computer()
             self._node.on_manager_gone("killed")
 
-    def vanish(self) -> None:
+    def die_with_computer(self) -> None:
         """Let the manager process die together with its computer, without a notice to the engine."""
         if self.is_joined:
             self._checker.on_killed(self._node.id)
@@ -398,7 +406,7 @@ class GroupCluster:
         token_ms: int = 1000,
         links: tuple[str, ...] = ("lan",),
         make_engine: EngineFactory = HeartbeatEngine,
-        **shared: int,
+        **shared_settings: int,
     ) -> None:
         self.world = World(seed)
         self.network = Network(self.world, links)
@@ -408,7 +416,8 @@ class GroupCluster:
         self.token_ns = token_ms * MILLISECOND
         self.checker = GroupChecker(self.world, self.network, self.token_ns)
         configurations = [
-            engine_configuration(n, nodes, links, token_ms, CURRENT_VERSIONS, **shared) for n in range(1, nodes + 1)
+            engine_configuration(n, nodes, links, token_ms, CURRENT_VERSIONS, **shared_settings)
+            for n in range(1, nodes + 1)
         ]
         self.nodes = {
             int(configuration.node): EngineNode(self.world, self.network, configuration, make_engine)
@@ -425,7 +434,7 @@ class GroupCluster:
             self.managers[node].join()
 
     def crash(self, node: int) -> None:
-        self.managers[node].vanish()
+        self.managers[node].die_with_computer()
         self.checker.on_crashed(node)
         self.nodes[node].crash()
 
@@ -460,7 +469,7 @@ class GroupCluster:
 
     def newest_shared_version(self) -> int:
         """Return the newest protocol version that all running nodes support."""
-        return min(node.configuration.speaks[1] for node in self.nodes.values() if node.is_up)
+        return min(node.configuration.protocol_versions[1] for node in self.nodes.values() if node.is_up)
 
     def is_converged(self) -> bool:
         """Return whether the cluster has converged.
@@ -468,9 +477,9 @@ class GroupCluster:
         That means that all running nodes and their managers are in one view, the nodes hear each other, and no
         submission is pending.
         """
-        if self.checker.changes == self._diverged_at:
+        if self.checker.event_count == self._diverged_at:
             return False  # the last check failed, and nothing has happened since
-        self._diverged_at = -1 if (converged := self._is_converged()) else self.checker.changes
+        self._diverged_at = -1 if (converged := self._is_converged()) else self.checker.event_count
         return converged and self._is_fully_connected()
 
     def _is_fully_connected(self) -> bool:
@@ -483,6 +492,6 @@ class GroupCluster:
         )
 
     def _is_converged(self) -> bool:
-        up = tuple(n for n, node in self.nodes.items() if node.is_up)
-        joined = tuple(n for n in up if self.managers[n].is_joined)
-        return self.checker.is_converged(up, joined)
+        up_nodes = tuple(n for n, node in self.nodes.items() if node.is_up)
+        joined_nodes = tuple(n for n in up_nodes if self.managers[n].is_joined)
+        return self.checker.is_converged(up_nodes, joined_nodes)

@@ -32,13 +32,13 @@ class _Observer:
     """Tracks which paths the engines report, and raises `Violation` when a view loses a node."""
 
     def __init__(self, cluster: GroupCluster) -> None:
-        self.reported: set[Path] = set()
+        self.reported_paths: set[Path] = set()
         self.is_formed = False
         self._size = len(cluster.nodes)
         for number, node in cluster.nodes.items():
-            node.listener = self._listener(number, node.listener)
+            node.listener = self._wrap_listener(number, node.listener)
 
-    def _listener(
+    def _wrap_listener(
         self, number: int, manager: Callable[[group.EngineEvent], None]
     ) -> Callable[[group.EngineEvent], None]:
         def listen(event: group.EngineEvent) -> None:
@@ -46,9 +46,9 @@ class _Observer:
                 raise Violation(f"a small MTU has cost a node: node {number} is in a view of {event.view.nodes}")
             if isinstance(event, group.Diagnosis) and event.link is not None and event.peer is not None:
                 if event.code == "small-mtu":
-                    self.reported.add((event.link, number, event.peer))
+                    self.reported_paths.add((event.link, number, event.peer))
                 elif event.code == group.MTU_RESTORED and event.fields["ended"] == "small-mtu":
-                    self.reported.discard((event.link, number, event.peer))
+                    self.reported_paths.discard((event.link, number, event.peer))
             manager(event)
 
         return listen
@@ -82,7 +82,7 @@ def _run(cluster: GroupCluster, rng: random.Random) -> None:
 
     def shrink_paths() -> None:
         for link, sender, receiver in sorted(paths):
-            cluster.network.lose_large(sender, receiver, mtu, link)
+            cluster.network.drop_large_datagrams(sender, receiver, mtu, link)
 
     def send_large_messages() -> None:
         for manager in cluster.managers.values():
@@ -99,19 +99,23 @@ def _run(cluster: GroupCluster, rng: random.Random) -> None:
         cluster.world.after(rng.randrange(2 * MILLISECOND), shrink_paths)
     send_large_messages()
     cluster.run(REPORT_SECONDS)
-    if observer.reported != paths:
-        raise Violation(f"the paths {sorted(paths)} have a small MTU, but {sorted(observer.reported)} are reported")
-    lost = cluster.network.counters["lost"]
+    if observer.reported_paths != paths:
+        raise Violation(
+            f"the paths {sorted(paths)} have a small MTU, but {sorted(observer.reported_paths)} are reported"
+        )
+    lost_before = cluster.network.counters["lost"]
     send_large_messages()
     is_unicast = (
         "multicast" not in cluster.network.links
     )  # a multicast for the other nodes also travels to the one behind the small MTU
-    if is_unicast and cluster.network.counters["lost"] - lost > 20 * len(paths) + 20:  # probes and large heartbeats
+    if (
+        is_unicast and cluster.network.counters["lost"] - lost_before > 20 * len(paths) + 20
+    ):  # probes and large heartbeats
         raise Violation("packets that are too large are still sent on the reported paths")
     cluster.network.heal()
     cluster.run(HEAL_SECONDS)
-    if limited := observer.reported | _limited_paths(cluster):
-        raise Violation(f"the paths {sorted(limited)} have healed, and still get small packets")
+    if limited_paths := observer.reported_paths | _limited_paths(cluster):
+        raise Violation(f"the paths {sorted(limited_paths)} have healed, and still get small packets")
     send_large_messages()
     cluster.run(1)
     cluster.checker.check_idle()

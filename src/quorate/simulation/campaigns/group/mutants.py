@@ -19,7 +19,7 @@ import msgspec
 
 from quorate.core.membership import conclusion, neighbourhood
 from quorate.core.membership.links import FailureDetector
-from quorate.core.membership.steadiness import Steadiness
+from quorate.core.membership.steadiness import AdaptiveTimeout
 from quorate.core.messaging.changeover import Changeover
 from quorate.core.messaging.mtu_probes import MtuProbes
 from quorate.core.messaging.order import OrderLog, Sequencer, SubmissionQueue
@@ -44,26 +44,26 @@ class GroupMutant(msgspec.Struct, frozen=True):
     owner: Any
     attribute: str
     replacement: Any
-    also: tuple[tuple[Any, str, Any], ...] = ()  # further patches, as (owner, attribute, replacement)
+    extra_patches: tuple[tuple[Any, str, Any], ...] = ()  # further patches, as (owner, attribute, replacement)
     kinds: tuple[str, ...] = ()  # the fault kinds that expose it soonest
-    is_of_settings: bool = False  # it shows when the settings change
-    is_of_token: bool = False  # it shows when the token timeout adapts
-    is_of_mtu: bool = False  # it shows when a path has a small MTU
+    needs_settings_change: bool = False  # it shows when the settings change
+    needs_adaptive_token: bool = False  # it shows when the token timeout adapts
+    needs_small_mtu: bool = False  # it shows when a path has a small MTU
 
     def run_seed(self, seed: int, nodes: int) -> GroupRun:
         """Run one seed of the simulation that can expose this bug. The caller must have applied the mutant."""
-        if self.is_of_settings:
+        if self.needs_settings_change:
             return GroupRun(seed, nodes, run_changes(seed).violation)
-        if self.is_of_mtu:
+        if self.needs_small_mtu:
             return run_mtu(seed)
-        if self.is_of_token:
+        if self.needs_adaptive_token:
             return GroupRun(seed, nodes, run_token(seed).violation)
         return run_group(seed, nodes, kinds=self.kinds)
 
     @contextmanager
     def patch(self) -> Iterator[None]:
         """Apply the patches for the duration of a `with` block."""
-        patches = ((self.owner, self.attribute, self.replacement), *self.also)
+        patches = ((self.owner, self.attribute, self.replacement), *self.extra_patches)
         originals = [owner.__dict__[attribute] for owner, attribute, _ in patches]
         for owner, attribute, replacement in patches:
             setattr(owner, attribute, replacement)
@@ -82,12 +82,12 @@ def _no_freeze(self: OrderedDelivery) -> None:
 def _no_fill(original: Callable[..., bool]) -> Callable[..., bool]:
     def prepare(self: OrderedDelivery, install: wire.Install, now: int) -> bool:
         sections = tuple(
-            wire.Section(
+            wire.ViewCut(
                 s.view, min(s.cut, self.log.received) if s.view == self.key else s.cut, s.sources, s.transitional
             )
             for s in install.sections
         )
-        return original(self, wire.Install(install.round, install.members, sections, install.marks), now)
+        return original(self, wire.Install(install.round, install.members, sections, install.submission_marks), now)
 
     return prepare
 
@@ -99,7 +99,7 @@ def _free_on_own_ack(self: OrderLog, stable: int) -> None:
 
 
 def _accept_lower_round(self: ViewChanges, peer: Any, packet: wire.Propose, now: int) -> None:
-    if packet.round == self._delivery.key or self._unheard(packet.members):
+    if packet.round == self._delivery.key or self._unheard_members(packet.members):
         return
     if packet.round != self.promised:
         self.promised = packet.round
@@ -199,12 +199,12 @@ def _all_admitted(original: Callable[..., Any]) -> Callable[..., Any]:
 def _restart_is_a_loss(original: Callable[..., Any]) -> Callable[..., Any]:
     def on_packet(self: FailureDetector, node: Any, link_name: str, run: int, is_beat: bool, now: int) -> Any:
         peer = self.peers[node]
-        is_new = run not in (peer.run, peer.farewell) and peer.run
+        is_new = run not in (peer.run, peer.goodbye_run) and peer.run
         transitions = original(self, node, link_name, run, is_beat, now)
         for link in peer.links.values() if is_new else ():
             link.flaps += 1
             if link.flaps > FLAPS_FREE:
-                link.proving_since = now
+                link.probation_since = now
         return transitions
 
     return on_packet
@@ -219,7 +219,7 @@ def _large_for_all(self: OrderedDelivery, now: int) -> int:
 
 
 def _write_newest(self: FailureDetector, node: Any) -> int:
-    return self._configuration.speaks[1]
+    return self._configuration.protocol_versions[1]
 
 
 def _send_on_receiving_link(self: FailureDetector, node: Any) -> tuple[str, ...]:
@@ -261,7 +261,7 @@ def _drop_late_nodes(original: Callable[..., bool]) -> Callable[..., bool]:
 def _own_pace(original: Callable[..., bool]) -> Callable[..., bool]:
     def work_out(self: Changeover) -> bool:
         changed = original(self)
-        self.present = msgspec.structs.replace(self.present, pace_ms=0)
+        self.current = msgspec.structs.replace(self.current, pace_ms=0)
         return changed
 
     return work_out
@@ -272,7 +272,7 @@ def _skip_staying_together(self: ViewChanges, until: int) -> None:
 
 
 def _never_longer(original: Callable[..., None]) -> Callable[..., None]:
-    def record_gap(self: Steadiness, gap: int, shortest: int, longest: int, now: int) -> None:
+    def record_gap(self: AdaptiveTimeout, gap: int, shortest: int, longest: int, now: int) -> None:
         original(self, min(gap, self.wait_ns // 8), shortest, longest, now)
 
     return record_gap
@@ -290,9 +290,9 @@ def _silent_while_asleep(original: Callable[..., bool]) -> Callable[..., bool]:
     return is_silent
 
 
-def _everyone_transitional(view: Any, cut: int, group: Any) -> wire.Section:
+def _everyone_transitional(view: Any, cut: int, group: Any) -> wire.ViewCut:
     sources = tuple((n, s.received, tuple(e[0] for e in s.beyond if e[0] <= cut)) for n, s in group.items())
-    return wire.Section(view, cut, sources, tuple(n for n, s in group.items() if s.manager))
+    return wire.ViewCut(view, cut, sources, tuple(n for n, s in group.items() if s.manager))
 
 
 _UPHEAVAL = ("congestion", "loss", "cut-one-way", "partition", "crash", "stop")
@@ -343,7 +343,9 @@ MUTANTS: tuple[GroupMutant, ...] = (
         _install_any_round,
         kinds=_UPHEAVAL,
     ),
-    GroupMutant("lowest-cut", "the cut is the lowest received number, not the highest", conclusion, "cut_of", _cut_is_lowest),
+    GroupMutant(
+        "lowest-cut", "the cut is the lowest received number, not the highest", conclusion, "cut_of", _cut_is_lowest
+    ),
     GroupMutant("over-gaps", "a gap in the order is skipped", OrderLog, "add", _deliver_over_gaps),
     GroupMutant(
         "fastest-stable",
@@ -454,16 +456,16 @@ MUTANTS: tuple[GroupMutant, ...] = (
         "the old settings expire one token timeout after the new ones arrive, even if some nodes lack the new ones",
         Changeover,
         "proceed",
-        _drop_late_nodes(Changeover.proceed),
-        is_of_settings=True,
+        _drop_late_nodes(Changeover.advance),
+        needs_settings_change=True,
     ),
     GroupMutant(
         "own-pace",
         "heartbeats slow down before the others have raised their timeouts",
         Changeover,
         "_recompute_present",
-        _own_pace(Changeover._recompute_present),
-        is_of_settings=True,
+        _own_pace(Changeover._recompute_current),
+        needs_settings_change=True,
     ),
     GroupMutant(
         "left-for-the-new",
@@ -471,15 +473,15 @@ MUTANTS: tuple[GroupMutant, ...] = (
         ViewChanges,
         "stay_together",
         _skip_staying_together,
-        is_of_settings=True,
+        needs_settings_change=True,
     ),
     GroupMutant(
         "late-is-forgiven",
         "a late heartbeat does not extend the token timeout",
-        Steadiness,
+        AdaptiveTimeout,
         "on_packet",
-        _never_longer(Steadiness.on_packet),
-        is_of_token=True,
+        _never_longer(AdaptiveTimeout.on_packet),
+        needs_adaptive_token=True,
     ),
     GroupMutant(
         "own-patience",
@@ -487,7 +489,7 @@ MUTANTS: tuple[GroupMutant, ...] = (
         FailureDetector,
         "wait_ns",
         property(_own_wait),
-        is_of_token=True,
+        needs_adaptive_token=True,
     ),
     GroupMutant(
         "sleeper-accuses",
@@ -495,7 +497,7 @@ MUTANTS: tuple[GroupMutant, ...] = (
         FailureDetector,
         "_is_silent",
         _silent_while_asleep(FailureDetector._is_silent),
-        is_of_token=True,
+        needs_adaptive_token=True,
     ),
     GroupMutant(
         "mtu-ignored",
@@ -503,7 +505,7 @@ MUTANTS: tuple[GroupMutant, ...] = (
         FailureDetector,
         "datagram_bytes",
         _full_packets,
-        is_of_mtu=True,
+        needs_small_mtu=True,
     ),
     GroupMutant(
         "mtu-found-late",
@@ -511,7 +513,7 @@ MUTANTS: tuple[GroupMutant, ...] = (
         MtuProbes,
         "on_large_packet_lost",
         _no_search,
-        is_of_mtu=True,
+        needs_small_mtu=True,
     ),
     GroupMutant(
         "mtu-stays-small",
@@ -519,7 +521,7 @@ MUTANTS: tuple[GroupMutant, ...] = (
         MtuProbes,
         "check_path",
         _search_once(MtuProbes.check_path),
-        is_of_mtu=True,
+        needs_small_mtu=True,
     ),
 )
 
@@ -534,7 +536,7 @@ def find_failing_run(mutant: GroupMutant, seeds: range = range(60)) -> GroupRun 
         for seed in seeds:
             for nodes in (
                 (6,)
-                if mutant.kinds or mutant.is_of_settings or mutant.is_of_token or mutant.is_of_mtu
+                if mutant.kinds or mutant.needs_settings_change or mutant.needs_adaptive_token or mutant.needs_small_mtu
                 else (8, 3, 5, 2)
             ):
                 run = mutant.run_seed(seed, nodes)

@@ -83,9 +83,9 @@ class _Faults:
     def install_random_release(self, node: int) -> None:
         """Install one of this seed's releases on a node that is down."""
         if self.releases:
-            self.cluster.nodes[node].install(self._versions.choice(self.releases))
+            self.cluster.nodes[node].install_release(self._versions.choice(self.releases))
 
-    def run(self, until: int) -> None:
+    def schedule_until(self, until: int) -> None:
         self.until = until
         self._schedule_next()
 
@@ -107,7 +107,7 @@ class _Faults:
         """Inject a fault of this kind at a random node. Return False if it is not possible now."""
         cluster, rng = self.cluster, self.random
         node = rng.choice(tuple(cluster.nodes))
-        other = rng.choice([n for n in cluster.nodes if n != node])
+        other_node = rng.choice([n for n in cluster.nodes if n != node])
         engine_node = cluster.nodes[node]
         token = cluster.token_ns
         network = cluster.network
@@ -124,13 +124,13 @@ class _Faults:
             length = rng.uniform(1.0, 4.0) if kind == "pause" else rng.uniform(0.1, 1.0)
             cluster.world.after(int(length * token), lambda: self._resume_node(node))
         elif kind == "cut-one-way":
-            network.cut(node, other)
-            cluster.world.after(int(rng.uniform(0.5, 5) * token), lambda: network.restore(node, other))
+            network.cut(node, other_node)
+            cluster.world.after(int(rng.uniform(0.5, 5) * token), lambda: network.restore(node, other_node))
         elif kind == "cut-both":
-            network.cut(node, other)
-            network.cut(other, node)
+            network.cut(node, other_node)
+            network.cut(other_node, node)
         elif kind == "cut-link":
-            network.cut(node, other, rng.choice(network.links))
+            network.cut(node, other_node, rng.choice(network.links))
         elif kind == "cross":
             if len(network.links) < 2:
                 return False
@@ -142,8 +142,8 @@ class _Faults:
                     (network.restore if link == inbound_link else network.cut)(peer, node, link)
                     (network.restore if link == outbound_link else network.cut)(node, peer, link)
         elif kind == "hole":
-            network.lose_large(node, other, rng.choice((250, 600, 1300)))
-            network.lose_large(other, node, rng.choice((250, 600, 1300)))
+            network.drop_large_datagrams(node, other_node, rng.choice((250, 600, 1300)))
+            network.drop_large_datagrams(other_node, node, rng.choice((250, 600, 1300)))
         elif kind == "partition":
             partition = [n for n in cluster.nodes if rng.random() < 0.5]
             network.partition(partition, [n for n in cluster.nodes if n not in partition])
@@ -227,17 +227,17 @@ def convergence_bound_seconds(cluster: GroupCluster) -> float:
     This is the longest time that any link needs to prove that it is stable, plus the time to hear the peers, to time
     out twice, and to repair.
     """
-    proving = 0
+    proving_ns = 0
     for node in cluster.nodes.values():
         if node.engine is not None:
             detector = node.engine.detector
-            proving = max(
+            proving_ns = max(
                 [
-                    proving,
-                    *(detector.proving_ns(link) for peer in detector.peers.values() for link in peer.links.values()),
+                    proving_ns,
+                    *(detector.probation_ns(link) for peer in detector.peers.values() for link in peer.links.values()),
                 ]
             )
-    return (proving + 16 * cluster.token_ns) / SECOND
+    return (proving_ns + 16 * cluster.token_ns) / SECOND
 
 
 def run_group(
@@ -272,7 +272,7 @@ def run_group(
             world.at(int(rng.uniform(0, 1.5) * cluster.token_ns), lambda node=node: faults._start_node(node))  # type: ignore[misc]
         end = int(rng.uniform(6, 18) * cluster.token_ns)
         _generate_traffic(cluster, end)
-        faults.run(end)
+        faults.schedule_until(end)
         world.run_until(end)
         faults.heal_all()
         world.note("world", "HEALED")

@@ -26,9 +26,9 @@ from .cluster import GroupCluster
 
 TOKEN_MS = 1000
 SHORTEST_MS = (250, 300, 400)  # the choices for the minimum token timeout
-CALM_S = 66  # by then the token timeout has shrunk to its minimum
+CALM_SECONDS = 66  # by then the token timeout has shrunk to its minimum
 MARGIN = 4  # the token timeout grows to this multiple of the longest silence
-SHARE = 0.7  # share of the allowed silence that a fault uses; heartbeat interval and delay take the rest
+SILENCE_SHARE = 0.7  # share of the allowed silence that a fault uses; heartbeat interval and delay take the rest
 JITTER_NS = 8 * MILLISECOND
 STAGGER_S = 0.12  # after the host was frozen, its processes resume one by one within this time
 # a paused node, a short one-way link outage, and a freeze of all nodes
@@ -42,7 +42,7 @@ class TokenRun(msgspec.Struct):
     seed: int
     violation: str | None = None
     faults: int = 0
-    noticed_ms: int = 0  # from the crash to the first view without the node
+    detection_ms: int = 0  # from the crash to the first view without the node
     trace: tuple[str, ...] = ()
 
 
@@ -51,12 +51,12 @@ class _ViewChecker:
 
     def __init__(self, cluster: GroupCluster) -> None:
         self._cluster = cluster
-        self.crashed: int | None = None
-        self.crashed_at = self.noticed_at = 0
+        self.crashed_node: int | None = None
+        self.crashed_at = self.detected_at = 0
         for number, node in cluster.nodes.items():
-            node.listener = self._listener(number, node.listener)
+            node.listener = self._wrap_listener(number, node.listener)
 
-    def _listener(
+    def _wrap_listener(
         self, number: int, forward: Callable[[group.EngineEvent], None]
     ) -> Callable[[group.EngineEvent], None]:
         def listen(event: group.EngineEvent) -> None:
@@ -68,10 +68,10 @@ class _ViewChecker:
 
     def _check_view(self, number: int, nodes: tuple[int, ...]) -> None:
         now = self._cluster.world.now
-        if lost := [node for node in self._cluster.nodes if node not in nodes and node != self.crashed]:
+        if lost := [node for node in self._cluster.nodes if node not in nodes and node != self.crashed_node]:
             raise Violation(f"at {now / SECOND:.3f} s, node {number}: false loss of {lost}, which are running")
-        if self.crashed is not None and self.crashed not in nodes and not self.noticed_at:
-            self.noticed_at = now
+        if self.crashed_node is not None and self.crashed_node not in nodes and not self.detected_at:
+            self.detected_at = now
 
 
 class _SilenceInjector:
@@ -88,7 +88,7 @@ class _SilenceInjector:
     def inject(self) -> None:
         """Inject one silence, and run until the cluster has recovered."""
         cluster, rng = self._cluster, self._rng
-        length = int(rng.uniform(0.2, 1) * SHARE * self._allowed_ns)
+        length = int(rng.uniform(0.2, 1) * SILENCE_SHARE * self._allowed_ns)
         kind = rng.choice(self._kinds)
         cluster.world.note("world", f"{kind} {length // MILLISECOND} ms")
         if kind == "standstill":
@@ -125,13 +125,13 @@ class _SilenceInjector:
         for node in cluster.nodes:
             cluster.pause(node)
         cluster.run(length / SECOND)
-        last = 0.0
-        for node, later in sorted(
+        previous_delay = 0.0
+        for node, delay in sorted(
             ((node, self._rng.uniform(0, STAGGER_S)) for node in cluster.nodes), key=lambda pair: pair[1]
         ):
-            cluster.run(later - last)
+            cluster.run(delay - previous_delay)
             cluster.resume(node)
-            last = later
+            previous_delay = delay
 
 
 def has_cable(cluster: GroupCluster) -> bool:
@@ -165,17 +165,17 @@ def _simulate(cluster: GroupCluster, run: TokenRun, shortest_ms: int, rng: rando
     for conditions in cluster.network.conditions.values():
         conditions.delay_ns_max = rng.choice((MILLISECOND // 2, JITTER_NS))
     checker = _ViewChecker(cluster)
-    cluster.run(CALM_S)
+    cluster.run(CALM_SECONDS)
     run.faults = rng.choice((0, 4, 12))
     injector = _SilenceInjector(cluster, shortest_ms, rng)
     for _ in range(run.faults):
         injector.inject()
-    checker.crashed, checker.crashed_at = rng.choice(tuple(cluster.nodes)), cluster.world.now
-    cluster.crash(checker.crashed)
+    checker.crashed_node, checker.crashed_at = rng.choice(tuple(cluster.nodes)), cluster.world.now
+    cluster.crash(checker.crashed_node)
     if has_cable(cluster):
         report_carrier(cluster, False)
     limit_ms = 1.3 * (TOKEN_MS if run.faults else shortest_ms)
     cluster.run(limit_ms / 1000)
-    if not checker.noticed_at:
-        raise Violation(f"{limit_ms:.0f} ms after its crash, node {checker.crashed} is not lost")
-    run.noticed_ms = (checker.noticed_at - checker.crashed_at) // MILLISECOND
+    if not checker.detected_at:
+        raise Violation(f"{limit_ms:.0f} ms after its crash, node {checker.crashed_node} is not lost")
+    run.detection_ms = (checker.detected_at - checker.crashed_at) // MILLISECOND

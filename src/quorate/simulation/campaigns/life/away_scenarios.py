@@ -16,12 +16,12 @@ from quorate.model.settings.raw import ChangeError
 from quorate.simulation.faults.surroundings import Partition
 from quorate.simulation.world import Violation
 
-from .run import LOCK, NODES_MAX, Life
+from .run import LOCK_ARBITER, NODES_MAX, Life
 from .scenarios import Scenario, stop_node, with_node
 
 CHANGE_NS = 40 * SECOND  # by then a change is complete, or is waiting for a node
 SELF_FENCE_NS = 80 * SECOND  # longer than a node that may not run resources waits before it self-fences
-LOST_NS = 20 * SECOND
+LOSS_DETECTION_NS = 20 * SECOND
 
 # A function that returns the new settings. Its last argument names the offline node, or any node if all are online.
 # A function that returns the new cluster-wide settings (`Agreed`). Its last argument names the offline node, or any
@@ -31,12 +31,14 @@ Change = Callable[[Life, Agreed, str], Agreed]
 
 
 def _add_lock_arbiter(life: Life, agreed: Agreed, name: str) -> Agreed:
-    return changes.add_arbiter(agreed, LOCK.name, LOCK.kind, {key: str(value) for key, value in LOCK.options.items()})
+    return changes.add_arbiter(
+        agreed, LOCK_ARBITER.name, LOCK_ARBITER.kind, {key: str(value) for key, value in LOCK_ARBITER.options.items()}
+    )
 
 
 def _change_lock_arbiter(life: Life, agreed: Agreed, name: str) -> Agreed:
     host = life.rng.choice(("lock1", "lock2", "lock3"))
-    return changes.change_arbiter(agreed, LOCK.name, {"url": f"https://{host}.example.net:5480"})
+    return changes.change_arbiter(agreed, LOCK_ARBITER.name, {"url": f"https://{host}.example.net:5480"})
 
 
 def _add_node(life: Life, agreed: Agreed, name: str) -> Agreed:
@@ -51,13 +53,13 @@ def _toggle_tie_breaker(life: Life, agreed: Agreed, name: str) -> Agreed:
     values = {"auto_tie_breaker": str(enable).lower()}
     if len(agreed.nodes) == 2 and not agreed.arbiters:
         values["two_node"] = str(not enable).lower()
-    return changes.options_set(agreed, values)
+    return changes.set_options(agreed, values)
 
 
 CHANGES: dict[str, Change] = {
     "arbiter-add": _add_lock_arbiter,
     "arbiter-change": _change_lock_arbiter,
-    "arbiter-remove": lambda life, agreed, name: changes.remove_arbiter(agreed, LOCK.name),
+    "arbiter-remove": lambda life, agreed, name: changes.remove_arbiter(agreed, LOCK_ARBITER.name),
     "tie-breaker": _toggle_tie_breaker,
     "rename": lambda life, agreed, name: changes.rename_node(agreed, name, life.cluster.other_name(name)),
     "remove-the-stopped": lambda life, agreed, name: changes.remove_node(agreed, name),
@@ -84,15 +86,15 @@ def _make_scenario(kind: str, change: Change) -> Scenario:
         try:
             if not _take_offline(life, name, node_state) or (agreed := life.query_settings()) is None:
                 return ""
-            done = _apply_change(life, change(life, agreed, name))
-            if done and kind == "arbiter-remove" and node_state != "here":
+            is_applied = _apply_change(life, change(life, agreed, name))
+            if is_applied and kind == "arbiter-remove" and node_state != "here":
                 _start_isolated(life, name, node_state)
             _bring_back(life, name, node_state)
         except ChangeError:
             return ""  # the change is not possible without this node
         finally:
             life.kept_offline = ""
-        return f"{kind} while {name} is {node_state}: {'done' if done else 'refused'}"
+        return f"{kind} while {name} is {node_state}: {'done' if is_applied else 'refused'}"
 
     return run
 
@@ -103,9 +105,9 @@ def _take_offline(life: Life, name: str, node_state: str) -> bool:
         return stop_node(life, name)
     if node_state == "lost":
         life.lose_power(name)
-        others = [node for other, node in life.cluster.nodes.items() if other != name]
+        other_nodes = [node for other, node in life.cluster.nodes.items() if other != name]
         return (
-            life.cluster.wait(lambda: all(_sees_offline(node.manager, name) for node in others), LOST_NS)
+            life.cluster.wait(lambda: all(_sees_offline(node.manager, name) for node in other_nodes), LOSS_DETECTION_NS)
             and life.cluster.wait_until_idle()
         )
     return True
@@ -127,21 +129,21 @@ def _serving_nodes(life: Life) -> list[str]:
 
 def _apply_change(life: Life, new_settings: Agreed) -> bool:
     """Request the change, and return whether it was applied. Check that no node loses its permission to run resources."""
-    life.cluster.arbiters.build(new_settings.arbiters)
-    serving = _serving_nodes(life)
-    answers = life.cluster.ask_later(life.rng.choice(life.members), new_settings)
+    life.cluster.arbiters.add_missing(new_settings.arbiters)
+    serving_nodes = _serving_nodes(life)
+    answers = life.cluster.send_settings_request(life.rng.choice(life.members), new_settings)
 
-    def has_lost() -> bool:
-        managers = (node.manager for name, node in life.cluster.nodes.items() if name in serving)
+    def has_any_lost_permission() -> bool:
+        managers = (node.manager for name, node in life.cluster.nodes.items() if name in serving_nodes)
         return any(
             manager is not None and (situation := manager.situation).synced and not situation.rights.keep
             for manager in managers
         )
 
-    if life.cluster.wait(has_lost, CHANGE_NS):
-        lost = " ".join(name for name in serving if name not in _serving_nodes(life))
+    if life.cluster.wait(has_any_lost_permission, CHANGE_NS):
+        lost_names = " ".join(name for name in serving_nodes if name not in _serving_nodes(life))
         raise Violation(
-            "lost-quorum", f"the settings were changed without any fault, and {lost} may no longer run resources"
+            "lost-quorum", f"the settings were changed without any fault, and {lost_names} may no longer run resources"
         )
     if answers and answers[0].rc:
         life.world.note("admin", f"not done: {answers[0].message}")
@@ -153,12 +155,12 @@ def _apply_change(life: Life, new_settings: Agreed) -> bool:
 
 def _start_isolated(life: Life, name: str, node_state: str) -> None:
     """Start a node with the old settings. It reaches the old arbiter but no other node, and must not get quorum."""
-    node, partition = life.cluster.nodes[name], Partition.around(life.cluster, [name])
+    node, partition = life.cluster.nodes[name], Partition.isolating(life.cluster, [name])
     if node.manager is not None:
         return  # it has rebooted since it was fenced, and knows about the change
     partition.inject(life.cluster)
     node.boot() if node_state == "lost" else node.start_software()
-    life.world.run_until(life.world.now + LOST_NS)
+    life.world.run_until(life.world.now + LOSS_DETECTION_NS)
     partition.repair(life.cluster)
 
 
@@ -183,7 +185,7 @@ def _bring_back(life: Life, name: str, node_state: str) -> None:
             life.cluster.outlets[name] = other
         life.cluster.add_machine(other, agreed)
     life.cluster.wait_until_idle()
-    life.health.forgive()
+    life.fencing_checker.clear_excuses()
     life.world.run_until(life.world.now + SELF_FENCE_NS)
 
 

@@ -12,9 +12,9 @@ from collections.abc import Iterable, Sequence
 from quorate.simulation.campaigns.runner import (
     Bug,
     Totals,
+    bug_applied,
     format_counts,
     parse_options,
-    planted,
     print_violation,
     run_campaign,
 )
@@ -41,7 +41,7 @@ def make_life(seed: int, kinds: tuple[str, ...] = ()) -> Life:
 
 
 def run_seed(seed: int, kinds: tuple[str, ...] = (), bug: Bug | None = None) -> LifeOutcome:
-    with planted(bug):
+    with bug_applied(bug):
         return make_life(seed, kinds).run(SCENARIOS)
 
 
@@ -59,12 +59,12 @@ def _print_report(outcomes: Iterable[LifeOutcome], trace_lines: int, option_text
         if outcome.violation:
             print_violation(
                 outcome,
-                trace_lines if len(totals.bad_seeds) == 1 else 0,
+                trace_lines if len(totals.failed_seeds) == 1 else 0,
                 f"--life{option_text}",
                 f", {outcome.nodes} nodes at first",
             )
-    print(f"{totals.headline()}, digest {totals.digest:08x}")
+    print(f"{totals.format_headline()}, digest {totals.digest:08x}")
     print(f"acts: {format_counts(totals.acts)}")
-    if totals.bad_seeds:
-        print("seeds with violations: " + " ".join(map(str, totals.bad_seeds)))
-    return 1 if totals.bad_seeds else 0
+    if totals.failed_seeds:
+        print("seeds with violations: " + " ".join(map(str, totals.failed_seeds)))
+    return 1 if totals.failed_seeds else 0

@@ -18,7 +18,13 @@ from quorate.model.messages.settings import SettingsChange, SettingsQuery, Setti
 from quorate.model.settings import ConfiguredNode, Quorum, Settings, UdpLink
 from quorate.model.settings.agreed import Agreed, agreed_settings
 from quorate.simulation import idle
-from quorate.simulation.campaigns.daily.configuration import REMOTE, Piece, pairs, power, primitive
+from quorate.simulation.campaigns.daily.configuration import (
+    REMOTE_NODE_NAME,
+    Piece,
+    format_fence_device,
+    format_nvset,
+    format_primitive,
+)
 from quorate.simulation.cluster import SimulatedCluster, settings_of_nodes
 from quorate.simulation.node import SimulatedNode
 from quorate.simulation.world import World
@@ -29,12 +35,12 @@ FILE_POLL_NS = 5 * SECOND  # the interval at which a manager polls its quorate.t
 
 def initial_cib(site: Piece | None = None) -> bytes:
     """Build the initial CIB. `site` is the configuration of a remote node and its service."""
-    extra_resources, rules, hosts = ("", "", []) if site is None else (site.xml, site.constraints, [REMOTE])
+    extra_resources, rules, hosts = ("", "", []) if site is None else (site.xml, site.constraints, [REMOTE_NODE_NAME])
     return f"""<cib crm_feature_set="3.16.1" validate-with="pacemaker-3.9" epoch="1" num_updates="0" admin_epoch="0"><configuration>
 <crm_config><cluster_property_set id="cib-bootstrap-options"/></crm_config><nodes/><resources>
-{power([*(f"{letter}{i}" for letter in "nm" for i in range(1, 40)), *hosts])}
-{primitive("vip", "Service")}{primitive("db", "Service")}{extra_resources}</resources><constraints>{rules}</constraints>
-<rsc_defaults>{pairs("stay", "meta_attributes", {"resource-stickiness": "100"})}</rsc_defaults></configuration><status/></cib>""".encode()
+{format_fence_device([*(f"{letter}{i}" for letter in "nm" for i in range(1, 40)), *hosts])}
+{format_primitive("vip", "Service")}{format_primitive("db", "Service")}{extra_resources}</resources><constraints>{rules}</constraints>
+<rsc_defaults>{format_nvset("stay", "meta_attributes", {"resource-stickiness": "100"})}</rsc_defaults></configuration><status/></cib>""".encode()
 
 
 def id_of(name: str) -> int:
@@ -84,11 +90,11 @@ class AdministeredCluster(SimulatedCluster):
         for name in names:
             self.nodes[name].boot()
         if site is not None:
-            self.add_remote(REMOTE).boot()
+            self.add_remote(REMOTE_NODE_NAME).boot()
 
-    def add_machine(self, name: str, file: Agreed) -> SimulatedNode:
+    def add_machine(self, name: str, file_settings: Agreed) -> SimulatedNode:
         """Add and boot a machine with an empty disk. It is either a new node or the replacement of a lost one."""
-        node = self.add(self._node_configuration(name, file))
+        node = self.add_node(self._node_configuration(name, file_settings))
         node.boot()
         return node
 
@@ -100,17 +106,17 @@ class AdministeredCluster(SimulatedCluster):
         """Return the name that a rename gives to this node: n2 becomes m2, and m2 becomes n2."""
         return f"{'m' if name[0] == 'n' else 'n'}{name[1:]}"
 
-    def edit(self, name: str, file: Agreed) -> None:
+    def edit_settings_file(self, name: str, file_settings: Agreed) -> None:
         """Edit the quorate.toml of a node. The node reads it at its next start, or within a few seconds if it is
         running.
         """
         node = self.nodes[name]
-        node.manager_configuration = self._node_configuration(name, file)
+        node.manager_configuration = self._node_configuration(name, file_settings)
         self.world.after(self.between(0, FILE_POLL_NS), node.poll_settings_file)
 
-    def _node_configuration(self, name: str, file: Agreed) -> ManagerConfiguration:
+    def _node_configuration(self, name: str, file_settings: Agreed) -> ManagerConfiguration:
         return ManagerConfiguration.from_settings(
-            msgspec.structs.replace(file.apply_to(self._settings), node=name), "simulated"
+            msgspec.structs.replace(file_settings.apply_to(self._settings), node=name), "simulated"
         )
 
     def wait(self, condition: Callable[[], bool], longest_ns: int) -> bool:
@@ -131,17 +137,19 @@ class AdministeredCluster(SimulatedCluster):
         manager = self.nodes[name].manager
         return agreed_settings(manager.state.cib) if manager is not None else None
 
-    def ask_settings(
+    def request_settings(
         self, name: str, new_settings: Agreed | None = None, *, force: bool = False, longest_ns: int = 25 * SECOND
     ) -> SettingsReply | None:
         """Query the settings, or request `new_settings`. Return the reply that a command would get, or None on a
         timeout.
         """
-        replies = self.ask_later(name, new_settings, force=force)
+        replies = self.send_settings_request(name, new_settings, force=force)
         self.wait(lambda: bool(replies), longest_ns)
         return replies[0] if replies else None
 
-    def ask_later(self, name: str, new_settings: Agreed | None = None, *, force: bool = False) -> list[SettingsReply]:
+    def send_settings_request(
+        self, name: str, new_settings: Agreed | None = None, *, force: bool = False
+    ) -> list[SettingsReply]:
         """Send the request without waiting. Return a list to which the reply will be appended."""
         serial, request = self.new_request("settings")
         replies: list[SettingsReply] = []
@@ -150,9 +158,9 @@ class AdministeredCluster(SimulatedCluster):
             if isinstance(reply, SettingsReply):
                 replies.append(reply)
 
-        change = SettingsQuery(serial=serial)
+        query = SettingsQuery(serial=serial)
         if new_settings is None:
-            self.ask(name, change, on_reply)
+            self.ask(name, query, on_reply)
         else:
             self.ask(name, SettingsChange(serial=serial, request=request, next=new_settings, force=force), on_reply)
         return replies
@@ -177,5 +185,5 @@ class AdministeredCluster(SimulatedCluster):
 
     def query_settings(self, name: str) -> Agreed | None:
         """Query a node for the current cluster-wide settings. Return None if it does not reply."""
-        reply = self.ask_settings(name)
+        reply = self.request_settings(name)
         return reply.agreed if reply is not None else None

@@ -20,7 +20,7 @@ from quorate.core.manager.settings import clients, steps, switching
 from quorate.core.manager.settings.clients import SettingsRequests
 from quorate.core.quorum import agreement
 from quorate.core.quorum.conditions import Presence
-from quorate.core.quorum.last_man import current
+from quorate.core.quorum.last_man import current_electorate
 from quorate.core.replication import establish, membership, replica
 from quorate.core.replication.replica import Replica
 from quorate.model.arbiters import Arbiter
@@ -47,7 +47,7 @@ def former_ignored() -> list[Any]:
 
 @bug("settings are changed while a node may still act on the old ones", "grow remove-the-lost")
 def absent_unsettled() -> list[Any]:
-    return [mock.patch.object(membership, "objection", lambda state, step: "")]
+    return [mock.patch.object(membership, "settings_step_refusal", lambda state, step: "")]
 
 
 @bug("the log accepts a change that is based on settings of an older epoch", "two-at-once")
@@ -76,7 +76,7 @@ def older_taken() -> list[Any]:
 
 @bug("a newly added node is treated as if it had been a member before", "grow")
 def added_is_fenced() -> list[Any]:
-    original = membership.enrol
+    original = membership.sync_nodes_with_settings
 
     def enrol(state: Any, step: Any) -> None:
         original(state, step)
@@ -94,7 +94,7 @@ def added_is_fenced() -> list[Any]:
 @bug("each node computes quorum from its own settings file", "edited-somewhere")
 def file_counts() -> list[Any]:
     return [
-        mock.patch.object(module, "electorate_in", lambda cib, local: current(local, cib))
+        mock.patch.object(module, "electorate_in", lambda cib, local: current_electorate(local, cib))
         for module in (replica, cluster)
     ]
 
@@ -108,9 +108,7 @@ def owner_not_awaited() -> list[Any]:
     return [mock.patch.object(EngineRestarts, name, lambda self, node, at: None) for name in names]
 
 
-@bug(
-    "during an engine switch, a node keeps its services for longer than the others wait", "engine-without-fencing"
-)
+@bug("during an engine switch, a node keeps its services for longer than the others wait", "engine-without-fencing")
 def kept_too_long() -> list[Any]:
     return [mock.patch.object(no_view, "NO_VIEW_STOP_NS", 60 * SECOND)]
 
@@ -128,7 +126,10 @@ def unsaid_for_ever() -> list[Any]:
     return [mock.patch.object(Replica, "_send_waiting", lambda self: None)]
 
 
-@bug("during a change, only arbiters count that are identical in the old and the new settings", "arbiter-remove arbiter-change")
+@bug(
+    "during a change, only arbiters count that are identical in the old and the new settings",
+    "arbiter-remove arbiter-change",
+)
 def leaving_arbiter_ignored() -> list[Any]:
     def arbiters_of(agreed: Agreed) -> tuple[Arbiter, ...]:
         former = agreed.former
@@ -154,4 +155,4 @@ def quorum_given_away() -> list[Any]:
     "arbiter-remove",
 )
 def arbiter_not_told() -> list[Any]:
-    return [mock.patch.object(steps.Steps, "_is_recorded", lambda self, now: True)]
+    return [mock.patch.object(steps.SettingsSteps, "_is_recorded", lambda self, now: True)]

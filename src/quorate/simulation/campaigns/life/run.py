@@ -28,19 +28,21 @@ from quorate.simulation.campaigns.daily.configuration import remote_site
 from quorate.simulation.campaigns.daily.unexplained_outage import UnexplainedOutageChecker
 from quorate.simulation.faults.nodes import KillEngine, KillManager, PowerCut, StopProcess
 from quorate.simulation.faults.surroundings import DeviceTrouble, Partition, SlowLine
-from quorate.simulation.standstill import Standstill
+from quorate.simulation.standstill import StallChecker
 from quorate.simulation.world import Violation, World, format_violation
 
 from .cluster import AdministeredCluster, id_of
 
-FORM_NS = 60 * SECOND
-SETTLE_NS = 180 * SECOND
+FORMATION_TIMEOUT_NS = 60 * SECOND
+SETTLE_TIMEOUT_NS = 180 * SECOND
 QUORUM_CHECK_NS = 250 * MILLISECOND
-NOTICED_NS = 8 * SECOND  # by then the others have noticed that a node was frozen, and it has resumed
-FAULT_MS = 3_000  # a fault is injected within this time after a change begins
+FREEZE_RECOVERY_NS = 8 * SECOND  # by then the others have noticed that a node was frozen, and it has resumed
+FAULT_WINDOW_MS = 3_000  # a fault is injected within this time after a change begins
 SPLIT_POLL_NS = 100_000  # the interval of polling for the worst moment to split the cluster
 NODES_MAX = 5
-LOCK = Arbiter(name="office", kind="lock", options={"url": "https://lock.example.net:5480", "token_file": "/token"})
+LOCK_ARBITER = Arbiter(
+    name="office", kind="lock", options={"url": "https://lock.example.net:5480", "token_file": "/token"}
+)
 
 
 class LifeOutcome(msgspec.Struct):
@@ -66,13 +68,15 @@ class Life:
         self.world = World(seed)
         names = [f"n{i + 1}" for i in range(self.rng.choice((1, 2, 2, 3, 3)))]
         site = remote_site(random.Random(f"{seed}/site")) if has_remote else None
-        self.cluster = AdministeredCluster(self.world, names, (LOCK,) if has_arbiter and len(names) > 1 else (), site)
-        self.owners, self.health = OwnerChecker(self.cluster), FencingChecker(self.cluster)
-        self.calm = StopChecker()
-        self.cluster.observers += [self.owners, self.health, self.calm]
-        self.acknowledged: dict[int, Agreed] = {}  # the settings that clients were told are in force, by epoch
+        self.cluster = AdministeredCluster(
+            self.world, names, (LOCK_ARBITER,) if has_arbiter and len(names) > 1 else (), site
+        )
+        self.owner_checker, self.fencing_checker = OwnerChecker(self.cluster), FencingChecker(self.cluster)
+        self.stop_checker = StopChecker()
+        self.cluster.observers += [self.owner_checker, self.fencing_checker, self.stop_checker]
+        self.acknowledged_settings: dict[int, Agreed] = {}  # the settings that clients were told are in force, by epoch
         # nodes whose addition or removal no command has confirmed; used for membership tests only
-        self.unconfirmed: set[str] = set()
+        self.unconfirmed_nodes: set[str] = set()
         self.kept_offline = ""  # a node that must not be powered on yet
         self._kinds = kinds
         self.outcome = LifeOutcome(seed=seed, nodes=len(self.cluster.nodes))
@@ -81,17 +85,17 @@ class Life:
     def run(self, scenarios: Mapping[str, Callable[[Life], str]]) -> LifeOutcome:
         try:
             self._check_single_quorum()
-            Standstill(self.cluster).watch()
+            StallChecker(self.cluster).watch()
             UnexplainedOutageChecker(self.cluster, self._explain_waiting).watch()
-            self._settle("the cluster does not form", FORM_NS)
+            self._settle("the cluster does not form", FORMATION_TIMEOUT_NS)
             for _ in range(self.rng.randint(4, 7)):
                 name = self.rng.choice(self._kinds or tuple(scenarios))
                 if summary := scenarios[name](self):
                     self.outcome.acts[name] += 1
                     self.world.note("act", f"{name}: {summary}")
                 self._heal()
-                self._settle(f"after {name}: {summary}", SETTLE_NS)
-                self._check()
+                self._settle(f"after {name}: {summary}", SETTLE_TIMEOUT_NS)
+                self._check_idle_cluster()
         except Exception as error:
             self.outcome.violation = format_violation(error)
         self.outcome.virtual_s, self.outcome.digest = self.world.now / SECOND, self.world.digest
@@ -112,16 +116,16 @@ class Life:
         """Query a random member for the current settings."""
         return self.cluster.query_settings(self.rng.choice(self.members)) if self.members else None
 
-    def change(self, new_settings: Agreed, *, with_fault: bool = True) -> bool:
+    def change_settings(self, new_settings: Agreed, *, with_fault: bool = True) -> bool:
         """Request new settings on some node, as an administrator would, and return whether they were applied.
 
         If `with_fault` is set, a fault may be injected during the change.
         """
         self._faults_disabled = False
-        reachable = self._split_for_change(new_settings) if with_fault else []
-        if with_fault and not reachable:
+        reachable_nodes = self._split_for_change(new_settings) if with_fault else []
+        if with_fault and not reachable_nodes:
             self._schedule_fault()
-        reply = self.cluster.ask_settings(self.rng.choice(reachable or self.members), new_settings)
+        reply = self.cluster.request_settings(self.rng.choice(reachable_nodes or self.members), new_settings)
         if reply is None or reply.rc or reply.agreed is None:
             self.world.note("admin", f"not done: {reply.message if reply is not None else 'no answer'}")
             return False
@@ -135,7 +139,7 @@ class Life:
         """
         self.record_acknowledged(agreed)
         for epoch in range(requested.epoch + 1, agreed.epoch):
-            if epoch in self.acknowledged and not self.acknowledged[epoch].is_equivalent(agreed):
+            if epoch in self.acknowledged_settings and not self.acknowledged_settings[epoch].is_equivalent(agreed):
                 raise Violation(
                     "lost-settings",
                     f"a change based on epoch {requested.epoch} was applied, and undoes that of epoch {epoch}",
@@ -143,16 +147,16 @@ class Life:
 
     def record_acknowledged(self, agreed: Agreed) -> None:
         """Record that a client was told that these settings are in force, and check that their epoch is unique."""
-        known = self.acknowledged.setdefault(agreed.epoch, agreed)
-        if not known.is_equivalent(agreed):
+        recorded_settings = self.acknowledged_settings.setdefault(agreed.epoch, agreed)
+        if not recorded_settings.is_equivalent(agreed):
             raise Violation("two-settings", f"two clients were told of different settings of epoch {agreed.epoch}")
 
     def _schedule_fault(self) -> None:
         """Schedule a random fault during the change, or none."""
         if self.rng.random() < 0.4:
-            self.world.after(self.rng.randint(0, FAULT_MS) * MILLISECOND, self._inject_fault)
+            self.world.after(self.rng.randint(0, FAULT_WINDOW_MS) * MILLISECOND, self._inject_fault)
         elif self.rng.random() < 0.6:
-            self._split_mid_change(self.world.now + FAULT_MS * MILLISECOND, self.rng.random() < 0.5)
+            self._split_mid_change(self.world.now + FAULT_WINDOW_MS * MILLISECOND, self.rng.random() < 0.5)
 
     def _split_for_change(self, new_settings: Agreed) -> list[str]:
         """Split the cluster, in half of the cases, if two partitions could each consider itself the majority during
@@ -160,8 +164,10 @@ class Life:
 
         Return the nodes that will receive the change, or an empty list if there is no split.
         """
-        current = self.cluster.agreed_settings(first := min(self.members, key=id_of))
-        partitions = worst_partitions(current, new_settings, first) if current is not None else ()
+        current_settings = self.cluster.agreed_settings(first_node := min(self.members, key=id_of))
+        partitions = (
+            worst_partitions(current_settings, new_settings, first_node) if current_settings is not None else ()
+        )
         if not partitions or self.rng.random() < 0.5:
             return []
         partition = self.rng.choice(partitions)
@@ -169,11 +175,11 @@ class Life:
         self._isolate(partition)
         return [name for name in self.members if name in partition]
 
-    def _split_mid_change(self, until: int, at_second_step: bool, seen: object = None) -> None:
+    def _split_mid_change(self, until: int, at_second_step: bool, previous_counters: object = None) -> None:
         """Split the cluster at the worst moment: when only some nodes have applied a step of the settings change.
 
         `at_second_step` selects the step that completes the change instead of the step that begins it.
-        `seen` holds the configuration counters of the previous poll.
+        `previous_counters` holds the configuration counters of the previous poll.
         """
         if self._faults_disabled:
             return  # the moment never came
@@ -182,7 +188,7 @@ class Life:
             for node in self.cluster.nodes.values()
             if (manager := node.manager)
         ]
-        if counters == seen and self.world.now < until:
+        if counters == previous_counters and self.world.now < until:
             self.world.after(SPLIT_POLL_NS, lambda: self._split_mid_change(until, at_second_step, counters))
             return
         steps = {
@@ -190,11 +196,11 @@ class Life:
             for name in self.cluster.nodes
             if (agreed := self.cluster.agreed_settings(name))
         }
-        newest = max(steps.values(), default=(0, True))
-        updated = [name for name, step in steps.items() if step == newest]
-        if len(updated) < len(steps) and newest[1] is at_second_step:
-            self.world.note("fault", f"{' '.join(updated)} alone have step {newest}")
-            self._isolate(updated)
+        newest_step = max(steps.values(), default=(0, True))
+        updated_nodes = [name for name, step in steps.items() if step == newest_step]
+        if len(updated_nodes) < len(steps) and newest_step[1] is at_second_step:
+            self.world.note("fault", f"{' '.join(updated_nodes)} alone have step {newest_step}")
+            self._isolate(updated_nodes)
         elif self.world.now < until:
             self.world.after(SPLIT_POLL_NS, lambda: self._split_mid_change(until, at_second_step, counters))
 
@@ -207,10 +213,10 @@ class Life:
         self.world.note("fault", f"{kind} {name}")
         match kind:
             case "kill-manager":
-                self.health.excuse(name)
+                self.fencing_checker.excuse(name)
                 KillManager(node=name).inject(self.cluster)
             case "kill-engine":
-                self.health.excuse(name)
+                self.fencing_checker.excuse(name)
                 KillEngine(node=name).inject(self.cluster)
             case "power":
                 self.lose_power(name)
@@ -222,22 +228,24 @@ class Life:
                 self.split_network(name)
 
     def lose_power(self, name: str) -> None:
-        self.health.excuse(name)
+        self.fencing_checker.excuse(name)
         PowerCut(node=name).inject(self.cluster)
 
     def split_network(self, name: str, *, alone: bool = False) -> None:
         """Split the cluster into two partitions. With `alone`, the node `name` is the only one in its partition."""
-        others = [other for other in self.cluster.nodes if other != name]
-        self.rng.shuffle(others)
-        self._isolate([name, *others[: 0 if alone else self.rng.randint(0, max(0, len(others) - 1))]])
+        other_nodes = [other for other in self.cluster.nodes if other != name]
+        self.rng.shuffle(other_nodes)
+        self._isolate([name, *other_nodes[: 0 if alone else self.rng.randint(0, max(0, len(other_nodes) - 1))]])
 
     def _isolate(self, partition: Collection[str]) -> None:
-        self.health.excuse()
-        Partition.around(self.cluster, [name for name in partition if name in self.cluster.nodes]).inject(self.cluster)
+        self.fencing_checker.excuse()
+        Partition.isolating(self.cluster, [name for name in partition if name in self.cluster.nodes]).inject(
+            self.cluster
+        )
 
     def freeze(self, name: str, span_ms: tuple[int, int]) -> None:
         """Suspend all cluster processes of a node. Its services keep running."""
-        self.health.excuse(name)
+        self.fencing_checker.excuse(name)
         StopProcess(node=name, ns=self.rng.randint(*span_ms) * MILLISECOND).inject(self.cluster)
 
     def congest(self, name: str) -> None:
@@ -252,23 +260,23 @@ class Life:
         """Heal all faults after a while, and power on the machines that are off."""
         self.world.run_until(self.world.now + self.rng.randint(0, 25) * SECOND)
         self._faults_disabled = True
-        self.cluster.power_switch.fail = 0.0
+        self.cluster.fence_device.fail_probability = 0.0
         self.cluster.network.heal()
         self.cluster.wires_changed()
         for node in self.cluster.nodes.values():
             node.slow_engines = {}
-        self.world.run_until(self.world.now + NOTICED_NS)
-        self.world.after(20 * SECOND, self._switch_on)
-        self.world.after(60 * SECOND, self._switch_on)
+        self.world.run_until(self.world.now + FREEZE_RECOVERY_NS)
+        self.world.after(20 * SECOND, self._power_on_all)
+        self.world.after(60 * SECOND, self._power_on_all)
 
     def _resolve_unconfirmed(self) -> None:
         """Follow up on changes that got no reply: start the machine of an added node, and discard that of a removed
         node.
         """
-        if not self.unconfirmed or (agreed := self.stable_settings()) is None:
+        if not self.unconfirmed_nodes or (agreed := self.stable_settings()) is None:
             return
         names = {node.name for node in agreed.nodes}
-        for name in sorted(self.unconfirmed):
+        for name in sorted(self.unconfirmed_nodes):
             if name in names and name not in self.cluster.nodes:
                 self.cluster.add_machine(name, agreed)
             elif name not in names and name in self.cluster.nodes:
@@ -282,7 +290,7 @@ class Life:
                 return agreed if manager.replication is not None and manager.replication.is_stable() else None
         return None
 
-    def _switch_on(self) -> None:
+    def _power_on_all(self) -> None:
         for remote in self.cluster.remotes.values():
             remote.boot()
         for name, node in self.cluster.nodes.items():
@@ -297,8 +305,8 @@ class Life:
         """Wait until the cluster has settled. Raises Violation on a timeout."""
         if not self.cluster.wait(lambda: not self._unsettled_reason(), longest_ns):
             raise Violation("no-rest", f"{context}: {self._unsettled_reason()}")
-        self.unconfirmed.clear()
-        self.health.forgive()
+        self.unconfirmed_nodes.clear()
+        self.fencing_checker.clear_excuses()
 
     def _unsettled_reason(self) -> str:
         """Return why the cluster has not settled yet, or "" if it has."""
@@ -343,23 +351,23 @@ class Life:
         Apart from that, a service is down only if fencing is disabled, and then `quorate explain` names that option.
         """
         managers = [node.manager for node in self.cluster.nodes.values() if node.manager is not None]
-        waiting = [item.code for manager in managers for item in manager.waiting_for.current_waits(self.world.now)]
+        wait_codes = [item.code for manager in managers for item in manager.waiting_for.current_waits(self.world.now)]
         if any(not manager.controller.options(manager.state).stonith_enabled for manager in managers):
-            waiting.append(resource)
-        return json.dumps({"waiting": waiting, "primitives": []})
+            wait_codes.append(resource)
+        return json.dumps({"waiting": wait_codes, "primitives": []})
 
-    def _check(self) -> None:
+    def _check_idle_cluster(self) -> None:
         """Check the idle cluster: no acknowledged change is undone, and the replicas are equal."""
         agreed = self.cluster.agreed_settings(next(iter(self.cluster.nodes)))
         assert agreed is not None
-        if self.acknowledged and max(self.acknowledged) > agreed.epoch:
+        if self.acknowledged_settings and max(self.acknowledged_settings) > agreed.epoch:
             raise Violation(
                 "lost-settings",
-                f"a client was told of epoch {max(self.acknowledged)}, but the cluster is at epoch {agreed.epoch}",
+                f"a client was told of epoch {max(self.acknowledged_settings)}, but the cluster is at epoch {agreed.epoch}",
             )
-        if agreed.epoch in self.acknowledged:
+        if agreed.epoch in self.acknowledged_settings:
             self.record_acknowledged(agreed)
-        idle.check(self.cluster)
+        idle.check_idle_cluster(self.cluster)
 
 
 def _shares_quorum(manager: Manager) -> bool:
@@ -373,22 +381,22 @@ def _are_disjoint(first: View | None, second: View | None) -> bool:
     return first is not None and second is not None and set(first.nodes).isdisjoint(second.nodes)
 
 
-def worst_partitions(current: Agreed, new_settings: Agreed, first: str) -> Sequence[tuple[str, ...]]:
+def worst_partitions(current_settings: Agreed, new_settings: Agreed, first_node: str) -> Sequence[tuple[str, ...]]:
     """Return each set of nodes that has a majority of the new votes, while the other nodes have a majority of the old
     votes.
 
     Every set contains `first_node`. That node orders the messages, so its partition receives the change and the other
     does not. A node that has never joined has no vote.
     """
-    former = {node.name: node.votes for node in current.nodes if node.name not in current.awaited}
-    next_votes = {node.name: node.votes for node in new_settings.nodes if node.name in former}
-    others = sorted(set(former) - {first})
+    old_votes = {node.name: node.votes for node in current_settings.nodes if node.name not in current_settings.awaited}
+    new_votes = {node.name: node.votes for node in new_settings.nodes if node.name in old_votes}
+    other_nodes = sorted(set(old_votes) - {first_node})
     return [
         partition
-        for count in range(len(others))
-        for more in itertools.combinations(others, count)
-        if _is_majority(next_votes, partition := (first, *more))
-        and _is_majority(former, set(former).difference(partition))
+        for count in range(len(other_nodes))
+        for companions in itertools.combinations(other_nodes, count)
+        if _is_majority(new_votes, partition := (first_node, *companions))
+        and _is_majority(old_votes, set(old_votes).difference(partition))
     ]
 
 

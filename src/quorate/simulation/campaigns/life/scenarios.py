@@ -13,7 +13,7 @@ import msgspec
 
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.settings.agreed import Agreed
-from quorate.model.settings.changes import add_node, change_engine, options_set, remove_node
+from quorate.model.settings.changes import add_node, change_engine, remove_node, set_options
 from quorate.model.settings.raw import ChangeError
 from quorate.simulation.world import Violation
 
@@ -22,11 +22,11 @@ from .run import NODES_MAX, Life
 
 Scenario = Callable[[Life], str]
 SCENARIOS: dict[str, Scenario] = {}
-ENGINE_NS = 15 * SECOND  # by then all nodes have switched their engine, or rolled back
+ENGINE_SWITCH_NS = 15 * SECOND  # by then all nodes have switched their engine, or rolled back
 STOP_NS = 15 * SECOND  # shorter than the longest stop that the cluster allows
 
 
-def act(run: Scenario) -> Scenario:
+def register_scenario(run: Scenario) -> Scenario:
     """Register a function as a scenario."""
     SCENARIOS[run.__name__.replace("_", "-")] = run
     return run
@@ -56,12 +56,12 @@ def _sees_offline(life: Life, name: str, other: str) -> bool:
     return manager is not None and manager.situation.synced and other not in manager.situation.online
 
 
-@act
+@register_scenario
 def grow(life: Life) -> str:
     """Add a node. Its machine starts at once or a while later."""
     agreed = life.query_settings()
     name = life.cluster.free_name()
-    if agreed is None or len(agreed.nodes) >= NODES_MAX or not life.change(with_node(agreed, name)):
+    if agreed is None or len(agreed.nodes) >= NODES_MAX or not life.change_settings(with_node(agreed, name)):
         return _mark_unconfirmed(life, name)
     life.world.run_until(life.world.now + life.rng.choice((0, 1, 20)) * SECOND)
     life.cluster.add_machine(name, with_node(agreed, name))
@@ -70,7 +70,7 @@ def grow(life: Life) -> str:
 
 def _mark_unconfirmed(life: Life, name: str) -> str:
     """Record that the command did not confirm the change of this node. The outcome is looked up later."""
-    life.unconfirmed.add(name)
+    life.unconfirmed_nodes.add(name)
     return ""
 
 
@@ -85,7 +85,7 @@ def _without_node(agreed: Agreed, name: str) -> Agreed | None:
         return None
 
 
-@act
+@register_scenario
 def shrink(life: Life) -> str:
     """Stop a node and remove it from the cluster."""
     agreed = life.query_settings()
@@ -95,13 +95,13 @@ def shrink(life: Life) -> str:
     if _without_node(agreed, name) is None or not stop_node(life, name) or (agreed := life.query_settings()) is None:
         return ""
     new_settings = _without_node(agreed, name)
-    if new_settings is not None and life.change(new_settings):
+    if new_settings is not None and life.change_settings(new_settings):
         del life.cluster.nodes[name]
         return f"{name} is removed"
     return _mark_unconfirmed(life, name)
 
 
-@act
+@register_scenario
 def remove_the_lost(life: Life) -> str:
     """Cut off or freeze a node that may be running services, and remove it from the cluster at once. Fencing may be
     broken.
@@ -122,15 +122,19 @@ def remove_the_lost(life: Life) -> str:
     life.cluster.wait(
         lambda: any(_sees_offline(life, other, name) for other in life.members if other != name), 10 * SECOND
     )
-    others = [other for other in life.members if other != name]
-    reply = life.cluster.ask_settings(life.rng.choice(others), new_settings, longest_ns=5 * SECOND) if others else None
+    other_members = [other for other in life.members if other != name]
+    reply = (
+        life.cluster.request_settings(life.rng.choice(other_members), new_settings, longest_ns=5 * SECOND)
+        if other_members
+        else None
+    )
     if reply is not None and reply.rc:
         return f"{name} is lost, and is not removed"
-    life.unconfirmed.add(name)  # it may have been fenced by then
+    life.unconfirmed_nodes.add(name)  # it may have been fenced by then
     return f"{name} is lost and removed"
 
 
-@act
+@register_scenario
 def replace(life: Life) -> str:
     """Replace a broken machine with a new one of the same name."""
     agreed = life.query_settings()
@@ -144,15 +148,19 @@ def replace(life: Life) -> str:
     return f"{name} is another machine"
 
 
-@act
+@register_scenario
 def times(life: Life) -> str:
     """Change the token timeout."""
     agreed = life.query_settings()
     token = life.rng.choice(("1000", "2000", "4000"))
-    return f"token_ms {token}" if agreed is not None and life.change(options_set(agreed, {"token_ms": token})) else ""
+    return (
+        f"token_ms {token}"
+        if agreed is not None and life.change_settings(set_options(agreed, {"token_ms": token}))
+        else ""
+    )
 
 
-@act
+@register_scenario
 def votes(life: Life) -> str:
     """Change the votes of a node."""
     agreed = life.query_settings()
@@ -164,10 +172,10 @@ def votes(life: Life) -> str:
         count = str(len(agreed.nodes))
         options = {f"votes.{node.name}": "1" for node in agreed.nodes} | {f"votes.{name}": count}
     try:
-        new_settings = options_set(agreed, options)
+        new_settings = set_options(agreed, options)
     except ChangeError:
         return ""
-    return f"{name} has {count} votes" if life.change(new_settings) else ""
+    return f"{name} has {count} votes" if life.change_settings(new_settings) else ""
 
 
 def _other_engine(agreed: Agreed) -> Agreed | None:
@@ -178,7 +186,7 @@ def _other_engine(agreed: Agreed) -> Agreed | None:
         return None
 
 
-@act
+@register_scenario
 def engine(life: Life) -> str:
     """Switch the engine on all nodes.
 
@@ -194,15 +202,15 @@ def engine(life: Life) -> str:
             new_settings.engine: start_delay_s * SECOND,
             agreed.engine: life.rng.randint(0, rollback_delay_s) * SECOND,
         }
-    is_calm = not with_fault and rollback_delay_s <= 4
-    life.calm.expected = "all changed their engine" if is_calm else ""
-    is_done = life.change(new_settings, with_fault=with_fault)
+    expects_no_stops = not with_fault and rollback_delay_s <= 4
+    life.stop_checker.active_scenario = "all changed their engine" if expects_no_stops else ""
+    is_done = life.change_settings(new_settings, with_fault=with_fault)
     life.world.run_until(life.world.now + 15 * SECOND)  # by now the nodes that roll back have returned
-    life.calm.expected = ""
+    life.stop_checker.active_scenario = ""
     return f"all change to {new_settings.engine}" if is_done else f"{new_settings.engine} is tried"
 
 
-@act
+@register_scenario
 def engine_without_fencing(life: Life) -> str:
     """Switch the engine on all nodes with fencing disabled, while no engine starts on the node that runs a service.
 
@@ -212,21 +220,24 @@ def engine_without_fencing(life: Life) -> str:
     if agreed is None or len(life.members) < 2 or not owners or (new_settings := _other_engine(agreed)) is None:
         return ""
     owner = owners[0]
-    life.health.excuse(owner)  # it may have to self-fence after so long without an engine
+    life.fencing_checker.excuse(owner)  # it may have to self-fence after so long without an engine
     if not life.cluster.set_option(owner, "stonith-enabled", "false"):
         return ""
     life.cluster.nodes[owner].slow_engines = dict.fromkeys(("corosync", "heartbeat"), 90 * SECOND)
     agents = life.cluster.agents
-    original_times, agents.times = agents.times, lambda node, effect: STOP_NS if effect.operation == "stop" else None
-    life.cluster.ask_settings(next(name for name in life.members if name != owner), new_settings)
+    original_times, agents.duration_override = (
+        agents.duration_override,
+        lambda node, effect: STOP_NS if effect.operation == "stop" else None,
+    )
+    life.cluster.request_settings(next(name for name in life.members if name != owner), new_settings)
     life.world.run_until(life.world.now + 60 * SECOND)
-    new_owners, agents.times = life.cluster.owners("vip"), original_times
+    new_owners, agents.duration_override = life.cluster.owners("vip"), original_times
     life.cluster.wait_until_idle(120 * SECOND)
     life.cluster.set_option(owner, "stonith-enabled", "true")
     return f"{owner} has no engine for long, and vip runs on {' '.join(new_owners) or 'no node'}"
 
 
-@act
+@register_scenario
 def engine_and_power(life: Life) -> str:
     """Cut the power in the middle of an engine switch.
 
@@ -237,21 +248,21 @@ def engine_and_power(life: Life) -> str:
     if agreed is None or len(life.members) < 2 or (new_settings := _other_engine(agreed)) is None:
         return ""
     nodes = life.cluster.nodes
-    life.cluster.ask_later(life.rng.choice(life.members), new_settings)
-    until = life.world.now + ENGINE_NS
-    while not (switched := _nodes_with_engine(life, new_settings.engine)) and life.world.step(until):
+    life.cluster.send_settings_request(life.rng.choice(life.members), new_settings)
+    until = life.world.now + ENGINE_SWITCH_NS
+    while not (switched_nodes := _nodes_with_engine(life, new_settings.engine)) and life.world.step(until):
         pass
-    behind = sorted(set(nodes) - set(switched))
-    if not switched or not behind:
+    lagging_nodes = sorted(set(nodes) - set(switched_nodes))
+    if not switched_nodes or not lagging_nodes:
         return f"{new_settings.engine} is tried"
-    lost = life.rng.choice(behind)
-    life.lose_power(lost)
+    victim = life.rng.choice(lagging_nodes)
+    life.lose_power(victim)
     if life.rng.random() < 0.3:
         life.world.run_until(life.world.now + life.rng.randint(0, 2_000) * MILLISECOND)
         for name in nodes:
             life.lose_power(name)
-        lost = "everybody"
-    return f"{lost} loses power while all change to {new_settings.engine}"
+        victim = "everybody"
+    return f"{victim} loses power while all change to {new_settings.engine}"
 
 
 def _nodes_with_engine(life: Life, engine: str) -> list[str]:
@@ -263,7 +274,7 @@ def _nodes_with_engine(life: Life, engine: str) -> list[str]:
     ]
 
 
-@act
+@register_scenario
 def two_at_once(life: Life) -> str:
     """Let two administrators change the same current settings on two nodes.
 
@@ -274,14 +285,14 @@ def two_at_once(life: Life) -> str:
         return ""
     first, second = life.rng.sample(life.members, 2)
     tokens = life.rng.sample([token for token in (3_000, 5_000, 6_000) if token != agreed.token_ms], 2)
-    requests = [options_set(agreed, {"token_ms": str(token)}) for token in tokens]
+    requests = [set_options(agreed, {"token_ms": str(token)}) for token in tokens]
     timing = life.rng.choice(("at once", "over a slow line", "later"))
     if timing == "over a slow line":
         life.congest(second)
-    replies = [life.cluster.ask_later(first, requests[0])]
+    replies = [life.cluster.send_settings_request(first, requests[0])]
     if timing == "later":
         life.world.run_until(life.world.now + life.rng.randint(0, 5_000) * MILLISECOND)
-    replies.append(life.cluster.ask_later(second, requests[1]))
+    replies.append(life.cluster.send_settings_request(second, requests[1]))
     life.cluster.wait(lambda: all(replies), 25 * SECOND)
     acknowledged = [
         (request, reply[0].agreed)
@@ -298,7 +309,7 @@ def two_at_once(life: Life) -> str:
     return f"two change the same, the second {timing}, {len(acknowledged)} succeed"
 
 
-@act
+@register_scenario
 def edited_somewhere(life: Life) -> str:
     """Leave a node out of the quorate.toml of one other node, and restart all nodes."""
     agreed, names = life.query_settings(), sorted(life.cluster.nodes)
@@ -308,36 +319,38 @@ def edited_somewhere(life: Life) -> str:
     files = [
         file
         for omitted in names
-        if omitted != edited_node and (file := _without_node(agreed.bare, omitted)) is not None
+        if omitted != edited_node and (file := _without_node(agreed.without_bookkeeping, omitted)) is not None
     ]
     if not files:
         return ""
-    life.cluster.edit(edited_node, life.rng.choice(files))
+    life.cluster.edit_settings_file(edited_node, life.rng.choice(files))
     for name in names:
         if stop_node(life, name):
             life.cluster.nodes[name].start_software()
     life.split_network(life.rng.choice(names))
     life.world.run_until(life.world.now + 30 * SECOND)
     for name in names:
-        life.cluster.edit(name, agreed)
+        life.cluster.edit_settings_file(name, agreed)
     return f"in the file of {edited_node} a node is forgotten"
 
 
-@act
+@register_scenario
 def edited_everywhere(life: Life) -> str:
     """Change a setting the traditional way: edit the file on every node, and restart every node."""
     agreed = life.query_settings()
     if agreed is None:
         return ""
-    edited = msgspec.structs.replace(agreed.bare, token_ms=life.rng.choice((1_500, 2_500)))
+    edited = msgspec.structs.replace(agreed.without_bookkeeping, token_ms=life.rng.choice((1_500, 2_500)))
     for name in sorted(life.cluster.nodes):
-        life.cluster.edit(name, edited)
+        life.cluster.edit_settings_file(name, edited)
         if stop_node(life, name):
             life.cluster.nodes[name].start_software()
     if not life.cluster.wait(
         lambda: all(_has_settings(life, name, edited) for name in life.cluster.nodes), 90 * SECOND
     ):
-        raise Violation("not-taken", "all files were edited in the same way, but the cluster has not adopted the change")
+        raise Violation(
+            "not-taken", "all files were edited in the same way, but the cluster has not adopted the change"
+        )
     return f"token_ms {edited.token_ms} in all files"
 
 

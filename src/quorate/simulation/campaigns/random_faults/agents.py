@@ -27,31 +27,31 @@ class RandomRunner(SimulatedRunner):
     """
 
     def run(self, effect: fx.RunAgent) -> None:
-        around, faults = self._around, self._around.agent_faults
-        slow = around.chance(faults.slow)
-        fails = around.chance(faults.fail) and effect.operation != "monitor"
+        environment, faults = self._around, self._around.agent_faults
+        is_slow = environment.chance(faults.hang_probability)
+        fails = environment.chance(faults.fail_probability) and effect.operation != "monitor"
         timeout = effect.timeout_ms * MILLISECOND
-        duration = timeout + SECOND if slow else around.between(5 * MILLISECOND, 300 * MILLISECOND)
-        if faults.long_starts and effect.operation == "start" and not slow:
-            duration = around.between(2 * SECOND, 12 * SECOND)
-        if faults.stop_ns and effect.operation == "stop" and not slow and effect.resource in self._machine.services:
+        duration = timeout + SECOND if is_slow else environment.between(5 * MILLISECOND, 300 * MILLISECOND)
+        if faults.long_starts and effect.operation == "start" and not is_slow:
+            duration = environment.between(2 * SECOND, 12 * SECOND)
+        if faults.stop_ns and effect.operation == "stop" and not is_slow and effect.resource in self._machine.services:
             duration = faults.stop_ns
-        running, boot = self._begin(effect), self._machine.boot
+        action, boot = self._begin(effect), self._machine.boot
 
         def activate() -> None:
-            if self._is_current(running, boot):
+            if self._is_current(action, boot):
                 self._activate(effect)
 
         def finish() -> None:
-            if self._is_current(running, boot):
-                del self._machine.agents[running.key]
+            if self._is_current(action, boot):
+                del self._machine.agents[action.key]
                 rc = self._complete_action(effect, fails or duration > timeout)
-                around.notify(lambda observer: observer.on_action_finished(self._name, effect, rc))
-                self._report_end(running, rc, duration > timeout)
+                environment.notify(lambda observer: observer.on_action_finished(self._name, effect, rc))
+                self._report_end(action, rc, duration > timeout)
 
-        if effect.operation in ("start", "promote") and not (fails and around.chance(0.5)):
-            around.world.after(around.between(0, min(duration, timeout)), activate)
-        around.world.after(min(duration, timeout), finish)
+        if effect.operation in ("start", "promote") and not (fails and environment.chance(0.5)):
+            environment.world.after(environment.between(0, min(duration, timeout)), activate)
+        environment.world.after(min(duration, timeout), finish)
 
     def _complete_action(self, effect: fx.RunAgent, fails: bool) -> int:
         """Apply the effect of a finished action to the machine, and return its exit code."""
@@ -73,6 +73,6 @@ class RandomRunner(SimulatedRunner):
             self._machine.services[effect.resource] = service
             self._around.notify(lambda observer: observer.on_service_started(self._name, effect.resource))
 
-    def _interrupt(self, running: RunningAction) -> None:
+    def _interrupt(self, action: RunningAction) -> None:
         """Kill an action. Its service stays as it is."""
-        self._machine.agents.pop(running.key, None)
+        self._machine.agents.pop(action.key, None)

@@ -15,7 +15,7 @@ from quorate.simulation.node import SimulatedNode
 from quorate.simulation.observers import Observer
 from quorate.simulation.world import Violation
 
-from .checkers import OneOwner, is_full_view
+from .checkers import SingleOwnerChecker, is_full_view
 from .plan import SeedPlan
 
 KEEP_SLACK_NS = 2 * SECOND  # permissions are checked only once a second
@@ -25,7 +25,7 @@ RACE_NS = 8 * SECOND  # two nodes that fence each other within this time count a
 class ArbiterChecker(Observer):
     """Checks grants, objections and postponed failovers. `check_rights` must be called once a second."""
 
-    def __init__(self, cluster: SimulatedCluster, plan: SeedPlan, owners: OneOwner) -> None:
+    def __init__(self, cluster: SimulatedCluster, plan: SeedPlan, owners: SingleOwnerChecker) -> None:
         self._cluster, self._plan, self._owners = cluster, plan, owners
         self._unpermitted_since: dict[str, int] = {}  # node -> since when it may not run resources
         self._fencings: list[tuple[int, str, str]] = []  # fencing operations, as (time, fencing node, target)
@@ -49,16 +49,20 @@ class ArbiterChecker(Observer):
             ):
                 continue
             assert node.manager is not None
-            for line in node.manager.arbitration_inputs.arbitration.states:
-                is_counted = line.heard is not None and line.heard.is_in_force(node.now)
-                if line.arbiter.is_same_party(arbiter) and line.is_voter and is_counted:
+            for arbiter_state in node.manager.arbitration_inputs.arbitration.states:
+                is_counted = (
+                    arbiter_state.effective_verdict is not None
+                    and arbiter_state.effective_verdict.is_in_force(node.now)
+                )
+                if arbiter_state.arbiter.is_same_party(arbiter) and arbiter_state.is_voter and is_counted:
                     raise Violation("two-grants", f"{arbiter.name} grants to {holder}, and {name} still counts it")
 
     def _has_slow_clock(self, name: str) -> bool:
         """Return whether the node's clock was stopped less than a lease ago. Such a node still counts an expired grant."""
         machine = self._cluster.nodes[name].machine
         lease_ms = max(
-            (max(model.arbiter.lease_ms, model.longest_ms) for model in self._cluster.arbiters.voting), default=0
+            (max(model.arbiter.lease_ms, model.longest_lease_ms) for model in self._cluster.arbiters.voting_models),
+            default=0,
         )
         return machine.clock_lag > 0 and self._cluster.world.now < machine.clock_stopped_until + lease_ms * MILLISECOND
 
@@ -74,11 +78,13 @@ class ArbiterChecker(Observer):
         """
         cluster = self._cluster
         now = cluster.world.now
-        self._note_objections(now)
+        self._record_objections(now)
         if self.is_contended:
-            permitted = [name for name, node in sorted(cluster.nodes.items()) if self._may_fence(node, now)]
-            if len(permitted) > 1:
-                raise Violation("two-rights", f"{' and '.join(permitted)} may fence each other at the same moment")
+            permitted_nodes = [name for name, node in sorted(cluster.nodes.items()) if self._may_fence(node, now)]
+            if len(permitted_nodes) > 1:
+                raise Violation(
+                    "two-rights", f"{' and '.join(permitted_nodes)} may fence each other at the same moment"
+                )
         if self._plan.defence.last_man_standing_ms >= 0:
             self._check_single_quorum(now)
         for name, node in sorted(cluster.nodes.items()):
@@ -89,7 +95,7 @@ class ArbiterChecker(Observer):
     def is_contended(self) -> bool:
         """Whether only one of two nodes may have permission to fence the other."""
         defence = self._plan.defence
-        return self._plan.size == 2 and (bool(self._cluster.arbiters.voting) or defence.tie_breaker)
+        return self._plan.size == 2 and (bool(self._cluster.arbiters.voting_models) or defence.tie_breaker)
 
     def _check_single_quorum(self, now: int) -> None:
         """Check that a node does not keep quorum beside a larger quorate view for longer than it needs to notice the
@@ -100,11 +106,11 @@ class ArbiterChecker(Observer):
         views: dict[object, list[str]] = {}
         for name, node in sorted(self._cluster.nodes.items()):
             manager = node.manager
-            awake = _is_active(node, now) and node.engine_process.alive and node.engine_process.stopped_until <= now
-            if manager is not None and awake and manager.situation.synced and manager.situation.rights.quorate:
+            is_awake = _is_active(node, now) and node.engine_process.alive and node.engine_process.stopped_until <= now
+            if manager is not None and is_awake and manager.situation.synced and manager.situation.rights.quorate:
                 views.setdefault(self._view_of(name), []).append(name)
-        largest = max(views.values(), key=len, default=[])
-        rivals = [name for names in views.values() if names is not largest for name in names]
+        largest_view = max(views.values(), key=len, default=[])
+        rivals = [name for names in views.values() if names is not largest_view for name in names]
         self._rival_quorum_since = {name: self._rival_quorum_since.get(name, now) for name in rivals}
         for name, since in self._rival_quorum_since.items():
             if now - since > 12 * SECOND:
@@ -114,12 +120,14 @@ class ArbiterChecker(Observer):
                     f"{name} has had quorum alongside another partition for {(now - since) // SECOND} s: {partitions}",
                 )
 
-    def _note_objections(self, now: int) -> None:
+    def _record_objections(self, now: int) -> None:
         """Record which arbiters really object to which nodes, whatever the nodes believe."""
         for model in self._cluster.arbiters.models.values():
             for name in sorted(self._cluster.nodes) if model.arbiter.nature is Nature.VETO else ():
-                is_answering = not model.is_down and name not in model.cut and model.slow_ns < 1_900 * MILLISECOND
-                if is_answering and model.says.get(name, Verdict.CLEAR) is Verdict.CLEAR:
+                is_answering = (
+                    not model.is_down and name not in model.cut_off_nodes and model.slow_ns < 1_900 * MILLISECOND
+                )
+                if is_answering and model.verdicts.get(name, Verdict.CLEAR) is Verdict.CLEAR:
                     self._objecting_since.pop((model.arbiter.name, name), None)
                 else:
                     self._objecting_since.setdefault((model.arbiter.name, name), now)
@@ -148,8 +156,10 @@ class ArbiterChecker(Observer):
     def _check_resources_stopped(self, name: str, node: SimulatedNode, now: int) -> None:
         """Check that a node that lacks the votes stops its exclusive resources within its promised self-fencing time."""
         manager = node.manager
-        exclusive = [resource for resource in sorted(node.machine.services) if resource in self._owners.exclusive]
-        if manager is None or not manager.promises.owed.off_ms or not _is_active(node, now) or not exclusive:
+        exclusive_resources = [
+            resource for resource in sorted(node.machine.services) if resource in self._owners.exclusive
+        ]
+        if manager is None or not manager.promises.owed.off_ms or not _is_active(node, now) or not exclusive_resources:
             self._unpermitted_since.pop(name, None)
             return
         if not manager.situation.synced or dict(manager.situation.rights.why).get("fence") != "votes":
@@ -159,7 +169,8 @@ class ArbiterChecker(Observer):
         limit = manager.promises.owed.off_ms * MILLISECOND + KEEP_SLACK_NS
         if now > since + limit:
             raise Violation(
-                "kept-without-right", f"{name} still runs {' '.join(exclusive)} {(now - since) // SECOND} s after it lost the permission"
+                "kept-without-right",
+                f"{name} still runs {' '.join(exclusive_resources)} {(now - since) // SECOND} s after it lost the permission",
             )
 
     def on_self_fenced(self, node: str, cause: str) -> None:
@@ -183,36 +194,38 @@ class ArbiterChecker(Observer):
         # an objection counts only if a node is absent
         is_complete = view is not None and len(view.members) == self._plan.size
         partition = manager.situation.online if manager is not None else ()
-        self._note_objections(now)  # an objection may have ended since the last poll
+        self._record_objections(now)  # an objection may have ended since the last poll
         for arbiter, model in self._cluster.arbiters.models.items():
             # one node without an objection is enough
             since = max(self._objecting_since.get((arbiter, name), now) for name in (by, *partition))
             if not is_complete and now - since > model.arbiter.lease_ms * MILLISECOND + 5 * SECOND:
                 raise Violation(
-                    "fenced-despite-objection", f"{by} fences {target}, and {arbiter} has long objected to its partition"
+                    "fenced-despite-objection",
+                    f"{by} fences {target}, and {arbiter} has long objected to its partition",
                 )
         if not self.is_contended or (self._view_of(by) is not None and self._view_of(by) == self._view_of(target)):
             return  # within one view, a node is fenced for a failed stop, which may happen to both
-        for at, other, victim in self._fencings:
-            if (other, victim) == (target, by) and now - at < RACE_NS:
+        for fenced_at, fencing_node, victim in self._fencings:
+            if (fencing_node, victim) == (target, by) and now - fenced_at < RACE_NS:
                 raise Violation("fenced-each-other", f"{by} and {target} fence each other")
         self._fencings.append((now, by, target))
 
-    def on_fence_requested(self, by: str, effect: fx.RunFenceAgent, target: str) -> None:
+    def on_fence_requested(self, requester: str, effect: fx.RunFenceAgent, target: str) -> None:
         """Check that a lost node is not fenced before the failover delay is over or, with a manual arbiter, before the
         operator has decided.
         """
-        manager = self._cluster.nodes[by].manager
+        manager = self._cluster.nodes[requester].manager
         assert manager is not None
         now = self._cluster.world.now
         if target in self._cluster.arbiters.operator_decisions:
             return
-        lost = [at for (name, _), at in manager.arbitration_inputs.arbitration.lost_at.items() if name == target]
+        loss_times = [at for (name, _), at in manager.arbitration_inputs.arbitration.lost_at.items() if name == target]
         for arbiter in self._plan.defence.arbiters:
-            delay = arbiter.number("takeover_ms") * MILLISECOND if arbiter.kind == "delay" else 1 << 60
-            if arbiter.nature is Nature.POSTPONE and lost and now < min(lost) + delay:
+            delay = arbiter.int_option("takeover_ms") * MILLISECOND if arbiter.kind == "delay" else 1 << 60
+            if arbiter.nature is Nature.POSTPONE and loss_times and now < min(loss_times) + delay:
                 raise Violation(
-                    "not-postponed", f"{by} fences {target}, {(now - min(lost)) // SECOND} s after its loss"
+                    "not-postponed",
+                    f"{requester} fences {target}, {(now - min(loss_times)) // SECOND} s after its loss",
                 )
 
 

@@ -16,7 +16,7 @@ import time
 from collections.abc import Callable, Sequence
 
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.simulation.campaigns.runner import outcomes
+from quorate.simulation.campaigns.runner import run_seeds
 from quorate.simulation.ground_truth import DISK_DELAY_NS
 from quorate.simulation.world import format_violation
 
@@ -45,7 +45,7 @@ def plan_for(
     seed: int,
     sizes: Sequence[int] = SIZES,
     kinds: Sequence[str] = ALL_FAULTS,
-    trouble_s: int = 70,
+    fault_phase_s: int = 70,
     engine: str = "both",
     recipes: Sequence[str] | None = None,
 ) -> SeedPlan:
@@ -56,7 +56,7 @@ def plan_for(
     """
     rng = random.Random(f"plan/{seed}")
     engine = engine_for(seed, engine)
-    requested, arbiters = kinds, [kind for kind in kinds if kind in ARBITER_FAULTS]
+    requested_kinds, arbiter_kinds = kinds, [kind for kind in kinds if kind in ARBITER_FAULTS]
     kinds = [kind for kind in kinds if kind not in ARBITER_FAULTS] or list(GENERAL_FAULTS)
     if engine == "heartbeat":
         kinds = [kind for kind in kinds if kind not in COROSYNC_FAULTS] or list(GENERAL_FAULTS)
@@ -74,9 +74,9 @@ def plan_for(
         recipe = RECIPES[recipes[seed % len(recipes)]] if recipes else None
     if recipe is not None and (recipe.arbiters or recipe.watchdog_wait_s):
         arbiter_rng = random.Random(f"arbiters/{seed}")
-        if len(arbiters) == len(requested):
+        if len(arbiter_kinds) == len(requested_kinds):
             subset = []  # only arbiter faults were requested
-        subset += [kind for kind in arbiters if density == 1.0 or arbiter_rng.random() < 0.5] or arbiters[:1]
+        subset += [kind for kind in arbiter_kinds if density == 1.0 or arbiter_rng.random() < 0.5] or arbiter_kinds[:1]
     if recipe is not None:
         stonith, policy = recipe.stonith, policy if policy == "freeze" and recipe.stonith else "stop"
     return SeedPlan(
@@ -86,10 +86,10 @@ def plan_for(
         if engine == "heartbeat" and random.Random(f"adapts/{seed}").random() < ADAPTIVE_TOKEN_SHARE
         else 0,
         size=size,
-        trouble_ns=trouble_s * SECOND,
+        fault_phase_ns=fault_phase_s * SECOND,
         kinds=tuple(subset),
         two_node=size == 2 if recipe is None else recipe.two_node,
-        policy=policy,
+        no_quorum_policy=policy,
         engine=engine,
         stonith=stonith,
     )
@@ -98,10 +98,10 @@ def plan_for(
 def _recipe_for(seed: int, size: int, engine: str) -> Recipe | None:
     """Draw a recipe for half of the clusters that can have one. Like the size, it comes from its own random stream."""
     rng = random.Random(f"recipe/{seed}")
-    fitting = [recipe for recipe in RECIPES.values() if size in recipe.sizes]
-    if engine != "heartbeat" or not fitting or rng.random() < 0.5:
+    candidates = [recipe for recipe in RECIPES.values() if size in recipe.sizes]
+    if engine != "heartbeat" or not candidates or rng.random() < 0.5:
         return None
-    return rng.choice(fitting)
+    return rng.choice(candidates)
 
 
 def run_seed(
@@ -119,21 +119,21 @@ def run_seed(
     else:
         plan = plan_for(seed, sizes, kinds, engine=engine, recipes=recipes)
     if not mutant:
-        return play(PlannedCluster(seed, plan))
+        return run_plan(PlannedCluster(seed, plan))
     with mutant_applied(mutant):
-        return play(PlannedCluster(seed, plan))
+        return run_plan(PlannedCluster(seed, plan))
 
 
 def find_failing_seed(mutant: str, seeds: Sequence[int], sizes: Sequence[int], jobs: int) -> SeedOutcome | None:
     """Return the outcome of the first seed that catches a mutant, or None. Only faults that concern the mutant are
     used.
     """
-    kinds, is_self_fencing = MUTANTS[mutant].kinds or GENERAL_FAULTS, MUTANTS[mutant].is_of_promises
+    kinds, is_self_fencing = MUTANTS[mutant].kinds or GENERAL_FAULTS, MUTANTS[mutant].needs_self_fencing
     engine = "views" if is_self_fencing else "heartbeat"
     run = functools.partial(
         run_seed, sizes=sizes, kinds=kinds, mutant=mutant, engine=engine, is_self_fencing=is_self_fencing
     )
-    for outcome in outcomes(run, seeds, jobs, chunk_size=1):
+    for outcome in run_seeds(run, seeds, jobs, chunk_size=1):
         if outcome.violation:
             return outcome
     return None
@@ -142,7 +142,7 @@ def find_failing_seed(mutant: str, seeds: Sequence[int], sizes: Sequence[int], j
 CONVERGENCE_NS = 240 * SECOND
 
 
-def play(cluster: PlannedCluster) -> SeedOutcome:
+def run_plan(cluster: PlannedCluster) -> SeedOutcome:
     """Run all phases of a seed. A violation is returned in the outcome, not raised."""
     try:
         cluster.form()
@@ -161,7 +161,7 @@ def play(cluster: PlannedCluster) -> SeedOutcome:
 def _inject_faults(cluster: PlannedCluster) -> None:
     """Run the fault phase: inject the plan's faults, in order or at random, mixed with configuration changes."""
     cluster.in_fault_phase = True
-    end = cluster.world.now + cluster.plan.trouble_ns
+    end = cluster.world.now + cluster.plan.fault_phase_ns
     for kind in cluster.plan.kinds if cluster.plan.in_order else ():
         inject_fault(cluster, kind)
         cluster.world.run_until(cluster.world.now + cluster.rng.randint(300, 8_000) * MILLISECOND)
@@ -173,7 +173,7 @@ def _inject_faults(cluster: PlannedCluster) -> None:
         if cluster.world.now >= end:
             break
         if cluster.rng.random() < 0.4:
-            cluster.ask_change(cluster.rng.choice(sorted(cluster.nodes)))
+            cluster.request_change(cluster.rng.choice(sorted(cluster.nodes)))
             continue
         kind = cluster.rng.choice(cluster.plan.kinds)
         inject_fault(cluster, kind)
@@ -189,13 +189,15 @@ def _heal_and_converge(cluster: PlannedCluster) -> None:
     cluster.network.heal()
     if cluster.plan.engine == "views":
         cluster.wires_changed()
-    cluster.agent_faults.fail = cluster.agent_faults.slow = 0.0
+    cluster.agent_faults.fail_probability = cluster.agent_faults.hang_probability = 0.0
     cluster.agent_faults.long_starts = cluster.is_device_dead = False
     cluster.agent_faults.stop_ns = 0
-    cluster.power_switch.fail = cluster.power_switch.hang = cluster.power_switch.lie = 0.0
+    cluster.fence_device.fail_probability = cluster.fence_device.hang_probability = (
+        cluster.fence_device.lie_probability
+    ) = 0.0
     cluster.arbiters.heal()
     for node in cluster.nodes.values():
-        node.unplugged = node.feeder.is_watchdog_missing = False
+        node.is_unplugged = node.feeder.is_watchdog_missing = False
         node.before_start = None
         node.machine.disk.is_full = False
         node.machine.disk.delay_ns = DISK_DELAY_NS
@@ -203,9 +205,9 @@ def _heal_and_converge(cluster: PlannedCluster) -> None:
             if process.stopped_until > cluster.world.now and not node.is_paused:
                 process.stopped_until = cluster.world.now
                 node.wake(process)
-    cluster.world.after(15 * SECOND, lambda: _switch_on(cluster))
+    cluster.world.after(15 * SECOND, lambda: _power_on_all(cluster))
     cluster.world.after(30 * SECOND, lambda: _clean_up(cluster))
-    cluster.world.after(45 * SECOND, lambda: _switch_on(cluster))
+    cluster.world.after(45 * SECOND, lambda: _power_on_all(cluster))
     cluster.wait_until(
         lambda: not cluster.unsettled_reason(),
         cluster.world.now + CONVERGENCE_NS,
@@ -214,7 +216,7 @@ def _heal_and_converge(cluster: PlannedCluster) -> None:
     cluster.check_idle()
 
 
-def _switch_on(cluster: PlannedCluster) -> None:
+def _power_on_all(cluster: PlannedCluster) -> None:
     for node in cluster.nodes.values():
         if not node.machine.is_on or node.departed or node.gave_up:
             if node.machine.is_on:
@@ -223,8 +225,7 @@ def _switch_on(cluster: PlannedCluster) -> None:
 
 
 def _clean_up(cluster: PlannedCluster) -> None:
-    """Undo standby and maintenance and clean up failures, as an operator would. Repeat until the cluster has settled.
-    """
+    """Undo standby and maintenance and clean up failures, as an operator would. Repeat until the cluster has settled."""
     node = next(
         (n for _, n in sorted(cluster.nodes.items()) if n.manager is not None and n.manager.situation.synced), None
     )
@@ -244,8 +245,8 @@ def _clean_up(cluster: PlannedCluster) -> None:
 # log.
 
 
-ON_TERMINAL_NS = SECOND // 2
-IN_LOG_NS = 60 * SECOND
+TERMINAL_INTERVAL_NS = SECOND // 2
+LOG_INTERVAL_NS = 60 * SECOND
 
 
 def _now() -> int:
@@ -261,17 +262,17 @@ class Progress:
         self._total = total
         self._unit = unit
         self._clock = clock
-        self._done = 0
+        self._done_count = 0
         self._printed_at = clock()
 
     def step(self, summary: str = "") -> None:
         """Count one more finished item. `summary` describes the results so far."""
-        self._done += 1
+        self._done_count += 1
         now, is_terminal = self._clock(), sys.stderr.isatty()
-        if now - self._printed_at < (ON_TERMINAL_NS if is_terminal else IN_LOG_NS):
+        if now - self._printed_at < (TERMINAL_INTERVAL_NS if is_terminal else LOG_INTERVAL_NS):
             return
         self._printed_at = now
-        line = f"{self._done} of {self._total} {self._unit}{', ' if summary else ''}{summary}"
+        line = f"{self._done_count} of {self._total} {self._unit}{', ' if summary else ''}{summary}"
         if is_terminal:  # overwrite the previous line; this needs the binary stream
             sys.stderr.buffer.write(f"\r{line}".encode())
             sys.stderr.flush()

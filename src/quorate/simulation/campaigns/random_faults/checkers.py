@@ -30,7 +30,7 @@ def is_full_view(report: fx.Report, plan: SeedPlan) -> bool:
     return report.code == "view-changed" and len(report.fields["nodes"].split()) == plan.size
 
 
-class OneOwner(Observer):
+class SingleOwnerChecker(Observer):
     """Checks that each `exclusive` instance is active on at most one machine.
 
     A machine that a fence device has falsely reported as off does not count.
@@ -58,10 +58,10 @@ class OneOwner(Observer):
             or (state.report.enforced.has_watchdog and not with_watchdog)
         ):
             return
-        is_behind = paused_node.machine.clock_lag > 0 and (with_clock or self.is_tolerated(node))
+        is_clock_behind = paused_node.machine.clock_lag > 0 and (with_clock or self.is_tolerated(node))
         until = (
             paused_node.machine.paused_until
-            + (state.report.enforced.off_ms * MILLISECOND if is_behind else 0)
+            + (state.report.enforced.off_ms * MILLISECOND if is_clock_behind else 0)
             + MILLISECOND
         )
         self._tolerated_until[node] = max(until, self._tolerated_until.get(node, 0))
@@ -118,7 +118,7 @@ class LogChecker(Observer):
         )
         if request is None or manager.situation.view is None:
             return
-        unaware = [
+        unaware_nodes = [
             name
             for name, other in self._cluster.nodes.items()
             if other.manager is not None
@@ -127,9 +127,10 @@ class LogChecker(Observer):
             and other.manager.situation.synced
             and request.key not in other.manager.state.pending
         ]
-        if 2 * len(unaware) >= self._plan.size:
+        if 2 * len(unaware_nodes) >= self._plan.size:
             raise Violation(
-                "not-committed", f"{node} runs {effect.resource} {effect.operation}, unknown to {' '.join(unaware)}"
+                "not-committed",
+                f"{node} runs {effect.resource} {effect.operation}, unknown to {' '.join(unaware_nodes)}",
             )
 
 
@@ -145,17 +146,17 @@ class WaitForAll(Observer):
 
     def on_report(self, node: str, report: fx.Report) -> None:
         if is_full_view(report, self._plan):
-            self._cluster.nodes[node].machine.knows_all = True
+            self._cluster.nodes[node].machine.has_seen_all_nodes = True
 
     def on_agent_requested(self, node: str, effect: fx.RunAgent | fx.RunFenceAgent) -> None:
         if isinstance(effect, fx.RunAgent) and effect.interval_ms == 0 and effect.operation == "start":
             self._check_waited(node, f"starts {effect.resource}")
 
-    def on_fence_requested(self, by: str, effect: fx.RunFenceAgent, target: str) -> None:
-        self._check_waited(by, f"fences {target}")
+    def on_fence_requested(self, requester: str, effect: fx.RunFenceAgent, target: str) -> None:
+        self._check_waited(requester, f"fences {target}")
 
     def _check_waited(self, node: str, action: str) -> None:
-        if self._plan.two_node and not self._cluster.nodes[node].machine.knows_all:
+        if self._plan.two_node and not self._cluster.nodes[node].machine.has_seen_all_nodes:
             raise Violation("not-waited", f"{node} {action}, and has not seen its peer since it was started")
 
 
@@ -172,10 +173,10 @@ class FencingChecker(Observer):
     def on_fault(self, nodes: Collection[str]) -> None:
         self._last_fault_at.update(dict.fromkeys(nodes, self._cluster.world.now))
 
-    def on_fence_requested(self, by: str, effect: fx.RunFenceAgent, target: str) -> None:
-        self._check_cause(by, target)
-        self._check_boot(by, target, effect.key)
-        self._check_trust(by, target, effect.device)
+    def on_fence_requested(self, requester: str, effect: fx.RunFenceAgent, target: str) -> None:
+        self._check_cause(requester, target)
+        self._check_boot(requester, target, effect.key)
+        self._check_trust(requester, target, effect.device)
 
     def _check_boot(self, by: str, target: str, key: str) -> None:
         """Check that a request against one boot is not executed on the next boot, once the fencing node knows of that
@@ -184,9 +185,12 @@ class FencingChecker(Observer):
         manager = self._cluster.nodes[by].manager
         assert manager is not None
         fence = manager.state.fences.get(key.split(":")[1])
-        known = manager.state.boot_ids.get(target, "")
-        if fence is not None and fence.request.action != "on" and known not in ("", fence.request.boot_id):
-            raise Violation("shot-for-a-former-boot", f"{by} fences {target} for a request against the earlier boot {fence.request.boot_id}")
+        current_boot_id = manager.state.boot_ids.get(target, "")
+        if fence is not None and fence.request.action != "on" and current_boot_id not in ("", fence.request.boot_id):
+            raise Violation(
+                "shot-for-a-former-boot",
+                f"{by} fences {target} for a request against the earlier boot {fence.request.boot_id}",
+            )
 
     def _check_trust(self, by: str, target: str, device: str) -> None:
         """Check that a device that once falsely reported a node off is not trusted for a node that is not online to
@@ -201,16 +205,21 @@ class FencingChecker(Observer):
                 f"{by} fences {target} with {device}, which has falsely reported {false_report} as off",
             )
 
-    def on_fence_power_off(self, by: str, target: str, ordered: int) -> None:
+    def on_fence_power_off(self, by: str, target: str, requested_at: int) -> None:
         """Check that one of two nodes survives if a network split is the only fault.
 
         With no-quorum-policy=ignore, more than two nodes may split into partitions that each consider the rest to be
         heavier.
         """
-        when, shooter = self._fencings.get(by, (-1, ""))
+        fenced_at, fencing_node = self._fencings.get(by, (-1, ""))
         self._fencings[target] = (self._cluster.world.now, by)
-        is_ordered = self._plan.size == 2 or self._plan.policy != "ignore"
-        if shooter == target and when >= ordered and is_ordered and set(self._plan.kinds) <= PLAIN_CUTS:
+        is_race_decidable = self._plan.size == 2 or self._plan.no_quorum_policy != "ignore"
+        if (
+            fencing_node == target
+            and fenced_at >= requested_at
+            and is_race_decidable
+            and set(self._plan.kinds) <= PLAIN_CUTS
+        ):
             raise Violation("shot-each-other", f"{by} and {target} switch each other off")
         self.on_fault((target,))
 
@@ -224,7 +233,7 @@ class FencingChecker(Observer):
         if view is None or (self._plan.needs_majority and 2 * len(view.nodes) <= self._plan.size):
             raise Violation("fenced-without-quorum", f"{by} fences {target} from a view without a majority")
         if (
-            self._plan.policy != "ignore"
+            self._plan.no_quorum_policy != "ignore"
             and isinstance(engine, SimulatedCorosync)
             and engine.has_vetoed_for(VETO_KNOWN_NS)
         ):
@@ -235,7 +244,7 @@ class FencingChecker(Observer):
         victim = self._cluster.nodes[target]
         if (
             set(self._plan.kinds) == {"kill-engine"}
-            and len(victim.engine_process.failed_at) <= LOSSES_MAX
+            and len(victim.engine_process.failure_times) <= LOSSES_MAX
             and victim.manager is not None
         ):
             raise Violation(
@@ -246,7 +255,7 @@ class FencingChecker(Observer):
             victim.manager is not None
             and victim.engine_process.alive
             and self._cluster.world.now - self._last_fault_at.get(target, -(10**18)) > 90 * SECOND
-            and not (self._cluster.agent_faults.fail or self._cluster.agent_faults.stop_ns)
+            and not (self._cluster.agent_faults.fail_probability or self._cluster.agent_faults.stop_ns)
             and not self._cluster.network.has_cuts()
             and victim.manager_process.stopped_until <= self._cluster.world.now
         ):

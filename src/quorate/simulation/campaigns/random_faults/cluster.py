@@ -31,39 +31,46 @@ from quorate.simulation.world import Violation, World
 
 from .agents import RandomRunner, SimpleAgents
 from .arbiter_checkers import ArbiterChecker
-from .checkers import FencingChecker, LogChecker, OneOwner, WaitForAll
-from .plan import WATCHDOG_MS, SeedOutcome, SeedPlan, SimulatedConfiguration, one_service, simulated_configuration
+from .checkers import FencingChecker, LogChecker, SingleOwnerChecker, WaitForAll
+from .plan import (
+    WATCHDOG_MS,
+    SeedOutcome,
+    SeedPlan,
+    SimulatedConfiguration,
+    simulated_configuration,
+    single_service_configuration,
+)
 from .promise_checkers import PromiseChecker, ResetChecker, ServingNodeChecker
 
-FORM_NS = 40 * SECOND
-OPEN_FENCING = "idle, but fencing is still pending for"
+FORMATION_TIMEOUT_NS = 40 * SECOND
+OPEN_FENCING_PREFIX = "idle, but fencing is still pending for"
 STEP_NS = SECOND
 ENGINES: dict[str, MakeEngine] = {"heartbeat": HeartbeatEngines, "corosync": CorosyncEngines, "views": ViewsEngines}
 # the ids that the configurations in `plan` use
 _OPTION_IDS = {"stonith-enabled": "o-stonith", "no-quorum-policy": "o-policy"}
 
 
-class _Tally(Observer):
+class _TraceRecorder(Observer):
     """Writes the trace of a run, and counts its starts and fencing operations."""
 
     def __init__(self, world: World, outcome: SeedOutcome) -> None:
-        self._note, self._outcome = world.note, outcome
+        self._log_trace, self._outcome = world.note, outcome
 
     def on_report(self, node: str, report: fx.Report) -> None:
         if report.severity != "debug":
             fields = " ".join(f"{key}={value}" for key, value in report.fields.items())
-            self._note(node, f"{report.severity} {report.code} {fields}")
+            self._log_trace(node, f"{report.severity} {report.code} {fields}")
 
     def on_agent_requested(self, node: str, effect: fx.RunAgent | fx.RunFenceAgent) -> None:
         if isinstance(effect, fx.RunAgent):
-            self._note(node, f"runs {effect.resource} {effect.operation}")
+            self._log_trace(node, f"runs {effect.resource} {effect.operation}")
         else:
-            self._note(node, f"runs fence {effect.action} {effect.parameters.get('port')}")
+            self._log_trace(node, f"runs fence {effect.action} {effect.parameters.get('port')}")
 
     def on_service_started(self, node: str, resource: str) -> None:
         self._outcome.starts += 1
 
-    def on_fence_power_off(self, by: str, target: str, ordered: int) -> None:
+    def on_fence_power_off(self, by: str, target: str, requested_at: int) -> None:
         self._outcome.fencings += 1
 
 
@@ -86,46 +93,53 @@ class PlannedCluster(SimulatedCluster):
             node.make_manager = make_manager
         self.configuration = self._first_configuration()
         self.outcome = SeedOutcome(seed=seed, plan=plan, virtual_s=0.0, steps=0)
-        self.trace = _Tally(self.world, self.outcome)
-        self.one_owner = OneOwner(self, self.configuration.exclusive if plan.is_exclusive else frozenset())
-        self._arbiter_rules = ArbiterChecker(self, plan, self.one_owner)
+        self.trace = _TraceRecorder(self.world, self.outcome)
+        self.owner_checker = SingleOwnerChecker(
+            self, self.configuration.exclusive if plan.is_exclusive else frozenset()
+        )
+        self._arbiter_checker = ArbiterChecker(self, plan, self.owner_checker)
         self.observers += [
-            self.one_owner,
+            self.owner_checker,
             LogChecker(self, plan),
             WaitForAll(self, plan),
             FencingChecker(self, plan),
-            self._arbiter_rules,
+            self._arbiter_checker,
         ]
-        self._resets = ResetChecker(self, self.configuration.exclusive)
-        self._serving_node = ServingNodeChecker(self, plan, self.unsettled_reason)
+        self._reset_checker = ResetChecker(self, self.configuration.exclusive)
+        self._serving_node_checker = ServingNodeChecker(self, plan, self.unsettled_reason)
         self.observers[:0] = [
-            self._resets,
-            self._serving_node,
+            self._reset_checker,
+            self._serving_node_checker,
             PromiseChecker(self),
         ]  # these must check a reset before another observer excuses it
         self._pending_fencings = 0  # requests that fence devices have yet to execute, even if no node waits for them
         self.acknowledged: set[str] = set()  # the names of the changes that a client was told had succeeded
-        self.forced: set[str] = set()  # acknowledged, and written without quorum
+        self.forced_changes: set[str] = set()  # acknowledged, and written without quorum
         # acknowledged by the remaining minority while the other nodes were known to be down
-        self.by_minority: set[str] = set()
+        self.minority_changes: set[str] = set()
         self.in_fault_phase = False
-        self.lies = 0  # how often a fence device has falsely reported success
+        self.false_report_count = 0  # how often a fence device has falsely reported success
         self.is_device_dead = plan.defence.is_device_dead
-        self.scripts = 0  # the number of `--self-fencing` scenarios in progress
+        self.active_scenario_count = 0  # the number of `--self-fencing` scenarios in progress
 
     def _first_configuration(self) -> SimulatedConfiguration:
         plan, names, wait_s = self.plan, list(self.nodes), self.plan.defence.watchdog_wait_s
         if plan.rounds:
-            return one_service(
+            return single_service_configuration(
                 names,
                 stonith=plan.stonith,
-                policy=plan.policy,
+                policy=plan.no_quorum_policy,
                 watchdog_wait_s=wait_s,
                 failover_time=plan.failover_time,
             )
         rng = self.world.stream("configuration")
         return simulated_configuration(
-            names, rng, plan.policy, plan.stonith, accepted=not plan.is_exclusive, watchdog_wait_s=wait_s
+            names,
+            rng,
+            plan.no_quorum_policy,
+            plan.stonith,
+            accepts_no_defence=not plan.is_exclusive,
+            watchdog_wait_s=wait_s,
         )
 
     def between(self, low: int, high: int) -> int:
@@ -140,17 +154,25 @@ class PlannedCluster(SimulatedCluster):
 
     def fence(self, by: str, effect: fx.RunFenceAgent, done: Callable[[int], None]) -> None:
         """Run a fence agent. In half of the cases, a device that hangs still acts after its timeout."""
-        action, device = effect.action, self.power_switch
+        action, device = effect.action, self.fence_device
         target = effect.parameters.get("port") or effect.parameters.get("nodename") or ""
-        hangs = self.chance(device.hang)
+        hangs = self.chance(device.hang_probability)
         timeout = effect.timeout_ms * MILLISECOND
-        delay = timeout + SECOND if hangs else self.between(*(ns // MILLISECOND for ns in device.ns)) * MILLISECOND
+        delay = (
+            timeout + SECOND
+            if hangs
+            else self.between(*(ns // MILLISECOND for ns in device.duration_range_ns)) * MILLISECOND
+        )
         if action in ("monitor", "status", "list", "metadata"):
             is_off = action == "status" and target in self.nodes and not self.nodes[target].machine.is_on
             self.world.after(20 * MILLISECOND, lambda: done(2 if is_off else 0))
             return
         self.notify(lambda observer: observer.on_fence_requested(by, effect, target))
-        fails, lies, ordered = self.is_device_dead or self.chance(device.fail), self.chance(device.lie), self.world.now
+        fails, lies, requested_at = (
+            self.is_device_dead or self.chance(device.fail_probability),
+            self.chance(device.lie_probability),
+            self.world.now,
+        )
 
         def execute() -> None:
             self._pending_fencings -= 1
@@ -158,8 +180,8 @@ class PlannedCluster(SimulatedCluster):
                 done(1)
                 return
             self.world.note("device", f"{action} {target} for {by}{' (a lie)' if lies else ''}")
-            self.lies += lies
-            self._switch(by, self.nodes[target], action, ordered, lies=lies)
+            self.false_report_count += lies
+            self._switch(by, self.nodes[target], action, requested_at, lies=lies)
             done(0)
 
         if hangs:
@@ -179,7 +201,7 @@ class PlannedCluster(SimulatedCluster):
             self.excuse(target)
             self.world.after(8 * SECOND, node.boot)
 
-    def ask_change(self, node: str, forced: bool = False) -> None:
+    def request_change(self, node: str, forced: bool = False) -> None:
         """Set one more cluster option through this node. Every fourth request uses a patch set, as the shell does."""
         serial, request = self.new_request("request")
         option = f"client-{serial}"
@@ -205,10 +227,10 @@ class PlannedCluster(SimulatedCluster):
 
         def on_answer(answer: protocol.Answer) -> None:
             if _is_success(answer):
-                (self.forced if change.forced else self.acknowledged).add(name)
+                (self.forced_changes if change.forced else self.acknowledged).add(name)
                 self.outcome.acknowledged += 1
                 if self._is_minority(node):
-                    self.by_minority.add(name)
+                    self.minority_changes.add(name)
 
         self.ask(node, change, on_answer)
 
@@ -264,7 +286,7 @@ class PlannedCluster(SimulatedCluster):
 
         def on_answer(answer: protocol.Answer) -> None:
             if self.plan.size == 2 and _is_success(answer):
-                self.nodes[node].machine.knows_all = True
+                self.nodes[node].machine.has_seen_all_nodes = True
 
         serial, request = self.new_request("confirm")
         self.ask(node, protocol.FenceConfirmed(serial=serial, request=request, target=target), on_answer)
@@ -273,7 +295,7 @@ class PlannedCluster(SimulatedCluster):
         """Submit an operator's decision about the failover from the lost node `target`, through `node`."""
         self.arbiters.operator_decisions.add(target)
         serial, request = self.new_request("word")
-        self.ask(node, protocol.TakeoverAsked(serial=serial, request=request, node=target, word=decision))
+        self.ask(node, protocol.TakeoverAsked(serial=serial, request=request, node=target, decision=decision))
 
     def clean_up(self, node: str) -> None:
         """Clean up all failures through `node`."""
@@ -321,10 +343,10 @@ class PlannedCluster(SimulatedCluster):
     def _poll_checkers(self) -> None:
         """Call the checkers that poll, once a second."""
         if self.plan.recipe:
-            self._arbiter_rules.check_rights()
+            self._arbiter_checker.check_rights()
         if self.plan.defence.watchdog or self.arbiters.models:
-            self._resets.poll()
-        self._serving_node.poll()
+            self._reset_checker.poll()
+        self._serving_node_checker.poll()
         self.world.after(SECOND, self._poll_checkers)
 
     def form(self) -> None:
@@ -333,7 +355,9 @@ class PlannedCluster(SimulatedCluster):
         for i, node in enumerate(self.nodes.values()):
             self.world.after(self.rng.randint(0, 1500) * MILLISECOND + i, node.boot)
         self.world.after(3 * SECOND, self.configure)
-        self.wait_until(lambda: not self.unsettled_reason(), self.world.now + FORM_NS, "the cluster does not form")
+        self.wait_until(
+            lambda: not self.unsettled_reason(), self.world.now + FORMATION_TIMEOUT_NS, "the cluster does not form"
+        )
 
     def wait_until(self, is_done: Callable[[], bool], deadline: int, failure: str) -> None:
         while True:
@@ -343,7 +367,8 @@ class PlannedCluster(SimulatedCluster):
             if self.world.now > deadline:
                 reason = self.unsettled_reason()
                 raise Violation(
-                    "open-fencing" if reason.startswith(OPEN_FENCING) else "no-convergence", f"{failure}: {reason}"
+                    "open-fencing" if reason.startswith(OPEN_FENCING_PREFIX) else "no-convergence",
+                    f"{failure}: {reason}",
                 )
 
     def unsettled_reason(self) -> str:
@@ -373,10 +398,10 @@ class PlannedCluster(SimulatedCluster):
         dc = managers[next(iter(dcs)) or ""]
         for fence in dc.state.fences.values():
             if fence.is_open:
-                return f"{OPEN_FENCING} {fence.request.target} ({fence.request.cause})"
+                return f"{OPEN_FENCING_PREFIX} {fence.request.target} ({fence.request.cause})"
         if not dc.controller.is_idle:
             return f"the DC {dc.situation.dc} is in {dc.controller.state_name}"
-        for resource, expected_count in self.configuration.wanted.items():
+        for resource, expected_count in self.configuration.expected_counts.items():
             owners = self.owners(resource)
             if len(owners) != expected_count:
                 return f"{resource} is active on {owners or 'no node'}, not on {expected_count}"
@@ -395,16 +420,16 @@ class PlannedCluster(SimulatedCluster):
 
     def _check_writes_kept(self, manager: Manager) -> None:
         # After a false fencing report both partitions continue, and no log can keep both histories.
-        must_keep = self.plan.keeps_writes and not self.lies
+        must_keep = self.plan.keeps_writes and not self.false_report_count
         # the CIB versions that nodes saved when their history lost a merge
         forks = [fork for node in self.nodes.values() for fork in node.machine.disk.forks.values()]
         for option in sorted(self.acknowledged - {"configured"}) if must_keep else ():
             if manager.state.cib.find_id(option) is not None:
                 continue
-            may_lose = self.forced or option in self.by_minority
+            may_lose = self.forced_changes or option in self.minority_changes
             if not may_lose or not any(f'"{option}"'.encode() in fork for fork in forks):
                 raise Violation("lost-write", f"the acknowledged change {option} is gone")
-        for option in sorted(self.forced):
+        for option in sorted(self.forced_changes):
             if manager.state.cib.find_id(option) is None and not any(f'"{option}"'.encode() in fork for fork in forks):
                 raise Violation("fork-dropped", f"the forced change {option} is neither in force nor kept anywhere")
 

@@ -17,7 +17,7 @@ import msgspec
 
 from quorate.simulation.campaigns.group.mutants import MUTANTS as GROUP_MUTANTS
 from quorate.simulation.campaigns.group.mutants import find_failing_run as hunt_group
-from quorate.simulation.campaigns.runner import digest_with, outcomes
+from quorate.simulation.campaigns.runner import combine_digest, run_seeds
 
 from . import self_fencing, who_serves
 from .campaign import ENGINES, Progress, Run, find_failing_seed, run_seed
@@ -26,26 +26,26 @@ from .pairs import run_pairs
 from .plan import RECIPES, SELF_FENCING_RECIPES, SeedOutcome
 from .scenarios import ALL_FAULTS, GENERAL_FAULTS
 
-GROUP_BUGS = {mutant.name: mutant for mutant in GROUP_MUTANTS}
+GROUP_MUTANTS_BY_NAME = {mutant.name: mutant for mutant in GROUP_MUTANTS}
 
 
 class RunOptions(msgspec.Struct, frozen=True, kw_only=True):
     """The validated options of the command."""
 
     seeds: int | None  # the number of seeds; None: the default for this kind of run
-    first: int  # the first seed
+    first_seed: int  # the first seed
     sizes: tuple[int, ...]  # the possible numbers of nodes
     kinds: tuple[str, ...]  # the possible kinds of faults
     recipes: tuple[str, ...]
     engine: str
     mutant: str
     jobs: int
-    lines: int  # the number of trace lines to print for a violation
+    trace_lines: int  # the number of trace lines to print for a violation
     is_self_fencing: bool = False
 
     @property
     def seed_range(self) -> range:
-        return range(self.first, self.first + (100 if self.seeds is None else self.seeds))
+        return range(self.first_seed, self.first_seed + (100 if self.seeds is None else self.seeds))
 
     @property
     def replay_options(self) -> str:
@@ -125,7 +125,7 @@ def _parser() -> argparse.ArgumentParser:
         help="test the simulator: put each known bug into the code in turn. Each must be found",
     )
     parser.add_argument(
-        "--mutant", default="", help="put this bug into the code: " + ", ".join((*MUTANTS, *GROUP_BUGS))
+        "--mutant", default="", help="put this bug into the code: " + ", ".join((*MUTANTS, *GROUP_MUTANTS_BY_NAME))
     )
     return parser
 
@@ -134,7 +134,7 @@ def _validate_options(parser: argparse.ArgumentParser, options: argparse.Namespa
     """Validate the options. Exit with an error message if they would run nothing, or something other than what was
     meant.
     """
-    is_self_fencing = options.self_fencing or (options.mutant in MUTANTS and MUTANTS[options.mutant].is_of_promises)
+    is_self_fencing = options.self_fencing or (options.mutant in MUTANTS and MUTANTS[options.mutant].needs_self_fencing)
     faults, defences = (self_fencing.KINDS, SELF_FENCING_RECIPES) if is_self_fencing else (ALL_FAULTS, RECIPES)
     if options.self_fencing and (options.pairs or options.who_serves):
         parser.error("--self-fencing cannot be combined with --pairs or --who-serves")
@@ -143,32 +143,32 @@ def _validate_options(parser: argparse.ArgumentParser, options: argparse.Namespa
     if options.nodes is None:
         options.nodes = "2,3,4,5" if is_self_fencing else "2,3,5"
     try:
-        sizes = tuple(int(part) for part in options.nodes.split(","))
+        sizes = tuple(int(size_text) for size_text in options.nodes.split(","))
     except ValueError:
         parser.error(f"--nodes {options.nodes}: give numbers separated by commas, such as 2,3,5")
     kinds = faults if options.faults is None else tuple(kind for kind in options.faults.split(",") if kind)
-    unknown = [kind for kind in kinds if kind not in faults]
-    if unknown or not all(2 <= size <= 8 for size in sizes):
-        parser.error(f"unknown faults {unknown}" if unknown else "sizes are 2 to 8")
+    unknown_kinds = [kind for kind in kinds if kind not in faults]
+    if unknown_kinds or not all(2 <= size <= 8 for size in sizes):
+        parser.error(f"unknown faults {unknown_kinds}" if unknown_kinds else "sizes are 2 to 8")
     if not kinds:
         parser.error(f"--faults {options.faults}: no fault is named; choose from {', '.join(faults)}")
     if options.seeds is not None and options.seeds < 1 and options.replay is None:
         parser.error(f"--seeds {options.seeds}: nothing would be run; give a number of at least 1")
-    if options.mutant and options.mutant not in MUTANTS and options.mutant not in GROUP_BUGS:
-        parser.error(f"no mutant {options.mutant}; there are {', '.join((*MUTANTS, *GROUP_BUGS))}")
+    if options.mutant and options.mutant not in MUTANTS and options.mutant not in GROUP_MUTANTS_BY_NAME:
+        parser.error(f"no mutant {options.mutant}; there are {', '.join((*MUTANTS, *GROUP_MUTANTS_BY_NAME))}")
     recipes = tuple(name for name in options.recipes.split(",") if name)
     if unknown_recipes := [name for name in recipes if name not in defences]:
         parser.error(f"no defence {', '.join(unknown_recipes)}; there are {', '.join(defences)}")
     return RunOptions(
         seeds=options.seeds,
-        first=options.first,
+        first_seed=options.first,
         sizes=sizes,
         kinds=kinds,
         recipes=recipes,
         engine=options.engine,
         mutant=options.mutant,
         jobs=options.jobs,
-        lines=options.trace,
+        trace_lines=options.trace,
         is_self_fencing=is_self_fencing,
     )
 
@@ -196,13 +196,13 @@ def _options_for_mutant(run_options: RunOptions) -> RunOptions:
     """Return the options with which a mutant is searched for, so that a replay of the seed that caught it fails again."""
     mutant = MUTANTS[run_options.mutant]
     kinds = mutant.kinds or GENERAL_FAULTS
-    engine = "views" if mutant.is_of_promises else "heartbeat"
+    engine = "views" if mutant.needs_self_fencing else "heartbeat"
     return msgspec.structs.replace(
         run_options,
         kinds=kinds,
         sizes=mutant.sizes or run_options.sizes,
         engine=engine,
-        is_self_fencing=mutant.is_of_promises,
+        is_self_fencing=mutant.needs_self_fencing,
     )
 
 
@@ -216,11 +216,16 @@ def main(arguments: Sequence[str] | None = None) -> int:
     if options.pairs:
         kinds = () if run_options.kinds == ALL_FAULTS else run_options.kinds
         return run_pairs(
-            run_options.recipes, kinds, run_options.jobs, run_options.lines, run_options.first, run_options.seeds
+            run_options.recipes,
+            kinds,
+            run_options.jobs,
+            run_options.trace_lines,
+            run_options.first_seed,
+            run_options.seeds,
         )
     if options.mutants:
-        return _run_mutants((*MUTANTS, *GROUP_BUGS), run_options)
-    if run_options.mutant and (options.replay is None or run_options.mutant in GROUP_BUGS):
+        return _run_mutants((*MUTANTS, *GROUP_MUTANTS_BY_NAME), run_options)
+    if run_options.mutant and (options.replay is None or run_options.mutant in GROUP_MUTANTS_BY_NAME):
         return _run_mutants((run_options.mutant,), run_options)
     run_options = _options_for_mutant(run_options) if run_options.mutant else _with_recipes(parser, run_options)
     run = functools.partial(
@@ -242,21 +247,21 @@ def print_violation(outcome: SeedOutcome, lines: int, replay_options: str) -> No
     plan = outcome.plan
     token = f"{plan.token_min_ms} to {plan.token_ms}" if plan.token_min_ms else f"{plan.token_ms}"
     print(
-        f"seed {outcome.seed}: {plan.size} nodes on {plan.engine}, no-quorum-policy {plan.policy}, "
+        f"seed {outcome.seed}: {plan.size} nodes on {plan.engine}, no-quorum-policy {plan.no_quorum_policy}, "
         f"{'fencing' if plan.stonith else 'no fencing'}{', defence ' if plan.recipe else ''}{plan.recipe}, "
         f"{f'failover-time {plan.failover_time}, ' if plan.failover_time else ''}token {token} ms, faults {' '.join(plan.kinds)}"
     )
     for line in outcome.trace[-lines:] if lines else ():
         print("   ", line)
     print(f"seed {outcome.seed}: VIOLATION {outcome.violation}")
-    narrowed = "" if plan.rounds else f" --nodes {plan.size} --engine {plan.engine}"
-    print(f"replay: quorate simulate{narrowed}{replay_options} --replay {outcome.seed}", flush=True)
+    size_options = "" if plan.rounds else f" --nodes {plan.size} --engine {plan.engine}"
+    print(f"replay: quorate simulate{size_options}{replay_options} --replay {outcome.seed}", flush=True)
 
 
 def _replay(run: Run, seed: int, run_options: RunOptions) -> int:
     outcome = run(seed)
     if outcome.violation:
-        print_violation(outcome, run_options.lines, run_options.replay_options)
+        print_violation(outcome, run_options.trace_lines, run_options.replay_options)
         return 1
     print(f"seed {seed}: no violation, {outcome.virtual_s:.0f} s of virtual time, trace digest {outcome.digest:08x}")
     return 0
@@ -264,64 +269,71 @@ def _replay(run: Run, seed: int, run_options: RunOptions) -> int:
 
 def _run_mutants(names: Sequence[str], run_options: RunOptions) -> int:
     """Search for each of these mutants, of whole clusters and of the group layer, and print one report."""
-    escaped, seeds = [], run_options.seed_range
+    escaped_names, seeds = [], run_options.seed_range
     for name in names:
-        began = time.monotonic()
+        started_at = time.monotonic()
         if name in MUTANTS:
             outcome = find_failing_seed(name, seeds, MUTANTS[name].sizes or run_options.sizes, run_options.jobs)
-            text, catch = MUTANTS[name].text, (outcome.seed, outcome.violation) if outcome else None
+            text, catch = MUTANTS[name].description, (outcome.seed, outcome.violation) if outcome else None
         else:
-            run = hunt_group(GROUP_BUGS[name], seeds)
-            text, catch = GROUP_BUGS[name].bug, (run.seed, f"{run.nodes} nodes: {run.violation}") if run else None
-        elapsed = time.monotonic() - began
+            run = hunt_group(GROUP_MUTANTS_BY_NAME[name], seeds)
+            text, catch = (
+                GROUP_MUTANTS_BY_NAME[name].bug,
+                (run.seed, f"{run.nodes} nodes: {run.violation}") if run else None,
+            )
+        elapsed = time.monotonic() - started_at
         if catch is None:
-            escaped.append(name)
+            escaped_names.append(name)
             print(f"{name:28} ESCAPED {len(seeds)} seeds in {elapsed:5.1f} s  ({text})", flush=True)
         else:
             print(f"{name:28} caught by seed {catch[0]:4} in {elapsed:5.1f} s: {catch[1][:100]}", flush=True)
     cluster_mutants = sum(name in MUTANTS for name in names)
     print(
-        f"{len(names) - len(escaped)} of {len(names)} mutants caught "
+        f"{len(names) - len(escaped_names)} of {len(names)} mutants caught "
         f"({cluster_mutants} in whole clusters, {len(names) - cluster_mutants} in the group layer), each within {len(seeds)} seeds"
     )
-    return 1 if escaped else 0
+    return 1 if escaped_names else 0
 
 
 def _run_campaign(run: Run, run_options: RunOptions) -> int:
     """Run all seeds, print the violations and a summary, and return the exit status."""
-    began, seeds = time.monotonic(), run_options.seed_range
+    started_at, seeds = time.monotonic(), run_options.seed_range
     faults: Counter[str] = Counter()
     engines: Counter[str] = Counter()
     sizes: set[int] = set()
-    virtual = steps = starts = fencings = acknowledged = 0
+    virtual_s = steps = starts = fencings = acknowledged = 0
     digest = 0
-    bad: list[SeedOutcome] = []
+    failed_outcomes: list[SeedOutcome] = []
     progress = Progress(len(seeds), "seeds")
-    for outcome in outcomes(run, seeds, run_options.jobs, chunk_size=1):
+    for outcome in run_seeds(run, seeds, run_options.jobs, chunk_size=1):
         # also list the kinds that never occurred
         faults.update({kind: outcome.faults[kind] for kind in outcome.plan.kinds})
         engines[outcome.plan.engine] += 1
         sizes.add(outcome.plan.size)
-        virtual += int(outcome.virtual_s)
+        virtual_s += int(outcome.virtual_s)
         steps += outcome.steps
         starts += outcome.starts
         fencings += outcome.fencings
         acknowledged += outcome.acknowledged
-        digest = digest_with(digest, outcome.seed, outcome.digest)
+        digest = combine_digest(digest, outcome.seed, outcome.digest)
         if outcome.violation:
-            bad.append(outcome)
-            print_violation(outcome, run_options.lines if len(bad) <= 3 else 0, run_options.replay_options)
-        progress.step(f"{len(bad)} violations")
-    wall = time.monotonic() - began
+            failed_outcomes.append(outcome)
+            print_violation(
+                outcome, run_options.trace_lines if len(failed_outcomes) <= 3 else 0, run_options.replay_options
+            )
+        progress.step(f"{len(failed_outcomes)} violations")
+    wall_s = time.monotonic() - started_at
     per_engine = ", ".join(f"{count} on {name}" for name, count in sorted(engines.items()))
-    print(f"{len(seeds)} seeds of {', '.join(map(str, sorted(sizes)))} nodes ({per_engine}): {len(bad)} violations")
     print(
-        f"virtual time {virtual / 3600:.1f} h in {wall:.0f} s of real time ({virtual / max(wall, 0.001):.0f} times as fast), {steps} steps"
+        f"{len(seeds)} seeds of {', '.join(map(str, sorted(sizes)))} nodes ({per_engine}): {len(failed_outcomes)} violations"
+    )
+    print(
+        f"virtual time {virtual_s / 3600:.1f} h in {wall_s:.0f} s of real time ({virtual_s / max(wall_s, 0.001):.0f} times as fast), {steps} steps"
     )
     print(
         f"starts {starts}, fencings {fencings}, acknowledged changes {acknowledged}, digest of all traces {digest:08x}"
     )
     print("faults: " + ", ".join(f"{kind} {faults[kind]}" for kind in sorted(faults)))
-    if bad:
-        print("seeds with violations: " + " ".join(str(outcome.seed) for outcome in bad))
-    return 1 if bad else 0
+    if failed_outcomes:
+        print("seeds with violations: " + " ".join(str(outcome.seed) for outcome in failed_outcomes))
+    return 1 if failed_outcomes else 0

@@ -32,32 +32,37 @@ from quorate.model.engine import group
 class Mutant(msgspec.Struct, frozen=True, kw_only=True):
     """A deliberate bug, with hints on the runs that expose it quickly. Without hints, any run may expose it."""
 
-    text: str  # the description of the bug
-    plant: Callable[[], list[Any]]  # returns the patches
+    description: str  # the description of the bug
+    make_patches: Callable[[], list[Any]]  # returns the patches
     sizes: tuple[int, ...] = ()  # cluster sizes
     kinds: tuple[str, ...] = ()  # kinds of faults
     recipes: tuple[str, ...] = ()  # split-brain defences to use in turn; empty: none of them
-    is_of_promises: bool = False  # it is searched for in the runs of `--self-fencing`
+    needs_self_fencing: bool = False  # it is searched for in the runs of `--self-fencing`
 
 
 MUTANTS: dict[str, Mutant] = {}
 
 
 def mutant(
-    text: str, sizes: tuple[int, ...] = (), kinds: str = "", recipes: str = "", *, is_of_promises: bool = False
+    description: str,
+    sizes: tuple[int, ...] = (),
+    kinds: str = "",
+    recipes: str = "",
+    *,
+    needs_self_fencing: bool = False,
 ) -> Callable[[Callable[[], list[Any]]], Callable[[], list[Any]]]:
     """Return a decorator that registers a mutant. `kinds` and `recipes` are separated by spaces."""
 
-    def register(plant: Callable[[], list[Any]]) -> Callable[[], list[Any]]:
-        MUTANTS[plant.__name__.replace("_", "-")] = Mutant(
-            text=text,
-            plant=plant,
-            sizes=sizes or ((2,) if recipes and not is_of_promises else ()),
+    def register(make_patches: Callable[[], list[Any]]) -> Callable[[], list[Any]]:
+        MUTANTS[make_patches.__name__.replace("_", "-")] = Mutant(
+            description=description,
+            make_patches=make_patches,
+            sizes=sizes or ((2,) if recipes and not needs_self_fencing else ()),
             kinds=tuple(kinds.split()),
             recipes=tuple(recipes.split()),
-            is_of_promises=is_of_promises,
+            needs_self_fencing=needs_self_fencing,
         )
-        return plant
+        return make_patches
 
     return register
 
@@ -66,7 +71,7 @@ def mutant(
 def mutant_applied(name: str) -> Iterator[None]:
     """Apply the patches of the named mutant for the duration of a `with` block."""
     with contextlib.ExitStack() as stack:
-        for patch in MUTANTS[name].plant():
+        for patch in MUTANTS[name].make_patches():
             stack.enter_context(patch)
         yield
 
@@ -140,8 +145,8 @@ def always_quorate() -> list[Any]:
 def no_wait_for_all() -> list[Any]:
     original = quorum.is_quorate
 
-    def is_quorate(electorate: Any, known: Any) -> Any:
-        return original(electorate, msgspec.structs.replace(known, seen_all=True))
+    def is_quorate(electorate: Any, facts: Any) -> Any:
+        return original(electorate, msgspec.structs.replace(facts, seen_all=True))
 
     return [mock.patch.object(quorum, "is_quorate", is_quorate)]
 
@@ -169,12 +174,12 @@ def promise_is_lineage() -> list[Any]:
     def rank(hello: entries.Hello) -> tuple[Any, ...]:
         return (hello.promised, hello.cib_version, hello.synced, -hello.node_id)
 
-    return [mock.patch.object(plan_module, "MAJORITY_STEP", 1), mock.patch.object(plan_module, "rank", rank)]
+    return [mock.patch.object(plan_module, "MAJORITY_STEP", 1), mock.patch.object(plan_module, "source_rank", rank)]
 
 
 @mutant("the configuration of the lowest node wins a merge", kinds="partition")
 def lowest_node_wins() -> list[Any]:
-    return [mock.patch.object(plan_module, "rank", lambda hello: (-hello.node_id,))]
+    return [mock.patch.object(plan_module, "source_rank", lambda hello: (-hello.node_id,))]
 
 
 @mutant("a rebooted node's old history is believed", kinds="power-cut blackout")
@@ -249,15 +254,17 @@ def run_when_delivered() -> list[Any]:
 
 
 @mutant(
-    "the fencer does not check its permission again, and a lone node fences the majority", sizes=(3, 5), kinds="partition"
+    "the fencer does not check its permission again, and a lone node fences the majority",
+    sizes=(3, 5),
+    kinds="partition",
 )
 def fence_without_right() -> list[Any]:
     original = quorum.rights
 
-    def rights(electorate: Any, known: Any) -> ev.Rights:
-        granted = original(electorate, known)
+    def rights(electorate: Any, facts: Any) -> ev.Rights:
+        granted = original(electorate, facts)
         return msgspec.structs.replace(
-            granted, fence=known.synced, take_over=known.synced and granted.take_over, quorate=known.synced
+            granted, fence=facts.synced, take_over=facts.synced and granted.take_over, quorate=facts.synced
         )
 
     from quorate.core.manager import situation
@@ -265,22 +272,27 @@ def fence_without_right() -> list[Any]:
     return [mock.patch.object(situation, "rights", rights)]
 
 
-@mutant("a manager that has disappeared is declared lost at once, without its grace period", kinds="kill-manager stop-process")
+@mutant(
+    "a manager that has disappeared is declared lost at once, without its grace period",
+    kinds="kill-manager stop-process",
+)
 def no_grace() -> list[Any]:
     original = establish_module._mark_absent
 
-    def miss(state: Any, name: str, view: group.View, rules: int) -> None:
+    def mark_absent(state: Any, name: str, view: group.View, rules: int) -> None:
         original(state, name, view, rules)
         record = state.nodes[name]
         if record.presence is Presence.GRACED:
             record.presence = Presence.DOWN
             apply_module.write_node_state(state, name)
 
-    return [mock.patch.object(establish_module, "_mark_absent", miss)]
+    return [mock.patch.object(establish_module, "_mark_absent", mark_absent)]
 
 
 @mutant(
-    "a node is fenced at once when only its engine has exited, although its machine responds", sizes=(3,), kinds="kill-engine"
+    "a node is fenced at once when only its engine has exited, although its machine responds",
+    sizes=(3,),
+    kinds="kill-engine",
 )
 def engine_not_awaited() -> list[Any]:
     from quorate.core.manager.engine_restarts import EngineRestarts
@@ -327,7 +339,7 @@ def snapshot_skipped() -> list[Any]:
     original = plan_module.make_plan
 
     def make_plan(*arguments: Any) -> Any:
-        return msgspec.structs.replace(original(*arguments), needs=())
+        return msgspec.structs.replace(original(*arguments), needs_snapshot=())
 
     return [mock.patch.object(log, "make_plan", make_plan)]
 

@@ -33,16 +33,16 @@ _VETOING = "reference lock-reference"  # defences in which an arbiter may veto
 def lease_from_answer() -> list[Any]:
     original = Arbitration._log_answer
 
-    def patched_report(self: Any, line: Any, question: Any, answer: ArbiterAnswer, now: int) -> None:
+    def patched_report(self: Any, arbiter_state: Any, question: Any, answer: ArbiterAnswer, now: int) -> None:
         question.asked_at = now
-        original(self, line, question, answer, now)
+        original(self, arbiter_state, question, answer, now)
 
     return [mock.patch.object(Arbitration, "_log_answer", patched_report)]
 
 
 @mutant("clock drift is not subtracted from a lease", kinds="parted-with-arbiter", recipes="lock-eager")
 def drift_ignored() -> list[Any]:
-    return [mock.patch.object(Arbiter, "counted_ms", property(lambda self: self.lease_ms))]
+    return [mock.patch.object(Arbiter, "valid_ms", property(lambda self: self.lease_ms))]
 
 
 @mutant("a grant is kept over a change of the view", kinds="partition", recipes="lock-held")
@@ -50,10 +50,10 @@ def grant_kept_over_view() -> list[Any]:
     original = Arbitration.on_view_changed
 
     def view_changed(self: Any, now: int) -> Any:
-        grants = {name: line.heard for name, line in self._states.items()}
+        grants = {name: arbiter_state.heard for name, arbiter_state in self._states.items()}
         effects = original(self, now)
-        for name, line in self._states.items():
-            line.heard = grants[name]
+        for name, arbiter_state in self._states.items():
+            arbiter_state.heard = grants[name]
         self._recount(now)
         return effects
 
@@ -66,8 +66,8 @@ def lease_never_ends() -> list[Any]:
 
     def patched_apply(self: Any, entry: Any, now: int, *, mine: bool, index: int) -> Any:
         effects = original(self, entry, now, mine=mine, index=index)
-        line = self._states[entry.arbiter]
-        line.heard = msgspec.structs.replace(line.heard, until=1 << 61)
+        arbiter_state = self._states[entry.arbiter]
+        arbiter_state.heard = msgspec.structs.replace(arbiter_state.heard, until=1 << 61)
         return effects
 
     return [mock.patch.object(Arbitration, "on_entry_applied", patched_apply)]
@@ -77,11 +77,13 @@ def lease_never_ends() -> list[Any]:
 def refusal_is_grant() -> list[Any]:
     original = Arbitration._process_vote_answer
 
-    def patched_take_vote(self: Any, line: Any, question: Any, answer: ArbiterAnswer, operation: Any, now: int) -> None:
+    def patched_take_vote(
+        self: Any, arbiter_state: Any, question: Any, answer: ArbiterAnswer, operation: Any, now: int
+    ) -> None:
         if answer.verdict is Verdict.HELD:
             changes = {name: getattr(answer, name) for name in answer.__struct_fields__} | {"verdict": Verdict.GRANTED}
             answer = ArbiterAnswer(**changes)
-        original(self, line, question, answer, operation, now)
+        original(self, arbiter_state, question, answer, operation, now)
 
     return [mock.patch.object(Arbitration, "_process_vote_answer", patched_take_vote)]
 
@@ -112,7 +114,11 @@ def silence_is_consent() -> list[Any]:
     return [mock.patch.object(Arbitration, "status", patched_status)]
 
 
-@mutant("the grace period for an arbiter's decision never ends", kinds="parted-with-arbiter partition arbiter-down", recipes=_VOTING)
+@mutant(
+    "the grace period for an arbiter's decision never ends",
+    kinds="parted-with-arbiter partition arbiter-down",
+    recipes=_VOTING,
+)
 def thinks_for_ever() -> list[Any]:
     """Never end the grace period in which a node waits for an arbiter's decision."""
     original = Arbitration.status
@@ -141,20 +147,24 @@ def tie_to_both() -> list[Any]:
 def arbiters_without_votes() -> list[Any]:
     original = quorum.rights
 
-    def rights(electorate: Any, known: Any) -> Any:
+    def rights(electorate: Any, facts: Any) -> Any:
         return original(
-            msgspec.structs.replace(electorate, arbiter_votes=0, two_node=len(electorate.votes) == 2), known
+            msgspec.structs.replace(electorate, arbiter_votes=0, two_node=len(electorate.votes) == 2), facts
         )
 
     return [mock.patch.object(situation, "rights", rights)]
 
 
-@mutant("a minority changes the electorate and so becomes its majority", kinds="partition", recipes="last-man", sizes=(5,))
+@mutant(
+    "a minority changes the electorate and so becomes its majority", kinds="partition", recipes="last-man", sizes=(5,)
+)
 def minority_shrinks() -> list[Any]:
     original = quorum.is_quorate
 
-    def is_quorate(electorate: Any, known: Any) -> Any:
-        present = tuple(n for n in electorate.votes if known.presences.get(n) in (Presence.ONLINE, Presence.GRACED))
-        return original(msgspec.structs.replace(electorate, voters=present, former=None), known)
+    def is_quorate(electorate: Any, facts: Any) -> Any:
+        present_nodes = tuple(
+            n for n in electorate.votes if facts.presences.get(n) in (Presence.ONLINE, Presence.GRACED)
+        )
+        return original(msgspec.structs.replace(electorate, voters=present_nodes, former=None), facts)
 
     return [mock.patch.object(quorum, "is_quorate", is_quorate)]

@@ -26,7 +26,7 @@ from quorate.model.promises import FeederTerms, Promise, Renewals
 
 from . import mutants
 
-mutant = functools.partial(mutants.mutant, is_of_promises=True)
+mutant = functools.partial(mutants.mutant, needs_self_fencing=True)
 _NO_DEVICE = "lock-lapse majority-lapse"  # the defences that rely on self-fencing and have no fence device
 
 
@@ -40,12 +40,12 @@ def fed_without_renewal() -> list[Any]:
 
 @mutant("rule 1: a node is reset although heartbeats renew it", kinds="calm-cut", recipes="majority-lapse")
 def renewals_ignored() -> list[Any]:
-    original = Enforcer.choose
+    original = Enforcer.choose_promise
 
     def choose(self: Any, terms: FeederTerms, renewals: Renewals, now: int) -> Promise:
         return original(self, terms, Renewals() if terms.is_serving else renewals, now)
 
-    return [mock.patch.object(Enforcer, "choose", choose)]
+    return [mock.patch.object(Enforcer, "choose_promise", choose)]
 
 
 @mutant("rule 1: a grant does not renew the node that holds it", kinds="calm-cut", recipes="lock-lapse")
@@ -60,12 +60,12 @@ def start_unchecked() -> list[Any]:
 
 @mutant("rule 2: a node without services is reset when it is not renewed", kinds="long-cut", recipes=_NO_DEVICE)
 def idle_node_starved() -> list[Any]:
-    original = Enforcer.choose
+    original = Enforcer.choose_promise
 
     def choose(self: Any, terms: FeederTerms, renewals: Renewals, now: int) -> Promise:
         return original(self, msgspec.structs.replace(terms, is_serving=True), renewals, now)
 
-    return [mock.patch.object(Enforcer, "choose", choose)]
+    return [mock.patch.object(Enforcer, "choose_promise", choose)]
 
 
 @mutant("rule 3: heartbeats renew a node whose manager counts as lost", kinds="hung-manager", recipes="majority-lapse")
@@ -95,7 +95,9 @@ def survivor_ignores_promise() -> list[Any]:
 
 
 @mutant(
-    "rule 4: a node that has promised nothing is assumed to be off at once", kinds="option-while-lost", recipes=_NO_DEVICE
+    "rule 4: a node that has promised nothing is assumed to be off at once",
+    kinds="option-while-lost",
+    recipes=_NO_DEVICE,
 )
 def no_promise_no_wait() -> list[Any]:
     return [mock.patch.object(watchdog_waits.WatchdogWaits, "unproven_nodes", lambda self, expiries: ())]
@@ -114,7 +116,7 @@ def wait_too_short() -> list[Any]:
 def stated_before_armed() -> list[Any]:
     return [
         mock.patch.object(own_promise, "strongest", lambda first, second: second if first.covers(second) else first),
-        mock.patch.object(OwnPromise, "_enforceable", lambda self, desired: desired),
+        mock.patch.object(OwnPromise, "_enforceable_promise", lambda self, desired: desired),
     ]
 
 
@@ -132,7 +134,9 @@ def not_armed_after_boot() -> list[Any]:
     return [mock.patch.object(Enforcer, "enforce", enforce)]
 
 
-@mutant("rule 6: a weaker promise takes effect before any node has recorded it", kinds="option-alone", recipes="lock-lapse")
+@mutant(
+    "rule 6: a weaker promise takes effect before any node has recorded it", kinds="option-alone", recipes="lock-lapse"
+)
 def weakened_unrecorded() -> list[Any]:
     return [mock.patch.object(PromiseRecords, "is_recorded", lambda self, node, now: True)]
 
@@ -177,15 +181,19 @@ def leaves_unreleased() -> list[Any]:
 )
 def unconfirmed_lineage_wins() -> list[Any]:
     return [
-        mock.patch.object(Arbitration, "_lineage_for", lambda self, line, operation, now: self._epoch_and_lineage()[1])
+        mock.patch.object(
+            Arbitration, "_lineage_for", lambda self, arbiter_state, operation, now: self._epoch_and_lineage()[1]
+        )
     ]
 
 
 @mutant(
-    "rule 8: a node still counts as safely down although it may have had the grant since", kinds="grant-swings", recipes="lock-lapse"
+    "rule 8: a node still counts as safely down although it may have had the grant since",
+    kinds="grant-swings",
+    recipes="lock-lapse",
 )
 def settled_across_grants() -> list[Any]:
-    return [mock.patch.object(Arbitration, "may_be_overtaken", lambda self, now: False)]
+    return [mock.patch.object(Arbitration, "may_have_had_rival_quorum", lambda self, now: False)]
 
 
 @mutant(
@@ -203,7 +211,11 @@ def wakes_and_goes_on() -> list[Any]:
     return [mock.patch.object(Enforcer, "verdict", verdict)]
 
 
-@mutant("rule 9: a node keeps running after it learns that it was assumed to be off", kinds="pause-and-reboots", recipes=_NO_DEVICE)
+@mutant(
+    "rule 9: a node keeps running after it learns that it was assumed to be off",
+    kinds="pause-and-reboots",
+    recipes=_NO_DEVICE,
+)
 def taken_for_off_and_stays() -> list[Any]:
     return [mock.patch.object(PromiseRecords, "_self_fence", lambda self: [])]
 

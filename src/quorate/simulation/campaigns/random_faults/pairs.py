@@ -17,7 +17,7 @@ from collections.abc import Iterator, Sequence
 
 from quorate.model.ids import SECOND
 
-from .campaign import Progress, play
+from .campaign import Progress, run_plan
 from .cluster import PlannedCluster
 from .plan import RECIPES, SeedOutcome, SeedPlan
 
@@ -55,10 +55,10 @@ def plan_of(script: Script) -> SeedPlan:
     return SeedPlan(
         recipe=name,
         size=2,
-        trouble_ns=FAULT_PHASE_S * SECOND,
+        fault_phase_ns=FAULT_PHASE_S * SECOND,
         kinds=faults,
         two_node=recipe.two_node,
-        policy="stop",
+        no_quorum_policy="stop",
         stonith=recipe.stonith,
         in_order=True,
     )
@@ -66,50 +66,57 @@ def plan_of(script: Script) -> SeedPlan:
 
 def run_script(script: Script) -> SeedOutcome:
     name, faults = script
-    return play(PlannedCluster(zlib.crc32(f"{name}/{'/'.join(faults)}".encode()), plan_of(script)))
+    return run_plan(PlannedCluster(zlib.crc32(f"{name}/{'/'.join(faults)}".encode()), plan_of(script)))
 
 
-def interleave(work: Sequence[Script]) -> list[Script]:
+def interleave(selected_scripts: Sequence[Script]) -> list[Script]:
     """Order the runs round-robin by defence, so that even a part of them covers all defences."""
     by_recipe: dict[str, list[Script]] = {}
-    for script in work:
+    for script in selected_scripts:
         by_recipe.setdefault(script[0], []).append(script)
     rounds = itertools.zip_longest(*by_recipe.values())
     return [script for batch in rounds for script in batch if script is not None]
 
 
 def run_pairs(
-    recipes: Sequence[str], kinds: Sequence[str], jobs: int, lines: int, first: int = 1, count: int | None = None
+    recipes: Sequence[str], kinds: Sequence[str], jobs: int, trace_lines: int, first: int = 1, count: int | None = None
 ) -> int:
     """Execute all runs, or `count` runs from the number `first`, and return the exit status.
 
     Each violation is printed at once, with its trace. A summary per defence follows at the end.
     """
     all_scripts = interleave(list(scripts(recipes, kinds)))
-    work = all_scripts[first - 1 :][:count]
-    if not work:
+    selected_scripts = all_scripts[first - 1 :][:count]
+    if not selected_scripts:
         print(f"--first {first}: there are {len(all_scripts)} runs, numbered from 1", file=sys.stderr)
         return 2
     replay_options = f" --recipes {','.join(recipes)}" if recipes else ""
     replay_options += f" --faults {','.join(kinds)}" if kinds else ""
-    runs: Counter[str] = Counter()
-    bad: Counter[str] = Counter()
-    progress = Progress(len(work), "runs")
+    run_counts: Counter[str] = Counter()
+    violation_counts: Counter[str] = Counter()
+    progress = Progress(len(selected_scripts), "runs")
     with multiprocessing.get_context("fork").Pool(jobs) as pool:
-        results = pool.imap(run_script, work, chunksize=1)
-        for number, ((name, faults), outcome) in enumerate(zip(work, results, strict=True), first):
-            runs[name] += 1
+        results = pool.imap(run_script, selected_scripts, chunksize=1)
+        for number, ((name, faults), outcome) in enumerate(zip(selected_scripts, results, strict=True), first):
+            run_counts[name] += 1
             if outcome.violation:
-                bad[name] += 1
-                for line in outcome.trace[-lines:]:
+                violation_counts[name] += 1
+                for line in outcome.trace[-trace_lines:]:
                     print("   ", line)
                 print(f"{name}, {' then '.join(faults)}: VIOLATION {outcome.violation}")
                 print(f"again: quorate simulate --pairs{replay_options} --first {number} --seeds 1", flush=True)
-            progress.step(f"{bad.total()} violations; the next is --first {number + 1}")
-    for name in sorted(runs, key=list(RECIPES).index):
-        print(f"{name:18} {runs[name]:4} runs, {bad[name]} violations  ({RECIPES[name].text})")
-    part = (
-        f" (numbers {first} to {first + len(work) - 1} of {len(all_scripts)})" if len(work) < len(all_scripts) else ""
+            progress.step(f"{violation_counts.total()} violations; the next is --first {number + 1}")
+    for name in sorted(run_counts, key=list(RECIPES).index):
+        print(
+            f"{name:18} {run_counts[name]:4} runs, {violation_counts[name]} violations  ({RECIPES[name].description})"
+        )
+    range_text = (
+        f" (numbers {first} to {first + len(selected_scripts) - 1} of {len(all_scripts)})"
+        if len(selected_scripts) < len(all_scripts)
+        else ""
     )
-    print(f"{len(work)} runs{part} over {len(runs)} defences: {bad.total()} violations", flush=True)
-    return 1 if bad else 0
+    print(
+        f"{len(selected_scripts)} runs{range_text} over {len(run_counts)} defences: {violation_counts.total()} violations",
+        flush=True,
+    )
+    return 1 if violation_counts else 0

@@ -22,7 +22,7 @@ class Recipe(msgspec.Struct, frozen=True, kw_only=True):
     """A named defence against split brain."""
 
     name: str
-    text: str  # the description for the documentation
+    description: str  # the description for the documentation
     arbiters: tuple[Arbiter, ...] = ()
     two_node: bool = False
     wait_for_all: bool = False
@@ -35,7 +35,7 @@ class Recipe(msgspec.Struct, frozen=True, kw_only=True):
     sizes: tuple[int, ...] = (2,)  # the cluster sizes to which it applies
 
     @property
-    def votes(self) -> bool:
+    def has_voting_arbiter(self) -> bool:
         """Whether one of the arbiters has a vote."""
         return any(arbiter.nature is Nature.VOTE for arbiter in self.arbiters)
 
@@ -48,12 +48,11 @@ class Recipe(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def self_fences(self) -> bool:
-        """Whether the nodes run a feeder (the process that feeds the watchdog), and only one partition can have quorum.
-        """
-        return (self.watchdog or self.votes) and not self.two_node
+        """Whether the nodes run a feeder (the process that feeds the watchdog), and only one partition can have quorum."""
+        return (self.watchdog or self.has_voting_arbiter) and not self.two_node
 
 
-def location(kind: str, number: int = 1) -> dict[str, str]:
+def location_options(kind: str, number: int = 1) -> dict[str, str]:
     """Return the options that say where a voting arbiter of this kind is."""
     if kind == "disk":
         return {"device": f"/dev/quorum{number}"}
@@ -61,122 +60,152 @@ def location(kind: str, number: int = 1) -> dict[str, str]:
 
 
 def _arbiter(kind: str, *, hold: bool = False, **options: str) -> Arbiter:
-    return Arbiter(name=kind, kind=kind, hold=hold, options=location(kind) if NATURES[kind] is Nature.VOTE else options)
+    return Arbiter(
+        name=kind, kind=kind, hold=hold, options=location_options(kind) if NATURES[kind] is Nature.VOTE else options
+    )
 
 
-_GATE = _arbiter("reference", addresses="192.0.2.1")
-_DELAY = _arbiter("delay", alarm_ms="5000", takeover_ms="20000")
+_REFERENCE_ARBITER = _arbiter("reference", addresses="192.0.2.1")
+_DELAY_ARBITER = _arbiter("delay", alarm_ms="5000", takeover_ms="20000")
 
 RECIPES: dict[str, Recipe] = {
     recipe.name: recipe
     for recipe in (
-        Recipe(name="fencing", text="two_node, fence device", two_node=True, wait_for_all=True),
+        Recipe(name="fencing", description="two_node, fence device", two_node=True, wait_for_all=True),
         Recipe(
             name="lock",
-            text="fence device, lock service (asked only when a node is lost)",
+            description="fence device, lock service (asked only when a node is lost)",
             arbiters=(_arbiter("lock"),),
         ),
         Recipe(
-            name="lock-held", text="fence device, lock service (hold = true)", arbiters=(_arbiter("lock", hold=True),)
+            name="lock-held",
+            description="fence device, lock service (hold = true)",
+            arbiters=(_arbiter("lock", hold=True),),
         ),
         Recipe(
             name="lock-lapse",
-            text="lock service, watchdog, no fence device",
+            description="lock service, watchdog, no fence device",
             arbiters=(_arbiter("lock"),),
             stonith=False,
             watchdog=True,
         ),
         Recipe(
             name="lock-eager",
-            text="lock service asked three times a second, watchdog, no fence device",
-            arbiters=(Arbiter(name="lock", kind="lock", interval_ms=300, timeout_ms=3_000, options=location("lock")),),
+            description="lock service asked three times a second, watchdog, no fence device",
+            arbiters=(
+                Arbiter(name="lock", kind="lock", interval_ms=300, timeout_ms=3_000, options=location_options("lock")),
+            ),
             stonith=False,
             watchdog=True,
         ),
-        Recipe(name="disk", text="fence device, quorum disk", arbiters=(_arbiter("disk"),)),
+        Recipe(name="disk", description="fence device, quorum disk", arbiters=(_arbiter("disk"),)),
         Recipe(
             name="disk-lapse",
-            text="quorum disk (hold = true), watchdog, no fence device",
+            description="quorum disk (hold = true), watchdog, no fence device",
             arbiters=(_arbiter("disk", hold=True),),
             stonith=False,
             watchdog=True,
         ),
-        Recipe(name="witness", text="a witness decides, and has the fence device", arbiters=(_arbiter("witness"),)),
+        Recipe(
+            name="witness", description="a witness decides, and has the fence device", arbiters=(_arbiter("witness"),)
+        ),
         Recipe(
             name="reference",
-            text="two_node, fence device, reference address",
-            arbiters=(_GATE,),
+            description="two_node, fence device, reference address",
+            arbiters=(_REFERENCE_ARBITER,),
             two_node=True,
             wait_for_all=True,
         ),
         Recipe(
             name="lock-reference",
-            text="fence device, lock service, reference address",
-            arbiters=(_arbiter("lock"), _GATE),
+            description="fence device, lock service, reference address",
+            arbiters=(_arbiter("lock"), _REFERENCE_ARBITER),
         ),
         Recipe(
             name="reference-reboot",
-            text="two_node, fence device, reference address (reboot = true)",
+            description="two_node, fence device, reference address (reboot = true)",
             arbiters=(_arbiter("reference", addresses="192.0.2.1", reboot="true"),),
             two_node=True,
             wait_for_all=True,
         ),
         Recipe(
             name="delay",
-            text="two_node, fence device, failover after 20 s",
-            arbiters=(_DELAY,),
+            description="two_node, fence device, failover after 20 s",
+            arbiters=(_DELAY_ARBITER,),
             two_node=True,
             wait_for_all=True,
         ),
         Recipe(
             name="manual",
-            text="two_node, fence device, a person decides",
+            description="two_node, fence device, a person decides",
             arbiters=(_arbiter("manual"),),
             two_node=True,
             wait_for_all=True,
         ),
         Recipe(
             name="lock-delay",
-            text="fence device, lock service, failover after 20 s",
-            arbiters=(_arbiter("lock"), _DELAY),
+            description="fence device, lock service, failover after 20 s",
+            arbiters=(_arbiter("lock"), _DELAY_ARBITER),
         ),
         Recipe(
             name="last-man",
-            text="fence device, last_man_standing",
+            description="fence device, last_man_standing",
             last_man_standing_ms=3_000,
             wait_for_all=True,
             sizes=(3, 5),
         ),
-        Recipe(name="watchdog", text="watchdogs, no fence device", watchdog=True, watchdog_wait_s=30, sizes=(3, 4, 5)),
-        Recipe(name="tie-breaker", text="fence device, auto_tie_breaker (lowest)", tie_breaker=True, wait_for_all=True),
+        Recipe(
+            name="watchdog",
+            description="watchdogs, no fence device",
+            watchdog=True,
+            watchdog_wait_s=30,
+            sizes=(3, 4, 5),
+        ),
+        Recipe(
+            name="tie-breaker",
+            description="fence device, auto_tie_breaker (lowest)",
+            tie_breaker=True,
+            wait_for_all=True,
+        ),
     )
 }
 
-_LOCK = (_arbiter("lock"),)
+_LOCK_ARBITERS = (_arbiter("lock"),)
 SELF_FENCING_RECIPES: dict[str, Recipe] = {  # those of `--self-fencing`
     recipe.name: recipe
     for recipe in (
         *(RECIPES[name] for name in ("lock-lapse", "disk-lapse", "watchdog", "lock", "fencing")),
-        Recipe(name="lock-feeder", text="lock service, no watchdog, no fence device", arbiters=_LOCK, stonith=False),
+        Recipe(
+            name="lock-feeder",
+            description="lock service, no watchdog, no fence device",
+            arbiters=_LOCK_ARBITERS,
+            stonith=False,
+        ),
         Recipe(
             name="lock-dead-device",
-            text="lock service, watchdog, dead device",
-            arbiters=_LOCK,
+            description="lock service, watchdog, dead device",
+            arbiters=_LOCK_ARBITERS,
             watchdog=True,
             is_device_dead=True,
         ),
-        Recipe(name="majority-lapse", text="watchdogs, no fence device", stonith=False, watchdog=True, sizes=(3, 4, 5)),
+        Recipe(
+            name="majority-lapse",
+            description="watchdogs, no fence device",
+            stonith=False,
+            watchdog=True,
+            sizes=(3, 4, 5),
+        ),
         Recipe(
             name="majority-dead-device",
-            text="watchdogs, dead device",
+            description="watchdogs, dead device",
             watchdog=True,
             is_device_dead=True,
             sizes=(3, 4, 5),
         ),
         Recipe(
             name="four-lock",
-            text="lock service, watchdogs, no fence device",
-            arbiters=_LOCK,
+            description="lock service, watchdogs, no fence device",
+            arbiters=_LOCK_ARBITERS,
             stonith=False,
             watchdog=True,
             sizes=(4,),
@@ -189,10 +218,10 @@ class SeedPlan(msgspec.Struct, frozen=True, kw_only=True):
     """The plan of one seed's run."""
 
     size: int
-    trouble_ns: int  # the length of the fault phase
+    fault_phase_ns: int = msgspec.field(name="trouble_ns")  # the length of the fault phase
     kinds: tuple[str, ...]  # the fault kinds that it draws from: a random subset of all (swarm testing)
     two_node: bool
-    policy: str  # no-quorum-policy
+    no_quorum_policy: str = msgspec.field(name="policy")  # no-quorum-policy
     token_ms: int = 1000
     token_min_ms: int = 0  # 0: the token does not adapt
     engine: str = "heartbeat"  # "views": the fast model of the heartbeat engine
@@ -205,12 +234,12 @@ class SeedPlan(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def defence(self) -> Recipe:
         if not self.recipe:
-            return Recipe(name="", text="", two_node=self.two_node)
+            return Recipe(name="", description="", two_node=self.two_node)
         return RECIPES.get(self.recipe) or SELF_FENCING_RECIPES[self.recipe]
 
     @property
     def changes_options(self) -> bool:
-        """Whether the run may change `stonith` and `policy`, so that they are only the initial values."""
+        """Whether the run may change `stonith` and `no_quorum_policy`, so that they are only the initial values."""
         return self.rounds > 0 and self.defence.self_fences
 
     @property
@@ -219,7 +248,7 @@ class SeedPlan(msgspec.Struct, frozen=True, kw_only=True):
 
         Without fencing, this needs a permission that only one partition holds at a time, and that expires by itself.
         """
-        expires = bool(self.recipe) and self.defence.is_exclusive and self.policy != "ignore"
+        expires = bool(self.recipe) and self.defence.is_exclusive and self.no_quorum_policy != "ignore"
         return self.stonith or expires
 
     @property
@@ -228,8 +257,8 @@ class SeedPlan(msgspec.Struct, frozen=True, kw_only=True):
         partition may.
         """
         defence = self.defence
-        allows_fewer = defence.votes or defence.tie_breaker or defence.last_man_standing_ms >= 0
-        return not self.two_node and self.policy != "ignore" and not allows_fewer
+        allows_fewer = defence.has_voting_arbiter or defence.tie_breaker or defence.last_man_standing_ms >= 0
+        return not self.two_node and self.no_quorum_policy != "ignore" and not allows_fewer
 
     @property
     def keeps_writes(self) -> bool:
@@ -238,7 +267,7 @@ class SeedPlan(msgspec.Struct, frozen=True, kw_only=True):
         With the policy "ignore", or on two nodes without fencing, both partitions of a split write, and one history is
         discarded.
         """
-        return self.policy != "ignore" and (self.stonith or not (self.two_node or self.recipe))
+        return self.no_quorum_policy != "ignore" and (self.stonith or not (self.two_node or self.recipe))
 
 
 class SeedOutcome(msgspec.Struct):
@@ -262,7 +291,7 @@ class SimulatedConfiguration(msgspec.Struct, frozen=True, kw_only=True):
 
     xml: bytes  # the configuration section of the CIB
     exclusive: frozenset[str]  # instances that may be active on one node only
-    wanted: dict[str, int]  # the number of nodes on which each instance is active in a healthy cluster
+    expected_counts: dict[str, int]  # the number of nodes on which each instance is active in a healthy cluster
 
 
 def _primitive(name: str, interval_s: int) -> str:
@@ -287,7 +316,7 @@ def simulated_configuration(
     rng: random.Random,
     policy: str,
     stonith: bool = True,
-    accepted: bool = False,
+    accepts_no_defence: bool = False,
     watchdog_wait_s: int = 0,
 ) -> SimulatedConfiguration:
     """Return a small random configuration.
@@ -296,48 +325,50 @@ def simulated_configuration(
     two nodes to run without any defence.
     """
     exclusive: set[str] = set()
-    expected: dict[str, int] = {}
-    parts = [] if watchdog_wait_s else [_fence_device(names)]
+    expected_counts: dict[str, int] = {}
+    resources = [] if watchdog_wait_s else [_fence_device(names)]
     for i in range(rng.randint(1, 3)):
         name = f"service{i + 1}"
-        parts.append(_primitive(name, rng.choice((5, 10, 20))))
+        resources.append(_primitive(name, rng.choice((5, 10, 20))))
         exclusive.add(name)
-        expected[name] = 1
+        expected_counts[name] = 1
     if rng.random() < 0.7:
         members = [f"member{i + 1}" for i in range(rng.randint(2, 3))]
-        parts.append(f'<group id="group1">{"".join(_primitive(member, 10) for member in members)}</group>')
+        resources.append(f'<group id="group1">{"".join(_primitive(member, 10) for member in members)}</group>')
         exclusive.update(members)
-        expected.update(dict.fromkeys(members, 1))
+        expected_counts.update(dict.fromkeys(members, 1))
     if rng.random() < 0.5:
-        parts.append(f'<clone id="everywhere">{_primitive("copy", 10)}</clone>')
-        expected["copy"] = len(names)
+        resources.append(f'<clone id="everywhere">{_primitive("copy", 10)}</clone>')
+        expected_counts["copy"] = len(names)
     constraints = []
     if rng.random() < 0.5:
         constraints.append(f'<rsc_location id="prefer" rsc="service1" node="{rng.choice(names)}" score="100"/>')
-    if "service2" in expected and rng.random() < 0.5:
+    if "service2" in expected_counts and rng.random() < 0.5:
         constraints.append('<rsc_colocation id="together" rsc="service2" with-rsc="service1" score="INFINITY"/>')
         constraints.append('<rsc_order id="first" first="service1" then="service2"/>')
     stickiness = rng.choice((0, 100, 1000))
-    xml = _document(names, parts, constraints, policy, stonith, accepted, stickiness, watchdog_wait_s)
-    return SimulatedConfiguration(xml=xml, exclusive=frozenset(exclusive), wanted=expected)
+    xml = _configuration_xml(
+        names, resources, constraints, policy, stonith, accepts_no_defence, stickiness, watchdog_wait_s
+    )
+    return SimulatedConfiguration(xml=xml, exclusive=frozenset(exclusive), expected_counts=expected_counts)
 
 
-def one_service(
+def single_service_configuration(
     names: list[str], *, stonith: bool, policy: str = "stop", watchdog_wait_s: int = 0, failover_time: str = ""
 ) -> SimulatedConfiguration:
     """Return a configuration with a single service. It has a fence device, unless the watchdogs do the fencing."""
-    parts = [*([] if watchdog_wait_s else [_fence_device(names)]), _primitive("service1", 10)]
-    xml = _document(names, parts, [], policy, stonith, False, 100, watchdog_wait_s, failover_time)
-    return SimulatedConfiguration(xml=xml, exclusive=frozenset({"service1"}), wanted={"service1": 1})
+    resources = [*([] if watchdog_wait_s else [_fence_device(names)]), _primitive("service1", 10)]
+    xml = _configuration_xml(names, resources, [], policy, stonith, False, 100, watchdog_wait_s, failover_time)
+    return SimulatedConfiguration(xml=xml, exclusive=frozenset({"service1"}), expected_counts={"service1": 1})
 
 
-def _document(
+def _configuration_xml(
     names: list[str],
-    parts: list[str],
+    resources: list[str],
     constraints: list[str],
     policy: str,
     stonith: bool,
-    accepted: bool,
+    accepts_no_defence: bool,
     stickiness: int,
     watchdog_wait_s: int = 0,
     failover_time: str = "",
@@ -347,7 +378,7 @@ def _document(
         '<configuration><crm_config><cluster_property_set id="cib-bootstrap-options">'
         f'<nvpair id="o-stonith" name="stonith-enabled" value="{str(stonith).lower()}"/>'
         f'<nvpair id="o-policy" name="no-quorum-policy" value="{policy}"/>'
-        + ('<nvpair id="o-word" name="two-nodes-without-defence" value="accepted"/>' if accepted else "")
+        + ('<nvpair id="o-word" name="two-nodes-without-defence" value="accepted"/>' if accepts_no_defence else "")
         + (
             '<nvpair id="o-dog" name="have-watchdog" value="true"/>'
             f'<nvpair id="o-wait" name="stonith-watchdog-timeout" value="{watchdog_wait_s}s"/>'
@@ -357,7 +388,7 @@ def _document(
         + (f'<nvpair id="o-failover-time" name="failover-time" value="{failover_time}"/>' if failover_time else "")
         + '<nvpair id="o-fatal" name="start-failure-is-fatal" value="false"/>'
         '<nvpair id="o-deadtime" name="dc-deadtime" value="10s"/>'
-        + f"</cluster_property_set></crm_config><nodes>{nodes}</nodes><resources>{''.join(parts)}</resources>"
+        + f"</cluster_property_set></crm_config><nodes>{nodes}</nodes><resources>{''.join(resources)}</resources>"
         f"<constraints>{''.join(constraints)}</constraints>"
         f'<rsc_defaults><meta_attributes id="rsc-options"><nvpair id="rsc-stickiness" name="resource-stickiness" value="{stickiness}"/>'
         '</meta_attributes></rsc_defaults><alerts><alert id="told" path="/told"><recipient id="told-1" value="1"/></alert></alerts>'

@@ -24,7 +24,9 @@ from quorate.simulation.world import Violation
 from .plan import SeedPlan
 
 RENEWAL_NS = 3 * SECOND  # a node that is in contact with a majority for this long has been renewed meanwhile
-FEEDING_NS = SECOND  # The watchdog may fire one feeder cycle early, and the feeder learns of a stop one cycle late.
+FEEDER_CYCLE_NS = (
+    SECOND  # The watchdog may fire one feeder cycle early, and the feeder learns of a stop one cycle late.
+)
 CALM_NS = 10 * SECOND  # by then a permanently held grant has moved to the node with the service
 # the serving node survives if a new fence device refuses for this long (docs/fencing.md)
 RETRIES_NS = 2 * SECOND
@@ -55,16 +57,18 @@ class PromiseChecker(Observer):
     def on_promises_stored(self, node: str) -> None:
         tables = self._tables
         tables[node] = decode_table(self._cluster.nodes[node].machine.disk.promises)
-        for name, own in tables.items():
+        for name, own_table in tables.items():
             records = [table.records[name] for table in tables.values() if name in table.records]
-            latest = max(records, key=lambda record: record.version, default=None)
+            latest_record = max(records, key=lambda record: record.version, default=None)
             if (
-                latest is not None
-                and not latest.is_assumed
-                and own.owed.reason != "left-serving"
-                and not own.owed.covers(latest.promise)
+                latest_record is not None
+                and not latest_record.is_assumed
+                and own_table.owed.reason != "left-serving"
+                and not own_table.owed.covers(latest_record.promise)
             ):
-                raise Violation("promise-not-owed", f"{name} has stated {latest.promise}, and its disk has {own.owed}")
+                raise Violation(
+                    "promise-not-owed", f"{name} has stated {latest_record.promise}, and its disk has {own_table.owed}"
+                )
 
     def on_service_started(self, node: str, resource: str) -> None:
         starter = self._cluster.nodes[node]
@@ -82,14 +86,14 @@ class ResetChecker(Observer):
 
     def __init__(self, cluster: SimulatedCluster, exclusive: frozenset[str]) -> None:
         self._cluster, self._exclusive = cluster, exclusive
-        self._started: dict[str, set[str]] = {
+        self._started_resources: dict[str, set[str]] = {
             name: set() for name in cluster.nodes
         }  # resources that were started and not stopped since; used for membership tests only
         self._busy_at = dict.fromkeys(
             cluster.nodes, 0
         )  # when each node last ran a service, or could not know that it ran none
         # node -> since when it has been in contact with a majority
-        self._in_touch_since: dict[str, int] = {}
+        self._in_contact_since: dict[str, int] = {}
         self._renewed_after: dict[str, int] = {}  # a lower bound on the time of each node's last renewal
         # when each node's feeder last stopped while its watchdog kept running
         self._paused_at: dict[str, int] = {}
@@ -103,7 +107,7 @@ class ResetChecker(Observer):
             self._busy_at[node] = self._cluster.world.now
 
     def on_service_started(self, node: str, resource: str) -> None:
-        self._started[node].add(resource)
+        self._started_resources[node].add(resource)
         if resource in self._exclusive:
             self._overtaken |= {
                 owner: node
@@ -113,10 +117,10 @@ class ResetChecker(Observer):
 
     def on_action_finished(self, node: str, effect: fx.RunAgent, rc: int) -> None:
         if effect.operation == "stop" and rc == 0:
-            self._started[node].discard(effect.resource)
+            self._started_resources[node].discard(effect.resource)
             self._busy_at[node] = self._cluster.world.now
         elif effect.operation != "monitor":
-            self._started[node].add(effect.resource)
+            self._started_resources[node].add(effect.resource)
 
     def on_paused(self, node: str, *, with_watchdog: bool, with_clock: bool) -> None:
         if with_watchdog or not self._cluster.nodes[node].feeder.is_armed:
@@ -125,7 +129,7 @@ class ResetChecker(Observer):
             self._paused_at[node] = self._cluster.world.now
 
     def on_fault(self, nodes: Collection[str]) -> None:
-        self._in_touch_since.clear()
+        self._in_contact_since.clear()
         for name in nodes:
             if not _is_awake(self._cluster.nodes[name], self._cluster.world.now):
                 self._busy_at[name] = max(
@@ -133,7 +137,7 @@ class ResetChecker(Observer):
                 )
 
     def on_power_lost(self, node: str) -> None:
-        self._started[node].clear()
+        self._started_resources[node].clear()
         self._paused_unguarded.discard(node)
         self._renewed_after.pop(node, None)
         self._overtaken.pop(node, None)
@@ -143,14 +147,14 @@ class ResetChecker(Observer):
         for name, node in self._cluster.nodes.items():
             if node.machine.agents or not _is_awake(node, now):
                 self._busy_at[name] = max(self._busy_at[name], now + SECOND)
-            if not self._is_in_touch(node, now):
-                self._in_touch_since.pop(name, None)
-            elif now - self._in_touch_since.setdefault(name, now) >= RENEWAL_NS:
+            if not self._has_majority_contact(node, now):
+                self._in_contact_since.pop(name, None)
+            elif now - self._in_contact_since.setdefault(name, now) >= RENEWAL_NS:
                 self._renewed_after[name] = now - RENEWAL_NS
-        for name, other in list(self._overtaken.items()):
-            self._check_overtaken(name, other)
+        for name, new_owner in list(self._overtaken.items()):
+            self._check_overtaken(name, new_owner)
 
-    def _check_overtaken(self, name: str, other: str) -> None:
+    def _check_overtaken(self, name: str, new_owner: str) -> None:
         """Check that a node whose service failed over to `new_owner` during its pause does not rejoin with the service
         still running.
         """
@@ -160,14 +164,14 @@ class ResetChecker(Observer):
         elif (
             node.manager is not None
             and node.manager.situation.synced
-            and _is_same_view(node, self._cluster.nodes[other])
+            and _is_same_view(node, self._cluster.nodes[new_owner])
         ):
             raise Violation(
                 "not-self-fenced",
-                f"{other} has started a service of {name}, which has joined it and still runs that service",
+                f"{new_owner} has started a service of {name}, which has joined it and still runs that service",
             )
 
-    def _is_in_touch(self, node: SimulatedNode, now: int) -> bool:
+    def _has_majority_contact(self, node: SimulatedNode, now: int) -> bool:
         """Return whether the members that answer this node, plus the arbiters that grant to one of them, have a
         majority.
         """
@@ -186,11 +190,11 @@ class ResetChecker(Observer):
         )
         votes = electorate.count(members)
         if votes < electorate.needed and len(members) == len(view.nodes):
-            for line in manager.arbitration_inputs.arbitration.states:
-                model = cluster.arbiters.model_of(line.arbiter)
-                is_answering = not model.is_down and not model.slow_ns and model.holder not in model.cut
-                votes += line.arbiter.weight * (
-                    line.is_voter and is_answering and any(model.holds(name, now) for name in members)
+            for arbiter_state in manager.arbitration_inputs.arbitration.states:
+                model = cluster.arbiters.model_of(arbiter_state.arbiter)
+                is_answering = not model.is_down and not model.slow_ns and model.holder not in model.cut_off_nodes
+                votes += arbiter_state.arbiter.weight * (
+                    arbiter_state.is_voter and is_answering and any(model.is_held_by(name, now) for name in members)
                 )
         return votes >= electorate.needed
 
@@ -205,7 +209,11 @@ class ResetChecker(Observer):
         if target.is_paused or target.gave_up or target.departed or target.feeder.state is None:
             return  # nothing feeds the watchdog
         promise = target.feeder.state.report.enforced
-        is_idle = not self._started[node] and not target.machine.agents and now - self._busy_at[node] > FEEDING_NS
+        is_idle = (
+            not self._started_resources[node]
+            and not target.machine.agents
+            and now - self._busy_at[node] > FEEDER_CYCLE_NS
+        )
         if is_idle and not promise.resets_when_idle:
             raise Violation("idle-reset", f"{node} runs no service, and is reset: {cause}")
         renewed_after = self._renewed_after.get(node)
@@ -215,13 +223,13 @@ class ResetChecker(Observer):
         # the feeder may have missed its last cycles
         if (paused_at := self._paused_at.get(node, 0)) > renewed_after:
             earliest = min(earliest, paused_at + target.feeder.state.report.reset_ms * MILLISECOND)
-        if now < earliest - FEEDING_NS:
+        if now < earliest - FEEDER_CYCLE_NS:
             raise Violation(
                 "early-reset", f"{node} was renewed within {(now - renewed_after) // SECOND} s, and is reset: {cause}"
             )
 
     def on_report(self, node: str, report: fx.Report) -> None:
-        if report.code == "taken-for-off" and node not in self._paused_unguarded and self._started[node]:
+        if report.code == "taken-for-off" and node not in self._paused_unguarded and self._started_resources[node]:
             raise Violation(
                 "taken-for-off", f"the other nodes assume that {node} is off, but it runs {report.fields['resources']}"
             )
@@ -239,9 +247,9 @@ class ServingNodeChecker(Observer):
     second.
     """
 
-    def __init__(self, cluster: SimulatedCluster, plan: SeedPlan, unsettled: Callable[[], str]) -> None:
-        self._cluster, self._unsettled = cluster, unsettled
-        self._is_promised = plan.size == 2 and not plan.defence.tie_breaker and plan.engine != "corosync"
+    def __init__(self, cluster: SimulatedCluster, plan: SeedPlan, unsettled_reason: Callable[[], str]) -> None:
+        self._cluster, self._unsettled_reason = cluster, unsettled_reason
+        self._is_survival_guaranteed = plan.size == 2 and not plan.defence.tie_breaker and plan.engine != "corosync"
         self._survivor: _Survivor | None = None
         self._disturbed_at = 0  # the time of the last fault or service start
         self._first_attempt_at: int | None = None  # the first fencing attempt since the cut
@@ -252,7 +260,7 @@ class ServingNodeChecker(Observer):
 
     def on_fault(self, nodes: Collection[str]) -> None:
         now = self._cluster.world.now
-        if self._survivor is None and self._is_promised and now - self._disturbed_at >= CALM_NS:
+        if self._survivor is None and self._is_survival_guaranteed and now - self._disturbed_at >= CALM_NS:
             self._survivor, self._first_attempt_at = self._serving_at_cut(now), None
         elif self._survivor is not None and self._survivor.node in nodes:
             self._survivor = None
@@ -266,7 +274,7 @@ class ServingNodeChecker(Observer):
         if (
             any(cluster.network.unreachable_since(*direction) != now for direction in directions)
             or not self._is_healthy(first, second)
-            or self._unsettled()
+            or self._unsettled_reason()
         ):
             return None
         for node, other in ((first, second), (second, first)):
@@ -277,12 +285,14 @@ class ServingNodeChecker(Observer):
     def _is_healthy(self, *nodes: SimulatedNode) -> bool:
         cluster, now = self._cluster, self._cluster.world.now
         arbiters = cluster.arbiters.models.values()
-        if len(arbiters) > 1 or any(model.is_down or model.slow_ns or model.cut or model.says for model in arbiters):
+        if len(arbiters) > 1 or any(
+            model.is_down or model.slow_ns or model.cut_off_nodes or model.verdicts for model in arbiters
+        ):
             return False
         if (
-            any(model.clock(now) < model.closed_until for model in arbiters)
-            or cluster.agent_faults.fail
-            or cluster.agent_faults.slow
+            any(model.local_time(now) < model.closed_until for model in arbiters)
+            or cluster.agent_faults.fail_probability
+            or cluster.agent_faults.hang_probability
         ):
             return False
         return all(
@@ -294,26 +304,29 @@ class ServingNodeChecker(Observer):
         if self._survivor is not None and not self._is_healthy(self._cluster.nodes[self._survivor.node]):
             self._survivor = None
 
-    def on_fence_requested(self, by: str, effect: fx.RunFenceAgent, target: str) -> None:
+    def on_fence_requested(self, requester: str, effect: fx.RunFenceAgent, target: str) -> None:
         """Drop the expectation if the fence device is too unreliable.
 
         Without an arbiter, the serving node wins the fence race only if the device works before its retries end.
         """
-        device, now = self._cluster.power_switch, self._cluster.world.now
+        device, now = self._cluster.fence_device, self._cluster.world.now
         if self._first_attempt_at is None:
             self._first_attempt_at = now
         may_refuse = self._is_device_new and now - self._first_attempt_at < RETRIES_NS
-        if device.lie or (not self._cluster.arbiters.voting and (device.hang or (device.fail and not may_refuse))):
+        if device.lie_probability or (
+            not self._cluster.arbiters.voting_models
+            and (device.hang_probability or (device.fail_probability and not may_refuse))
+        ):
             self._survivor = None
 
-    def on_fence_power_off(self, by: str, target: str, ordered: int) -> None:
+    def on_fence_power_off(self, by: str, target: str, requested_at: int) -> None:
         self._is_device_new = False
-        self._check(target, f"is fenced by {by}")
+        self._check_survivor(target, f"is fenced by {by}")
 
     def on_self_fenced(self, node: str, cause: str) -> None:
-        self._check(node, f"is reset: {cause}")
+        self._check_survivor(node, f"is reset: {cause}")
 
-    def _check(self, node: str, event: str) -> None:
+    def _check_survivor(self, node: str, event: str) -> None:
         self.poll()
         survivor = self._survivor
         if (

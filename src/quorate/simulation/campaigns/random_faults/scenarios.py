@@ -15,17 +15,17 @@ import msgspec
 
 from quorate.model.arbiters import Nature
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.simulation.faults import Fault, running_node
+from quorate.simulation.faults import Fault, random_running_node
 from quorate.simulation.faults.nodes import Blackout, KillEngine, KillManager, PowerCut, SlowDisk, StopProcess
 from quorate.simulation.faults.surroundings import Partition, random_arbiter
-from quorate.simulation.faults.table import FAULTS, Campaign, Needs
+from quorate.simulation.faults.table import FAULTS, Campaign, Requirement
 
 from .cluster import PlannedCluster
 
 
-def leave(cluster: PlannedCluster, rng: random.Random) -> str:
+def stop_and_restart_node(cluster: PlannedCluster, rng: random.Random) -> str:
     """Stop the cluster software on a node as an administrator does, and start it again later."""
-    name = running_node(cluster, rng)
+    name = random_running_node(cluster, rng)
     if name is None or cluster.nodes[name].manager is None:
         return ""
     node = cluster.nodes[name]
@@ -47,14 +47,14 @@ def upgrade(cluster: PlannedCluster, rng: random.Random) -> str:
 
     Sometimes the administrator ends the maintenance before the software is running again.
     """
-    name = running_node(cluster, rng)
+    name = random_running_node(cluster, rng)
     if name is None or cluster.nodes[name].manager is None:
         return ""
     node, boot = cluster.nodes[name], cluster.nodes[name].machine.boot
-    by = rng.choice(sorted(cluster.nodes))
+    via_node = rng.choice(sorted(cluster.nodes))
     cluster.excuse(name)
-    cluster.set_maintenance(by, name, "true")
-    downtime, early = rng.randint(1, 20) * SECOND, rng.random() < 0.2
+    cluster.set_maintenance(via_node, name, "true")
+    downtime, ends_early = rng.randint(1, 20) * SECOND, rng.random() < 0.2
 
     def stop() -> None:
         if node.machine.boot == boot:
@@ -67,36 +67,36 @@ def upgrade(cluster: PlannedCluster, rng: random.Random) -> str:
 
     def end_maintenance() -> None:
         cluster.excuse(name)
-        cluster.set_maintenance(by, name, "false")
+        cluster.set_maintenance(via_node, name, "false")
 
     cluster.world.after(2 * SECOND, stop)
     cluster.world.after(5 * SECOND + downtime, start)
-    cluster.world.after(5 * SECOND + (downtime // 2 if early else downtime + 5 * SECOND), end_maintenance)
-    return f"the software of {name} is upgraded under its services, in {downtime // SECOND} s{', and managed too early' if early else ''}"
+    cluster.world.after(5 * SECOND + (downtime // 2 if ends_early else downtime + 5 * SECOND), end_maintenance)
+    return f"the software of {name} is upgraded under its services, in {downtime // SECOND} s{', and managed too early' if ends_early else ''}"
 
 
-def standby(cluster: PlannedCluster, rng: random.Random) -> str:
+def toggle_standby(cluster: PlannedCluster, rng: random.Random) -> str:
     """Put a node into standby and bring it back. This is ordinary work, not a fault."""
-    name = running_node(cluster, rng)
+    name = random_running_node(cluster, rng)
     if name is None:
         return ""
-    by = rng.choice(sorted(cluster.nodes))
-    cluster.set_standby(by, name, "on")
-    cluster.world.after(rng.randint(2, 12) * SECOND, lambda: cluster.set_standby(by, name, "off"))
-    return f"{name} is put into standby through {by}"
+    via_node = rng.choice(sorted(cluster.nodes))
+    cluster.set_standby(via_node, name, "on")
+    cluster.world.after(rng.randint(2, 12) * SECOND, lambda: cluster.set_standby(via_node, name, "off"))
+    return f"{name} is put into standby through {via_node}"
 
 
-def cold_start_parted(cluster: PlannedCluster, rng: random.Random) -> str:
+def cold_start_partitioned(cluster: PlannedCluster, rng: random.Random) -> str:
     """Cut the power of all machines and boot them without a network, so that each is alone and knows nothing of the
     others.
     """
     Blackout(off_ns=tuple(rng.randint(500, 6_000) * MILLISECOND for _ in cluster.nodes)).inject(cluster)
     duration = rng.randint(15, 45) * SECOND
-    Partition.of_all(cluster, duration).inject(cluster)
+    Partition.isolating_all(cluster, duration).inject(cluster)
     return f"all machines boot, parted for {duration // SECOND} s"
 
 
-def restart_in_action(cluster: PlannedCluster, rng: random.Random) -> str:
+def kill_manager_during_start(cluster: PlannedCluster, rng: random.Random) -> str:
     """Kill a manager during a slow start, and put its node into standby.
 
     The start is caused by moving a service. An action of the killed manager must not produce a second owner.
@@ -108,26 +108,26 @@ def restart_in_action(cluster: PlannedCluster, rng: random.Random) -> str:
     if not owners:
         return ""
     name, _ = rng.choice(owners)
-    by = rng.choice(sorted(cluster.nodes))
+    via_node = rng.choice(sorted(cluster.nodes))
     cluster.agent_faults.long_starts = True
     cluster.excuse()
-    cluster.set_standby(by, name, "on")
+    cluster.set_standby(via_node, name, "on")
     tries = 40
 
     def kill_during_start() -> None:
         nonlocal tries
         tries = tries - 1 if cluster.in_fault_phase else 0
         for victim, node in sorted(cluster.nodes.items()):
-            if tries and any(running.operation == "start" for running in node.machine.agents.values()):
+            if tries and any(action.operation == "start" for action in node.machine.agents.values()):
                 KillManager(node=victim).inject(cluster)
-                cluster.set_standby(by, name, "off")
-                cluster.set_standby(by, victim, "on")
-                cluster.world.after(15 * SECOND, lambda name=victim: cluster.set_standby(by, name, "off"))  # type: ignore[misc]
+                cluster.set_standby(via_node, name, "off")
+                cluster.set_standby(via_node, victim, "on")
+                cluster.world.after(15 * SECOND, lambda name=victim: cluster.set_standby(via_node, name, "off"))  # type: ignore[misc]
                 return
         if tries:
             cluster.world.after(250 * MILLISECOND, kill_during_start)
         else:
-            cluster.set_standby(by, name, "off")
+            cluster.set_standby(via_node, name, "off")
 
     def end_slow_starts() -> None:
         cluster.excuse()
@@ -138,7 +138,7 @@ def restart_in_action(cluster: PlannedCluster, rng: random.Random) -> str:
     return f"{name} is emptied, and a manager is killed where something starts"
 
 
-def upheaval(cluster: PlannedCluster, rng: random.Random) -> str:
+def disrupt_writes(cluster: PlannedCluster, rng: random.Random) -> str:
     """Write continuously to slow disks, change the view in between, and cut the power of all machines during later
     writes.
     """
@@ -148,10 +148,10 @@ def upheaval(cluster: PlannedCluster, rng: random.Random) -> str:
 
     def write(times: int) -> None:
         for _ in range(times):
-            cluster.ask_change(rng.choice(names))
+            cluster.request_change(rng.choice(names))
 
     def change_view() -> None:
-        name = running_node(cluster, rng)
+        name = random_running_node(cluster, rng)
         if name is not None and cluster.in_fault_phase:
             cluster.excuse()
             (KillManager(node=name) if rng.random() < 0.5 else KillEngine(node=name)).inject(cluster)
@@ -160,21 +160,21 @@ def upheaval(cluster: PlannedCluster, rng: random.Random) -> str:
         if cluster.in_fault_phase:
             Blackout.draw(cluster, rng).inject(cluster)
 
-    at = 0
+    delay_ns = 0
     for _ in range(12):
-        at += rng.randint(5, 60) * MILLISECOND
-        cluster.world.after(at, lambda: write(2))
+        delay_ns += rng.randint(5, 60) * MILLISECOND
+        cluster.world.after(delay_ns, lambda: write(2))
     cluster.world.after(rng.randint(50, 400) * MILLISECOND, change_view)
-    cut = rng.randint(600, 3_000) * MILLISECOND
-    for before in (50, 120, 250, 400, 550):
-        cluster.world.after(cut - before * MILLISECOND, lambda: write(2))
-    cluster.world.after(cut, cut_all_power)
-    return f"writes, a change of the view, writes, and no power after {cut // MILLISECOND} ms"
+    power_cut_ns = rng.randint(600, 3_000) * MILLISECOND
+    for lead_ms in (50, 120, 250, 400, 550):
+        cluster.world.after(power_cut_ns - lead_ms * MILLISECOND, lambda: write(2))
+    cluster.world.after(power_cut_ns, cut_all_power)
+    return f"writes, a change of the view, writes, and no power after {power_cut_ns // MILLISECOND} ms"
 
 
-def stuck_manager(cluster: PlannedCluster, rng: random.Random) -> str:
+def hang_manager(cluster: PlannedCluster, rng: random.Random) -> str:
     """Hang a manager so that it cannot be killed, as if it waited for a device. The engine reports it as absent."""
-    name = running_node(cluster, rng)
+    name = random_running_node(cluster, rng)
     if name is None or not cluster.nodes[name].manager_process.alive:
         return ""
     duration = rng.choice((11_000, 15_000, 19_500, 20_500, 24_000, 35_000)) * MILLISECOND
@@ -182,50 +182,50 @@ def stuck_manager(cluster: PlannedCluster, rng: random.Random) -> str:
     return f"the manager of {name} is stuck for {duration / SECOND:.1f} s"
 
 
-def attributes(cluster: PlannedCluster, rng: random.Random) -> str:
+def set_random_attribute(cluster: PlannedCluster, rng: random.Random) -> str:
     """Set a node attribute as an agent does. This is ordinary work, not a fault."""
-    by, name = rng.choice(sorted(cluster.nodes)), rng.choice(sorted(cluster.nodes))
+    via_node, name = rng.choice(sorted(cluster.nodes)), rng.choice(sorted(cluster.nodes))
     value = rng.choice(("1", "2", "++", "+=5", None))
-    cluster.set_attribute(by, f"attribute-{rng.randint(1, 3)}", value, name)
-    return f"an attribute of {name} is set to {value} through {by}"
+    cluster.set_attribute(via_node, f"attribute-{rng.randint(1, 3)}", value, name)
+    return f"an attribute of {name} is set to {value} through {via_node}"
 
 
-def forced_write(cluster: PlannedCluster, rng: random.Random) -> str:
+def force_write(cluster: PlannedCluster, rng: random.Random) -> str:
     """Force a write without quorum. This is a deliberate fork, which may lose a merge but must be kept somewhere."""
-    name = running_node(cluster, rng)
+    name = random_running_node(cluster, rng)
     if name is None or cluster.nodes[name].manager is None:
         return ""
-    cluster.ask_change(name, forced=True)
+    cluster.request_change(name, forced=True)
     return f"a forced write through {name}"
 
 
-def confirm(cluster: PlannedCluster, rng: random.Random) -> str:
+def confirm_fencing_manually(cluster: PlannedCluster, rng: random.Random) -> str:
     """Break the fence device, then unplug a machine and confirm to the cluster that it is off, as an operator does."""
-    name = running_node(cluster, rng)
+    name = random_running_node(cluster, rng)
     if name is None:
         return ""
-    cluster.power_switch.fail = 1.0
+    cluster.fence_device.fail_probability = 1.0
     power_cut = PowerCut(node=name, is_cord_out=True)
     power_cut.inject(cluster)
-    others = [other for other in sorted(cluster.nodes) if other != name]
+    other_nodes = [other for other in sorted(cluster.nodes) if other != name]
 
     def send_confirmation() -> None:
         if not cluster.nodes[name].machine.is_on:
-            cluster.confirm_off(rng.choice(others), name)
+            cluster.confirm_off(rng.choice(other_nodes), name)
 
     def plug_in() -> None:
-        cluster.power_switch.fail = 0.0
+        cluster.fence_device.fail_probability = 0.0
         power_cut.repair(cluster)
 
-    at = rng.randint(2, 10) * SECOND
+    delay_ns = rng.randint(2, 10) * SECOND
     for _ in range(3):
-        cluster.world.after(at, send_confirmation)
-        at += rng.randint(1, 6) * SECOND
-    cluster.world.after(at + rng.randint(5, 20) * SECOND, plug_in)
+        cluster.world.after(delay_ns, send_confirmation)
+        delay_ns += rng.randint(1, 6) * SECOND
+    cluster.world.after(delay_ns + rng.randint(5, 20) * SECOND, plug_in)
     return f"the fence device is broken; {name} is unplugged, and the operator says so"
 
 
-def parted_with_arbiter(cluster: PlannedCluster, rng: random.Random) -> str:
+def partition_and_cut_arbiter(cluster: PlannedCluster, rng: random.Random) -> str:
     """Split the cluster, and a moment later cut one partition off from an arbiter.
 
     If a partition holds the arbiter's grant, that one is cut off. Its lease must end before the other partition's lease
@@ -234,67 +234,67 @@ def parted_with_arbiter(cluster: PlannedCluster, rng: random.Random) -> str:
     arbiter = random_arbiter(cluster, rng)
     if arbiter is None:
         return ""
-    model, names, partition = cluster.arbiters.models[arbiter], sorted(cluster.nodes), Partition.of_all(cluster)
+    model, names, partition = cluster.arbiters.models[arbiter], sorted(cluster.nodes), Partition.isolating_all(cluster)
     partition.inject(cluster)
 
     def cut_holder() -> None:
-        model.cut.add(model.holder if model.holder in names else rng.choice(names))
+        model.cut_off_nodes.add(model.holder if model.holder in names else rng.choice(names))
 
     cluster.world.after(rng.randint(1_000, 9_000) * MILLISECOND, cut_holder)
     duration = rng.randint(15, 45) * SECOND
 
     def heal() -> None:
-        model.cut.clear()
+        model.cut_off_nodes.clear()
         partition.repair(cluster)
 
     cluster.world.after(duration, heal)
     return f"all are parted for {duration // SECOND} s, and the holder is cut from {model.arbiter.name}"
 
 
-def parted_and_stuck(cluster: PlannedCluster, rng: random.Random) -> str:
+def partition_and_fail_agents(cluster: PlannedCluster, rng: random.Random) -> str:
     """Split the cluster, and make all starts and stops fail for most of that time."""
     duration = rng.randint(70, 90) * SECOND
-    Partition.of_all(cluster, duration).inject(cluster)
-    cluster.agent_faults.fail = 1.0
+    Partition.isolating_all(cluster, duration).inject(cluster)
+    cluster.agent_faults.fail_probability = 1.0
 
     def fix_agents() -> None:
-        cluster.agent_faults.fail = 0.0
+        cluster.agent_faults.fail_probability = 0.0
 
     cluster.world.after(duration - 10 * SECOND, fix_agents)
     return f"all are parted for {duration // SECOND} s, and no agent works"
 
 
-def cut_off(cluster: PlannedCluster, rng: random.Random) -> str:
+def isolate_node(cluster: PlannedCluster, rng: random.Random) -> str:
     """Isolate a node, preferably a serving one, for longer than the others wait for it to self-fence.
 
     In most cases its manager is killed soon afterwards.
     """
     names = sorted(cluster.nodes)
-    serving = [name for name in names if cluster.nodes[name].machine.services]
-    name = rng.choice(serving or names)
+    serving_nodes = [name for name in names if cluster.nodes[name].machine.services]
+    name = rng.choice(serving_nodes or names)
     if rng.random() < 0.7:
         cluster.world.after(rng.randint(500, 15_000) * MILLISECOND, lambda: KillManager(node=name).inject(cluster))
     duration = rng.randint(50, 70) * SECOND
-    Partition.around(cluster, [name], duration).inject(cluster)
+    Partition.isolating(cluster, [name], duration).inject(cluster)
     return f"{name} is alone for {duration // SECOND} s"
 
 
-def takeover_word(cluster: PlannedCluster, rng: random.Random) -> str:
+def send_failover_decision(cluster: PlannedCluster, rng: random.Random) -> str:
     """Send an operator's decision ("now" or "no") about a postponed failover from one node, through another node."""
     if not any(arbiter.nature is Nature.POSTPONE for arbiter in cluster.plan.defence.arbiters):
         return ""
-    by, target = rng.sample(sorted(cluster.nodes), 2)
+    via_node, target = rng.sample(sorted(cluster.nodes), 2)
     decision = rng.choice(("now", "now", "no"))
-    cluster.decide_failover(by, target, decision)
-    return f"an operator says {decision} to the takeover of {target} through {by}"
+    cluster.decide_failover(via_node, target, decision)
+    return f"an operator says {decision} to the takeover of {target} through {via_node}"
 
 
 class FaultKind(msgspec.Struct, frozen=True):
     """A fault of the table, or a scenario."""
 
     # injects it and returns a description, or "" if it could do nothing
-    strike: Callable[[PlannedCluster, random.Random], str]
-    needs: Needs = Needs.NOTHING  # what the cluster must have for this kind to be drawn
+    inject: Callable[[PlannedCluster, random.Random], str]
+    needs: Requirement = Requirement.NOTHING  # what the cluster must have for this kind to be drawn
 
 
 def _inject_random(kind: type[Fault], cluster: PlannedCluster, rng: random.Random) -> str:
@@ -302,7 +302,7 @@ def _inject_random(kind: type[Fault], cluster: PlannedCluster, rng: random.Rando
     if fault is None:
         return ""
     fault.inject(cluster)
-    return fault.text()
+    return fault.format_trace_line()
 
 
 _TABLE_FAULTS = {
@@ -311,39 +311,39 @@ _TABLE_FAULTS = {
     if Campaign.RANDOM in row.drawn_by
 }
 _SCENARIOS = {
-    "leave": FaultKind(leave),
-    "standby": FaultKind(standby),
-    "cold-start-parted": FaultKind(cold_start_parted),
-    "restart-in-action": FaultKind(restart_in_action),
-    "upheaval": FaultKind(upheaval),
-    "stuck-manager": FaultKind(stuck_manager),
-    "attributes": FaultKind(attributes),
-    "forced-write": FaultKind(forced_write),
-    "confirm": FaultKind(confirm),
+    "leave": FaultKind(stop_and_restart_node),
+    "standby": FaultKind(toggle_standby),
+    "cold-start-parted": FaultKind(cold_start_partitioned),
+    "restart-in-action": FaultKind(kill_manager_during_start),
+    "upheaval": FaultKind(disrupt_writes),
+    "stuck-manager": FaultKind(hang_manager),
+    "attributes": FaultKind(set_random_attribute),
+    "forced-write": FaultKind(force_write),
+    "confirm": FaultKind(confirm_fencing_manually),
     "upgrade": FaultKind(upgrade),
-    "parted-with-arbiter": FaultKind(parted_with_arbiter, Needs.ARBITER),
-    "parted-and-stuck": FaultKind(parted_and_stuck, Needs.ARBITER),
-    "takeover-word": FaultKind(takeover_word, Needs.ARBITER),
-    "cut-off": FaultKind(cut_off, Needs.ARBITER),
+    "parted-with-arbiter": FaultKind(partition_and_cut_arbiter, Requirement.ARBITER),
+    "parted-and-stuck": FaultKind(partition_and_fail_agents, Requirement.ARBITER),
+    "takeover-word": FaultKind(send_failover_decision, Requirement.ARBITER),
+    "cut-off": FaultKind(isolate_node, Requirement.ARBITER),
 }
 FAULT_KINDS = _TABLE_FAULTS | _SCENARIOS
 
 
 def inject_fault(cluster: PlannedCluster, kind: str) -> None:
     """Inject a fault or scenario of this kind, and count it if it happened."""
-    description = FAULT_KINDS[kind].strike(cluster, cluster.rng)
+    description = FAULT_KINDS[kind].inject(cluster, cluster.rng)
     if description:
         cluster.outcome.faults[kind] += 1
         cluster.world.note("fault", f"{kind}: {description}")
 
 
-def _kinds_needing(needs: Needs) -> tuple[str, ...]:
+def _kinds_needing(needs: Requirement) -> tuple[str, ...]:
     return tuple(name for name, fault_kind in FAULT_KINDS.items() if fault_kind.needs is needs)
 
 
 GENERAL_FAULTS, COROSYNC_FAULTS, ARBITER_FAULTS = (
-    _kinds_needing(Needs.NOTHING),
-    _kinds_needing(Needs.COROSYNC),
-    _kinds_needing(Needs.ARBITER),
+    _kinds_needing(Requirement.NOTHING),
+    _kinds_needing(Requirement.COROSYNC),
+    _kinds_needing(Requirement.ARBITER),
 )
 ALL_FAULTS = (*GENERAL_FAULTS, *COROSYNC_FAULTS, *ARBITER_FAULTS)  # the values that `--faults` accepts

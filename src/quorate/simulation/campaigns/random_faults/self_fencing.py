@@ -32,7 +32,7 @@ from quorate.simulation.faults.nodes import (
 from quorate.simulation.faults.surroundings import DeviceTrouble, OneWayCut, Partition
 
 from .cluster import PlannedCluster
-from .plan import SELF_FENCING_RECIPES, Recipe, SeedPlan, location
+from .plan import SELF_FENCING_RECIPES, Recipe, SeedPlan, location_options
 from .scenarios import inject_fault
 
 SERVICE = "service1"
@@ -43,7 +43,7 @@ Steps = Iterator[int]
 Script = Callable[[PlannedCluster, random.Random], Steps]
 
 
-def _ms(rng: random.Random, low: int, high: int) -> int:
+def _random_duration_ns(rng: random.Random, low: int, high: int) -> int:
     """Return a random duration of `low` to `high` milliseconds, in nanoseconds."""
     return rng.randint(low, high) * MILLISECOND
 
@@ -51,15 +51,15 @@ def _ms(rng: random.Random, low: int, high: int) -> int:
 def _failover_ns(cluster: PlannedCluster) -> int:
     """Return the longest time that a failover can take, given the promises that currently bind the nodes."""
     promised_ms = (node.manager.promises.owed.off_ms for node in cluster.nodes.values() if node.manager is not None)
-    lease_ns = LEASE_NS if cluster.arbiters.voting else 0
+    lease_ns = LEASE_NS if cluster.arbiters.voting_models else 0
     return max([7_000, *promised_ms]) * MILLISECOND + 2 * cluster.plan.token_ms * MILLISECOND + lease_ns + 3 * SECOND
 
 
-def _serving(cluster: PlannedCluster, rng: random.Random) -> str:
+def _pick_serving_node(cluster: PlannedCluster, rng: random.Random) -> str:
     return rng.choice(cluster.owners(SERVICE) or sorted(cluster.nodes))
 
 
-def _other(cluster: PlannedCluster, rng: random.Random, node: str) -> str:
+def _pick_other_node(cluster: PlannedCluster, rng: random.Random, node: str) -> str:
     return rng.choice([name for name in sorted(cluster.nodes) if name != node])
 
 
@@ -74,27 +74,27 @@ def _cut_from_arbiters(cluster: PlannedCluster, *nodes: str) -> None:
         cluster.world.note("fault", f"{' '.join(nodes) or 'no node'} is cut from the arbiters")
         cluster.excuse()
     for model in cluster.arbiters.models.values():
-        model.cut = set(nodes)
+        model.cut_off_nodes = set(nodes)
 
 
 def _isolate(cluster: PlannedCluster, *nodes: str) -> None:
-    _inject(cluster, Partition.around(cluster, nodes))
+    _inject(cluster, Partition.isolating(cluster, nodes))
     _cut_from_arbiters(cluster, *nodes)
 
 
 def _heal(cluster: PlannedCluster) -> None:
     cluster.world.note("fault", "the network heals")
-    Partition.of_all(cluster).repair(cluster)
+    Partition.isolating_all(cluster).repair(cluster)
     _cut_from_arbiters(cluster)
 
 
-def _half_with(cluster: PlannedCluster, rng: random.Random, node: str) -> list[str]:
+def _pick_half_with(cluster: PlannedCluster, rng: random.Random, node: str) -> list[str]:
     """Return a random half of the nodes that includes `node`."""
     return [node, *rng.sample([name for name in sorted(cluster.nodes) if name != node], len(cluster.nodes) // 2 - 1)]
 
 
 def _reboot(cluster: PlannedCluster, rng: random.Random, node: str) -> None:
-    _inject(cluster, PowerCut(node=node, ns=_ms(rng, 500, 3_000)))
+    _inject(cluster, PowerCut(node=node, ns=_random_duration_ns(rng, 500, 3_000)))
 
 
 # option -> (values under which a node promises less, values under which it promises more)
@@ -108,19 +108,21 @@ _OPTIONS = {
 }
 
 
-def _set_option(cluster: PlannedCluster, by: str, name: str, value: str, target: str) -> None:
+def _set_option(cluster: PlannedCluster, via_node: str, name: str, value: str, target: str) -> None:
     """Change an option through `via_node`. `target` is the node to which "maintenance" applies."""
     if not cluster.plan.changes_options and name in ("stonith-enabled", "no-quorum-policy"):
         return  # only the fence device protects this cluster from split brain
     if name == "stonith-enabled" and cluster.plan.defence.watchdog_wait_s:
         value = "false" if value == "true" else "true"
-    cluster.world.note("admin", f"{name}={value} through {by}{f', for {target}' if name == 'maintenance' else ''}")
+    cluster.world.note(
+        "admin", f"{name}={value} through {via_node}{f', for {target}' if name == 'maintenance' else ''}"
+    )
     if name == "maintenance":
-        cluster.set_maintenance(by, target, value)
+        cluster.set_maintenance(via_node, target, value)
     elif name == "stop-timeout":
-        cluster.set_stop_timeout(by, SERVICE, value)
+        cluster.set_stop_timeout(via_node, SERVICE, value)
     else:
-        cluster.set_option(by, name, value)
+        cluster.set_option(via_node, name, value)
 
 
 def _draw_option(rng: random.Random) -> tuple[str, str, str]:
@@ -130,28 +132,28 @@ def _draw_option(rng: random.Random) -> tuple[str, str, str]:
     return name, rng.choice(weaker), rng.choice(stronger)
 
 
-def restore_options(cluster: PlannedCluster, by: str) -> None:
+def restore_options(cluster: PlannedCluster, via_node: str) -> None:
     """End all maintenance, and reset the options that may keep the service from starting."""
-    cluster.set_option(by, "maintenance-mode", "false")
-    cluster.set_managed(by, SERVICE, "true")
-    cluster.set_option(by, "no-quorum-policy", cluster.plan.policy)
-    cluster.set_option(by, "stonith-enabled", str(cluster.plan.stonith).lower())
+    cluster.set_option(via_node, "maintenance-mode", "false")
+    cluster.set_managed(via_node, SERVICE, "true")
+    cluster.set_option(via_node, "no-quorum-policy", cluster.plan.no_quorum_policy)
+    cluster.set_option(via_node, "stonith-enabled", str(cluster.plan.stonith).lower())
     for name in sorted(cluster.nodes):
-        cluster.set_maintenance(by, name, "false")
+        cluster.set_maintenance(via_node, name, "false")
 
 
 def long_cut(cluster: PlannedCluster, rng: random.Random) -> Steps:
     """Cut off the serving node for up to several failover times: alone, with half of the nodes, or in one direction
     from some nodes.
     """
-    node, shape = _serving(cluster, rng), rng.random()
-    others = [name for name in sorted(cluster.nodes) if name != node]
+    node, shape = _pick_serving_node(cluster, rng), rng.random()
+    other_nodes = [name for name in sorted(cluster.nodes) if name != node]
     if shape < 0.4:
         _isolate(cluster, node)
     elif shape < 0.7:
-        _inject(cluster, Partition.around(cluster, _half_with(cluster, rng, node)))
+        _inject(cluster, Partition.isolating(cluster, _pick_half_with(cluster, rng, node)))
     else:
-        directions = [(node, other) for other in rng.sample(others, rng.randint(1, len(others)))]
+        directions = [(node, other) for other in rng.sample(other_nodes, rng.randint(1, len(other_nodes)))]
         _inject(
             cluster,
             OneWayCut(ways=tuple(directions if rng.random() < 0.5 else [(other, node) for node, other in directions])),
@@ -164,8 +166,11 @@ def calm_cut(cluster: PlannedCluster, rng: random.Random) -> Steps:
     """After a calm period, cut only the heartbeats. The fence device may refuse for a moment."""
     yield 11 * SECOND
     if rng.random() < 0.5:
-        _inject(cluster, DeviceTrouble(fail=1.0, ns=cluster.plan.token_ms * MILLISECOND + _ms(rng, 300, 2_000)))
-    _inject(cluster, Partition.around(cluster, _half_with(cluster, rng, _serving(cluster, rng))))
+        _inject(
+            cluster,
+            DeviceTrouble(fail=1.0, ns=cluster.plan.token_ms * MILLISECOND + _random_duration_ns(rng, 300, 2_000)),
+        )
+    _inject(cluster, Partition.isolating(cluster, _pick_half_with(cluster, rng, _pick_serving_node(cluster, rng))))
     yield _failover_ns(cluster)
     _heal(cluster)
 
@@ -181,64 +186,68 @@ def option_while_lost(cluster: PlannedCluster, rng: random.Random) -> Steps:
     """Lose the serving node while its promise is weak. Then set options on the others that ask for a stronger one, and
     maybe reboot them.
     """
-    node, (name, weaker, stronger) = _serving(cluster, rng), _draw_option(rng)
+    node, (name, weaker, stronger) = _pick_serving_node(cluster, rng), _draw_option(rng)
     _set_option(cluster, node, name, weaker, node)
-    yield _ms(rng, 1_000, 3_000)
+    yield _random_duration_ns(rng, 1_000, 3_000)
     _isolate(cluster, node)
-    yield _ms(rng, 0, 15_000)
-    _set_option(cluster, _other(cluster, rng, node), name, stronger, node)
+    yield _random_duration_ns(rng, 0, 15_000)
+    _set_option(cluster, _pick_other_node(cluster, rng, node), name, stronger, node)
     for other in sorted(cluster.nodes.keys() - {node}) if rng.random() < 0.2 else ():
-        yield _ms(rng, 1_000, 8_000)
+        yield _random_duration_ns(rng, 1_000, 8_000)
         _reboot(cluster, rng, other)
-    yield _failover_ns(cluster) + _ms(rng, 0, 40_000)
+    yield _failover_ns(cluster) + _random_duration_ns(rng, 0, 40_000)
     _heal(cluster)
 
 
 def option_at_cut(cluster: PlannedCluster, rng: random.Random) -> Steps:
     """Toggle an option, often on slow disks, and cut off the serving node right before or after a change."""
-    node, (name, *values) = _serving(cluster, rng), _draw_option(rng)
+    node, (name, *values) = _pick_serving_node(cluster, rng), _draw_option(rng)
     longest_ms = rng.choice((10, 300, 2_500))
     if longest_ms > 10:
         _inject(
             cluster,
             SlowDisk(nodes=tuple(cluster.nodes), write_ns=(MILLISECOND, longest_ms * MILLISECOND // 4), ns=15 * SECOND),
         )
-    changes = rng.randint(1, 4)
-    cut_before = rng.randint(changes - 1, changes)
-    for number in range(changes + 1):
+    change_count = rng.randint(1, 4)
+    cut_before = rng.randint(change_count - 1, change_count)
+    for number in range(change_count + 1):
         if number == cut_before:
             _isolate(cluster, node)
-        if number < changes:
+        if number < change_count:
             _set_option(
-                cluster, node if rng.random() < 0.7 else _other(cluster, rng, node), name, values[number % 2], node
+                cluster,
+                node if rng.random() < 0.7 else _pick_other_node(cluster, rng, node),
+                name,
+                values[number % 2],
+                node,
             )
             yield rng.randint(0, longest_ms * MILLISECOND)
-    yield _failover_ns(cluster) + _ms(rng, 0, 5_000)
+    yield _failover_ns(cluster) + _random_duration_ns(rng, 0, 5_000)
     _heal(cluster)
 
 
 def option_alone(cluster: PlannedCluster, rng: random.Random) -> Steps:
     """Change an option in a partition that has quorum through a grant, just as that partition loses the arbiter."""
-    node, (name, weaker, _) = _serving(cluster, rng), _draw_option(rng)
-    half = _half_with(cluster, rng, node)
-    _inject(cluster, Partition.around(cluster, half))
+    node, (name, weaker, _) = _pick_serving_node(cluster, rng), _draw_option(rng)
+    half = _pick_half_with(cluster, rng, node)
+    _inject(cluster, Partition.isolating(cluster, half))
     yield _failover_ns(cluster)
     is_cut_first = rng.random() < 0.6
     if is_cut_first:
         _cut_from_arbiters(cluster, *half)
     _set_option(cluster, node, name, weaker, node)
-    yield _ms(rng, 0, 100)
+    yield _random_duration_ns(rng, 0, 100)
     _cut_from_arbiters(cluster, *half)
-    yield _failover_ns(cluster) + _ms(rng, 0, 5_000)
+    yield _failover_ns(cluster) + _random_duration_ns(rng, 0, 5_000)
     _heal(cluster)
 
 
 def grant_swings(cluster: PlannedCluster, rng: random.Random) -> Steps:
     """Keep the heartbeats cut, and move the grant back and forth between the two halves. Stops are slow."""
-    half = _half_with(cluster, rng, _serving(cluster, rng))
+    half = _pick_half_with(cluster, rng, _pick_serving_node(cluster, rng))
     halves = (half, sorted(cluster.nodes.keys() - set(half)))
     _inject(cluster, SlowStops(stop_ns=rng.choice((1, 12, 19)) * SECOND))
-    _inject(cluster, Partition.around(cluster, half))
+    _inject(cluster, Partition.isolating(cluster, half))
     for turn in range(rng.randint(2, 3)):
         yield int(_failover_ns(cluster) * rng.choice((0.5, 1, 1, 1)))
         _cut_from_arbiters(cluster, *halves[turn % 2])
@@ -256,20 +265,20 @@ def rival_lineages(cluster: PlannedCluster, rng: random.Random) -> Steps:
     One half changes the configuration, and the arbiter never learns of it. The other half fails over and enters
     maintenance. Then only the first half reaches the arbiter again.
     """
-    node = _serving(cluster, rng)
-    half = _half_with(cluster, rng, node)
-    others = sorted(cluster.nodes.keys() - set(half))
-    _inject(cluster, Partition.around(cluster, half))
+    node = _pick_serving_node(cluster, rng)
+    half = _pick_half_with(cluster, rng, node)
+    other_nodes = sorted(cluster.nodes.keys() - set(half))
+    _inject(cluster, Partition.isolating(cluster, half))
     for _ in range(rng.randint(0, 3)):  # each new view has a higher epoch
         yield 3 * SECOND
         _inject(cluster, KillManager(node=node))
     yield _failover_ns(cluster)
     _cut_from_arbiters(cluster, *half)
-    cluster.ask_change(node)
+    cluster.request_change(node)
     yield _failover_ns(cluster) + 2 * SECOND
-    _set_option(cluster, others[0], "maintenance-mode", "true", node)
+    _set_option(cluster, other_nodes[0], "maintenance-mode", "true", node)
     yield 3 * SECOND
-    _cut_from_arbiters(cluster, *others)
+    _cut_from_arbiters(cluster, *other_nodes)
     yield LEASE_NS + _failover_ns(cluster)
     _heal(cluster)
 
@@ -277,26 +286,28 @@ def rival_lineages(cluster: PlannedCluster, rng: random.Random) -> Steps:
 def arbiter_moves(cluster: PlannedCluster, rng: random.Random) -> Steps:
     """Move the arbiter to another location, and cut the heartbeats before, during or after that change."""
     node = rng.choice(sorted(cluster.nodes))
-    half, is_cut_first = _half_with(cluster, rng, node), rng.random() < 0.3
+    half, is_cut_first = _pick_half_with(cluster, rng, node), rng.random() < 0.3
     if is_cut_first:
-        _inject(cluster, Partition.around(cluster, half))
+        _inject(cluster, Partition.isolating(cluster, half))
         yield rng.randint(0, _failover_ns(cluster))
     manager = cluster.nodes[node].manager
     agreed = agreed_settings(manager.state.cib) if manager is not None else None
     if agreed is not None and agreed.arbiters:
-        moved = tuple(
-            msgspec.structs.replace(arbiter, options=location(arbiter.kind, rng.randint(2, 3)))
+        moved_arbiters = tuple(
+            msgspec.structs.replace(arbiter, options=location_options(arbiter.kind, rng.randint(2, 3)))
             for arbiter in agreed.arbiters
         )
-        cluster.world.note("admin", f"the arbiter moves to {moved[0].options} through {node}")
+        cluster.world.note("admin", f"the arbiter moves to {moved_arbiters[0].options} through {node}")
         cluster.excuse()
-        cluster.change_settings(node, msgspec.structs.replace(agreed, arbiters=moved))
+        cluster.change_settings(node, msgspec.structs.replace(agreed, arbiters=moved_arbiters))
     yield rng.randint(0, rng.choice((1, 20, 200, 2_000)) * MILLISECOND)
-    _inject(cluster, Partition.around(cluster, half))
+    _inject(cluster, Partition.isolating(cluster, half))
     for _ in range(2):
         for model in cluster.arbiters.models.values():
-            model.cut = set(rng.choice(([], [], half, sorted(cluster.nodes.keys() - set(half)))))
-            cluster.world.note("fault", f"{' '.join(sorted(model.cut)) or 'no node'} is cut from {model.arbiter.name}")
+            model.cut_off_nodes = set(rng.choice(([], [], half, sorted(cluster.nodes.keys() - set(half)))))
+            cluster.world.note(
+                "fault", f"{' '.join(sorted(model.cut_off_nodes)) or 'no node'} is cut from {model.arbiter.name}"
+            )
         cluster.excuse()
         yield _failover_ns(cluster)
     _heal(cluster)
@@ -304,22 +315,27 @@ def arbiter_moves(cluster: PlannedCluster, rng: random.Random) -> Steps:
 
 def pause(cluster: PlannedCluster, rng: random.Random) -> Steps:
     """Pause a machine, usually the serving one. Its watchdog and its clock either keep running or stop too."""
-    node = _serving(cluster, rng) if rng.random() < 0.8 else rng.choice(sorted(cluster.nodes))
+    node = _pick_serving_node(cluster, rng) if rng.random() < 0.8 else rng.choice(sorted(cluster.nodes))
     with_watchdog = rng.random() < 0.6
     with_clock = with_watchdog and cluster.plan.engine != "corosync" and rng.random() < 0.5
     duration = rng.choice(
-        (_ms(rng, 300, 4_000), _ms(rng, 4_000, 10_000), _failover_ns(cluster), 2 * _failover_ns(cluster))
+        (
+            _random_duration_ns(rng, 300, 4_000),
+            _random_duration_ns(rng, 4_000, 10_000),
+            _failover_ns(cluster),
+            2 * _failover_ns(cluster),
+        )
     )
     _inject(cluster, SlowStops(stop_ns=rng.choice((0, 19)) * SECOND, ns=duration + 20 * SECOND))
     _inject(cluster, Pause(node=node, ns=duration, with_watchdog=with_watchdog, with_clock=with_clock))
-    yield duration + _ms(rng, 0, 20_000)
+    yield duration + _random_duration_ns(rng, 0, 20_000)
 
 
 def pause_and_reboots(cluster: PlannedCluster, rng: random.Random) -> Steps:
     """Pause the serving virtual machine together with its clock. The others fail over, and they all reboot before it
     resumes.
     """
-    node, failover_ns = _serving(cluster, rng), _failover_ns(cluster)
+    node, failover_ns = _pick_serving_node(cluster, rng), _failover_ns(cluster)
     duration = failover_ns + rng.choice((5 * SECOND, failover_ns + 10 * SECOND))
     _inject(cluster, SlowStops(stop_ns=19 * SECOND, ns=duration + 20 * SECOND))
     _inject(cluster, Pause(node=node, ns=duration, with_watchdog=True, with_clock=cluster.plan.engine != "corosync"))
@@ -331,18 +347,18 @@ def pause_and_reboots(cluster: PlannedCluster, rng: random.Random) -> Steps:
 
 def watchdog_missing(cluster: PlannedCluster, rng: random.Random) -> Steps:
     """Boot a node without its watchdog and move the service to it. Then pause it or cut it off."""
-    node = _other(cluster, rng, _serving(cluster, rng))
-    others = sorted(cluster.nodes.keys() - {node})
+    node = _pick_other_node(cluster, rng, _pick_serving_node(cluster, rng))
+    other_nodes = sorted(cluster.nodes.keys() - {node})
     _inject(cluster, WatchdogMissing(node=node, ns=20 * SECOND))
     _reboot(cluster, rng, node)
-    for other in others:
-        cluster.set_standby(others[0], other, "on")
+    for other in other_nodes:
+        cluster.set_standby(other_nodes[0], other, "on")
     if rng.random() < 0.5:
-        _inject(cluster, SlowDisk(nodes=tuple(others), ns=15 * SECOND))
-    yield _ms(rng, 3_000, 15_000)
-    for other in others:
-        cluster.set_standby(others[0], other, "off")
-    yield _ms(rng, 0, 2_000)
+        _inject(cluster, SlowDisk(nodes=tuple(other_nodes), ns=15 * SECOND))
+    yield _random_duration_ns(rng, 3_000, 15_000)
+    for other in other_nodes:
+        cluster.set_standby(other_nodes[0], other, "off")
+    yield _random_duration_ns(rng, 0, 2_000)
     if rng.random() < 0.5:
         _inject(cluster, Pause(node=node, ns=_failover_ns(cluster)))
     else:
@@ -354,7 +370,9 @@ def watchdog_missing(cluster: PlannedCluster, rng: random.Random) -> Steps:
 def hung_manager(cluster: PlannedCluster, rng: random.Random) -> Steps:
     """Hang the serving node's manager for longer than its grace period and its promise, while its engine keeps running."""
     duration = 25 * SECOND + int(_failover_ns(cluster) * rng.uniform(0.3, 1.5))
-    _inject(cluster, StopProcess(node=_serving(cluster, rng), which="manager", ns=duration, is_killable=False))
+    _inject(
+        cluster, StopProcess(node=_pick_serving_node(cluster, rng), which="manager", ns=duration, is_killable=False)
+    )
     yield duration
 
 
@@ -362,18 +380,18 @@ def late_start(cluster: PlannedCluster, rng: random.Random) -> Steps:
     """Hang a manager between its decision to start the service and the start. It is cut off, and resumes after the
     failover.
     """
-    serving, duration = _serving(cluster, rng), int(_failover_ns(cluster) * rng.uniform(0.5, 2))
+    serving_node, duration = _pick_serving_node(cluster, rng), int(_failover_ns(cluster) * rng.uniform(0.5, 2))
 
     def hang(node: str) -> None:
         for other in cluster.nodes.values():
             other.before_start = None
         _inject(cluster, StopProcess(node=node, which="manager", ns=duration, is_killable=False))
-        cluster.set_standby(serving, serving, "off")
+        cluster.set_standby(serving_node, serving_node, "off")
         cluster.world.after(100 * MILLISECOND, lambda: _isolate(cluster, node) if cluster.in_fault_phase else None)
 
     for name, node in cluster.nodes.items():
         node.before_start = functools.partial(hang, name)
-    cluster.set_standby(serving, serving, "on")
+    cluster.set_standby(serving_node, serving_node, "on")
     yield duration + 5 * SECOND
     _heal(cluster)
 
@@ -382,12 +400,12 @@ def leave_serving(cluster: PlannedCluster, rng: random.Random) -> Steps:
     """Stop the serving node's cluster software while its service is unmanaged, around a cut from the other nodes or the
     arbiter.
     """
-    node, when = _serving(cluster, rng), rng.choice(("before", "between", "after"))
+    node, cut_step = _pick_serving_node(cluster, rng), rng.choice(("before", "between", "after"))
     if rng.random() < 0.5:
-        _inject(cluster, Partition.around(cluster, _half_with(cluster, rng, node)))
+        _inject(cluster, Partition.isolating(cluster, _pick_half_with(cluster, rng, node)))
         yield _failover_ns(cluster)
     for step in ("before", "between", "after"):
-        if step == when:
+        if step == cut_step:
             _isolate(cluster, node)
         yield rng.randint(0, rng.choice((5, 300)) * MILLISECOND)
         if step == "before":
@@ -421,8 +439,8 @@ SCRIPTS: dict[str, Script] = {
         leave_serving,
     )
 }
-_NEED_ARBITER = ("option-alone", "grant-swings", "rival-lineages", "arbiter-moves")
-_ORDINARY = (
+_SCRIPTS_WITH_ARBITER = ("option-alone", "grant-swings", "rival-lineages", "arbiter-moves")
+_ORDINARY_FAULTS = (
     "power-cut",
     "blackout",
     "kill-manager",
@@ -441,7 +459,7 @@ _ORDINARY = (
     "arbiter-slow",
     "arbiter-cut",
 )
-KINDS = (*SCRIPTS, *_ORDINARY)  # the values that `--faults` accepts
+KINDS = (*SCRIPTS, *_ORDINARY_FAULTS)  # the values that `--faults` accepts
 
 
 def fitting_recipes(sizes: Sequence[int], names: Sequence[str]) -> list[Recipe]:
@@ -458,25 +476,29 @@ def plan_for(
 ) -> SeedPlan:
     """Return the plan of a seed. Small and new clusters are drawn more often, because their runs are short."""
     rng = random.Random(f"self-fencing/{seed}")
-    fitting = fitting_recipes(sizes, recipes)
+    candidates = fitting_recipes(sizes, recipes)
     (recipe,) = rng.choices(
-        fitting, [4 if candidate.self_fences and candidate.sizes != (4,) else 1 for candidate in fitting]
+        candidates, [4 if candidate.self_fences and candidate.sizes != (4,) else 1 for candidate in candidates]
     )
     possible_sizes = [size for size in recipe.sizes if size in sizes]
     (size,) = rng.choices(possible_sizes, [10 if size == 3 else 1 for size in possible_sizes])
     (drawn_engine,) = rng.choices(list(ENGINE_WEIGHTS), list(ENGINE_WEIGHTS.values()))
-    possible = [
-        kind for kind in kinds if recipe.votes or not (kind in _NEED_ARBITER or kind.startswith("arbiter-"))
+    possible_kinds = [
+        kind
+        for kind in kinds
+        if recipe.has_voting_arbiter or not (kind in _SCRIPTS_WITH_ARBITER or kind.startswith("arbiter-"))
     ] or list(kinds)
-    rounds = rng.choices(possible, [4 if kind in SCRIPTS else 1 for kind in possible], k=rng.choice((1, 1, 1, 2, 2, 3)))
+    rounds = rng.choices(
+        possible_kinds, [4 if kind in SCRIPTS else 1 for kind in possible_kinds], k=rng.choice((1, 1, 1, 2, 2, 3))
+    )
     return SeedPlan(
         recipe=recipe.name,
         size=size,
-        trouble_ns=0,
+        fault_phase_ns=0,
         kinds=tuple(rounds),
         rounds=len(rounds),
         two_node=recipe.two_node,
-        policy="stop",
+        no_quorum_policy="stop",
         stonith=recipe.stonith,
         token_ms=rng.choice((1_000, 1_000, 1_000, 3_000)),
         engine=drawn_engine if engine == "both" else engine,
@@ -490,27 +512,27 @@ def run_rounds(cluster: PlannedCluster) -> None:
     cluster.arbiters.shares_tokens = rng.random() < 0.3
     cluster.in_fault_phase = True
     for kind in cluster.plan.kinds:
-        world.run_until(world.now + _ms(rng, 0, 3_000))
+        world.run_until(world.now + _random_duration_ns(rng, 0, 3_000))
         if kind in SCRIPTS:
             world.note("fault", kind)
             cluster.outcome.faults[kind] += 1
-            cluster.scripts += 1
-            _continue(cluster, SCRIPTS[kind](cluster, rng))
+            cluster.active_scenario_count += 1
+            _advance_script(cluster, SCRIPTS[kind](cluster, rng))
         else:
             inject_fault(cluster, kind)
-        end = world.now + rng.choice((0, _ms(rng, 0, 20_000), 1_000 * SECOND))
-        while cluster.scripts and world.now < end:
+        end = world.now + rng.choice((0, _random_duration_ns(rng, 0, 20_000), 1_000 * SECOND))
+        while cluster.active_scenario_count and world.now < end:
             world.run_until(min(end, world.now + SECOND))
     world.run_until(world.now + (0 if cluster.plan.kinds[-1] in SCRIPTS else _failover_ns(cluster)))
-    while cluster.scripts:
+    while cluster.active_scenario_count:
         world.run_until(world.now + SECOND)
     cluster.in_fault_phase = False
 
 
-def _continue(cluster: PlannedCluster, steps: Steps) -> None:
+def _advance_script(cluster: PlannedCluster, steps: Steps) -> None:
     """Run the next step of a script, and schedule the one after it."""
     delay = next(steps, None)
     if delay is None:
-        cluster.scripts -= 1
+        cluster.active_scenario_count -= 1
     else:
-        cluster.world.after(delay, lambda: _continue(cluster, steps))
+        cluster.world.after(delay, lambda: _advance_script(cluster, steps))

@@ -20,19 +20,19 @@ from quorate.simulation.faults.surroundings import ArbiterCut, ArbiterDown, Devi
 from .campaign import Progress
 from .cluster import PlannedCluster
 from .pairs import plan_of
-from .plan import RECIPES, one_service
+from .plan import RECIPES, single_service_configuration
 
 SERVICE = "service1"
 SEEDS = 10
 BOTH_OFF = "both go down"
 SLOW_MS = 4_000  # the latency of a slow fence device, as a BMC may have
 SETTLED_S = 10  # by then a permanently held grant has moved to the node with the service
-WATCHED_S = 120
+OBSERVATION_S = 120
 STEP_NS = 200 * MILLISECOND
 
 
 def _split(cluster: PlannedCluster, serving: str) -> None:
-    Partition.of_all(cluster).inject(cluster)
+    Partition.isolating_all(cluster).inject(cluster)
 
 
 def _split_without_arbiters(cluster: PlannedCluster, serving: str) -> None:
@@ -60,12 +60,12 @@ def _cut_power_and_device(cluster: PlannedCluster, serving: str) -> None:
 def _hang(cluster: PlannedCluster, serving: str) -> None:
     """Hang the other node's manager, as if it waited for a disk. It cannot be killed, and its engine keeps running."""
     other = next(name for name in sorted(cluster.nodes) if name != serving)
-    StopProcess(node=other, which="manager", ns=WATCHED_S * SECOND, is_killable=False).inject(cluster)
+    StopProcess(node=other, which="manager", ns=OBSERVATION_S * SECOND, is_killable=False).inject(cluster)
 
 
 def _cut_all(cluster: PlannedCluster, serving: str) -> None:
     """Cut all networks. Both nodes can still reach the fence device, which is slow."""
-    cluster.power_switch.ns = (50 * MILLISECOND, SLOW_MS * MILLISECOND)
+    cluster.fence_device.duration_range_ns = (50 * MILLISECOND, SLOW_MS * MILLISECOND)
     _split(cluster, serving)
     for arbiter, node in itertools.product(cluster.arbiters.models, cluster.nodes):
         ArbiterCut(arbiter=arbiter, node=node).inject(cluster)
@@ -88,28 +88,32 @@ def run_situation(recipe: str, situation: str, seed: int) -> tuple[str, int]:
     At least one of the two nodes should stay up; otherwise the result is `BOTH_OFF`.
     """
     cluster = PlannedCluster(seed, plan_of((recipe, ())))
-    cluster.configuration = one_service(sorted(cluster.nodes), stonith=RECIPES[recipe].stonith, failover_time=AUTO)
+    cluster.configuration = single_service_configuration(
+        sorted(cluster.nodes), stonith=RECIPES[recipe].stonith, failover_time=AUTO
+    )
     cluster.form()
     cluster.in_fault_phase = True
     cluster.world.run_until(cluster.world.now + SETTLED_S * SECOND)
-    (before,) = cluster.owners(SERVICE)
-    began = cluster.world.now
+    (initial_owner,) = cluster.owners(SERVICE)
+    started_at = cluster.world.now
     boots = {name: node.machine.boot for name, node in cluster.nodes.items()}
-    SITUATIONS[situation](cluster, before)
-    served, gap_from, gap = before, began, 0
-    while cluster.world.now < began + WATCHED_S * SECOND:
+    SITUATIONS[situation](cluster, initial_owner)
+    last_owner, last_served_at, outage_ns = initial_owner, started_at, 0
+    while cluster.world.now < started_at + OBSERVATION_S * SECOND:
         cluster.excuse()  # no fencing counts as needless here
         cluster.world.run_until(cluster.world.now + STEP_NS)
         owners = cluster.owners(SERVICE)
         if owners:
-            if served != owners[0] or cluster.world.now - gap_from > 2 * STEP_NS:
-                gap += cluster.world.now - gap_from
-            served, gap_from = owners[0], cluster.world.now
+            if last_owner != owners[0] or cluster.world.now - last_served_at > 2 * STEP_NS:
+                outage_ns += cluster.world.now - last_served_at
+            last_owner, last_served_at = owners[0], cluster.world.now
     if all(node.machine.boot != boots[name] or not node.machine.is_on for name, node in cluster.nodes.items()):
         return BOTH_OFF, 0
-    if cluster.world.now - gap_from > 2 * STEP_NS:
+    if cluster.world.now - last_served_at > 2 * STEP_NS:
         return "nobody", 0
-    return "the same node" if served == before else "the other node", max(1, round(gap / SECOND)) if gap else 0
+    return "the same node" if last_owner == initial_owner else "the other node", max(
+        1, round(outage_ns / SECOND)
+    ) if outage_ns else 0
 
 
 def format_cell(recipe: str, situation: str, seeds: int = SEEDS) -> str:
@@ -120,14 +124,14 @@ def format_cell(recipe: str, situation: str, seeds: int = SEEDS) -> str:
         outages.setdefault(result, []).append(seconds)
     parts = []
     for result, durations in sorted(outages.items(), key=lambda item: -len(item[1])):
-        after = (
+        outage_text = (
             ""
             if result in ("nobody", BOTH_OFF)
             else f", after {max(durations)} s"
             if max(durations)
             else ", without a pause"
         )
-        parts.append(result + after + (f" ({len(durations)} of {seeds})" if len(outages) > 1 else ""))
+        parts.append(result + outage_text + (f" ({len(durations)} of {seeds})" if len(outages) > 1 else ""))
     return "; ".join(parts)
 
 
@@ -141,5 +145,5 @@ def format_table(recipes: Sequence[str] = (), seeds: int = SEEDS) -> str:
         for situation in SITUATIONS:
             cells.append(format_cell(name, situation, seeds))
             progress.step()
-        lines.append(f"| `{name}`: {RECIPES[name].text} | {' | '.join(cells)} |")
+        lines.append(f"| `{name}`: {RECIPES[name].description} | {' | '.join(cells)} |")
     return "\n".join(lines) + "\n"

@@ -9,9 +9,9 @@ from collections.abc import Iterable, Sequence
 from quorate.simulation.campaigns.runner import (
     Bug,
     Totals,
+    bug_applied,
     format_counts,
     parse_options,
-    planted,
     print_violation,
     run_campaign,
 )
@@ -24,7 +24,7 @@ DESCRIPTION = "Two controllers that serve one volume, in virtual time: takeovers
 
 
 def run_seed(seed: int, kinds: tuple[str, ...] = (), bug: Bug | None = None) -> StorageOutcome:
-    with planted(bug):
+    with bug_applied(bug):
         return Pair(seed, kinds).run(SCENARIOS)
 
 
@@ -41,6 +41,6 @@ def _print_report(outcomes: Iterable[StorageOutcome], trace_lines: int, option_t
         is_first = totals.add(outcome)
         if outcome.violation:
             print_violation(outcome, trace_lines if is_first else 0, f"--storage{option_text}")
-    print(f"{totals.headline()}, {writes} writes, digest {totals.digest:08x}")
+    print(f"{totals.format_headline()}, {writes} writes, digest {totals.digest:08x}")
     print(f"acts: {format_counts(totals.acts)}")
-    return 1 if totals.bad_seeds else 0
+    return 1 if totals.failed_seeds else 0

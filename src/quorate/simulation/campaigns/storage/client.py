@@ -3,7 +3,7 @@
 It writes blocks, and retries the writes of a lost connection over its other path. The timeouts are open-iscsi's
 defaults in their most dangerous combination: the client pings after 5 s of silence, and switches to the other path 7 s
 after the last ping that reached the controller. `docs/decisions/0170-storage-fronts.md` explains why that limit
-matters. `Shelf` models the shared disks, and `Facts` is the state of a controller's volume export.
+matters. `Shelf` models the shared disks, and `KernelState` is the state of a controller's volume export.
 """
 
 from __future__ import annotations
@@ -12,21 +12,21 @@ import random
 from collections.abc import Callable, Mapping
 from typing import Protocol
 
-from quorate.core.volume_export.interface import Facts
+from quorate.core.volume_export.interface import KernelState
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.simulation.world import Computer, World
 
 from .shelf import BLOCKS, Shelf
 
 PING_NS, GIVE_UP_NS = 5 * SECOND, 7 * SECOND
-WIRE_NS = MILLISECOND // 2
+NETWORK_DELAY_NS = MILLISECOND // 2
 LOGIN_RETRY_NS = SECOND  # the interval between two login attempts
 
 
 class Kernel(Protocol):
     """The part of a controller that accepts requests."""
 
-    facts: Facts
+    facts: KernelState
     connections: list[Connection]
 
     def submit(self, write: Write, path: Connection | None, reply: Callable[[bool], None]) -> None: ...
@@ -85,23 +85,23 @@ class Client:
         self.world, self.shelf, self.rng = world, shelf, rng
         self.controllers: Mapping[str, Controller] = {}  # by name
         # controllers whose cable to the client is unplugged; used for membership tests only
-        self.cut: set[str] = set()
+        self.unplugged_controllers: set[str] = set()
         self.connections: dict[str, Connection] = {}
-        self.waiting: dict[int, Write] = {}  # the unacknowledged write of each block
-        self.count = 0
-        self._number = 0
+        self.pending_writes: dict[int, Write] = {}  # the unacknowledged write of each block
+        self.acknowledged_count = 0
+        self._last_connection_number = 0
 
     def next_number(self) -> int:
-        self._number += 1
-        return self._number
+        self._last_connection_number += 1
+        return self._last_connection_number
 
-    def begin(self) -> None:
+    def start(self) -> None:
         for block in range(BLOCKS):
             self.world.after(self.rng.randint(0, SECOND), lambda block=block: self._write(block))  # type: ignore[misc]
         self._log_in()
 
     def _write(self, block: int) -> None:
-        write = self.waiting[block] = Write(block, self.shelf.acknowledged[block] + 1)
+        write = self.pending_writes[block] = Write(block, self.shelf.acknowledged[block] + 1)
         self._send(write)
 
     def _send(self, write: Write) -> None:
@@ -110,7 +110,10 @@ class Client:
         if not paths:
             write.path = None
             return
-        path = min(paths, key=lambda connection: connection.controller.kernel.facts.best != connection.controller.name)
+        path = min(
+            paths,
+            key=lambda connection: connection.controller.kernel.facts.preferred_node != connection.controller.name,
+        )
         write.path = path
         self._transmit(
             path, lambda: path.controller.kernel.submit(write, path, lambda ok: self._on_reply(write, path, ok))
@@ -118,36 +121,36 @@ class Client:
 
     def _transmit(self, path: Connection, action: Callable[[], None]) -> None:
         def arrive() -> None:
-            if path.is_up and path.controller.name in self.cut:
+            if path.is_up and path.controller.name in self.unplugged_controllers:
                 self.world.after(SECOND, arrive)  # the sender retransmits it
             elif path.is_up:
                 path.controller.computer.receive(action)
 
-        self.world.after(WIRE_NS, arrive)
+        self.world.after(NETWORK_DELAY_NS, arrive)
 
     def _on_reply(self, write: Write, path: Connection, ok: bool) -> None:
         """Carry the controller's reply to the client, and retry the write if it failed."""
 
         def retry() -> None:
-            if write.path is path and self.waiting.get(write.block) is write:
+            if write.path is path and self.pending_writes.get(write.block) is write:
                 self._send(write)
 
         def arrive() -> None:
-            if not path.is_up or write.path is not path or self.waiting.get(write.block) is not write:
+            if not path.is_up or write.path is not path or self.pending_writes.get(write.block) is not write:
                 return
-            if path.controller.name in self.cut:
+            if path.controller.name in self.unplugged_controllers:
                 self.world.after(SECOND, arrive)
             elif not ok:
                 self.world.after(SECOND, retry)  # the path has failed; the path checker will restore it
             else:
                 self._on_acknowledged(write)
 
-        self.world.after(WIRE_NS, arrive)
+        self.world.after(NETWORK_DELAY_NS, arrive)
 
     def _on_acknowledged(self, write: Write) -> None:
-        del self.waiting[write.block]
+        del self.pending_writes[write.block]
         self.shelf.acknowledge(write.block, write.number)
-        self.count += 1
+        self.acknowledged_count += 1
         self.world.after(self.rng.randint(10, 1_500) * MILLISECOND, lambda: self._write(write.block))
 
     def _log_in(self) -> None:
@@ -155,13 +158,13 @@ class Client:
             is_connected = name in self.connections and self.connections[name].is_up
             if (
                 not is_connected
-                and name not in self.cut
+                and name not in self.unplugged_controllers
                 and controller.is_responsive
                 and controller.kernel.facts.is_open
             ):
                 self.connections[name] = connection = Connection(self, controller)
                 controller.kernel.connections.append(connection)
-                for write in self.waiting.values():
+                for write in self.pending_writes.values():
                     if write.path is None:
                         self._send(write)
         self.world.after(LOGIN_RETRY_NS, self._log_in)
@@ -180,7 +183,7 @@ class Client:
     def on_controller_back(self, name: str) -> None:
         """Resume or close the connection to a controller that may be reachable again."""
         path = self.connections.get(name)
-        if path is None or name in self.cut or not path.controller.is_responsive:
+        if path is None or name in self.unplugged_controllers or not path.controller.is_responsive:
             return
         if path.is_up and path.is_known_lost:  # the controller answers a packet of a closed connection with a reset
             self.disconnect(path)
@@ -190,7 +193,7 @@ class Client:
             self.world.after(self.rng.randint(0, 4_000) * MILLISECOND, lambda: self._notify_close(path))
 
     def _notify_close(self, path: Connection) -> None:
-        if path.controller.name not in self.cut and path.controller.is_responsive:
+        if path.controller.name not in self.unplugged_controllers and path.controller.is_responsive:
             path.is_known_lost = True
 
     def _give_up(self, path: Connection) -> None:
@@ -203,6 +206,6 @@ class Client:
             return
         path.is_up = False
         self._notify_close(path)
-        for write in self.waiting.values():
+        for write in self.pending_writes.values():
             if write.path is path:
                 self._send(write)

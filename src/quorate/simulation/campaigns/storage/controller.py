@@ -18,12 +18,12 @@ import msgspec
 
 from quorate.core.volume_export import interface
 from quorate.core.volume_export.clients import Clients
-from quorate.core.volume_export.interface import Facts, Notice, State, Table
+from quorate.core.volume_export.interface import KernelState, Notice, State, Table
 from quorate.core.volume_export.machine import VolumeExport
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.simulation.world import Computer, Violation, World
 
-from .client import PING_NS, WIRE_NS, Client, Connection, Write
+from .client import NETWORK_DELAY_NS, PING_NS, Client, Connection, Write
 from .shelf import Shelf
 
 POLL_NS = SECOND
@@ -59,14 +59,14 @@ class Kernel:
         # whether the cable between the controllers works; shared by both kernels
         self.wires = {"between": True}
         self._number = 0
-        self.step_began_at = self.woke_at = 0
+        self.step_began_at = self.resumed_at = 0
         self.reset()
 
     def reset(self) -> None:
-        self.facts = Facts()
+        self.facts = KernelState()
         self.queue: list[Request] = []
         self.connections: list[Connection] = []
-        self.lending = self.session = self.discovered = self.put_at = 0
+        self.export_id = self.session_export_id = self.discovered_export_id = self.table_loaded_at = 0
         self.in_flight: set[int] = set()  # forwarded requests without a reply; membership tests only
 
     @property
@@ -77,7 +77,7 @@ class Kernel:
         request, table = Request(write, path, reply), self.facts.table
         if table is Table.FAIL:
             reply(False)
-        elif table is Table.WAIT or not self.facts.flows:
+        elif table is Table.WAIT or not self.facts.is_flowing:
             self.queue.append(request)
         elif table is Table.REAL:
             if self.shelf.write(self.name, write.block, write.number):
@@ -90,12 +90,12 @@ class Kernel:
             self._forward(request)
 
     def _fail_path(self, request: Request) -> None:
-        self.facts = msgspec.structs.replace(self.facts, flows=False)
+        self.facts = msgspec.structs.replace(self.facts, is_flowing=False)
         self.queue.append(request)
 
     def _forward(self, request: Request) -> None:
         self._number += 1
-        number, lending = self._number, self.session
+        number, export_id = self._number, self.session_export_id
         self.in_flight.add(number)
 
         def finish(ok: bool) -> None:
@@ -109,27 +109,27 @@ class Kernel:
 
         def on_reply(ok: bool) -> None:
             if self.wires["between"]:
-                self.world.after(WIRE_NS, lambda: self.computer.receive(lambda: finish(ok)))
+                self.world.after(NETWORK_DELAY_NS, lambda: self.computer.receive(lambda: finish(ok)))
 
         if self.reaches_peer:
             peer = self.peer
             self.world.after(
-                WIRE_NS, lambda: peer.computer.receive(lambda: peer.serve(lending, request.write, on_reply))
+                NETWORK_DELAY_NS, lambda: peer.computer.receive(lambda: peer.serve(export_id, request.write, on_reply))
             )
         self.world.after(REMOTE_TIMEOUT_NS, lambda: self.computer.receive(lambda: finish(False)))
 
-    def serve(self, lending: int, write: Write, reply: Reply) -> None:
+    def serve(self, export_id: int, write: Write, reply: Reply) -> None:
         """Handle a request that the peer has forwarded. Refuse it if it belongs to an earlier export."""
-        if lending != self.lending:
+        if export_id != self.export_id:
             reply(False)
         else:
             self.submit(write, None, reply)
 
     def is_blocked(self, step: interface.Step) -> bool:
         """Return whether the step has to wait for requests in flight."""
-        if isinstance(step, interface.Put):
+        if isinstance(step, interface.LoadTable):
             return bool(self.in_flight)
-        return isinstance(step, interface.TakeBack) and any(request.path is None for request in self.queue)
+        return isinstance(step, interface.StopLending) and any(request.path is None for request in self.queue)
 
     def execute(self, step: interface.Step) -> str:
         """Execute a step. Return why it failed, or "" on success."""
@@ -139,28 +139,34 @@ class Kernel:
                 change = {"exists": True}
             case interface.Remove():
                 self.reset()
-            case interface.Put(table=table):
-                return self._put(table)
+            case interface.LoadTable(table=table):
+                return self._load_table(table)
             case interface.OpenSessions():
                 change = {"is_open": True}
             case interface.CloseSessions():
                 change = {"is_open": False}
-                self._close()
+                self._close_connections()
             case interface.Lend():
                 self._number += 1
-                self.lending = self._number * 2 + (self.name > self.peer.name)
-            case interface.TakeBack():
-                self.lending = 0
-            case interface.Find():
-                self.discovered = self.peer.lending if self.reaches_peer and not self.peer.computer.is_paused else 0
-                return "" if self.discovered else f"{step.owner} does not lend"
+                self.export_id = self._number * 2 + (self.name > self.peer.name)
+            case interface.StopLending():
+                self.export_id = 0
+            case interface.FindLender():
+                self.discovered_export_id = (
+                    self.peer.export_id if self.reaches_peer and not self.peer.computer.is_paused else 0
+                )
+                return "" if self.discovered_export_id else f"{step.owner} does not lend"
             case interface.LogIn():
-                if not self.discovered or self.discovered != self.peer.lending or not self.reaches_peer:
+                if (
+                    not self.discovered_export_id
+                    or self.discovered_export_id != self.peer.export_id
+                    or not self.reaches_peer
+                ):
                     return f"cannot log in at {step.owner}"
-                self.session = self.discovered
+                self.session_export_id = self.discovered_export_id
             case interface.LogOut():
-                self.session = 0
-            case interface.Prefer(node=node):
+                self.session_export_id = 0
+            case interface.PreferPath(node=node):
                 change = {"best": node}
             case interface.SetWriteBack(on=on):
                 self.shelf.set_write_back(on)
@@ -168,37 +174,39 @@ class Kernel:
             self.facts = msgspec.structs.replace(self.facts, **change)
         return ""
 
-    def _put(self, table: Table) -> str:
-        if table is Table.REAL and self.name not in self.shelf.active:
+    def _load_table(self, table: Table) -> str:
+        if table is Table.REAL and self.name not in self.shelf.active_controllers:
             return "there is no such volume here"
-        if table is Table.REAL and self.shelf.owner != self.name and self.woke_at <= self.step_began_at:
+        if table is Table.REAL and self.shelf.owner != self.name and self.resumed_at <= self.step_began_at:
             raise Violation(
                 "two-real", f"{self.name} serves the volume, and {self.shelf.owner or 'nobody'} has the disks"
             )
-        if table is Table.REMOTE and not self.session:
+        if table is Table.REMOTE and not self.session_export_id:
             return "there is no session"
         is_sized = self.facts.is_sized or table in (Table.REAL, Table.REMOTE)
-        self.facts = msgspec.structs.replace(self.facts, table=table, flows=True, is_sized=is_sized)
-        self.put_at = self.world.now
+        self.facts = msgspec.structs.replace(self.facts, table=table, is_flowing=True, is_sized=is_sized)
+        self.table_loaded_at = self.world.now
         queue, self.queue = self.queue, []
         for request in queue:
             self.submit(request.write, request.path, request.reply)
         return ""
 
-    def _close(self) -> None:
+    def _close_connections(self) -> None:
         connections, self.connections = self.connections, []
         for connection in connections:
             connection.is_known_lost = True
-            if self.name not in connection.client.cut:
-                self.world.after(WIRE_NS, lambda connection=connection: connection.client.disconnect(connection))  # type: ignore[misc]
+            if self.name not in connection.client.unplugged_controllers:
+                self.world.after(
+                    NETWORK_DELAY_NS, lambda connection=connection: connection.client.disconnect(connection)
+                )  # type: ignore[misc]
 
-    def observed_facts(self) -> Facts:
+    def observed_facts(self) -> KernelState:
         """Return the state of the kernel as the holder process reads it."""
         return msgspec.structs.replace(
             self.facts,
-            lends=bool(self.lending),
-            session=self.peer.name if self.session else "",
-            session_works=bool(self.session) and self.session == self.peer.lending,
+            is_lending=bool(self.export_id),
+            session_node=self.peer.name if self.session_export_id else "",
+            session_works=bool(self.session_export_id) and self.session_export_id == self.peer.export_id,
             write_back=self.shelf.write_back and self.facts.table is Table.REAL,
         )
 
@@ -211,10 +219,10 @@ class Controller:
         self.computer = Computer(world, name)
         self.computer.switch_on()
         self.kernel = Kernel(name, world, shelf, self.computer)
-        self.front: VolumeExport | None = None
+        self.export: VolumeExport | None = None
         self.slow_until = 0
         self.frozen_ns = self._paused_at = 0
-        self.failing = 0  # this many of the next steps fail
+        self.steps_to_fail = 0  # this many of the next steps fail
         self._replies: dict[int, Callable[[int], None]] = {}
         self._number = 0
         self._step: interface.Step | None = None
@@ -225,7 +233,7 @@ class Controller:
     def is_responsive(self) -> bool:
         return self.computer.is_on and not self.computer.is_paused
 
-    def ask(
+    def run_action(
         self,
         action: str,
         reply: Callable[[int], None],
@@ -248,16 +256,18 @@ class Controller:
         self.computer.receive(run)
 
     def _start_holder(self) -> None:
-        if self.front is None:
-            self.front = VolumeExport(self.name, (self.kernel.peer.name,), self.kernel.observed_facts(), self.world.now)
+        if self.export is None:
+            self.export = VolumeExport(
+                self.name, (self.kernel.peer.name,), self.kernel.observed_facts(), self.world.now
+            )
             self._clients = Clients(SILENT_NS)
             self._peer_contact_at = self.world.now
             self._poll()
 
     def _dispatch(self, event: interface.Event) -> None:
-        if self.front is None:
+        if self.export is None:
             return
-        for effect in self.front.handle(event, self.world.now):
+        for effect in self.export.handle(event, self.world.now):
             match effect:
                 case interface.AgentAnswer(number=number, code=code):
                     self._replies.pop(number)(code)
@@ -283,18 +293,18 @@ class Controller:
                 )
                 return
             error, is_done = "requests that are under way do not end", False
-        elif isinstance(step, interface.Put) and step.checked and self.has_lost_client():
+        elif isinstance(step, interface.LoadTable) and step.checked and self.has_lost_client():
             client_lost, is_done = True, False
-        if is_done and self.failing:
-            self.failing -= 1
+        if is_done and self.steps_to_fail:
+            self.steps_to_fail -= 1
             error, is_done = "an error", self.rng.random() < 0.5
         if is_done:
             error = self.kernel.execute(step) or error
-            if isinstance(step, interface.Put) and step.table is Table.FAIL and not self.kernel.facts.is_open:
+            if isinstance(step, interface.LoadTable) and step.table is Table.FAIL and not self.kernel.facts.is_open:
                 self._clients.forget()
         self._step = None
         self.world.note(self.name, f"{step} {error or ('client lost' if client_lost else '')}")
-        self._dispatch(interface.Done(facts=self.kernel.observed_facts(), why=error, client_lost=client_lost))
+        self._dispatch(interface.Done(facts=self.kernel.observed_facts(), error=error, client_lost=client_lost))
 
     def has_lost_client(self) -> bool:
         now, kernel = self.world.now, self.kernel
@@ -304,19 +314,24 @@ class Controller:
             if not connection.is_known_lost
         }
         return self._clients.poll(
-            established, now, flows=kernel.facts.state in (State.REAL, State.REMOTE) and not kernel.queue
+            established, now, is_flowing=kernel.facts.state in (State.REAL, State.REMOTE) and not kernel.queue
         )
 
     def _poll(self) -> None:
         now, kernel, peer = self.world.now, self.kernel, self.kernel.peer
         client_lost = self.has_lost_client()
-        if kernel.reaches_peer and not peer.computer.is_paused or not kernel.lending or peer.session != kernel.lending:
+        if (
+            kernel.reaches_peer
+            and not peer.computer.is_paused
+            or not kernel.export_id
+            or peer.session_export_id != kernel.export_id
+        ):
             self._peer_contact_at = now
         event = interface.PollResult(
-            flows=None if isinstance(self._step, interface.Put) else kernel.facts.flows,
+            is_flowing=None if isinstance(self._step, interface.LoadTable) else kernel.facts.is_flowing,
             client_lost=client_lost,
             borrower_silent=now - self._peer_contact_at >= BORROWER_SILENT_NS,
-            copies=self.shelf.copies,
+            journal_copies=self.shelf.copies,
         )
         self.computer.set_timer("look", now + POLL_NS, self._poll)
         self._dispatch(event)
@@ -326,16 +341,16 @@ class Controller:
 
         Its guardian process starts a new one, unless it has died too.
         """
-        if self.front is None:
+        if self.export is None:
             return
         if is_guarded and self.rng.random() < 0.7:
             self.computer.set_timer("guardian", self.world.now + SECOND, self._start_holder)
-        self.front = None
+        self.export = None
         for name in ("look", "step", "return", "limit", "again"):
             self.computer.cancel_timer(name)
         step, self._step = self._step, None
         if step is not None and not self.kernel.is_blocked(step) and self.rng.random() < 0.5:
-            if not (isinstance(step, interface.Put) and step.checked):
+            if not (isinstance(step, interface.LoadTable) and step.checked):
                 self.kernel.execute(step)
         replies, self._replies = self._replies, {}
         for reply in replies.values():
@@ -345,9 +360,9 @@ class Controller:
         if not self.computer.is_on:
             return
         self.computer.crash()
-        self.front, self._step = None, None
+        self.export, self._step = None, None
         self._replies.clear()
-        self.failing = 0
+        self.steps_to_fail = 0
         self.kernel.reset()
         self.shelf.lose_power(self.name)
         self.client.on_controller_silent(self.name)
@@ -366,7 +381,7 @@ class Controller:
 
     def thaw(self) -> None:
         if self.computer.is_paused:
-            self.kernel.woke_at = self.world.now
+            self.kernel.resumed_at = self.world.now
             self.frozen_ns += self.world.now - self._paused_at
             self.computer.resume()
             self.client.on_controller_back(self.name)

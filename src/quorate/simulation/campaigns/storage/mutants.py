@@ -14,7 +14,7 @@ from unittest import mock
 import msgspec
 
 from quorate.core.volume_export import machine, steps
-from quorate.core.volume_export.interface import CloseSessions, Facts
+from quorate.core.volume_export.interface import CloseSessions, KernelState
 from quorate.core.volume_export.machine import VolumeExport
 from quorate.model.ids import SECOND
 from quorate.simulation.campaigns.runner import Bug, register
@@ -66,38 +66,40 @@ def queue_trusted() -> list[Any]:
 
     def patched_init(self: VolumeExport, *args: Any, **kwargs: Any) -> None:
         original(self, *args, **kwargs)
-        self.known.must_close = False
+        self.observations.must_close = False
 
     return [mock.patch.object(VolumeExport, "__init__", patched_init)]
 
 
 @bug("clients are disconnected, but their queued requests are kept", "port between")
 def left_overs_kept() -> list[Any]:
-    original = steps._to_close
+    original = steps._closing_step
 
     def to_close(facts: Any) -> Any:
         step = original(facts)
         return step if isinstance(step, CloseSessions) else None
 
     closed = property(lambda self: not self.is_open)
-    return [mock.patch.object(steps, "_to_close", to_close), mock.patch.object(Facts, "is_closed", closed)]
+    return [mock.patch.object(steps, "_closing_step", to_close), mock.patch.object(KernelState, "is_closed", closed)]
 
 
 @bug("a remote export keeps lending the volume", "move")
 def lends_on() -> list[Any]:
-    original = steps._to_remote
+    original = steps._step_towards_remote
     return [
         mock.patch.object(
-            steps, "_to_remote", lambda owner, facts, known: original(owner, _without_lending(facts), known)
+            steps, "_step_towards_remote", lambda owner, facts, known: original(owner, _without_lending(facts), known)
         ),
         mock.patch.object(
-            steps, "_to_hold", lambda me, owner, facts, known: _hold(me, owner, _without_lending(facts), known)
+            steps,
+            "_step_towards_hold",
+            lambda me, owner, facts, known: _original_to_hold(me, owner, _without_lending(facts), known),
         ),
     ]
 
 
-_hold = steps._to_hold
+_original_to_hold = steps._step_towards_hold
 
 
 def _without_lending(facts: Any) -> Any:
-    return msgspec.structs.replace(facts, lends=False)
+    return msgspec.structs.replace(facts, is_lending=False)

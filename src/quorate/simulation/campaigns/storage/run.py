@@ -23,7 +23,7 @@ from .controller import Controller
 from .scheduler import Scheduler
 from .shelf import Shelf
 
-FORM_NS, SETTLE_NS = 30 * SECOND, 120 * SECOND
+FORMATION_TIMEOUT_NS, SETTLE_TIMEOUT_NS = 30 * SECOND, 120 * SECOND
 HOLD_SLACK_S = 12  # allows for a hung step, or for a holder process that the next monitor restarts
 MIRROR_SLACK_S = 5
 NEEDLESS_HOLD_S = 10  # the longest hold after a move was cancelled
@@ -63,14 +63,14 @@ class Pair:
         self._kinds = kinds
         self._held_s = dict.fromkeys(self.controllers, 0)
         self._needless_hold_s = dict.fromkeys(self.controllers, 0)  # it holds while its peer serves and lends
-        self._alone_s = 0  # the journal is in write-back mode with one copy
+        self._single_copy_s = 0  # the journal is in write-back mode with one copy
 
     def run(self, scenarios: Mapping[str, Callable[[Pair], str]]) -> StorageOutcome:
         try:
-            self.client.begin()
-            self.scheduler.begin()
+            self.client.start()
+            self.scheduler.poll()
             self._check_limits()
-            self._settle("the pair does not form", FORM_NS)
+            self._settle("the pair does not form", FORMATION_TIMEOUT_NS)
             for _ in range(self.rng.randint(3, 6)):
                 name = self.rng.choice(self._kinds or tuple(scenarios))
                 self.faults_disabled = False
@@ -79,34 +79,34 @@ class Pair:
                 self.world.note("act", f"{name}: {summary}")
                 self.world.run_until(self.world.now + self.rng.randint(0, 25) * SECOND)
                 self._heal()
-                self._settle(f"after {name}: {summary}", SETTLE_NS)
+                self._settle(f"after {name}: {summary}", SETTLE_TIMEOUT_NS)
         except Exception as error:
             self.outcome.violation = format_violation(error)
         self.outcome.virtual_s, self.outcome.digest = self.world.now / SECOND, self.world.digest
-        self.outcome.writes = self.client.count
+        self.outcome.writes = self.client.acknowledged_count
         if self.outcome.violation:
             self.outcome.trace = tuple(self.world.trace)
         return self.outcome
 
     @property
-    def serving(self) -> Controller:
+    def serving_controller(self) -> Controller:
         return self.controllers[self.shelf.owner or "c1"]
 
     @property
-    def other(self) -> Controller:
-        return next(controller for controller in self.controllers.values() if controller is not self.serving)
+    def standby_controller(self) -> Controller:
+        return next(controller for controller in self.controllers.values() if controller is not self.serving_controller)
 
-    def at_some_step(self, fail: Callable[[], None]) -> str:
+    def schedule_at_random_step(self, fail: Callable[[], None]) -> str:
         """Schedule `fail` for a random step of the next transition, or soon after it. Return a description of that
         moment.
         """
         step = self.rng.choice(STEPS)
         delay = self.rng.choice((0, self.rng.randint(0, 100), self.rng.randint(0, 3_000))) * MILLISECOND
 
-        self.after_step(step, lambda: self.world.after(delay, fail))
+        self.schedule_at_step(step, lambda: self.world.after(delay, fail))
         return f"at {step} + {delay // MILLISECOND} ms"
 
-    def after_step(self, target_step: str, action: Callable[[], object]) -> None:
+    def schedule_at_step(self, target_step: str, action: Callable[[], object]) -> None:
         """Call `action` once, when `target_step` begins."""
 
         def on_step(step: str) -> None:
@@ -119,11 +119,11 @@ class Pair:
     def _heal(self) -> None:
         self.faults_disabled = True
         self.scheduler.on_step = lambda name: None
-        self.client.cut.clear()
+        self.client.unplugged_controllers.clear()
         self.controllers["c1"].kernel.wires["between"] = True
         self.shelf.copies = 2
         for controller in self.controllers.values():
-            controller.failing = controller.slow_until = 0
+            controller.steps_to_fail = controller.slow_until = 0
             controller.thaw()
             self.client.on_controller_back(controller.name)
 
@@ -146,30 +146,30 @@ class Pair:
         states = {name: controller.kernel.facts.state for name, controller in self.controllers.items()}
         if sorted(state.value for state in states.values()) != ["real", "remote"]:
             return " and ".join(f"{name} is {state.value}" for name, state in states.items())
-        if states.get(self.scheduler.home) is not State.REAL:
-            return f"the set is not on {self.scheduler.home}"
+        if states.get(self.scheduler.preferred_node) is not State.REAL:
+            return f"the set is not on {self.scheduler.preferred_node}"
         if any(
             not controller.kernel.facts.is_open or controller.kernel.queue for controller in self.controllers.values()
         ):
             return "requests wait"
-        stalled = [block for block, number in baseline.items() if self.shelf.acknowledged[block] <= number]
-        return f"no write to block {stalled[0]}" if stalled else ""
+        stalled_blocks = [block for block, number in baseline.items() if self.shelf.acknowledged[block] <= number]
+        return f"no write to block {stalled_blocks[0]}" if stalled_blocks else ""
 
     def _is_holding_needlessly(self, controller: Controller) -> bool:
         """Return whether the controller holds although its peer has served since before the hold, and still lends."""
-        own, lender = controller.kernel, controller.kernel.peer
+        kernel, lender = controller.kernel, controller.kernel.peer
         if (
-            controller.front is None
+            controller.export is None
             or not controller.is_responsive
-            or not own.reaches_peer
+            or not kernel.reaches_peer
             or lender.computer.is_paused
         ):
             return False
         return (
-            own.facts.state is State.HELD
+            kernel.facts.state is State.HELD
             and lender.facts.state is State.REAL
-            and bool(lender.lending)
-            and lender.put_at < own.put_at
+            and bool(lender.export_id)
+            and lender.table_loaded_at < kernel.table_loaded_at
         )
 
     def _check_limits(self) -> None:
@@ -182,25 +182,25 @@ class Pair:
             is_holding = controller.is_responsive and any(
                 request.path is not None for request in controller.kernel.queue
             )
-            counts = controller.front is not None or self.world.now >= self.scheduler.down_until
-            self._held_s[name] = self._held_s[name] + counts if is_holding else 0
+            is_counted = controller.export is not None or self.world.now >= self.scheduler.down_until
+            self._held_s[name] = self._held_s[name] + is_counted if is_holding else 0
             if self._held_s[name] > HOLD_LIMIT_NS // SECOND + HOLD_SLACK_S:
                 raise Violation("held-too-long", f"requests have waited on {name} for {self._held_s[name]} s")
             is_needless = (
                 self._is_holding_needlessly(controller)
-                and not controller.failing
+                and not controller.steps_to_fail
                 and self.world.now >= controller.slow_until
             )
             self._needless_hold_s[name] = self._needless_hold_s[name] + 1 if is_needless else 0
             if self._needless_hold_s[name] > NEEDLESS_HOLD_S:
                 raise Violation("held-in-vain", f"{name} waits for a move that was cancelled")
-        is_alone = (
+        has_single_copy = (
             self.shelf.write_back
             and self.shelf.copies < 2
-            and self.serving.is_responsive
-            and self.serving.front is not None
+            and self.serving_controller.is_responsive
+            and self.serving_controller.export is not None
         )
-        self._alone_s = self._alone_s + 1 if is_alone else 0
-        if self._alone_s > MIRROR_SLACK_S:
-            raise Violation("write-back-alone", f"for {self._alone_s} s the journal has answered from one copy")
+        self._single_copy_s = self._single_copy_s + 1 if has_single_copy else 0
+        if self._single_copy_s > MIRROR_SLACK_S:
+            raise Violation("write-back-alone", f"for {self._single_copy_s} s the journal has answered from one copy")
         self.world.after(SECOND, self._check_limits)

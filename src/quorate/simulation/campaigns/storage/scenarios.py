@@ -19,7 +19,7 @@ from .run import Pair
 SCENARIOS: dict[str, Callable[[Pair], str]] = {}
 
 
-def act(run: Callable[[Pair], str]) -> Callable[[Pair], str]:
+def register_scenario(run: Callable[[Pair], str]) -> Callable[[Pair], str]:
     """Register a function as a scenario."""
     SCENARIOS[run.__name__.replace("_", "-")] = run
     return run
@@ -47,7 +47,7 @@ def _schedule_fault(pair: Pair) -> str:
             pair.world.note("fault", f"{kind} {controller.name}")
             faults[kind]()
 
-    return f"{kind} of {controller.name} {pair.at_some_step(fail)}"
+    return f"{kind} of {controller.name} {pair.schedule_at_random_step(fail)}"
 
 
 def _freeze(pair: Pair, controller: Controller, seconds: int) -> None:
@@ -57,12 +57,12 @@ def _freeze(pair: Pair, controller: Controller, seconds: int) -> None:
 
 
 def _unplug_client(pair: Pair, controller: Controller) -> None:
-    pair.client.cut.add(controller.name)
+    pair.client.unplugged_controllers.add(controller.name)
     pair.client.on_controller_silent(controller.name)
 
 
 def _plug_in_client(pair: Pair, controller: Controller) -> None:
-    pair.client.cut.discard(controller.name)
+    pair.client.unplugged_controllers.discard(controller.name)
     pair.client.on_controller_back(controller.name)
 
 
@@ -70,52 +70,52 @@ def _cut_interconnect(pair: Pair) -> None:
     pair.controllers["c1"].kernel.wires["between"] = False
 
 
-@act
+@register_scenario
 def move(pair: Pair) -> str:
     """Move the set to the other controller (D3, and the second half of D4)."""
-    pair.scheduler.home = pair.other.name
-    return f"to {pair.scheduler.home}, {_schedule_fault(pair)}"
+    pair.scheduler.preferred_node = pair.standby_controller.name
+    return f"to {pair.scheduler.preferred_node}, {_schedule_fault(pair)}"
 
 
-@act
+@register_scenario
 def power(pair: Pair) -> str:
     """Cut the power of the serving controller (D2) or of its peer. It comes back as the controller without the set
     (D4).
     """
-    controller = pair.rng.choice((pair.serving, pair.serving, pair.other))
-    pair.scheduler.home = next(name for name in pair.controllers if name != controller.name)
+    controller = pair.rng.choice((pair.serving_controller, pair.serving_controller, pair.standby_controller))
+    pair.scheduler.preferred_node = next(name for name in pair.controllers if name != controller.name)
     fault = _schedule_fault(pair)
     controller.power_off()
     return f"of {controller.name} is cut, {fault}"
 
 
-@act
+@register_scenario
 def port(pair: Pair) -> str:
     """Unplug the client's cable to the serving controller, and move the set because of that (D3)."""
-    controller = pair.serving
+    controller = pair.serving_controller
     _unplug_client(pair, controller)
-    pair.scheduler.home = pair.other.name
+    pair.scheduler.preferred_node = pair.standby_controller.name
     return f"of {controller.name} is cut, {_schedule_fault(pair)}"
 
 
-@act
+@register_scenario
 def freeze(pair: Pair) -> str:
     """Freeze a controller, sometimes while the set moves."""
     controller, seconds = pair.rng.choice(tuple(pair.controllers.values())), pair.rng.randint(1, 30)
     if pair.rng.random() < 0.5:
-        pair.scheduler.home = pair.other.name
+        pair.scheduler.preferred_node = pair.standby_controller.name
     fault = _schedule_fault(pair)
     _freeze(pair, controller, seconds)
     return f"{controller.name} stands still for {seconds} s, {fault}"
 
 
-@act
+@register_scenario
 def called_off(pair: Pair) -> str:
     """Notify the peer that the set will move, and then do not move it, as when the serving controller is lost for a
     moment.
     """
-    owner, peer = pair.serving, pair.other
-    peer.ask(
+    owner, peer = pair.serving_controller, pair.standby_controller
+    peer.run_action(
         "notify",
         lambda code: None,
         notice=Notice(is_before=True, operation="demote", nodes=(owner.name,)),
@@ -125,47 +125,47 @@ def called_off(pair: Pair) -> str:
     return f"{owner.name} keeps the set"
 
 
-@act
+@register_scenario
 def long_hold(pair: Pair) -> str:
     """Begin a move and interrupt it. Meanwhile the client loses the demoted controller and finds it again."""
-    former, seconds = pair.serving, pair.rng.randint(8, 14)
-    pair.scheduler.home = pair.other.name
+    old_owner, seconds = pair.serving_controller, pair.rng.randint(8, 14)
+    pair.scheduler.preferred_node = pair.standby_controller.name
     loses_holder = pair.rng.random() < 0.4
 
     def inject() -> None:
         pair.scheduler.lose_dc(pair.rng.choice((16, 18, 20, 30) if loses_holder else (10, 12, 14, 30)) * SECOND)
-        pair.world.after(SECOND, lambda: _unplug_client(pair, former))  # by then it holds a request for each block
-        pair.world.after((seconds + 1) * SECOND, lambda: _plug_in_client(pair, former))
+        pair.world.after(SECOND, lambda: _unplug_client(pair, old_owner))  # by then it holds a request for each block
+        pair.world.after((seconds + 1) * SECOND, lambda: _plug_in_client(pair, old_owner))
         if loses_holder:
-            pair.world.after(3 * SECOND, lambda: former.kill_holder(is_guarded=False))
+            pair.world.after(3 * SECOND, lambda: old_owner.kill_holder(is_guarded=False))
 
-    pair.after_step("stop-set", inject)
+    pair.schedule_at_step("stop-set", inject)
     pair.world.run_until(pair.world.now + (seconds + 10) * SECOND)
-    return f"the port of {former.name} is out for {seconds} s{', and its keeper is dead' if loses_holder else ''}"
+    return f"the port of {old_owner.name} is out for {seconds} s{', and its keeper is dead' if loses_holder else ''}"
 
 
-@act
+@register_scenario
 def still_hold(pair: Pair) -> str:
     """Freeze the demoted controller long enough to lose its disks, but not always its clients. No node is fenced.
 
     When it resumes, it executes its last instruction, which was to forward the queued requests.
     """
     pair.scheduler.fences = False
-    former, seconds = pair.serving, pair.rng.randint(4, 12)
+    old_owner, seconds = pair.serving_controller, pair.rng.randint(4, 12)
     step = pair.rng.choice(("stop-set", "post-promote"))
-    pair.scheduler.home = pair.other.name
+    pair.scheduler.preferred_node = pair.standby_controller.name
 
     def inject() -> None:
-        _freeze(pair, former, seconds)
+        _freeze(pair, old_owner, seconds)
         if step == "stop-set":
-            pair.after_step("promote", lambda: pair.scheduler.lose_dc(30 * SECOND))
+            pair.schedule_at_step("promote", lambda: pair.scheduler.lose_dc(30 * SECOND))
 
-    pair.after_step(step, inject)
+    pair.schedule_at_step(step, inject)
     pair.world.run_until(pair.world.now + 25 * SECOND)
-    return f"{former.name} stands still for {seconds} s at {step}"
+    return f"{old_owner.name} stands still for {seconds} s at {step}"
 
 
-@act
+@register_scenario
 def far_path(pair: Pair) -> str:
     """Let the client write through the controller without the set, and freeze that controller with requests in its
     memory.
@@ -173,29 +173,29 @@ def far_path(pair: Pair) -> str:
     The client continues through the owner of the set, and then the frozen controller resumes.
     """
     pair.scheduler.fences = False
-    owner, peer = pair.serving, pair.other
+    owner, peer = pair.serving_controller, pair.standby_controller
     _unplug_client(pair, owner)
-    after, seconds = pair.rng.randint(12, 16), pair.rng.randint(8, 16)
+    delay_s, seconds = pair.rng.randint(12, 16), pair.rng.randint(8, 16)
 
     def inject() -> None:
         _freeze(pair, peer, seconds)
         pair.world.after(SECOND, lambda: _plug_in_client(pair, owner))  # until then all requests go to the peer
 
-    pair.world.after(after * SECOND, inject)
-    pair.world.run_until(pair.world.now + (after + seconds) * SECOND)
+    pair.world.after(delay_s * SECOND, inject)
+    pair.world.run_until(pair.world.now + (delay_s + seconds) * SECOND)
     return f"{peer.name} stands still for {seconds} s"
 
 
-@act
+@register_scenario
 def between(pair: Pair) -> str:
     """Cut the cable between the controllers. The cluster's other links keep working."""
     _cut_interconnect(pair)
     if pair.rng.random() < 0.5:
-        pair.scheduler.home = pair.other.name
+        pair.scheduler.preferred_node = pair.standby_controller.name
     return f"cut, {_schedule_fault(pair)}"
 
 
-@act
+@register_scenario
 def keeper(pair: Pair) -> str:
     """Kill the process that holds the volume export on one controller."""
     controller = pair.rng.choice(tuple(pair.controllers.values()))
@@ -203,7 +203,7 @@ def keeper(pair: Pair) -> str:
     return f"of {controller.name} is killed"
 
 
-@act
+@register_scenario
 def mirror(pair: Pair) -> str:
     """Leave the journal with one copy. There is no second fault, because the journal does not promise to survive one
     within these seconds.

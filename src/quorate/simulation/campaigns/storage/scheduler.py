@@ -20,9 +20,9 @@ from .shelf import Shelf
 
 POLL_NS = 50 * MILLISECOND
 LOST_NS = 3_500 * MILLISECOND  # the time until a silent node is declared lost
-FENCED_NS = SECOND
-MONITOR_NS = 10 * SECOND
-ACTION_NS = 30 * SECOND
+FENCING_NS = SECOND
+MONITOR_INTERVAL_NS = 10 * SECOND
+ACTION_TIMEOUT_NS = 30 * SECOND
 PROMOTED = (ExitCode.PROMOTED, ExitCode.FAILED_PROMOTED)
 Wait = int | Callable[[], bool]  # what a step waits for: a time in nanoseconds, or a condition
 Steps = Generator[Wait, None, None]
@@ -38,29 +38,29 @@ class Scheduler:
         self, world: World, controllers: Mapping[str, Controller], shelf: Shelf, rng: random.Random, *, fences: bool
     ) -> None:
         self.world, self.controllers, self.shelf, self.rng, self.fences = world, controllers, shelf, rng, fences
-        self.home = next(iter(controllers))  # the controller on which the set should run
+        self.preferred_node = next(iter(controllers))  # the controller on which the set should run
         self.on_step: Callable[[str], None] = lambda name: None  # called before each step of a transition
         self.down_until = 0  # no scheduler runs until this time
         self.codes: dict[str, int] = {}  # the last reported OCF code of each export
         self._seen_at = dict.fromkeys(controllers, 0)
-        self._lost: set[str] = set()  # silent nodes that are assumed to be off; membership tests only
-        self._monitored_at = -MONITOR_NS
+        self._lost_nodes: set[str] = set()  # silent nodes that are assumed to be off; membership tests only
+        self._monitored_at = -MONITOR_INTERVAL_NS
         self._steps = self._run()
         self._wait: Wait = 0
-        self._until = 0
+        self._wait_deadline = 0
 
-    def begin(self) -> None:
+    def poll(self) -> None:
         """Advance the scheduler by one poll, and schedule the next poll."""
         for name, controller in self.controllers.items():
             if controller.is_responsive:
                 self._seen_at[name] = self.world.now
-                self._lost.discard(name)
+                self._lost_nodes.discard(name)
         if self.world.now >= self.down_until and (
-            self.world.now >= self._until or (callable(self._wait) and self._wait())
+            self.world.now >= self._wait_deadline or (callable(self._wait) and self._wait())
         ):
             self._wait = next(self._steps)
-            self._until = self.world.now + (ACTION_NS if callable(self._wait) else self._wait)
-        self.world.after(POLL_NS, self.begin)
+            self._wait_deadline = self.world.now + (ACTION_TIMEOUT_NS if callable(self._wait) else self._wait)
+        self.world.after(POLL_NS, self.poll)
 
     def lose_dc(self, duration: int) -> None:
         """Simulate the loss of the DC in the middle of a transition. After `duration`, the next DC probes the current
@@ -68,8 +68,8 @@ class Scheduler:
         """
         self.down_until = self.world.now + duration
         self._steps = self._run()
-        self._wait, self._until = 0, 0
-        self._monitored_at = -MONITOR_NS
+        self._wait, self._wait_deadline = 0, 0
+        self._monitored_at = -MONITOR_INTERVAL_NS
 
     def _run(self) -> Steps:
         while True:
@@ -78,68 +78,70 @@ class Scheduler:
 
     def _transition(self) -> Steps:
         yield from self._fence_lost_nodes()
-        online = [name for name in self.controllers if name not in self._lost and self._is_seen(name)]
-        if not online:
+        online_nodes = [name for name in self.controllers if name not in self._lost_nodes and self._is_seen(name)]
+        if not online_nodes:
             return
-        yield from self._monitor(online)
-        owner = next((name for name in online if name in self.shelf.active and self.shelf.owner == name), "")
-        home = self.home if self.home in online else online[0]
-        for name in online:
+        yield from self._monitor(online_nodes)
+        owner = next(
+            (name for name in online_nodes if name in self.shelf.active_controllers and self.shelf.owner == name), ""
+        )
+        target_node = self.preferred_node if self.preferred_node in online_nodes else online_nodes[0]
+        for name in online_nodes:
             if self.codes.get(name) in PROMOTED and (
-                name != home or owner != home or self.codes[name] != ExitCode.PROMOTED
+                name != target_node or owner != target_node or self.codes[name] != ExitCode.PROMOTED
             ):
-                yield from self._demote(name, online, home)
-        if owner and owner != home and not (yield from self._stop_set(owner)):
+                yield from self._demote(name, online_nodes, target_node)
+        if owner and owner != target_node and not (yield from self._stop_set(owner)):
             return
-        if owner != home and not (yield from self._start_set(home)):
+        if owner != target_node and not (yield from self._start_set(target_node)):
             return
-        yield from self._start_exports(online, home)
-        if self.codes.get(home) == ExitCode.OK:
-            yield from self._promote(home, online)
+        yield from self._start_exports(online_nodes, target_node)
+        if self.codes.get(target_node) == ExitCode.OK:
+            yield from self._promote(target_node, online_nodes)
 
     def _fence_lost_nodes(self) -> Steps:
         for name, controller in self.controllers.items():
-            if not self._is_seen(name) and name not in self._lost:
+            if not self._is_seen(name) and name not in self._lost_nodes:
                 if self.fences:
-                    yield FENCED_NS
+                    yield FENCING_NS
                     controller.power_off()
                 self.codes.pop(name, None)
-                self._lost.add(name)
+                self._lost_nodes.add(name)
                 self.world.note("cluster", f"{name} is {'fenced' if self.fences else 'taken for off'}")
 
     def _is_seen(self, name: str) -> bool:
         return self.world.now - self._seen_at[name] < LOST_NS
 
     def _monitor(self, online: list[str]) -> Steps:
-        if self.world.now - self._monitored_at < MONITOR_NS and all(name in self.codes for name in online):
+        if self.world.now - self._monitored_at < MONITOR_INTERVAL_NS and all(name in self.codes for name in online):
             return
         self._monitored_at = self.world.now
         for name in online:
-            yield from self._call(name, "monitor")
-        stale = [name for name in self.shelf.active if name != self.shelf.owner and name in online]
-        for name in sorted(stale):  # makeRAID's monitor finds that the reservation is lost
+            yield from self._run_action(name, "monitor")
+        stale_nodes = [name for name in self.shelf.active_controllers if name != self.shelf.owner and name in online]
+        for name in sorted(stale_nodes):  # makeRAID's monitor finds that the reservation is lost
             yield from self._demote(name, online)
             if self.controllers[name].kernel.facts.table.value != "real":
                 self.shelf.stop(name)
 
-    def _start_exports(self, online: list[str], home: str) -> Steps:
+    def _start_exports(self, online: list[str], target_node: str) -> Steps:
         for name in online:
             if self.codes.get(name) == ExitCode.NOT_RUNNING:
-                owner = home if name != home and self.codes.get(home) in PROMOTED else ""
-                yield from self._call(name, "start", owner)
+                owner = target_node if name != target_node and self.codes.get(target_node) in PROMOTED else ""
+                yield from self._run_action(name, "start", owner)
 
     def _demote(self, name: str, online: list[str], successor: str = "") -> Steps:
         self.on_step("pre-demote")
         yield from self._notify(online, Notice(is_before=True, operation="demote", nodes=(name,)), successor)
         self.on_step("demote")
-        failed = self.codes.get(name) == ExitCode.FAILED_PROMOTED
-        yield from self._call(name, "demote", successor=successor)
-        if failed:
-            yield from self._call(name, "stop")
+        has_failed = self.codes.get(name) == ExitCode.FAILED_PROMOTED
+        yield from self._run_action(name, "demote", successor=successor)
+        if has_failed:
+            yield from self._run_action(name, "stop")
 
     def _promote(self, name: str, online: list[str]) -> Steps:
         self.on_step("promote")
-        yield from self._call(name, "promote")
+        yield from self._run_action(name, "promote")
         if self.codes.get(name) == ExitCode.PROMOTED:
             self.on_step("post-promote")
             yield from self._notify(online, Notice(is_before=False, operation="promote", nodes=(name,)))
@@ -163,19 +165,19 @@ class Scheduler:
     def _start_set(self, name: str) -> Generator[Wait, None, bool]:
         self.on_step("start-set")
         yield self.rng.randint(100, 2_500) * MILLISECOND
-        others_are_off = all(other == name or other in self._lost for other in self.controllers)
+        others_are_off = all(other == name or other in self._lost_nodes for other in self.controllers)
         return self.controllers[name].is_responsive and self.shelf.start(name, others_are_off)
 
     def _notify(self, online: list[str], notice: Notice, successor: str = "") -> Steps:
         results: list[int] = []
         recipients = [name for name in online if name in self.codes and self.codes[name] != ExitCode.NOT_RUNNING]
         for name in recipients:
-            self.controllers[name].ask("notify", results.append, notice=notice, successor=successor)
+            self.controllers[name].run_action("notify", results.append, notice=notice, successor=successor)
         yield lambda: len(results) == len(recipients) or not all(self._is_seen(name) for name in recipients)
 
-    def _call(self, name: str, action: str, owner: str = "", successor: str = "") -> Steps:
+    def _run_action(self, name: str, action: str, owner: str = "", successor: str = "") -> Steps:
         results: list[int] = []
-        self.controllers[name].ask(action, results.append, owner, successor=successor)
+        self.controllers[name].run_action(action, results.append, owner, successor=successor)
         yield lambda: bool(results) or not self._is_seen(name)
         if not results:
             if self._is_seen(name) and action != "monitor":  # the action has timed out
@@ -192,5 +194,5 @@ class Scheduler:
                 self.controllers[name].power_off()
                 self.codes.pop(name, None)
                 return
-            self._monitored_at = -MONITOR_NS  # probe its state again
+            self._monitored_at = -MONITOR_INTERVAL_NS  # probe its state again
         self.codes[name] = code

@@ -19,12 +19,12 @@ class Shelf:
         self.owner = ""  # the controller whose writes the disks accept (a reservation)
         # The controllers that have the volume active, including one that lost its reservation while it was frozen. Used
         # for membership tests only.
-        self.active: set[str] = set()
+        self.active_controllers: set[str] = set()
         self.copies = 2  # the number of good copies of the journal
         self.blocks = [0] * BLOCKS  # the sequence number that each block holds
         self.acknowledged = [0] * BLOCKS  # the highest acknowledged sequence number of each block
         self.write_back = False
-        self._one_copy: dict[
+        self._on_disk_content: dict[
             int, int
         ] = {}  # block -> content on the disks, while its newest data is in one journal only
 
@@ -34,15 +34,15 @@ class Shelf:
 
         An owner that has restarted without the set gives up its old reservation.
         """
-        if self.owner not in ("", name) and self.owner in self.active and not others_are_off:
+        if self.owner not in ("", name) and self.owner in self.active_controllers and not others_are_off:
             return False
         self.owner = name
-        self.active.add(name)
+        self.active_controllers.add(name)
         self.write_back = False
         return True
 
     def stop(self, name: str) -> None:
-        self.active.discard(name)
+        self.active_controllers.discard(name)
         if self.owner == name:
             self.owner = ""
 
@@ -50,21 +50,21 @@ class Shelf:
         """Handle a controller's power loss. The owner's journal is lost, but its reservation stays until another
         controller takes it.
         """
-        self.active.discard(name)
+        self.active_controllers.discard(name)
         if self.owner == name:
-            for block, number in self._one_copy.items():
+            for block, number in self._on_disk_content.items():
                 self.blocks[block] = number
-            self._one_copy.clear()
+            self._on_disk_content.clear()
             self.write_back = False
 
     def write(self, name: str, block: int, number: int) -> bool:
         """Write a block. Return False on a reservation conflict."""
-        if self.owner != name or name not in self.active:
+        if self.owner != name or name not in self.active_controllers:
             return False
         if number < self.blocks[block]:
             raise Violation("ghost-write", f"{name} writes {number} over {self.blocks[block]} in block {block}")
         if self.write_back and self.copies < 2:
-            self._one_copy.setdefault(block, self.blocks[block])
+            self._on_disk_content.setdefault(block, self.blocks[block])
         self.blocks[block] = number
         return True
 
@@ -78,7 +78,7 @@ class Shelf:
     def set_write_back(self, on: bool) -> None:
         self.write_back = on
         if not on:
-            self._one_copy.clear()
+            self._on_disk_content.clear()
 
     def check(self) -> None:
         """Check that every block holds at least its last acknowledged write."""

@@ -7,16 +7,16 @@ from collections.abc import Iterable, Sequence
 from quorate.simulation.campaigns.runner import (
     Bug,
     Totals,
+    bug_applied,
     format_counts,
     parse_options,
-    planted,
     print_violation,
     run_campaign,
 )
 
 from .mutants import BUGS
 from .run import Pair, StoreOutcome
-from .scenarios import SCENARIOS, SINGLE
+from .scenarios import SCENARIOS, SINGLE_FAULTS
 
 DESCRIPTION = (
     "Two nodes with a store, in virtual time: power cuts, cable cuts, disks that hang, processes that are replaced."
@@ -24,8 +24,8 @@ DESCRIPTION = (
 
 
 def run_seed(seed: int, kinds: tuple[str, ...] = (), bug: Bug | None = None) -> StoreOutcome:
-    with planted(bug):
-        return Pair(seed, kinds).run(SCENARIOS, SINGLE)
+    with bug_applied(bug):
+        return Pair(seed, kinds).run(SCENARIOS, SINGLE_FAULTS)
 
 
 def main(arguments: Sequence[str]) -> int:
@@ -35,14 +35,14 @@ def main(arguments: Sequence[str]) -> int:
 
 def _print_report(outcomes: Iterable[StoreOutcome], trace_lines: int, option_text: str) -> int:
     """Print the violations and the totals, and return the exit status."""
-    totals, changes, refused = Totals(), 0, 0
+    totals, changes, refusals = Totals(), 0, 0
     for outcome in outcomes:
-        changes, refused = changes + outcome.changes, refused + outcome.refused
+        changes, refusals = changes + outcome.changes, refusals + outcome.refusals
         is_first = totals.add(outcome)
         if outcome.violation:
             print_violation(outcome, trace_lines if is_first else 0, f"--store{option_text}")
-    print(f"{totals.headline()}, {changes} changes, {refused} refusals")
+    print(f"{totals.format_headline()}, {changes} changes, {refusals} refusals")
     print(f"digest {totals.digest:08x}; acts: {format_counts(totals.acts)}")
-    if totals.bad_seeds:
+    if totals.failed_seeds:
         print(f"violations: {format_counts(totals.violations)}")
-    return 1 if totals.bad_seeds else 0
+    return 1 if totals.failed_seeds else 0

@@ -10,7 +10,7 @@ and a later request never gets an older revision.
 4. No lease expires earlier than its TTL after the last confirmed renewal, unless its boot is off. A lease that was
 reported as expired never returns.
 5. A watcher neither misses nor repeats a change.
-6. When the faults end and both nodes are up with their disks, the store opens within `OPEN_NS` (see `run`).
+6. When the faults end and both nodes are up with their disks, the store opens within `OPEN_TIMEOUT_NS` (see `run`).
 7. The loss of the peer alone never causes a renewal to be refused.
 8. Revision and generation never decrease.
 9. No single fault closes the store if the nodes use wait_for_all (see `run`).
@@ -36,109 +36,117 @@ from .interfaces import Node, Pair
 LEASE_NS = 12 * SECOND  # a restarted process counts the whole TTL again, and another one may have been paused
 
 
-class Checks:
+class StoreChecker:
     """Checks the invariants above, and raises `Violation` if one is broken."""
 
     def __init__(self, pair: Pair) -> None:
         self._pair = pair
-        self.truth: dict[int, tuple[Event, ...]] = {}  # the events of each revision
-        self.acknowledged = 0  # the number of acknowledged log entries
+        self.events_by_revision: dict[int, tuple[Event, ...]] = {}  # the events of each revision
+        self.acknowledged_count = 0  # the number of acknowledged log entries
         self.highest_revision = 0  # the highest revision that any client has seen
-        self._watched: dict[str, int | None] = {}  # the last revision that each node's watcher has seen
+        self._watched_revisions: dict[str, int | None] = {}  # the last revision that each node's watcher has seen
         self._generations: dict[str, int] = {}  # by disk
         self._replica_sets: dict[int, tuple[str, ...]] = {}  # by generation
-        self._given_up: set[str] = set()  # disks whose loss an operator has accepted
+        self._abandoned_disks: set[str] = set()  # disks whose loss an operator has accepted
         # abandoned disks that have not rejoined since; they may not continue alone
-        self.barred: set[str] = set()
+        self.barred_disks: set[str] = set()
         self._writable_since: dict[str, int] = {}  # since when each node can accept changes
         self.lease_deadlines: dict[int, int] = {}  # the earliest time at which each lease may expire
-        self.owners: dict[int, tuple[Node, str]] = {}  # the node and the boot that own each lease
+        self.lease_owners: dict[int, tuple[Node, str]] = {}  # the node and the boot that own each lease
         self.lease_of: dict[bytes, int] = {}  # the lease to which a key is attached
 
     def on_process_started(self, node: Node) -> None:
-        self._watched[node.name] = None
+        self._watched_revisions[node.name] = None
         self._writable_since.pop(node.name, None)
 
-    def on_loss_accepted(self, node: Node, given_up: str) -> None:
+    def on_loss_accepted(self, node: Node, abandoned_disk: str) -> None:
         """Record that an operator has accepted the loss of the changes that this node lacks. `abandoned_disk` is the
         other node's disk.
         """
         assert node.store is not None
-        self.acknowledged = node.store.log.length
-        self._given_up.add(given_up)
-        self.barred.add(given_up)
+        self.acknowledged_count = node.store.log.length
+        self._abandoned_disks.add(abandoned_disk)
+        self.barred_disks.add(abandoned_disk)
 
     def on_values_discarded(self, node: Node) -> None:
         """Check that a node discards its values, which it saves to a file for the operator, only if their loss was
         accepted.
         """
-        if node.store is not None and node.store.disk not in self._given_up:
+        if node.store is not None and node.store.disk not in self._abandoned_disks:
             raise Violation("fork", f"{node.name} discards values although no operator has accepted their loss")
 
     def on_watch_reset(self, node: Node) -> None:
-        self._watched[node.name] = None
+        self._watched_revisions[node.name] = None
 
     def on_changed(self, node: Node, events: tuple[Event, ...]) -> None:
         """Check the events of one revision that a node reports to its watchers."""
         revision = events[0].revision
-        if self.truth.setdefault(revision, events) != events:
-            raise Violation("two-histories", f"{node.name} has {events} where there was {self.truth[revision]}")
-        restored = sum(event.row is not None and event.row.value.startswith(b"restored-") for event in events)
-        if restored not in (0, 3):
+        if self.events_by_revision.setdefault(revision, events) != events:
             raise Violation(
-                "half-restored", f"{node.name} has {restored} of 3 values of a backup in revision {revision}"
+                "two-histories", f"{node.name} has {events} where there was {self.events_by_revision[revision]}"
             )
-        last = self._watched[node.name]
-        if last is not None and revision != last + 1:
-            raise Violation("follower", f"{node.name} reports revision {revision} after {last}")
-        self._watched[node.name] = revision
+        restored_count = sum(event.row is not None and event.row.value.startswith(b"restored-") for event in events)
+        if restored_count not in (0, 3):
+            raise Violation(
+                "half-restored", f"{node.name} has {restored_count} of 3 values of a backup in revision {revision}"
+            )
+        last_revision = self._watched_revisions[node.name]
+        if last_revision is not None and revision != last_revision + 1:
+            raise Violation("follower", f"{node.name} reports revision {revision} after {last_revision}")
+        self._watched_revisions[node.name] = revision
         for event in events:
             lease = self.lease_of.get(event.key)
             if (
                 event.row is None
                 and lease is not None
-                and (early := self.lease_deadlines.get(lease, 0) - self._pair.world.now) > 0
+                and (early_ns := self.lease_deadlines.get(lease, 0) - self._pair.world.now) > 0
             ):
-                owner, boot = self.owners[lease]
+                owner, boot = self.lease_owners[lease]
                 if owner.is_on and owner.boot == boot:
-                    raise Violation("lease-ended", f"{event.key!r} is gone {early / SECOND:.1f} s too early")
+                    raise Violation("lease-ended", f"{event.key!r} is gone {early_ns / SECOND:.1f} s too early")
 
     def check_node(self, node: Node) -> None:
         """Check the state of a node's store after an event."""
         store = node.store
         if store is None:
             return
-        generation = store.log.crew.generation
+        generation = store.log.replica_set.generation
         if generation < self._generations.get(store.disk, 0):
             raise Violation("generation", f"{node.name} goes back to generation {generation}")
         self._generations[store.disk] = generation
-        if self._replica_sets.setdefault(generation, store.log.crew.disks) != store.log.crew.disks:
+        if self._replica_sets.setdefault(generation, store.log.replica_set.disks) != store.log.replica_set.disks:
             raise Violation(
                 "two-crews",
-                f"{node.name} has {store.log.crew}, and that generation had {self._replica_sets[generation]}",
+                f"{node.name} has {store.log.replica_set}, and that generation had {self._replica_sets[generation]}",
             )
-        if store.is_both:
-            self.barred.discard(store.disk)
-        other = node.peer.store
-        if store.is_released and other is not None and store.disk in other.log.crew.disks:
+        if store.is_replicating:
+            self.barred_disks.discard(store.disk)
+        peer_store = node.peer.store
+        if store.is_released and peer_store is not None and store.disk in peer_store.log.replica_set.disks:
             raise Violation(
                 "released",
-                f"{node.name} was told that {node.peer.name} continues without it, but it is still in {other.log.crew}",
+                f"{node.name} was told that {node.peer.name} continues without it, but it is still in {peer_store.log.replica_set}",
             )
         self._check_leases(node, store)
         if not store.is_open:
             return
-        if store.log.length < self.acknowledged:
+        if store.log.length < self.acknowledged_count:
             raise Violation(
                 "lost-change",
-                f"{node.name} is open with {store.log.length} of {self.acknowledged} acknowledged entries",
+                f"{node.name} is open with {store.log.length} of {self.acknowledged_count} acknowledged entries",
             )
-        is_in_sync = store.is_both and other is not None and other.is_both and other.log.count == store.log.count
-        if is_in_sync and other is not None and other.log.table.rows != store.log.table.rows:
+        is_in_sync = (
+            store.is_replicating
+            and peer_store is not None
+            and peer_store.is_replicating
+            and peer_store.log.committed_count == store.log.committed_count
+        )
+        if is_in_sync and peer_store is not None and peer_store.log.table.rows != store.log.table.rows:
             raise Violation(
-                "replicas-differ", f"{node.name} and {node.peer.name} have different values after {store.log.count} entries"
+                "replicas-differ",
+                f"{node.name} and {node.peer.name} have different values after {store.log.committed_count} entries",
             )
-        if store.mode is Mode.ALONE and other is not None and other.is_open:
+        if store.mode is Mode.ALONE and peer_store is not None and peer_store.is_open:
             raise Violation("both-open", f"{node.name} continues alone while {node.peer.name} is open")
 
     def _check_leases(self, node: Node, store: Store) -> None:
@@ -151,5 +159,6 @@ class Checks:
             is_own = (lease.node, lease.boot) == (node.name, node.boot)
             if is_own and lease.ttl_ms and now - max(since, self.lease_deadlines.get(lease.number, now)) > LEASE_NS:
                 raise Violation(
-                    "lease-stays", f"{node.name} keeps the lease {lease.number}, which has not been renewed for a long time"
+                    "lease-stays",
+                    f"{node.name} keeps the lease {lease.number}, which has not been renewed for a long time",
                 )

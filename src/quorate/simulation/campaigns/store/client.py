@@ -14,12 +14,12 @@ from quorate.core.store import effects as fx
 from quorate.core.store import events as ev
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.store import requests as rq
-from quorate.model.store.entries import Compare, Put, Refill, Transaction
+from quorate.model.store.entries import Compare, Put, RestorePart, Transaction
 from quorate.simulation.world import Violation
 
 from .interfaces import Node, Pair
 
-NAMES = ("backup", "report", "sync")
+CLAIM_NAMES = ("backup", "report", "sync")
 TTL_MS = 6000
 STEADY_NS = 10 * SECOND  # for this long after a fault of its own, a node may refuse a renewal
 
@@ -28,8 +28,8 @@ class Question(msgspec.Struct, frozen=True):
     """A client request that awaits its reply."""
 
     request: rq.Request
-    floor: int  # the highest revision that any client had seen when it was sent
-    at: int
+    min_revision: int  # the highest revision that any client had seen when it was sent
+    sent_at: int
 
 
 class Client:
@@ -37,129 +37,143 @@ class Client:
 
     def __init__(self, node: Node, pair: Pair, rng: random.Random) -> None:
         self.node, self._pair, self._rng, self._world = node, pair, rng, pair.world
-        self._number = 0
-        self._open: dict[int, Question] = {}
+        self._last_request_number = 0
+        self._pending_requests: dict[int, Question] = {}
         self.claims: dict[str, str] = {}  # the claims that were granted to this node -> its boot at that time
-        self._seen = 0  # the last revision that this node has returned
+        self._last_revision = 0  # the last revision that this node has returned
         self._lease = 0
-        self._expired: set[int] = set()
-        self.count = 0  # the number of acknowledged changes
-        self.refused = 0
+        self._expired_leases: set[int] = set()
+        self.change_count = 0  # the number of acknowledged changes
+        self.refusal_count = 0
 
-    def begin(self) -> None:
+    def on_process_started(self) -> None:
         """Start with a new store process. The outcome of the requests to the previous process is unknown."""
-        self._open.clear()
+        self._pending_requests.clear()
         self._lease = 0
         self.claims = {name: boot for name, boot in self.claims.items() if boot == self.node.boot}
-        self._send_random_request(self.node.life)
-        self._renew(self.node.life)
+        self._send_random_request(self.node.process_generation)
+        self._renew(self.node.process_generation)
 
-    def _send_random_request(self, life: int) -> None:
-        if self.node.life != life:
+    def _send_random_request(self, process_generation: int) -> None:
+        if self.node.process_generation != process_generation:
             return
         draw = self._rng.random()
         if draw < 0.45:
             key = b"k%d" % self._rng.randrange(3)
-            self._ask(rq.Do(Transaction((), (Put(key, b"%s-%d" % (self.node.boot.encode(), self._number)),))))
+            self._send_request(
+                rq.Do(Transaction((), (Put(key, b"%s-%d" % (self.node.boot.encode(), self._last_request_number)),)))
+            )
         elif draw < 0.7:
-            self._ask(rq.Read(b"k", b"l", is_fresh=self._rng.random() < 0.7))
+            self._send_request(rq.Read(b"k", b"l", is_fresh=self._rng.random() < 0.7))
         elif draw < 0.9:
-            self._ask(rq.Claim(self._rng.choice(NAMES)))
+            self._send_request(rq.Claim(self._rng.choice(CLAIM_NAMES)))
         elif self.claims:
             name = self._rng.choice(sorted(self.claims))
             del self.claims[name]
-            self._ask(rq.Release(name))
-        self._world.after(self._rng.randint(20, 700) * MILLISECOND, lambda: self._send_random_request(life))
+            self._send_request(rq.Release(name))
+        self._world.after(
+            self._rng.randint(20, 700) * MILLISECOND, lambda: self._send_random_request(process_generation)
+        )
 
     def write_burst(self, times: int) -> None:
         """Send a burst of writes."""
         for _ in range(times if self.node.is_running else 0):
-            self._ask(rq.Do(Transaction((), (Put(b"k0", b"%s-%d" % (self.node.boot.encode(), self._number)),))))
+            self._send_request(
+                rq.Do(Transaction((), (Put(b"k0", b"%s-%d" % (self.node.boot.encode(), self._last_request_number)),)))
+            )
 
     def restore(self) -> None:
         """Restore a backup in three parts."""
         number = self._rng.randrange(1 << 40)
         for part in range(3 if self.node.is_running else 0):
             rows = ((b"k%d" % part, b"restored-%d" % number),)
-            self._ask(rq.Restore(Refill(number, rows, part, is_last=part == 2)))
+            self._send_request(rq.Restore(RestorePart(number, rows, part, is_last=part == 2)))
 
     def forget_lease(self) -> None:
         """Forget the lease, so that the client requests a new one."""
         self._lease = 0
 
-    def _renew(self, life: int) -> None:
+    def _renew(self, process_generation: int) -> None:
         """Renew the lease periodically. Sometimes the renewal comes too late, and the client then requests a new lease."""
-        if self.node.life != life:
+        if self.node.process_generation != process_generation:
             return
-        self._ask(rq.Renew(self._lease) if self._lease else rq.Grant(TTL_MS))
+        self._send_request(rq.Renew(self._lease) if self._lease else rq.Grant(TTL_MS))
         pause = 9 * SECOND if self._rng.random() < 0.06 else SECOND
-        self._world.after(pause + self._rng.randint(0, 900) * MILLISECOND, lambda: self._renew(life))
+        self._world.after(pause + self._rng.randint(0, 900) * MILLISECOND, lambda: self._renew(process_generation))
 
-    def _ask(self, request: rq.Request) -> None:
-        self._number += 1
-        self._open[self._number] = Question(request, self._pair.checks.highest_revision, self._world.now)
-        self.node.deliver(ev.ClientRequest(self._number, request))
+    def _send_request(self, request: rq.Request) -> None:
+        self._last_request_number += 1
+        self._pending_requests[self._last_request_number] = Question(
+            request, self._pair.checks.highest_revision, self._world.now
+        )
+        self.node.deliver(ev.ClientRequest(self._last_request_number, request))
 
     def on_answer(self, effect: fx.Answer) -> None:
-        pending = self._open.pop(effect.number, None)
+        pending = self._pending_requests.pop(effect.number, None)
         if pending is None:
             return
         answer, request, checks = effect.answer, pending.request, self._pair.checks
         if isinstance(answer, rq.Unavailable):
-            self.refused += 1
+            self.refusal_count += 1
             self._on_refused(request, answer)
             return
         match answer:
-            case rq.TransactionDone() | rq.Found():
+            case rq.TransactionDone() | rq.ReadResult():
                 is_fresh = isinstance(answer, rq.TransactionDone) or (isinstance(request, rq.Read) and request.is_fresh)
-                if is_fresh and answer.revision < pending.floor:
+                if is_fresh and answer.revision < pending.min_revision:
                     raise Violation(
-                        "stale", f"{self.node.name} answers from revision {answer.revision} after {pending.floor}"
+                        "stale",
+                        f"{self.node.name} answers from revision {answer.revision} after {pending.min_revision}",
                     )
-                if answer.revision < self._seen:
+                if answer.revision < self._last_revision:
                     raise Violation(
-                        "backwards", f"{self.node.name} answers from revision {answer.revision} after {self._seen}"
+                        "backwards",
+                        f"{self.node.name} answers from revision {answer.revision} after {self._last_revision}",
                     )
-                self._seen = answer.revision
+                self._last_revision = answer.revision
                 checks.highest_revision = max(checks.highest_revision, answer.revision)
                 if isinstance(answer, rq.TransactionDone):
                     self._on_acknowledged()
             case rq.Claimed(is_mine=True) if isinstance(request, rq.Claim):
-                if not any(other.request == rq.Release(request.name) for other in self._open.values()):
+                if not any(other.request == rq.Release(request.name) for other in self._pending_requests.values()):
                     self._on_claimed(request.name)
             case rq.Claimed():
                 self._on_acknowledged()
             case rq.Granted():
-                self._on_granted(request, answer, pending.at)
+                self._on_granted(request, answer, pending.sent_at)
 
     def _on_acknowledged(self) -> None:
-        self.count += 1
+        self.change_count += 1
         assert self.node.store is not None
-        self._pair.checks.acknowledged = max(self._pair.checks.acknowledged, self.node.store.log.count)
+        self._pair.checks.acknowledged_count = max(
+            self._pair.checks.acknowledged_count, self.node.store.log.committed_count
+        )
 
     def _on_claimed(self, name: str) -> None:
-        other = self._pair.clients[self.node.peer.name]
-        if other.claims.get(name) == self.node.peer.boot and self.node.peer.is_on:
+        peer_client = self._pair.clients[self.node.peer.name]
+        if peer_client.claims.get(name) == self.node.peer.boot and self.node.peer.is_on:
             raise Violation("two-holders", f"{self.node.name} gets the claim {name}, which {self.node.peer.name} has")
         self.claims[name] = self.node.boot
 
-    def _on_granted(self, request: rq.Request, answer: rq.Granted, asked_at: int) -> None:
+    def _on_granted(self, request: rq.Request, answer: rq.Granted, sent_at: int) -> None:
         checks = self._pair.checks
         if answer.ttl_ms < 0:
             if self._world.now < checks.lease_deadlines.get(answer.lease, 0):
-                raise Violation("lease-ended", f"{self.node.name} does not renew the lease {answer.lease} before its expiry")
-            self._expired.add(answer.lease)
+                raise Violation(
+                    "lease-ended", f"{self.node.name} does not renew the lease {answer.lease} before its expiry"
+                )
+            self._expired_leases.add(answer.lease)
             self._lease = 0
             return
-        if answer.lease in self._expired:
+        if answer.lease in self._expired_leases:
             raise Violation("lease-returns", f"{self.node.name} renews the lease {answer.lease}, which was gone")
         checks.lease_deadlines[answer.lease] = self._world.now + answer.ttl_ms * MILLISECOND
         if isinstance(request, rq.Grant):
             self._lease = answer.lease
-            checks.owners[answer.lease] = (self.node, self.node.boot)
+            checks.lease_owners[answer.lease] = (self.node, self.node.boot)
             key = b"leader/%s/%d" % (self.node.name.encode(), answer.lease)
             checks.lease_of[key] = answer.lease
-            self._ask(rq.Do(Transaction((Compare(key, "created", 0),), (Put(key, b"", answer.lease),))))
+            self._send_request(rq.Do(Transaction((Compare(key, "created", 0),), (Put(key, b"", answer.lease),))))
 
     def _on_refused(self, request: rq.Request, answer: rq.Unavailable) -> None:
         is_calm = not self.node.has_fault and self._world.now - self.node.last_fault_at > STEADY_NS

@@ -28,30 +28,34 @@ class Group:
         self._world, self._rng = world, rng
         self.nodes: tuple[Node, ...] = ()
         self.is_linked = True
-        self.first = 0  # the index of the node that orders the messages
-        self._counter = 0
+        self.sequencer_index = 0  # the index of the node that orders the messages
+        self._view_counter = 0
         self._is_together = False  # both were in the last view
 
     def send(self, sender: Node, message: Message) -> None:
-        view, life, data = sender.view, sender.life, encode(message)
-        self._world.after(self._rng.randint(1, 4) * MILLISECOND, lambda: self._order(sender, view, life, data))
+        view, process_generation, data = sender.view, sender.process_generation, encode(message)
+        self._world.after(
+            self._rng.randint(1, 4) * MILLISECOND, lambda: self._order(sender, view, process_generation, data)
+        )
 
-    def _order(self, sender: Node, view: int, life: int, data: bytes) -> None:
-        if sender.life != life:
+    def _order(self, sender: Node, view: int, process_generation: int, data: bytes) -> None:
+        if sender.process_generation != process_generation:
             return
         if sender.view != view:  # the view in which it was sent is over
             self._resend_or_drop(sender, data)
             return
-        if not sender.is_both:
+        if not sender.has_peer_in_view:
             self._deliver_message(sender, sender, data)
             return
-        other = sender.peer
-        if self.is_linked or sender is self.nodes[self.first]:
+        peer = sender.peer
+        if self.is_linked or sender is self.nodes[self.sequencer_index]:
             self._deliver_message(sender, sender, data)
-            if other.is_running and other.view == view:
-                self._deliver_message(other, sender, data)  # held back while the cable is cut
+            if peer.is_running and peer.view == view:
+                self._deliver_message(peer, sender, data)  # held back while the cable is cut
             return
-        self._world.after(TOKEN_NS, lambda: self._order(sender, view, life, data))  # it waits for the next view
+        self._world.after(
+            TOKEN_NS, lambda: self._order(sender, view, process_generation, data)
+        )  # it waits for the next view
 
     def _resend_or_drop(self, sender: Node, data: bytes) -> None:
         """Either resend a message in the new view or lose it, at random."""
@@ -65,21 +69,21 @@ class Group:
         self._deliver(
             receiver,
             MessageDelivered(decode(data), receiver is sender),
-            crosses_cable=receiver is not self.nodes[self.first],
+            crosses_cable=receiver is not self.nodes[self.sequencer_index],
         )
 
     def _deliver(
         self, node: Node, event: MessageDelivered | ViewStarted | NotSent, *, crosses_cable: bool = False
     ) -> None:
         """Deliver an event after the earlier ones. If it `crosses_cable`, it may be lost when the cable is cut."""
-        node.due = at = max(node.due, self._world.now + self._rng.randint(0, 3_000_000))
-        life, number = node.life, node.next_arrival()
+        node.last_arrival_at = at = max(node.last_arrival_at, self._world.now + self._rng.randint(0, 3_000_000))
+        process_generation, number = node.process_generation, node.next_arrival()
 
         def arrive() -> None:
-            if node.life != life:
+            if node.process_generation != process_generation:
                 return
-            if crosses_cable and (node.held or number >= node.lost_from):
-                node.held.append(event)  # it is resent if the cable is restored before the cut is noticed
+            if crosses_cable and (node.held_events or number >= node.first_held_arrival):
+                node.held_events.append(event)  # it is resent if the cable is restored before the cut is noticed
             else:
                 node.deliver(event)
 
@@ -91,34 +95,36 @@ class Group:
         The exit of a process is noticed at once. The loss of a node is noticed only after the token timeout.
         """
         if not self.is_linked:
-            late = self.nodes[1 - self.first]
-            late.lost_from = min(late.lost_from, late.arrivals - self._rng.randint(0, 2))
+            follower = self.nodes[1 - self.sequencer_index]
+            follower.first_held_arrival = min(
+                follower.first_held_arrival, follower.arrival_count - self._rng.randint(0, 2)
+            )
         delay = 2 * MILLISECOND if is_noticed_at_once else TOKEN_NS
         for node in self.nodes:
-            later = self._rng.randint(0, 300) * MILLISECOND * (not self.is_linked)
-            self._world.after(delay + later, functools.partial(self._update_view, node))
+            jitter_ns = self._rng.randint(0, 300) * MILLISECOND * (not self.is_linked)
+            self._world.after(delay + jitter_ns, functools.partial(self._update_view, node))
 
     def _update_view(self, node: Node) -> None:
         if not node.is_running:
             return
-        other = node.peer
-        is_both = self.is_linked and other.is_running
+        peer = node.peer
+        is_both = self.is_linked and peer.is_running
         if is_both:
-            if not (node.is_both and other.is_both and node.view == other.view):
-                self._counter += 1
-                self.first = self._rng.randint(0, 1)
+            if not (node.has_peer_in_view and peer.has_peer_in_view and node.view == peer.view):
+                self._view_counter += 1
+                self.sequencer_index = self._rng.randint(0, 1)
                 for member in self.nodes:
                     self._install_view(member, is_both=True)
             else:
                 for member in self.nodes:
-                    member.lost_from, held, member.held = 1 << 60, member.held, []
-                    for event in held:
+                    member.first_held_arrival, held_events, member.held_events = 1 << 60, member.held_events, []
+                    for event in held_events:
                         member.deliver(event)
-        elif node.is_both or not node.view:
-            self._counter += 1
+        elif node.has_peer_in_view or not node.view:
+            self._view_counter += 1
             self._install_view(node, is_both=False)
 
     def _install_view(self, node: Node, *, is_both: bool) -> None:
-        node.view, node.is_both = self._counter, is_both
-        node.lost_from, node.held = 1 << 60, []
+        node.view, node.has_peer_in_view = self._view_counter, is_both
+        node.first_held_arrival, node.held_events = 1 << 60, []
         self._deliver(node, ViewStarted((node.view,), is_both))

@@ -26,17 +26,17 @@ class Node(Protocol):
     is_running: bool
     is_paused: bool
     has_left: bool
-    life: int  # changes whenever the store process starts or exits
+    process_generation: int  # changes whenever the store process starts or exits
     store: Store | None
-    known: ev.ManagerReport  # what the manager knows about the peer
+    manager_report: ev.ManagerReport  # what the manager knows about the peer
     last_fault_at: int  # the time of its last fault other than the loss of its peer
     has_fault: bool  # whether that fault still lasts
-    arrivals: int  # the number of events that the group layer has scheduled for it
-    due: int  # the time at which the last of them arrives
-    lost_from: int  # from this number on, events are held back by a cable cut
-    held: list[ev.Event]  # the events that are held back
+    arrival_count: int  # the number of events that the group layer has scheduled for it
+    last_arrival_at: int  # the time at which the last of them arrives
+    first_held_arrival: int  # from this number on, events are held back by a cable cut
+    held_events: list[ev.Event]  # the events that are held back
     view: int  # the number of its view; 0: none
-    is_both: bool  # whether both nodes are in that view
+    has_peer_in_view: bool  # whether both nodes are in that view
 
     @property
     def peer(self) -> Node: ...
@@ -68,14 +68,14 @@ class Managers(Protocol):
     def on_change(self) -> None: ...
 
 
-class Checks(Protocol):
+class StoreChecker(Protocol):
     """The checker of the store's invariants."""
 
-    acknowledged: int  # the number of acknowledged log entries
+    acknowledged_count: int  # the number of acknowledged log entries
     highest_revision: int  # the highest revision that any client has seen
-    barred: set[str]  # disks that were given up, and may not continue alone
+    barred_disks: set[str]  # disks that were given up, and may not continue alone
     lease_deadlines: dict[int, int]  # the earliest time at which each lease may expire
-    owners: dict[int, tuple[Node, str]]  # the node and the boot that own each lease
+    lease_owners: dict[int, tuple[Node, str]]  # the node and the boot that own each lease
     lease_of: dict[bytes, int]  # the lease to which a key is attached
 
     def on_process_started(self, node: Node) -> None: ...
@@ -90,7 +90,7 @@ class Client(Protocol):
 
     claims: dict[str, str]  # the claims (named locks) that were granted to the node -> its boot then
 
-    def begin(self) -> None: ...
+    def on_process_started(self) -> None: ...
     def restore(self) -> None: ...
     def on_answer(self, effect: fx.Answer) -> None: ...
 
@@ -108,6 +108,6 @@ class Pair(Protocol):
     @property
     def manager(self) -> Managers: ...
     @property
-    def checks(self) -> Checks: ...
+    def checks(self) -> StoreChecker: ...
     @property
     def clients(self) -> Mapping[str, Client]: ...

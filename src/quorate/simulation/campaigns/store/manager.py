@@ -16,7 +16,7 @@ from quorate.simulation.world import World
 
 from .interfaces import Node, Pair
 
-NOTICED_NS = 1500 * MILLISECOND
+DETECTION_NS = 1500 * MILLISECOND
 
 
 class Managers:
@@ -25,71 +25,71 @@ class Managers:
     def __init__(self, pair: Pair, world: World, rng: random.Random, *, waits_for_all: bool) -> None:
         self._pair, self._world, self._rng = pair, world, rng
         self._waits_for_all = waits_for_all
-        self.is_fencing = True  # False while the fence device is broken
-        self._has_seen: dict[str, str] = {}  # boot of a node -> the newest boot of its peer that it has seen
-        self.returns_after_ns = (4 * SECOND, 20 * SECOND)
-        self.is_rebooting = True
+        self.is_fence_device_working = True  # False while the fence device is broken
+        self._seen_peer_boots: dict[str, str] = {}  # boot of a node -> the newest boot of its peer that it has seen
+        self.reboot_delay_range_ns = (4 * SECOND, 20 * SECOND)
+        self.reboots_after_fencing = True
 
     def on_change(self) -> None:
         """React when a node was powered on or off, or the cable was cut or restored."""
         for node in self._pair.nodes:
             node.call_later(
-                NOTICED_NS + self._rng.randint(0, 500) * MILLISECOND, functools.partial(self._check_peer, node)
+                DETECTION_NS + self._rng.randint(0, 500) * MILLISECOND, functools.partial(self._check_peer, node)
             )
 
     def on_left(self, node: Node) -> None:
         """Record that a node has stopped its services and left cleanly. It is not fenced."""
-        other = node.peer
-        if other.is_on and self._pair.group.is_linked:
-            self._update_knowledge(other, ManagerReport(boot=node.boot, has_left=True, may_take_over=True))
+        peer = node.peer
+        if peer.is_on and self._pair.group.is_linked:
+            self._update_report(peer, ManagerReport(boot=node.boot, has_left=True, may_take_over=True))
 
     def confirm_peer_off(self, node: Node) -> None:
         """Confirm on this node, as an operator, that its peer is off."""
         if not self._is_barred(node):
-            self._update_knowledge(node, ManagerReport(boot=node.known.boot, is_off=True, may_take_over=True))
+            self._update_report(node, ManagerReport(boot=node.manager_report.boot, is_off=True, may_take_over=True))
 
     def _is_barred(self, node: Node) -> bool:
         """Return whether an operator has given up this node's values, and therefore keeps it from continuing alone."""
-        return node.store is not None and node.store.disk in self._pair.checks.barred
+        return node.store is not None and node.store.disk in self._pair.checks.barred_disks
 
     def _reaches_peer(self, node: Node) -> bool:
         return self._pair.group.is_linked and node.is_on and node.peer.is_on
 
     def _check_peer(self, node: Node) -> None:
-        other = node.peer
+        peer = node.peer
         if self._reaches_peer(node):
-            self._has_seen[node.boot] = other.boot
-            self._update_knowledge(node, ManagerReport(boot=other.boot, has_left=other.has_left, may_take_over=True))
+            self._seen_peer_boots[node.boot] = peer.boot
+            self._update_report(node, ManagerReport(boot=peer.boot, has_left=peer.has_left, may_take_over=True))
             return
-        known = node.known
-        if known.is_off and (not other.is_on or known.boot != other.boot):
+        report = node.manager_report
+        if report.is_off and (not peer.is_on or report.boot != peer.boot):
             return  # the peer has already been fenced
-        seen = self._has_seen.get(node.boot, "")
-        if self._waits_for_all and not seen:
+        seen_boot = self._seen_peer_boots.get(node.boot, "")
+        if self._waits_for_all and not seen_boot:
             return
-        if known.has_left:
+        if report.has_left:
             return
-        self._update_knowledge(node, ManagerReport(boot=seen or known.boot))
-        if self.is_fencing:
+        self._update_report(node, ManagerReport(boot=seen_boot or report.boot))
+        if self.is_fence_device_working:
             node.call_later(self._rng.randint(300, 4000) * MILLISECOND, lambda: self._fence(node))
         else:
             node.call_later(SECOND, lambda: self._check_peer(node))
 
-    def _fence(self, by: Node) -> None:
-        target = by.peer
-        if self._reaches_peer(by) or by.known.is_off:
+    def _fence(self, fencing_node: Node) -> None:
+        target = fencing_node.peer
+        if self._reaches_peer(fencing_node) or fencing_node.manager_report.is_off:
             return
-        if not self.is_fencing or self._is_barred(by):
-            by.call_later(SECOND, lambda: self._check_peer(by))
+        if not self.is_fence_device_working or self._is_barred(fencing_node):
+            fencing_node.call_later(SECOND, lambda: self._check_peer(fencing_node))
             return
-        self._world.note("device", f"cuts the power of {target.name} for {by.name}")
+        self._world.note("device", f"cuts the power of {target.name} for {fencing_node.name}")
         target.power_off()
-        boot = self._has_seen.get(by.boot, "")
-        self._update_knowledge(by, ManagerReport(boot=boot, is_off=True, may_take_over=True))
-        if self.is_rebooting:
-            self._world.after(self._rng.randint(*self.returns_after_ns), target.switch_on)
+        boot = self._seen_peer_boots.get(fencing_node.boot, "")
+        self._update_report(fencing_node, ManagerReport(boot=boot, is_off=True, may_take_over=True))
+        if self.reboots_after_fencing:
+            self._world.after(self._rng.randint(*self.reboot_delay_range_ns), target.switch_on)
 
-    def _update_knowledge(self, node: Node, known: ManagerReport) -> None:
-        if known != node.known:
-            node.known = known
+    def _update_report(self, node: Node, report: ManagerReport) -> None:
+        if report != node.manager_report:
+            node.manager_report = report
             node.send_manager_state()

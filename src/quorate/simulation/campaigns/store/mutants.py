@@ -20,15 +20,15 @@ import msgspec
 from quorate.core.store import leases
 from quorate.core.store import replica_set as crew
 from quorate.core.store.disabled import DisabledStore
-from quorate.core.store.effects import Changed, SetMark, StateReplaced
-from quorate.core.store.events import ManagerReport, StoreLeaves
+from quorate.core.store.effects import Changed, SetUnbrokenMark, StateReplaced
+from quorate.core.store.events import LeaveRequested, ManagerReport
 from quorate.core.store.leases import Leases
 from quorate.core.store.log import StoreLog
 from quorate.core.store.machine import Mode, Store
 from quorate.core.store.table import KeyTable
 from quorate.model.ids import SECOND
-from quorate.model.store.entries import Event, Image, Refill, ReplicaSet, UnbrokenMark, encode
-from quorate.model.store.peer_messages import Have, Message
+from quorate.model.store.entries import Event, Image, ReplicaSet, RestorePart, UnbrokenMark, encode
+from quorate.model.store.peer_messages import JoinerReady, Message
 from quorate.model.store.requests import Claim, Refused, Release
 from quorate.simulation.campaigns.runner import Bug, register
 
@@ -52,7 +52,10 @@ def confirmed_is_enough() -> list[Any]:
 @bug("a node continues alone before its peer is known to be off", "cable no-fencing")
 def opens_unsettled() -> list[Any]:
     def may_continue(self: Store) -> bool:
-        return crew.can_continue_alone(self.disk, self.log.crew, is_unbroken=self.is_unbroken) and not self.is_aside
+        return (
+            crew.can_continue_alone(self.disk, self.log.replica_set, is_unbroken=self.is_unbroken)
+            and not self.has_stepped_aside
+        )
 
     return [mock.patch.object(Store, "_can_continue_alone", may_continue)]
 
@@ -62,7 +65,7 @@ def one_disk() -> list[Any]:
     original = Store._on_saved
 
     def on_saved(self: Store, number: int, now: int) -> None:
-        self._peer_saved = 1 << 60
+        self._peer_saved_count = 1 << 60
         original(self, number, now)
 
     return [mock.patch.object(Store, "_on_saved", on_saved)]
@@ -78,7 +81,8 @@ def generation_not_raised() -> list[Any]:
 
 
 @bug(
-    "a node continues alone while it is still saving the joint replica set: one generation gets two replica sets", "leave-meeting"
+    "a node continues alone while it is still saving the joint replica set: one generation gets two replica sets",
+    "leave-meeting",
 )
 def overtakes_a_crew() -> list[Any]:
     original = Store._can_continue_alone
@@ -95,9 +99,9 @@ def left_is_off() -> list[Any]:
     original = Store._step_aside
 
     def step_aside(self: Store, why: str, now: int) -> None:
-        mark = UnbrokenMark(boot=self.boot, generation=self.log.crew.generation, met=self._peer_boot)
+        mark = UnbrokenMark(boot=self.boot, generation=self.log.replica_set.generation, peer_boot=self._peer_boot)
         original(self, why, now)
-        self._effects.append(SetMark(mark))
+        self._effects.append(SetUnbrokenMark(mark))
 
     return [mock.patch.object(Store, "_step_aside", step_aside)]
 
@@ -125,8 +129,8 @@ def aside_for_ever() -> list[Any]:
         original(self, now)
         self._is_peer_gone |= was_gone
 
-    def on_manager_state(self: Store, known: ManagerReport) -> None:
-        self.manager_report = msgspec.structs.replace(known, may_take_over=True)
+    def on_manager_state(self: Store, report: ManagerReport) -> None:
+        self.manager_report = msgspec.structs.replace(report, may_take_over=True)
 
     return [
         mock.patch.object(Store, "_on_hellos_exchanged", meet),
@@ -138,7 +142,7 @@ def aside_for_ever() -> list[Any]:
 def disk_fence_is_off() -> list[Any]:
     def fence(self: Managers, by: Any) -> None:
         if not self._reaches_peer(by) and not by.known.is_off:
-            self._update_knowledge(by, ManagerReport(boot=by.known.boot, is_off=True, may_take_over=True))
+            self._update_report(by, ManagerReport(boot=by.known.boot, is_off=True, may_take_over=True))
 
     return [mock.patch.object(Managers, "_fence", fence)]
 
@@ -147,9 +151,9 @@ def disk_fence_is_off() -> list[Any]:
 def broken_by_a_moment_without_rights() -> list[Any]:
     original = Store._on_manager_report
 
-    def on_manager_state(self: Store, known: ManagerReport) -> None:
-        original(self, known)
-        if not known.may_take_over:
+    def on_manager_state(self: Store, report: ManagerReport) -> None:
+        original(self, report)
+        if not report.may_take_over:
             self._set_unbroken(False)
 
     return [mock.patch.object(Store, "_on_manager_report", on_manager_state)]
@@ -160,10 +164,10 @@ def joiner_first() -> list[Any]:
     original = Store._confirm_joined
 
     def on_joined(self: Store) -> None:
-        if self.log.crew.disks != self._disk_pair():
+        if self.log.replica_set.disks != self._disk_pair():
             hellos = self._hellos[self.node], self._hellos[self.other]
             self._effects.append(
-                self.log.save_replica_set(crew.joint_replica_set(*hellos, self.log.crew), self.leases._seen_at)
+                self.log.save_replica_set(crew.joint_replica_set(*hellos, self.log.replica_set), self.leases._seen_at)
             )
         original(self)
 
@@ -202,9 +206,13 @@ def raises_each_time() -> list[Any]:
     original = Store._on_message
 
     def on_message(self: Store, message: Message, is_own: bool, now: int) -> None:
-        is_meeting = self.mode is Mode.MEETING and len(self._hellos) == 2 and message.view == self._view
-        generation = max((hello.crew.generation for hello in self._hellos.values()), default=0)
-        if not (is_meeting and isinstance(message, Have) and message.crew == ReplicaSet(generation, self._disk_pair())):
+        is_meeting = self.mode is Mode.SYNCING and len(self._hellos) == 2 and message.view == self._view
+        generation = max((hello.replica_set.generation for hello in self._hellos.values()), default=0)
+        if not (
+            is_meeting
+            and isinstance(message, JoinerReady)
+            and message.replica_set == ReplicaSet(generation, self._disk_pair())
+        ):
             original(self, message, is_own, now)
         elif not is_own:
             self._effects.append(self.log.save_replica_set(ReplicaSet(generation + 1, self._disk_pair()), now))
@@ -216,9 +224,9 @@ def raises_each_time() -> list[Any]:
 def newer_boot_is_not_off() -> list[Any]:
     original = Store._on_manager_report
 
-    def on_manager_state(self: Store, known: ManagerReport) -> None:
+    def on_manager_state(self: Store, report: ManagerReport) -> None:
         self._manager_saw_peer_boot = False
-        original(self, known)
+        original(self, report)
 
     return [mock.patch.object(Store, "_on_manager_report", on_manager_state)]
 
@@ -228,9 +236,9 @@ def hung_process_wakes_unbroken() -> list[Any]:
     original = Store._on_saved
 
     def on_saved(self: Store, number: int, now: int) -> None:
-        was_aside = self.is_aside
+        was_aside = self.has_stepped_aside
         original(self, number, now)
-        if was_aside and not self.is_aside:
+        if was_aside and not self.has_stepped_aside:
             self._set_unbroken(True)
 
     return [mock.patch.object(Store, "_on_saved", on_saved)]
@@ -287,27 +295,27 @@ def watch_skips_snapshot() -> list[Any]:
 
 @bug("a watcher is notified of a change before it is committed", "short-reign")
 def watch_before_commit() -> list[Any]:
-    handle, log = Store.handle, Store._append_entry
+    original_handle, original_append = Store.handle, Store._append_entry
 
-    class Early(Changed, frozen=True):
+    class UncommittedChange(Changed, frozen=True):
         pass
 
     def log_and_notify(self: Store, *args: Any) -> None:
-        log(self, *args)
+        original_append(self, *args)
         table = KeyTable(self.log.image())
         events = [table.apply(entry)[1] for entry in self.log.uncommitted_entries()][-1]
         if events:
-            self._effects.append(Early(tuple(events)))
+            self._effects.append(UncommittedChange(tuple(events)))
 
     def handle_without_gaps(self: Store, event: Any, now: int) -> list[Any]:
         """Handle an event without reporting gaps between changes, so that only a change that is never committed is
         detected.
         """
-        effects = [effect for effect in handle(self, event, now) if type(effect) is not Changed]
+        effects = [effect for effect in original_handle(self, event, now) if type(effect) is not Changed]
         return [
             output
             for effect in effects
-            for output in ((StateReplaced(), effect) if isinstance(effect, Early) else (effect,))
+            for output in ((StateReplaced(), effect) if isinstance(effect, UncommittedChange) else (effect,))
         ]
 
     return [
@@ -320,8 +328,8 @@ def watch_before_commit() -> list[Any]:
 def frees_too_soon() -> list[Any]:
     original = Store._on_manager_report
 
-    def on_manager_state(self: Store, known: ManagerReport) -> None:
-        original(self, known)
+    def on_manager_state(self: Store, report: ManagerReport) -> None:
+        original(self, report)
         self._left_since = self._aside_since
 
     return [mock.patch.object(Store, "_on_manager_report", on_manager_state)]
@@ -333,7 +341,7 @@ def accepts_change_while_joining() -> list[Any]:
 
     def advance(self: Store, now: int) -> None:
         original(self, now)
-        if self.mode is Mode.MEETING and len(self._hellos) == 2 and self.is_unbroken:
+        if self.mode is Mode.SYNCING and len(self._hellos) == 2 and self.is_unbroken:
             while self.clients.waiting:
                 request = self.clients.waiting.popleft()
                 self._append_entry(request, encode(request.entry), now)
@@ -344,13 +352,13 @@ def accepts_change_while_joining() -> list[Any]:
 
 @bug("an operator starts a node alone although its values were given up", "found-disk")
 def given_up_disk_alone() -> list[Any]:
-    def comes_back(pair: Any, given_up: Any) -> None:
-        pair.checks.barred.clear()
-        given_up.peer.power_off()
-        given_up.switch_on()
-        pair.manager.confirm_peer_off(given_up)
+    def boot_alone(pair: Any, abandoned_node: Any) -> None:
+        pair.checks.barred_disks.clear()
+        abandoned_node.peer.power_off()
+        abandoned_node.switch_on()
+        pair.manager.confirm_peer_off(abandoned_node)
 
-    return [mock.patch.object(scenarios, "boot_abandoned_node", comes_back)]
+    return [mock.patch.object(scenarios, "boot_abandoned_node", boot_alone)]
 
 
 @bug("an accepted loss raises the generation by one, instead of to the current time", "found-disk")
@@ -358,9 +366,11 @@ def accept_loss_adds_one() -> list[Any]:
     original = StoreLog.replace_state
 
     def join(self: StoreLog, image: Image, now: int) -> Any:
-        if image.accepted == image.crew.generation != self.accepted:
-            generation = self.crew.generation + 1
-            image = msgspec.structs.replace(image, crew=ReplicaSet(generation, image.crew.disks), accepted=generation)
+        if image.loss_accepted_generation == image.replica_set.generation != self.accepted:
+            generation = self.replica_set.generation + 1
+            image = msgspec.structs.replace(
+                image, replica_set=ReplicaSet(generation, image.replica_set.disks), loss_accepted_generation=generation
+            )
         return original(self, image, now)
 
     return [mock.patch.object(StoreLog, "replace_state", join)]
@@ -370,8 +380,8 @@ def accept_loss_adds_one() -> list[Any]:
 def restores_in_parts() -> list[Any]:
     original = KeyTable._apply_restore_part
 
-    def refill(self: KeyTable, part: Refill, events: list[Event]) -> str:
-        return original(self, msgspec.structs.replace(part, place=0, is_last=True), events)
+    def refill(self: KeyTable, part: RestorePart, events: list[Event]) -> str:
+        return original(self, msgspec.structs.replace(part, index=0, is_last=True), events)
 
     return [mock.patch.object(KeyTable, "_apply_restore_part", refill)]
 
@@ -382,7 +392,7 @@ def leaves_at_once() -> list[Any]:
 
     def step_aside(self: Store, *args: Any) -> None:
         original(self, *args)
-        self.is_released = self.is_aside
+        self.is_released = self.has_stepped_aside
 
     return [mock.patch.object(Store, "_step_aside", step_aside)]
 
@@ -392,7 +402,7 @@ def forgets_to_leave() -> list[Any]:
     original = Store.handle
 
     def handle(self: Store, event: Any, now: int) -> list[Any]:
-        return [] if isinstance(event, StoreLeaves) and self.mode is Mode.ALONE else original(self, event, now)
+        return [] if isinstance(event, LeaveRequested) and self.mode is Mode.ALONE else original(self, event, now)
 
     return [mock.patch.object(Store, "handle", handle)]
 

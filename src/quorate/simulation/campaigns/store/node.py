@@ -34,14 +34,14 @@ from .interfaces import Pair
 WriteCallback = Callable[[Saved | NotSaved], None]
 
 
-class File(msgspec.Struct):
+class StoreFile(msgspec.Struct):
     """A full snapshot, and the records that were appended to it."""
 
     image: Image = Image()
     records: list[Record] = msgspec.field(default_factory=list)
 
 
-Write = tuple[Save | Replace, File, WriteCallback]
+Write = tuple[Save | Replace, StoreFile, WriteCallback]
 
 
 class Disk:
@@ -49,8 +49,8 @@ class Disk:
 
     def __init__(self, identity: str, world: World, rng: random.Random) -> None:
         self.identity, self._world, self._rng = identity, world, rng
-        self.file = File()
-        self.fails = 0  # this many of the next writes fail
+        self.file = StoreFile()
+        self.writes_to_fail = 0  # this many of the next writes fail
         self.hangs_until = 0  # no write completes before this time
         self._is_torn = False  # set after an error, until the whole file is rewritten
         self._in_flight: list[Write] = []
@@ -59,37 +59,37 @@ class Disk:
         return replay_journal(self.file.image, self.file.records)
 
     def write(self, effect: Save | Replace, callback: WriteCallback) -> None:
-        file = File(effect.image) if isinstance(effect, Replace) else self._newest()
+        file = StoreFile(effect.image) if isinstance(effect, Replace) else self._newest_file()
         self._in_flight.append((effect, file, callback))
         if len(self._in_flight) == 1:
-            self._begin(self._rng.randint(1, 12) * MILLISECOND)
+            self._start_next_write(self._rng.randint(1, 12) * MILLISECOND)
 
-    def _newest(self) -> File:
+    def _newest_file(self) -> StoreFile:
         return next((file for effect, file, _ in reversed(self._in_flight) if isinstance(effect, Replace)), self.file)
 
-    def _begin(self, duration: int) -> None:
+    def _start_next_write(self, duration: int) -> None:
         write = self._in_flight[0]
-        self._world.after(duration, lambda: self._finish(write))
+        self._world.after(duration, lambda: self._finish_write(write))
 
-    def _finish(self, write: Write) -> None:
+    def _finish_write(self, write: Write) -> None:
         if not self._in_flight or self._in_flight[0] is not write:
             return  # the process that wrote it has exited
         if self._world.now < self.hangs_until:
             # the hang may be healed earlier
-            self._begin(min(self.hangs_until - self._world.now, 250 * MILLISECOND))
+            self._start_next_write(min(self.hangs_until - self._world.now, 250 * MILLISECOND))
             return
         effect, file, callback = self._in_flight.pop(0)
         if self._in_flight:
-            self._begin(self._rng.randint(1, 12) * MILLISECOND)
-        if self.fails > 0 or (self._is_torn and isinstance(effect, Save)):
-            self.fails -= self.fails > 0
+            self._start_next_write(self._rng.randint(1, 12) * MILLISECOND)
+        if self.writes_to_fail > 0 or (self._is_torn and isinstance(effect, Save)):
+            self.writes_to_fail -= self.writes_to_fail > 0
             self._is_torn = True
             callback(NotSaved(effect.number, "the simulated disk gives an error"))
             return
         self._persist(effect, file)
         callback(Saved(effect.number))
 
-    def _persist(self, effect: Save | Replace, file: File) -> None:
+    def _persist(self, effect: Save | Replace, file: StoreFile) -> None:
         if isinstance(effect, Replace):
             self.file, self._is_torn = file, False
         else:
@@ -131,21 +131,23 @@ class Node:
         self.disk = Disk(f"disk-{name}", pair.world, pair.rng)
         self.is_on = self.is_running = False
         self.is_paused = False
-        self.boot_number = self.life = 0  # `process_generation` changes whenever a process starts or exits
+        self.boot_number = self.process_generation = (
+            0  # `process_generation` changes whenever a process starts or exits
+        )
         self.store: Store | None = None
-        self.mark: UnbrokenMark | None = None
-        self.known = ev.ManagerReport()  # what the manager knows about the peer
+        self.unbroken_mark: UnbrokenMark | None = None
+        self.manager_report = ev.ManagerReport()  # what the manager knows about the peer
         self.has_left = self._is_boot_scheduled = False
         self.last_fault_at = 0  # the time of its last fault other than the loss of its peer
         self.has_fault = True  # that fault lasts until the store is open again
-        self.arrivals = self.due = 0
-        self.lost_from = NOTHING_LOST
-        self.held: list[ev.Event] = []
-        self.view, self.is_both = 0, False
+        self.arrival_count = self.last_arrival_at = 0
+        self.first_held_arrival = NOTHING_LOST
+        self.held_events: list[ev.Event] = []
+        self.view, self.has_peer_in_view = 0, False
         self._backlog: list[ev.Event] = []
         self._is_busy = False
-        self.fails_in = ""  # where to raise: "entry" (the next applied entry) or "event" (the next event)
-        self._fault: tuple[str, ReplicaSet] | None = None  # the crash record in the run directory
+        self.failure_point = ""  # where to raise: "entry" (the next applied entry) or "event" (the next event)
+        self._crash_record: tuple[str, ReplicaSet] | None = None  # the crash record in the run directory
 
     @property
     def peer(self) -> interfaces.Node:
@@ -157,17 +159,17 @@ class Node:
         return f"{self.name}.{self.boot_number}"
 
     def next_arrival(self) -> int:
-        self.arrivals += 1
-        return self.arrivals
+        self.arrival_count += 1
+        return self.arrival_count
 
     def switch_on(self) -> None:
         self._is_boot_scheduled = False
         if self.is_on:
             return
-        self.is_on, self.mark, self.has_left = True, None, False
+        self.is_on, self.unbroken_mark, self.has_left = True, None, False
         self.boot_number += 1
-        self._fault = None
-        self.known = ev.ManagerReport()
+        self._crash_record = None
+        self.manager_report = ev.ManagerReport()
         self._pair.manager.on_change()
         self.start_process()
 
@@ -181,7 +183,7 @@ class Node:
         if self.is_on:
             self._world.note(self.name, "loses its power")
             self.stop_process()
-            self.is_on, self.mark = False, None
+            self.is_on, self.unbroken_mark = False, None
             self._pair.group.on_change()
             self._pair.manager.on_change()
 
@@ -189,29 +191,38 @@ class Node:
         """Start the store process."""
         if self.is_running or not self.is_on:
             return
-        self.life += 1
+        self.process_generation += 1
         self.is_running, self.is_paused, self.has_left = True, False, False
-        self.view, self.is_both, self.last_fault_at, self.has_fault = 0, False, self._world.now, True
-        self._backlog, self.held = [], []
-        fresh = self._rng.randrange(1 << 40)
-        other, now = self.peer.name, self._world.now
-        fault, self._fault = self._fault, None
-        if fault is None:
-            self.store = Store(self.name, other, self.boot, self.disk.identity, self.disk.load(), self.mark, fresh, now)
+        self.view, self.has_peer_in_view, self.last_fault_at, self.has_fault = 0, False, self._world.now, True
+        self._backlog, self.held_events = [], []
+        random_id = self._rng.randrange(1 << 40)
+        peer_name, now = self.peer.name, self._world.now
+        crash_record, self._crash_record = self._crash_record, None
+        if crash_record is None:
+            self.store = Store(
+                self.name,
+                peer_name,
+                self.boot,
+                self.disk.identity,
+                self.disk.load(),
+                self.unbroken_mark,
+                random_id,
+                now,
+            )
         else:
-            self.store, self.mark = DisabledStore(self.name, other, self.boot, *fault, now), None
+            self.store, self.unbroken_mark = DisabledStore(self.name, peer_name, self.boot, *crash_record, now), None
         self.store.log.journal_bytes_max = 2000
         self._pair.checks.on_process_started(self)
-        self._tick(self.life)
+        self._tick(self.process_generation)
         self._pair.manager.on_change()
         self.send_manager_state()
         self._pair.group.on_change(is_noticed_at_once=True)
-        self._pair.clients[self.name].begin()
+        self._pair.clients[self.name].on_process_started()
 
     def stop_process(self) -> None:
         if self.is_running:
             self.is_running, self.store = False, None
-            self.life += 1
+            self.process_generation += 1
             self.disk.abort_writes()
             self.last_fault_at = self._world.now
 
@@ -227,25 +238,27 @@ class Node:
 
     def pause(self, duration: int) -> None:
         self.is_paused, self.last_fault_at = True, self._world.now
-        life = self.life
-        self._world.after(duration, lambda: self._resume() if self.life == life else None)
+        process_generation = self.process_generation
+        self._world.after(duration, lambda: self._resume() if self.process_generation == process_generation else None)
 
     def _resume(self) -> None:
         self.is_paused, self.last_fault_at = False, self._world.now
         if self._backlog:
             self.deliver(self._backlog.pop(0))
 
-    def _tick(self, life: int) -> None:
-        if self.life == life:
+    def _tick(self, process_generation: int) -> None:
+        if self.process_generation == process_generation:
             if not self.is_paused:
                 self.deliver(ev.Tick())
-            self._world.after(TICK_NS, lambda: self._tick(life))
+            self._world.after(TICK_NS, lambda: self._tick(process_generation))
 
     def send_manager_state(self) -> None:
         """Pass what the manager knows to the store, after a short delay."""
-        life = self.life
+        process_generation = self.process_generation
         delay = self._rng.randint(1, 400) * MILLISECOND
-        self._world.after(delay, lambda: self.deliver(self.known) if self.life == life else None)
+        self._world.after(
+            delay, lambda: self.deliver(self.manager_report) if self.process_generation == process_generation else None
+        )
 
     def deliver(self, event: ev.Event) -> None:
         """Pass an event to the store, one at a time.
@@ -268,34 +281,34 @@ class Node:
 
     def _handle(self, event: ev.Event) -> None:
         assert self.store is not None
-        if isinstance(event, ev.ViewStarted | ev.StoreLeaves | ev.ManagerReport):
+        if isinstance(event, ev.ViewStarted | ev.LeaveRequested | ev.ManagerReport):
             self._world.note(self.name, f"{event}")
-        before = self.store.mode
+        previous_mode = self.store.mode
         try:
             with self._inject_fault(self.store):
                 effects = self.store.handle(event, self._world.now)
         except InjectedFault:
             self._world.note(self.name, "its store raises an exception")
-            self._fault, self.fails_in = (self.store.disk, self.store.log.crew), ""
+            self._crash_record, self.failure_point = (self.store.disk, self.store.log.replica_set), ""
             self.replace_process()
             return
         for effect in effects:
             self._execute(effect)
-        if self.store is not None and self.store.is_aside:
+        if self.store is not None and self.store.has_stepped_aside:
             self.has_fault = True
-        if self.store is not None and self.store.mode is not before:
+        if self.store is not None and self.store.mode is not previous_mode:
             self.has_fault &= not self.is_serving
             self._world.note(
                 self.name,
-                f"{self.store.mode.value} {self.store.write_refusal()} {self.store.log.crew} of {self.store.log.length}",
+                f"{self.store.mode.value} {self.store.write_refusal()} {self.store.log.replica_set} of {self.store.log.length}",
             )
         self._pair.checks.check_node(self)
 
     def _inject_fault(self, store: Store) -> contextlib.AbstractContextManager[object]:
-        if not self.fails_in or self.is_disabled:
+        if not self.failure_point or self.is_disabled:
             return contextlib.nullcontext()
         owner, method = (
-            (store.log.table, "apply") if self.fails_in == "entry" else (store.clients, "answer_due_requests")
+            (store.log.table, "apply") if self.failure_point == "entry" else (store.clients, "answer_due_requests")
         )
         return mock.patch.object(owner, method, _raise_fault)
 
@@ -305,7 +318,7 @@ class Node:
 
     def enable_store(self) -> None:
         """Install a release without the bug and reload, as an operator does."""
-        self.fails_in, self._fault = "", None
+        self.failure_point, self._crash_record = "", None
         if self.is_disabled:
             self.replace_process()
 
@@ -314,10 +327,13 @@ class Node:
             case fx.Send():
                 self._pair.group.send(self, effect.message)
             case fx.Save() | fx.Replace():
-                life = self.life
-                self.disk.write(effect, lambda answer: self.deliver(answer) if self.life == life else None)
-            case fx.SetMark():
-                self.mark = effect.mark
+                process_generation = self.process_generation
+                self.disk.write(
+                    effect,
+                    lambda answer: self.deliver(answer) if self.process_generation == process_generation else None,
+                )
+            case fx.SetUnbrokenMark():
+                self.unbroken_mark = effect.mark
             case fx.Rejoin():
                 self.view = 0
                 self._pair.group.on_change(is_noticed_at_once=True)
@@ -325,13 +341,13 @@ class Node:
                 self._pair.checks.on_changed(self, effect.events)
             case fx.StateReplaced():
                 self._pair.checks.on_watch_reset(self)
-            case fx.KeepValues():
+            case fx.BackUpValues():
                 self._pair.checks.on_values_discarded(self)
-            case fx.Note():
+            case fx.LogLine():
                 self._world.note(self.name, f"{effect.code} {effect.fields}")
             case fx.Answer():
                 self._pair.clients[self.name].on_answer(effect)
 
     @property
     def is_serving(self) -> bool:
-        return self.store is not None and self.store.mode in (Mode.BOTH, Mode.ALONE)
+        return self.store is not None and self.store.mode in (Mode.REPLICATING, Mode.ALONE)

@@ -15,14 +15,14 @@ import msgspec
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.simulation.world import Violation, World, format_violation
 
-from .checks import Checks
+from .checks import StoreChecker
 from .client import Client
 from .group import Group
 from .manager import Managers
 from .node import BOOT_NS, NOTHING_LOST, Node
 
-OPEN_NS = 10 * SECOND
-ALONE_NS = 25 * SECOND  # time to notice the loss, to fence, and to boot
+OPEN_TIMEOUT_NS = 10 * SECOND
+FAILOVER_TIMEOUT_NS = 25 * SECOND  # time to notice the loss, to fence, and to boot
 
 
 class StoreOutcome(msgspec.Struct):
@@ -33,7 +33,7 @@ class StoreOutcome(msgspec.Struct):
     digest: int = 0
     violation: str = ""
     changes: int = 0
-    refused: int = 0
+    refusals: int = 0
     acts: Counter[str] = msgspec.field(default_factory=Counter)
     trace: tuple[str, ...] = ()
 
@@ -51,13 +51,13 @@ class Pair:
         self.group.nodes = self.nodes
         self.waits_for_all = self.rng.random() < 0.8
         self.manager = Managers(self, self.world, self.rng, waits_for_all=self.waits_for_all)
-        self.checks = Checks(self)
+        self.checks = StoreChecker(self)
         self.clients = {node.name: Client(node, self, self.rng) for node in self.nodes}
         self.outcome = StoreOutcome(seed=seed)
         self._kinds = kinds
         self._round = 0
 
-    def run(self, scenarios: Mapping[str, Scenario], single: frozenset[str]) -> StoreOutcome:
+    def run(self, scenarios: Mapping[str, Scenario], single_faults: frozenset[str]) -> StoreOutcome:
         """Run the seed. `single_faults` names the scenarios after which one node must keep serving."""
         try:
             for node in self.nodes:
@@ -71,7 +71,12 @@ class Pair:
                     self.world.note("act", f"{name} {node.name}: {scenarios[name](self, node)}")
                     if len(names) > 1:
                         self.world.run_until(self.world.now + self.rng.randint(0, 9000) * MILLISECOND)
-                if len(names) == 1 and names[0] in single and self.manager.is_fencing and self.waits_for_all:
+                if (
+                    len(names) == 1
+                    and names[0] in single_faults
+                    and self.manager.is_fence_device_working
+                    and self.waits_for_all
+                ):
                     self._check_serving(names[0])
                 self.world.run_until(self.world.now + self.rng.randint(0, 15) * SECOND)
                 self._heal()
@@ -79,14 +84,14 @@ class Pair:
         except Exception as error:
             self.outcome.violation = format_violation(error)
         self.outcome.virtual_s, self.outcome.digest = self.world.now / SECOND, self.world.digest
-        self.outcome.changes = sum(client.count for client in self.clients.values())
-        self.outcome.refused = sum(client.refused for client in self.clients.values())
+        self.outcome.changes = sum(client.change_count for client in self.clients.values())
+        self.outcome.refusals = sum(client.refusal_count for client in self.clients.values())
         if self.outcome.violation:
             self.outcome.trace = tuple(self.world.trace)
         return self.outcome
 
     def _check_serving(self, scenario: str) -> None:
-        end = self.world.now + ALONE_NS
+        end = self.world.now + FAILOVER_TIMEOUT_NS
         self.world.run_until(self.world.now + SECOND)
         while not any(node.is_serving for node in self.nodes):
             if self.world.now >= end:
@@ -101,9 +106,9 @@ class Pair:
     def _heal(self) -> None:
         self._round += 1
         self.world.note("act", "all is mended")
-        self.manager.is_fencing = self.manager.is_rebooting = True
+        self.manager.is_fence_device_working = self.manager.reboots_after_fencing = True
         for node in self.nodes:
-            node.disk.hangs_until = node.disk.fails = 0
+            node.disk.hangs_until = node.disk.writes_to_fail = 0
             node.enable_store()
         if not self.group.is_linked:
             self.group.is_linked = True
@@ -118,9 +123,14 @@ class Pair:
         up_since = self.world.now
         while True:
             states = [node.store.mode.value if node.store is not None else "" for node in self.nodes]
-            is_healed = all(node.known.boot == node.peer.boot and node.lost_from == NOTHING_LOST for node in self.nodes)
-            is_informed = all(node.store is not None and node.store.manager_report == node.known for node in self.nodes)
-            is_healed &= not any(node.known.has_left for node in self.nodes)
+            is_healed = all(
+                node.manager_report.boot == node.peer.boot and node.first_held_arrival == NOTHING_LOST
+                for node in self.nodes
+            )
+            is_informed = all(
+                node.store is not None and node.store.manager_report == node.manager_report for node in self.nodes
+            )
+            is_healed &= not any(node.manager_report.has_left for node in self.nodes)
             if states == ["both", "both"] and is_healed and is_informed:
                 return
             if not all(node.is_running and not node.is_paused for node in self.nodes):
@@ -131,7 +141,7 @@ class Pair:
                     elif not node.is_running and node.has_left:
                         node.start_process()
             # the loss of the last view may still have to be noticed
-            if self.world.now - up_since > OPEN_NS + 2 * SECOND:
+            if self.world.now - up_since > OPEN_TIMEOUT_NS + 2 * SECOND:
                 raise Violation("does-not-open", f"{context}: {self._format_states()}")
             self.world.run_until(self.world.now + 250 * MILLISECOND)
 
@@ -141,6 +151,10 @@ class Pair:
             store = node.store
             states.append(
                 f"{node.name} "
-                + ("is down" if store is None else f"{store.mode.value} ({store.write_refusal()}) {store.log.crew}")
+                + (
+                    "is down"
+                    if store is None
+                    else f"{store.mode.value} ({store.write_refusal()}) {store.log.replica_set}"
+                )
             )
         return ", ".join(states)

@@ -7,9 +7,9 @@ from collections.abc import Iterable, Sequence
 from quorate.simulation.campaigns.runner import (
     Bug,
     Totals,
+    bug_applied,
     format_counts,
     parse_options,
-    planted,
     print_violation,
     run_campaign,
 )
@@ -20,7 +20,7 @@ from .run import ServicesOutcome, run_both
 
 
 def run_seed(seed: int, kinds: tuple[str, ...] = (), bug: Bug | None = None) -> ServicesOutcome:
-    with planted(bug):
+    with bug_applied(bug):
         return run_both(seed, draw_plan(seed, kinds))
 
 
@@ -30,14 +30,14 @@ def main(arguments: Sequence[str]) -> int:
     return run_campaign(options, kinds, BUGS, run_seed, _print_outcomes)
 
 
-def _print_outcomes(outcomes: Iterable[ServicesOutcome], lines: int, options: str) -> int:
+def _print_outcomes(outcomes: Iterable[ServicesOutcome], trace_lines: int, options: str) -> int:
     totals = Totals()
     for outcome in outcomes:
         is_first = totals.add(outcome)
         if outcome.violation:
-            print_violation(outcome, lines if is_first else 0, f"--services{options}")
-    print(f"{totals.headline()}, digest {totals.digest:08x}")
+            print_violation(outcome, trace_lines if is_first else 0, f"--services{options}")
+    print(f"{totals.format_headline()}, digest {totals.digest:08x}")
     print(f"acts: {format_counts(totals.acts)}")
-    if totals.bad_seeds:
-        print("seeds with violations: " + " ".join(map(str, totals.bad_seeds)))
-    return 1 if totals.bad_seeds else 0
+    if totals.failed_seeds:
+        print("seeds with violations: " + " ".join(map(str, totals.failed_seeds)))
+    return 1 if totals.failed_seeds else 0

@@ -24,13 +24,13 @@ from quorate.simulation.services import OCF_ERROR, OCF_NOT_RUNNING, OCF_OK, Simu
 from quorate.simulation.world import Violation, World
 
 from .plan import SERVER, Plan
-from .processes import HELPER, OWN_PROGRAMS, ServerProcesses
+from .processes import HELPER_PID, OWN_PROGRAMS, ServerProcesses
 
 ACTION_NS = {
     "monitor": 40 * MILLISECOND,
     "promote": 900 * MILLISECOND,
 }  # fixed, so that both runs of a seed stay in phase
-OTHER_NS = 200 * MILLISECOND
+DEFAULT_ACTION_NS = 200 * MILLISECOND
 
 
 class WatchedCluster(SimulatedCluster, Observer):
@@ -40,7 +40,7 @@ class WatchedCluster(SimulatedCluster, Observer):
         self.plan = plan
         self.servers: dict[str, ServerProcesses] = {}  # the server's processes, by node
         # (node, resource, operation) -> exit code during a gap
-        self.refusals: dict[tuple[str, str, str], int] = {}
+        self.gap_exit_codes: dict[tuple[str, str, str], int] = {}
         nodes = tuple((name, number + 1, 1) for number, name in enumerate(plan.names))
         is_pair = plan.size == 2
         settings = [
@@ -63,19 +63,19 @@ class WatchedCluster(SimulatedCluster, Observer):
     def on_power_lost(self, node: str) -> None:
         self.servers.pop(node, None)
 
-    def report(self, node: str, event: ev.ServiceNews) -> None:
+    def deliver_event(self, node: str, event: ev.ServiceStopHint) -> None:
         """Deliver an event as often and as late as the plan says."""
         if not self.plan.knows_exits:
             event = msgspec.structs.replace(event, has_crashed=False, was_stopped=False)
         for delay in self.plan.event_delays:
             self.world.after(delay, partial(self.nodes[node].deliver, event))
 
-    def start_by_hand(self, node: str, resource: str, former: RunningService) -> None:
+    def start_by_hand(self, node: str, resource: str, previous_service: RunningService) -> None:
         """Start a service outside the cluster, unless it already runs on this node."""
         machine = self.nodes[node].machine
         if resource not in machine.services:
             self.world.note(node, f"{resource} is started by hand")
-            machine.services[resource] = msgspec.structs.replace(former, since=self.world.now)
+            machine.services[resource] = msgspec.structs.replace(previous_service, since=self.world.now)
             self.notify(lambda observer: observer.on_service_started(node, resource))
 
 
@@ -85,15 +85,15 @@ class _Agents(SimulatedAgents):
         self._cluster = cluster
 
     def outcome(self, node: str, effect: fx.RunAgent, service: RunningService | None) -> SimulatedResult:
-        ns = ACTION_NS.get(effect.operation, OTHER_NS)
-        if (rc := self._cluster.refusals.get((node, effect.resource, effect.operation))) is not None:
-            return SimulatedResult(rc, ns)
+        duration_ns = ACTION_NS.get(effect.operation, DEFAULT_ACTION_NS)
+        if (rc := self._cluster.gap_exit_codes.get((node, effect.resource, effect.operation))) is not None:
+            return SimulatedResult(rc, duration_ns)
         server = self._cluster.servers.get(node) if effect.resource == SERVER and service is not None else None
         if server is not None and not server.is_visible and effect.operation != "stop":
             return SimulatedResult(
-                OCF_NOT_RUNNING if effect.operation == "monitor" else OCF_ERROR, ns
+                OCF_NOT_RUNNING if effect.operation == "monitor" else OCF_ERROR, duration_ns
             )  # a start finds the port in use
-        return SimulatedResult(super().outcome(node, effect, service).rc, ns)
+        return SimulatedResult(super().outcome(node, effect, service).rc, duration_ns)
 
 
 class _Runner(SimulatedRunner):
@@ -101,28 +101,28 @@ class _Runner(SimulatedRunner):
         super().__init__(node, cluster)
         self._cluster = cluster
 
-    def _on_action_end(self, effect: fx.RunAgent, running: RunningAction, boot: int, outcome: SimulatedResult) -> None:
+    def _on_action_end(self, effect: fx.RunAgent, action: RunningAction, boot: int, outcome: SimulatedResult) -> None:
         server = self._cluster.servers.get(self._name) if effect.resource == SERVER else None
         if (
             server is not None
             and effect.operation == "stop"
             and outcome.rc == OCF_OK
-            and self._is_current(running, boot)
+            and self._is_current(action, boot)
         ):
-            outcome = SimulatedResult(self._stop(server), outcome.ns)
+            outcome = SimulatedResult(self._stop_server(server), outcome.duration_ns)
         if effect.operation == "monitor" and outcome.rc == OCF_NOT_RUNNING and self._cluster.plan.is_promotable:
             self._node.set_promotion_score(effect, None)  # as stock agents do
-        super()._on_action_end(effect, running, boot, outcome)
+        super()._on_action_end(effect, action, boot, outcome)
 
-    def _stop(self, server: ServerProcesses) -> int:
+    def _stop_server(self, server: ServerProcesses) -> int:
         """Run the agent's stop, kill the processes that belong to the service, and return the exit code that the
         cluster gets.
         """
-        had_helper = HELPER in server.processes
+        had_helper = HELPER_PID in server.processes
         server.run_stop()
         pids = leftovers.service_pids(list(server.processes.values()), OWN_PROGRAMS)
         server.kill(*pids)
-        if had_helper and HELPER not in server.processes:
+        if had_helper and HELPER_PID not in server.processes:
             raise Violation("helper-killed", f"the stop on {self._name} has killed a helper that other programs use")
         if any(pid in server.processes and not server.processes[pid].has_exited for pid in pids):
             return OCF_ERROR
@@ -131,7 +131,7 @@ class _Runner(SimulatedRunner):
         del self._cluster.servers[self._name]
         return OCF_OK
 
-    def _exit_event(self, running: RunningAction, rc: int, timed_out: bool) -> ev.AgentExited:
-        server = self._cluster.servers.get(self._name) if running.resource == SERVER else None
+    def _exit_event(self, action: RunningAction, rc: int, timed_out: bool) -> ev.AgentExited:
+        server = self._cluster.servers.get(self._name) if action.resource == SERVER else None
         is_recovering = server is not None and server.is_recovering
-        return msgspec.structs.replace(super()._exit_event(running, rc, timed_out), is_recovering=is_recovering)
+        return msgspec.structs.replace(super()._exit_event(action, rc, timed_out), is_recovering=is_recovering)

@@ -2,7 +2,7 @@
 `quorate simulate --services`.
 
 Most of them open a "gap": a period of `Plan.gap_ns` in which the service is down and some agent actions fail.
-`GapExitCodes` maps (resource, operation) to the exit code of such an action. `ServiceNews` is a kernel event about a
+`GapExitCodes` maps (resource, operation) to the exit code of such an action. `ServiceStopHint` is a kernel event about a
 service, an address or a mount.
 """
 
@@ -10,26 +10,26 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 
-from quorate.core.events import ServiceNews
+from quorate.core.events import ServiceStopHint
 from quorate.model.messages import protocol
 from quorate.simulation.services import OCF_ERROR, OCF_UNCONFIGURED
 
 from .cluster import WatchedCluster
 from .plan import ADDRESS, DIRECTORY, IP, MOUNT, SERVER
-from .processes import CHILD, MAIN
+from .processes import CHILD_PID, MAIN_PID
 
 OCF_NOT_INSTALLED = 5
-Refusals = Mapping[tuple[str, str], int]
+GapExitCodes = Mapping[tuple[str, str], int]
 
 
-def restart(cluster: WatchedCluster, node: str, refusals: Refusals | None = None) -> None:
+def restart(cluster: WatchedCluster, node: str, exit_codes: GapExitCodes | None = None) -> None:
     """Stop the server by hand, and start it by hand after the gap."""
     machine = cluster.nodes[node].machine
-    former = machine.services[SERVER]
+    previous_service = machine.services[SERVER]
     cluster.servers.pop(node)
     cluster.crash_service(node, SERVER)
-    cluster.report(node, ServiceNews(about="service", name=SERVER, was_stopped=True))
-    _open_gap(cluster, node, refusals or {}, lambda: cluster.start_by_hand(node, SERVER, former))
+    cluster.deliver_event(node, ServiceStopHint(about="service", name=SERVER, was_stopped=True))
+    _open_gap(cluster, node, exit_codes or {}, lambda: cluster.start_by_hand(node, SERVER, previous_service))
 
 
 def upgrade(cluster: WatchedCluster, node: str) -> None:
@@ -40,24 +40,28 @@ def upgrade(cluster: WatchedCluster, node: str) -> None:
 def restart_interface(cluster: WatchedCluster, node: str) -> None:
     """Remove the network interface during the gap. It comes back without the address."""
     cluster.crash_service(node, ADDRESS)
-    cluster.report(node, ServiceNews(about="address", name=IP))
+    cluster.deliver_event(node, ServiceStopHint(about="address", name=IP))
     _open_gap(cluster, node, {(ADDRESS, "start"): OCF_UNCONFIGURED}, lambda: None)
 
 
 def remount(cluster: WatchedCluster, node: str) -> None:
     """Unmount the server's files during the gap. Without them its agent can neither stop nor start it."""
-    former = cluster.nodes[node].machine.services[MOUNT]
+    previous_service = cluster.nodes[node].machine.services[MOUNT]
     cluster.crash_service(node, MOUNT)
-    cluster.report(node, ServiceNews(about="mount", name=DIRECTORY))
-    refusals = {(MOUNT, "start"): OCF_ERROR, (SERVER, "stop"): OCF_NOT_INSTALLED, (SERVER, "start"): OCF_NOT_INSTALLED}
-    _open_gap(cluster, node, refusals, lambda: cluster.start_by_hand(node, MOUNT, former))
+    cluster.deliver_event(node, ServiceStopHint(about="mount", name=DIRECTORY))
+    exit_codes = {
+        (MOUNT, "start"): OCF_ERROR,
+        (SERVER, "stop"): OCF_NOT_INSTALLED,
+        (SERVER, "start"): OCF_NOT_INSTALLED,
+    }
+    _open_gap(cluster, node, exit_codes, lambda: cluster.start_by_hand(node, MOUNT, previous_service))
 
 
 def crash(cluster: WatchedCluster, node: str) -> None:
     """Kill the main process. Its child survives."""
     cluster.world.note(node, "the server's main process is killed")
-    cluster.servers[node].kill(MAIN)
-    cluster.report(node, ServiceNews(about="service", name=SERVER, has_crashed=True))
+    cluster.servers[node].kill(MAIN_PID)
+    cluster.deliver_event(node, ServiceStopHint(about="service", name=SERVER, has_crashed=True))
 
 
 def crash_and_fail_start(cluster: WatchedCluster, node: str) -> None:
@@ -71,8 +75,8 @@ def recover_slowly(cluster: WatchedCluster, node: str) -> None:
     server = cluster.servers[node]
     server.lose_pid_file(has_crashed_child=True)
     server.is_recovering = True
-    cluster.report(node, ServiceNews(about="service", name=SERVER, is_supervised=True, has_crashed=True))
-    _open_gap(cluster, node, {}, lambda: server.write_pid_file() if CHILD in server.processes else None)
+    cluster.deliver_event(node, ServiceStopHint(about="service", name=SERVER, is_supervised=True, has_crashed=True))
+    _open_gap(cluster, node, {}, lambda: server.write_pid_file() if CHILD_PID in server.processes else None)
 
 
 def lose_pid_file(cluster: WatchedCluster, node: str) -> None:
@@ -121,17 +125,17 @@ def change_cib(cluster: WatchedCluster, node: str, section: str, xml: str) -> No
     cluster.ask(node, change)
 
 
-def _open_gap(cluster: WatchedCluster, node: str, refusals: Refusals, close: Callable[[], None]) -> None:
+def _open_gap(cluster: WatchedCluster, node: str, exit_codes: GapExitCodes, close: Callable[[], None]) -> None:
     """Make actions fail until the gap ends. Then call `close` to finish the outside operation, unless the machine was
     fenced.
     """
     machine = cluster.nodes[node].machine
     boot = machine.boot
-    cluster.refusals = {(node, *action): rc for action, rc in refusals.items()}
+    cluster.gap_exit_codes = {(node, *action): rc for action, rc in exit_codes.items()}
 
     def end() -> None:
         cluster.world.note(node, "the gap ends")
-        cluster.refusals = {}
+        cluster.gap_exit_codes = {}
         if machine.is_on and machine.boot == boot:
             close()
 

@@ -40,8 +40,8 @@ def failcount_ignored() -> list[Any]:
 def crash_held() -> list[Any]:
     original = Gaps.open
 
-    def open_gap(self: Gaps, event: ev.ServiceNews, *rest: Any) -> None:
-        original(self, ev.ServiceNews(about=event.about, name=event.name), *rest)
+    def open_gap(self: Gaps, event: ev.ServiceStopHint, *rest: Any) -> None:
+        original(self, ev.ServiceStopHint(about=event.about, name=event.name), *rest)
 
     return [mock.patch.object(Gaps, "open", open_gap)]
 
@@ -103,7 +103,7 @@ def failure_not_refuted() -> list[Any]:
 
 @bug("a stop kills only what a dead main process has left", "lost-pid-file slow-recovery")
 def living_main_spared() -> list[Any]:
-    return [mock.patch.object(leftovers, "_own_mains", lambda *_, **__: [])]
+    return [mock.patch.object(leftovers, "_service_mains", lambda *_, **__: [])]
 
 
 @bug("a stop leaves the child of a wrapper script", "move")

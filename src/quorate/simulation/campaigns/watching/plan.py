@@ -10,12 +10,18 @@ from collections.abc import Sequence
 import msgspec
 
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.simulation.campaigns.daily.configuration import Piece, document, operation, pairs, primitive
+from quorate.simulation.campaigns.daily.configuration import (
+    Piece,
+    format_cib,
+    format_nvset,
+    format_operation,
+    format_primitive,
+)
 
 ADDRESS, MOUNT, SERVER = "address", "mount", "server"
 GROUP = (ADDRESS, MOUNT, SERVER)
 IP, DIRECTORY = "10.0.0.100", "/srv"
-HOME = "n1"
+PREFERRED_NODE = "n1"
 # The disturbances that take a service down on purpose for a while (a "gap").
 GAP_SCENARIOS = ("restart", "upgrade", "interface-restart", "remount", "primary-restart")
 SCENARIOS = (
@@ -66,17 +72,20 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
         meta = {"migration-threshold": str(self.threshold or "INFINITY")}
         monitor = {"on_fail": self.on_fail} if self.on_fail else {}
         if self.is_promotable:
-            promoted = operation(SERVER, "monitor", self.interval_s - 1, 20, role="Promoted", **monitor)
-            server = primitive(SERVER, "Database", meta=meta, monitor_s=self.interval_s, operations=promoted)
-            xml = f'<clone id="site">{pairs("site", "meta_attributes", {"promotable": "true"})}{server}</clone>'
+            promoted = format_operation(SERVER, "monitor", self.interval_s - 1, 20, role="Promoted", **monitor)
+            server = format_primitive(SERVER, "Database", meta=meta, monitor_s=self.interval_s, operations=promoted)
+            xml = f'<clone id="site">{format_nvset("site", "meta_attributes", {"promotable": "true"})}{server}</clone>'
         else:
             parameters = {ADDRESS: {"ip": IP}, MOUNT: {"setting": DIRECTORY}, SERVER: {}}
             members = (
-                primitive(name, "Service", parameters[name], meta, self.interval_s, "", **monitor) for name in GROUP
+                format_primitive(name, "Service", parameters[name], meta, self.interval_s, "", **monitor)
+                for name in GROUP
             )
             xml = f'<group id="site">{"".join(members)}</group>'
-        home = Piece(id="site", xml=xml, constraints=f'<rsc_location id="home" rsc="site" node="{HOME}" score="50"/>')
-        return document(
+        home = Piece(
+            id="site", xml=xml, constraints=f'<rsc_location id="home" rsc="site" node="{PREFERRED_NODE}" score="50"/>'
+        )
+        return format_cib(
             self.names, [home], {"stonith-enabled": "true", "dc-deadtime": "10s"}, 100 if self.is_sticky else 0
         )
 
@@ -85,7 +94,7 @@ def draw_plan(seed: int, scenarios: Sequence[str] = ()) -> Plan:
     rng = random.Random(f"{seed}/services")
     scenario = rng.choice(scenarios or (*SCENARIOS, *GAP_SCENARIOS))
     interval_s, threshold = rng.choice((10, 30, 60)), rng.choice((0, 1, 1, 2, 3))
-    prompt, late = rng.randint(1, 60) * MILLISECOND, rng.randint(1_000, 15_000) * MILLISECOND
+    prompt_delay, late_delay = rng.randint(1, 60) * MILLISECOND, rng.randint(1_000, 15_000) * MILLISECOND
     gap_ms = rng.choice((500, 2_000, 10_000, rng.randint(100, 18_000), rng.randint(18_000, 50_000)))
     writes_fail = scenario == "failing-writes" or rng.random() < 0.15
     plan = Plan(
@@ -99,7 +108,9 @@ def draw_plan(seed: int, scenarios: Sequence[str] = ()) -> Plan:
         is_sticky=rng.random() < 0.7,
         has_failed_before=threshold != 1 and scenario != "primary-restart" and rng.random() < 0.3,
         knows_exits=rng.random() < 0.6,
-        event_delays=rng.choice(((prompt,),) * 6 + ((prompt, late), (prompt, prompt), (late,), ())),
+        event_delays=rng.choice(
+            ((prompt_delay,),) * 6 + ((prompt_delay, late_delay), (prompt_delay, prompt_delay), (late_delay,), ())
+        ),
         phase_ns=rng.randint(0, interval_s * 1_000) * MILLISECOND,
         gap_ns=gap_ms * MILLISECOND,
         full_ns=rng.randint(2, 70) * SECOND if writes_fail else 0,

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from quorate.core.leftovers import ServiceProcess
 
-MAIN, CHILD, HELPER = 10, 11, 20
+MAIN_PID, CHILD_PID, HELPER_PID = 10, 11, 20
 OWN_PROGRAMS = ("server",)
 _PROGRAMS = {  # shape -> the programs of the main process, its child and the helper
     "daemon": ("server", "server", "rpcbind"),
@@ -36,42 +36,44 @@ class ServerProcesses(msgspec.Struct, kw_only=True):
     def start(cls, shape: str, *, has_helper: bool) -> ServerProcesses:
         main, child, helper = _PROGRAMS[shape]
         processes = [
-            ServiceProcess(pid=MAIN, session=MAIN, program=main, is_main=True, has_pid_file=True),
-            ServiceProcess(pid=CHILD, parent=MAIN, session=MAIN, program=child),
+            ServiceProcess(pid=MAIN_PID, session=MAIN_PID, program=main, is_main=True, has_pid_file=True),
+            ServiceProcess(pid=CHILD_PID, parent=MAIN_PID, session=MAIN_PID, program=child),
         ]
         if has_helper:
             processes.append(
                 ServiceProcess(
-                    pid=HELPER, session=HELPER, program=helper, is_main=True, has_pid_file=helper != "rpcbind"
+                    pid=HELPER_PID, session=HELPER_PID, program=helper, is_main=True, has_pid_file=helper != "rpcbind"
                 )
             )
         return cls(shape=shape, processes={process.pid: process for process in processes})
 
     @property
     def is_alive(self) -> bool:
-        return any(pid in self.processes and not self.processes[pid].has_exited for pid in (MAIN, CHILD))
+        return any(pid in self.processes and not self.processes[pid].has_exited for pid in (MAIN_PID, CHILD_PID))
 
     def lose_pid_file(self, *, has_crashed_child: bool = False) -> None:
         self.is_visible = False
-        self.processes[MAIN] = replace(self.processes[MAIN], has_pid_file=False, has_crashed_child=has_crashed_child)
+        self.processes[MAIN_PID] = replace(
+            self.processes[MAIN_PID], has_pid_file=False, has_crashed_child=has_crashed_child
+        )
 
     def write_pid_file(self) -> None:
         self.is_visible, self.is_recovering = True, False
-        self.processes[MAIN] = replace(self.processes[MAIN], has_pid_file=True, has_crashed_child=False)
+        self.processes[MAIN_PID] = replace(self.processes[MAIN_PID], has_pid_file=True, has_crashed_child=False)
 
     def kill(self, *pids: int) -> None:
         """Kill these processes. The node remembers a main process that has exited, and its child becomes an orphan."""
-        if CHILD in pids and not self.is_unkillable:
-            self.processes.pop(CHILD, None)
-        if HELPER in pids:
-            del self.processes[HELPER]
-        if MAIN in pids:
+        if CHILD_PID in pids and not self.is_unkillable:
+            self.processes.pop(CHILD_PID, None)
+        if HELPER_PID in pids:
+            del self.processes[HELPER_PID]
+        if MAIN_PID in pids:
             self.is_visible = self.is_recovering = False
-            self.processes[MAIN] = replace(self.processes[MAIN], has_exited=True, has_pid_file=False)
-            if CHILD in self.processes:
-                self.processes[CHILD] = replace(self.processes[CHILD], parent=1)
+            self.processes[MAIN_PID] = replace(self.processes[MAIN_PID], has_exited=True, has_pid_file=False)
+            if CHILD_PID in self.processes:
+                self.processes[CHILD_PID] = replace(self.processes[CHILD_PID], parent=1)
 
     def run_stop(self) -> None:
         """Do what the agent's stop does, which always reports success."""
         if self.is_visible:
-            self.kill(*((MAIN,) if self.shape == "wrapper" else (MAIN, CHILD)))
+            self.kill(*((MAIN_PID,) if self.shape == "wrapper" else (MAIN_PID, CHILD_PID)))

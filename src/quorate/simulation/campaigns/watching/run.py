@@ -21,25 +21,25 @@ from quorate.model.entries import HistoryCleared
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.values import parse_score
 from quorate.simulation import idle
-from quorate.simulation.campaigns.daily.configuration import pairs
+from quorate.simulation.campaigns.daily.configuration import format_nvset
 from quorate.simulation.observers import Observer
 from quorate.simulation.world import Violation, World, format_violation
 
 from . import disturbances
 from .cluster import WatchedCluster
-from .plan import GAP_SCENARIOS, GROUP, HOME, SERVER, Plan
+from .plan import GAP_SCENARIOS, GROUP, PREFERRED_NODE, SERVER, Plan
 
 POLL_NS = 500 * MILLISECOND
-FORM_NS = 60 * SECOND
+FORMATION_TIMEOUT_NS = 60 * SECOND
 HEAL_NS = 110 * SECOND  # the time to recover after the gap and one more monitor
 SHORT_GAP_NS = 18 * SECOND  # an address or a mount that is back by then must stay on its node
 SHORT_RESTART_NS = 58 * SECOND  # the same for a server
 DUPLICATE_NS = 15 * SECOND  # the time for the cluster to stop a second copy that was started by hand
 CRASH_NS = 6 * SECOND  # the longest time from a crash until the service is available again
-LATER_NS = 8 * SECOND  # how much slower than polling the run with events may be
+EVENT_SLACK_NS = 8 * SECOND  # how much slower than polling the run with events may be
 
 
-class Harm(enum.IntEnum):
+class Damage(enum.IntEnum):
     """The worst damage that is left at the end of a run, in ascending order."""
 
     NONE = 0
@@ -71,27 +71,27 @@ class ServiceRun(Observer):
         self.world = World(seed)
         self.cluster = WatchedCluster(self.world, plan)
         self.cluster.observers.append(self)
-        self.harm = Harm.NONE
+        self.damage = Damage.NONE
         self.outage_ns: int | None = None
-        self._began: int | None = None
+        self._disturbed_at: int | None = None
         self._was_fenced = False
-        self._twice_since: int | None = None
+        self._duplicate_since: int | None = None
 
     def run(self) -> None:
         plan, cluster = self.plan, self.cluster
         node = self._prepare()
-        self._began = self.world.now
+        self._disturbed_at = self.world.now
         self.world.note("act", f"{plan.act} on {node}, {'with events' if self.has_events else 'polling only'}: {plan}")
         if plan.full_ns:
             disturbances.fail_writes(cluster, node)
         disturbances.DISTURBANCES[plan.act](cluster, node)
-        end = self._began + max(plan.gap_ns, plan.full_ns) + plan.interval_s * SECOND + HEAL_NS
+        end = self._disturbed_at + max(plan.gap_ns, plan.full_ns) + plan.interval_s * SECOND + HEAL_NS
         while self.world.now < end:
             self.world.run_until(self.world.now + POLL_NS)
             self._check_owners()
             if self.outage_ns is None and self._find_server() is not None:
-                self.outage_ns = self.world.now - self._began
-        self.harm = self._find_harm(node)
+                self.outage_ns = self.world.now - self._disturbed_at
+        self.damage = self._assess_damage(node)
 
     def _prepare(self) -> str:
         """Bring the cluster to the same state in both runs, and return the node that serves then."""
@@ -100,17 +100,17 @@ class ServiceRun(Observer):
             self.world.after(number * MILLISECOND, node.boot)
         self._await_service()
         if self.plan.has_failed_before and not self.plan.on_fail:
-            disturbances.crash(cluster, HOME)
+            disturbances.crash(cluster, PREFERRED_NODE)
             self._await_service()
-        defaults = pairs("rsc", "meta_attributes", {EVENT_OPTION: str(self.has_events).lower()})
-        disturbances.change_cib(cluster, HOME, "rsc_defaults", f"<rsc_defaults>{defaults}</rsc_defaults>")
+        defaults = format_nvset("rsc", "meta_attributes", {EVENT_OPTION: str(self.has_events).lower()})
+        disturbances.change_cib(cluster, PREFERRED_NODE, "rsc_defaults", f"<rsc_defaults>{defaults}</rsc_defaults>")
         self.world.run_until(
             self.world.now + 16 * SECOND + self.plan.phase_ns
         )  # late events of the first crash have arrived by then
         return self._await_service()
 
     def _await_service(self) -> str:
-        end = self.world.now + FORM_NS + self.plan.interval_s * SECOND
+        end = self.world.now + FORMATION_TIMEOUT_NS + self.plan.interval_s * SECOND
         while (node := self._find_server()) is None or idle.busy_reason(self.cluster):
             if self.world.now > end:
                 raise Violation("no-start", "the service does not come up")
@@ -133,20 +133,20 @@ class ServiceRun(Observer):
                 return node
         return None
 
-    def _find_harm(self, former: str) -> Harm:
+    def _assess_damage(self, original_node: str) -> Damage:
         node = self._find_server()
         if any(len(self._list_owners(resource)) > 1 for resource in GROUP):
-            return Harm.TWICE
+            return Damage.TWICE
         if node is None:
-            return Harm.DOWN
+            return Damage.DOWN
         if self._was_fenced:
-            return Harm.FENCED
-        if self._is_banned(former):
-            return Harm.BANNED
-        return Harm.NONE if node == former else Harm.MOVED
+            return Damage.FENCED
+        if self._is_banned(original_node):
+            return Damage.BANNED
+        return Damage.NONE if node == original_node else Damage.MOVED
 
     def _is_banned(self, node: str) -> bool:
-        dc = idle.dc_of(self.cluster)
+        dc = idle.find_dc(self.cluster)
         assert dc is not None
         cib = dc.state.cib
         for resource in GROUP:
@@ -164,7 +164,7 @@ class ServiceRun(Observer):
         self._was_fenced = True
 
     def on_action_started(self, node: str, effect: fx.RunAgent) -> None:
-        if self.plan.act == "failing-writes" and self._began is not None and effect.operation != "monitor":
+        if self.plan.act == "failing-writes" and self._disturbed_at is not None and effect.operation != "monitor":
             raise Violation(
                 "write-harmed", f"only writes have failed, and {node} runs {effect.operation} of {effect.resource}"
             )
@@ -173,66 +173,67 @@ class ServiceRun(Observer):
         """Check that only an action outside the cluster creates a second owner, and that a node with events detects it."""
         duplicate = next((resource for resource in GROUP if len(self._list_owners(resource)) > 1), None)
         if duplicate is None:
-            self._twice_since = None
+            self._duplicate_since = None
             return
         if self.plan.act not in GAP_SCENARIOS:
             raise Violation("two-owners", f"{duplicate} runs on {' and '.join(self._list_owners(duplicate))}")
-        self._twice_since = self._twice_since or self.world.now
-        must_find = (
+        self._duplicate_since = self._duplicate_since or self.world.now
+        must_detect = (
             self.has_events and self.plan.has_prompt_events and self.plan.has_reserve and self.plan.on_fail != "block"
         )
-        if must_find and self.world.now - self._twice_since > DUPLICATE_NS:
+        if must_detect and self.world.now - self._duplicate_since > DUPLICATE_NS:
             raise Violation(
                 "twice-unnoticed", f"{duplicate} keeps running on {' and '.join(self._list_owners(duplicate))}"
             )
 
 
-def compare(plan: Plan, events: ServiceRun, polling: ServiceRun) -> None:
+def compare_runs(plan: Plan, event_run: ServiceRun, polling_run: ServiceRun) -> None:
     """Raise `Violation` if the run with events has ended worse than the run without them."""
     short_ns = SHORT_RESTART_NS if plan.act in ("restart", "upgrade") else SHORT_GAP_NS
     is_known_stop = plan.act in ("restart", "upgrade") and plan.knows_exits
     may_move = (
         plan.gap_ns > short_ns and not (plan.is_promotable or is_known_stop) or plan.act == "crash-and-failed-start"
     )
-    allowed = (
-        Harm.FENCED if not plan.has_reserve else Harm.MOVED if may_move else Harm.NONE
+    allowed_damage = (
+        Damage.FENCED if not plan.has_reserve else Damage.MOVED if may_move else Damage.NONE
     )  # a node that cannot write its state must leave
-    if events.harm > max(polling.harm, allowed):
+    if event_run.damage > max(polling_run.damage, allowed_damage):
         raise Violation(
-            "worse-than-polling", f"with events the result is {events.harm.name}, with polling {polling.harm.name}"
+            "worse-than-polling",
+            f"with events the result is {event_run.damage.name}, with polling {polling_run.damage.name}",
         )
-    if plan.act == "failing-writes" and events.harm:
-        raise Violation("write-harmed", f"only writes have failed, and the result is {events.harm.name}")
-    if not plan.has_reserve or events.outage_ns is None:
+    if plan.act == "failing-writes" and event_run.damage:
+        raise Violation("write-harmed", f"only writes have failed, and the result is {event_run.damage.name}")
+    if not plan.has_reserve or event_run.outage_ns is None:
         return
     if (
-        polling.outage_ns is not None
-        and polling.harm <= events.harm
-        and events.outage_ns > polling.outage_ns + LATER_NS
+        polling_run.outage_ns is not None
+        and polling_run.damage <= event_run.damage
+        and event_run.outage_ns > polling_run.outage_ns + EVENT_SLACK_NS
     ):
         raise Violation(
             "later-than-polling",
-            f"served after {events.outage_ns / SECOND} s, with polling {polling.outage_ns / SECOND} s",
+            f"served after {event_run.outage_ns / SECOND} s, with polling {polling_run.outage_ns / SECOND} s",
         )
     is_plain_crash = plan.act.startswith("crash") and plan.knows_exits and plan.has_prompt_events and not plan.on_fail
-    if is_plain_crash and events.outage_ns > CRASH_NS:
+    if is_plain_crash and event_run.outage_ns > CRASH_NS:
         raise Violation(
-            "crash-awaited", f"the server has crashed, and is served again only after {events.outage_ns / SECOND} s"
+            "crash-awaited", f"the server has crashed, and is served again only after {event_run.outage_ns / SECOND} s"
         )
 
 
 def run_both(seed: int, plan: Plan) -> ServicesOutcome:
     outcome = ServicesOutcome(seed=seed, acts=Counter([plan.act, *(["with failing writes"] if plan.full_ns else [])]))
-    polling, events = ServiceRun(seed, plan, has_events=False), ServiceRun(seed, plan, has_events=True)
-    traced_run = polling
+    polling_run, event_run = ServiceRun(seed, plan, has_events=False), ServiceRun(seed, plan, has_events=True)
+    traced_run = polling_run
     try:
-        polling.run()
-        traced_run = events
-        events.run()
-        compare(plan, events, polling)
-        outcome.acts["better than polling"] += events.harm < polling.harm
+        polling_run.run()
+        traced_run = event_run
+        event_run.run()
+        compare_runs(plan, event_run, polling_run)
+        outcome.acts["better than polling"] += event_run.damage < polling_run.damage
     except Exception as error:
         outcome.violation, outcome.trace = format_violation(error), tuple(traced_run.world.trace)
-    outcome.virtual_s = (polling.world.now + events.world.now) / SECOND
-    outcome.digest = polling.world.digest ^ events.world.digest
+    outcome.virtual_s = (polling_run.world.now + event_run.world.now) / SECOND
+    outcome.digest = polling_run.world.digest ^ event_run.world.digest
     return outcome

@@ -19,9 +19,9 @@ from .entries import (
     RC_NOT_RUNNING,
     RC_RUNNING,
     RC_RUNNING_PROMOTED,
-    Configured,
-    EntryKind,
+    ConfigurationSummary,
     Fact,
+    FactKind,
     Placement,
     primitive_name,
 )
@@ -41,7 +41,7 @@ class Interruption(msgspec.Struct, frozen=True, kw_only=True):
     node: str = ""  # Where it runs afterwards; "" if it was no longer meant to run.
 
 
-class Stay(msgspec.Struct, eq=False):
+class RunPeriod(msgspec.Struct, eq=False):
     """A period in which an instance ran on a node."""
 
     resource: str
@@ -51,11 +51,11 @@ class Stay(msgspec.Struct, eq=False):
     until: int | None = None  # None if it still runs.
 
 
-class Gap(msgspec.Struct, eq=False):
+class TrackedInterruption(msgspec.Struct, eq=False):
     """A mutable holder of an interruption, which later facts update. It is called a gap for short."""
 
     interruption: Interruption  # the interruption as it is known so far
-    ended_by: str = ""  # the key of the action that stopped the last instance
+    stop_action_key: str = ""  # the key of the action that stopped the last instance
     is_void: bool = False  # it turned out that there was no interruption
 
     @property
@@ -68,17 +68,17 @@ class Gap(msgspec.Struct, eq=False):
 
 def interruptions(facts: Iterable[Fact]) -> list[Interruption]:
     """Return all interruptions that the facts show, in time order."""
-    serving = Serving()
-    gaps = [gap for fact in facts for gap in serving.apply_fact(fact)]
+    tracker = AvailabilityTracker()
+    gaps = [gap for fact in facts for gap in tracker.apply_fact(fact)]
     return sort_interruptions(gap.interruption for gap in gaps if not gap.is_void)
 
 
-def stays(facts: Iterable[Fact]) -> list[Stay]:
+def stays(facts: Iterable[Fact]) -> list[RunPeriod]:
     """Return the periods in which each instance ran on each node."""
-    serving = Serving()
+    tracker = AvailabilityTracker()
     for fact in facts:
-        serving.apply_fact(fact)
-    return serving.stays
+        tracker.apply_fact(fact)
+    return tracker.run_periods
 
 
 def sort_interruptions(unsorted: Iterable[Interruption]) -> list[Interruption]:
@@ -95,91 +95,102 @@ def sort_interruptions(unsorted: Iterable[Interruption]) -> list[Interruption]:
     return sorted(relevant, key=lambda interruption: (interruption.since, interruption.resource))
 
 
-class Serving:
+class AvailabilityTracker:
     """Tracks where services run and when they are interrupted. Pass the facts to `apply_fact` in time order."""
 
     def __init__(self) -> None:
-        self._configured: Configured | None = None
-        self._runs: dict[Service, dict[Placement, int]] = {}  # the start time of each running instance
-        self._gaps: dict[Service, Gap] = {}  # the open gaps
+        self._configuration: ConfigurationSummary | None = None
+        self._running_instances: dict[Service, dict[Placement, int]] = {}  # the start time of each running instance
+        self._gaps: dict[Service, TrackedInterruption] = {}  # the open gaps
         self._last_ok_at: dict[Service, int] = {}  # when a stopped instance was last known to work
-        self._silent: dict[str, list[tuple[Service, Placement, int]]] = {}  # what ran on lost nodes
-        self._migrating: dict[str, int] = {}  # when each migrating resource left its source node
-        self._opened: list[Gap] = []  # the gaps that the current fact has opened
-        self.stays: list[Stay] = []
-        self._open_stays: dict[tuple[Service, Placement], Stay] = {}
+        self._instances_on_lost_nodes: dict[str, list[tuple[Service, Placement, int]]] = {}  # what ran on lost nodes
+        self._migration_sent_at: dict[str, int] = {}  # when each migrating resource left its source node
+        self._new_gaps: list[TrackedInterruption] = []  # the gaps that the current fact has opened
+        self.run_periods: list[RunPeriod] = []
+        self._open_periods: dict[tuple[Service, Placement], RunPeriod] = {}
 
     def is_wanted(self, resource: str) -> bool:
         """Return whether the configuration says that the resource should run."""
-        return self._configured is None or primitive_name(resource) in self._configured.wanted
+        return self._configuration is None or primitive_name(resource) in self._configuration.wanted
 
     def is_ignored(self, fact: Fact) -> bool:
         """Return whether the configuration says to ignore this failure."""
         return (
-            self._configured is not None and (primitive_name(fact.resource), fact.operation) in self._configured.ignored
+            self._configuration is not None
+            and (primitive_name(fact.resource), fact.operation) in self._configuration.ignored
         )
 
     def duplicate_nodes(self, fact: Fact) -> tuple[str, ...]:
         """Return the other nodes that run a resource which was found on `fact.node` and may run only once."""
         name = primitive_name(fact.resource)
-        if self._configured is None or name not in self._configured.lonely or fact.resource in self._migrating:
+        if (
+            self._configuration is None
+            or name not in self._configuration.single_instance
+            or fact.resource in self._migration_sent_at
+        ):
             return ()
         return tuple(
-            sorted({placement.node for placement in self._runs.get((name, False), ()) if placement.node != fact.node})
+            sorted(
+                {
+                    placement.node
+                    for placement in self._running_instances.get((name, False), ())
+                    if placement.node != fact.node
+                }
+            )
         )
 
-    def apply_fact(self, fact: Fact) -> list[Gap]:
+    def apply_fact(self, fact: Fact) -> list[TrackedInterruption]:
         """Update the state with a fact, and return the gaps that it opens."""
-        self._opened = []
+        self._new_gaps = []
         match fact.kind:
-            case EntryKind.CONFIGURED if fact.configured is not None:
+            case FactKind.CONFIGURED if fact.configured is not None:
                 self._on_configured(fact.configured, fact.at)
-            case EntryKind.LOST if not fact.is_alive:
-                self._silent[fact.node] = self._instances_on(fact.node)
-                silent_at = fact.well_at or fact.at
-                self._mark_all_stopped(self._silent[fact.node], silent_at, silent_at)
-            case EntryKind.FENCED | EntryKind.CONFIRMED:
+            case FactKind.LOST if not fact.is_alive:
+                self._instances_on_lost_nodes[fact.node] = self._instances_on(fact.node)
+                silent_at = fact.last_healthy_at or fact.at
+                self._mark_all_stopped(self._instances_on_lost_nodes[fact.node], silent_at, silent_at)
+            case FactKind.FENCED | FactKind.CONFIRMED:
                 self._mark_all_stopped(self._instances_on(fact.node), fact.at, fact.at)
-                self._silent.pop(fact.node, None)
-            case EntryKind.BACK:
+                self._instances_on_lost_nodes.pop(fact.node, None)
+            case FactKind.REJOINED:
                 self._on_node_back(fact)
-            case EntryKind.SEEN if not fact.is_device:
+            case FactKind.SEEN if not fact.is_device:
                 self._on_monitor_result(fact)
-            case EntryKind.BEGUN | EntryKind.DONE | EntryKind.FAILED if not fact.is_device:
+            case FactKind.BEGUN | FactKind.DONE | FactKind.FAILED if not fact.is_device:
                 self._on_action(fact)
             case _:
                 pass
-        return self._opened
+        return self._new_gaps
 
-    def _on_configured(self, configured: Configured, at: int) -> None:
-        self._configured = configured
+    def _on_configured(self, configured: ConfigurationSummary, at: int) -> None:
+        self._configuration = configured
         for service, gap in list(self._gaps.items()):
             if service[0] not in configured.wanted:
                 gap.update(until=at)
                 del self._gaps[service]
-        if configured.runs is not None:
-            self._runs = {}
-            for placement in configured.runs:
+        if configured.placements is not None:
+            self._running_instances = {}
+            for placement in configured.placements:
                 for service in _services(placement.resource, is_promoted=placement.is_promoted):
-                    self._runs.setdefault(service, {})[_without_role(placement)] = at
-                    self._open_stay(service, _without_role(placement), None)
+                    self._running_instances.setdefault(service, {})[_without_role(placement)] = at
+                    self._open_run_period(service, _without_role(placement), None)
 
     def _on_node_back(self, fact: Fact) -> None:
         """Handle a node that rejoined, with or without a reboot."""
-        silent = self._silent.pop(fact.node, [])
+        lost_instances = self._instances_on_lost_nodes.pop(fact.node, [])
         if fact.is_booted:
-            self._mark_all_stopped(self._instances_on(fact.node), fact.well_at, fact.at)
+            self._mark_all_stopped(self._instances_on(fact.node), fact.last_healthy_at, fact.at)
             return
-        for service, placement, since in silent:
+        for service, placement, since in lost_instances:
             gap = self._gaps.pop(service, None)
             if gap is not None:
                 gap.is_void = True
-            self._runs.setdefault(service, {})[placement] = since
+            self._running_instances.setdefault(service, {})[placement] = since
 
     def _instances_on(self, node: str) -> list[tuple[Service, Placement, int]]:
         return [
             (service, placement, since)
-            for service, placements in self._runs.items()
+            for service, placements in self._running_instances.items()
             for placement, since in placements.items()
             if placement.node == node
         ]
@@ -202,32 +213,32 @@ class Serving:
     def _on_action(self, fact: Fact) -> None:
         placement, name = Placement(fact.resource, fact.node), primitive_name(fact.resource)
         match fact.kind, fact.operation:
-            case EntryKind.BEGUN, "stop":
+            case FactKind.BEGUN, "stop":
                 self._mark_instance_stopped(fact, last_ok_at=fact.at)
-            case EntryKind.BEGUN, "demote":
+            case FactKind.BEGUN, "demote":
                 self._mark_stopped((name, True), placement, fact.at, fact.at, fact.key)
-            case ((EntryKind.DONE | EntryKind.FAILED), ("stop" | "demote")):
+            case ((FactKind.DONE | FactKind.FAILED), ("stop" | "demote")):
                 for service in _services(fact.resource, is_promoted=True):
                     self._correct_gap_start(service, fact)
-            case EntryKind.DONE, "start":
+            case FactKind.DONE, "start":
                 self._mark_running((name, False), placement, fact.at)
-            case EntryKind.DONE, "promote":
+            case FactKind.DONE, "promote":
                 self._mark_running((name, True), placement, fact.at)
-            case EntryKind.DONE, "migrate_to":
-                self._migrating[fact.resource] = fact.at
-            case EntryKind.DONE, "migrate_from":
+            case FactKind.DONE, "migrate_to":
+                self._migration_sent_at[fact.resource] = fact.at
+            case FactKind.DONE, "migrate_from":
                 self._mark_running((name, False), placement, fact.at)
                 self._on_migration_finished(fact)
-            case EntryKind.FAILED, "migrate_from":
+            case FactKind.FAILED, "migrate_from":
                 self._on_migration_finished(fact)
-            case EntryKind.FAILED, "start" if not self._runs.get((name, False)):
-                self._open_gap((name, False), fact.at - fact.took, fact.at)
-            case EntryKind.FAILED, "monitor" if fact.interval and not self.is_ignored(fact):
+            case FactKind.FAILED, "start" if not self._running_instances.get((name, False)):
+                self._open_gap((name, False), fact.at - fact.duration_ns, fact.at)
+            case FactKind.FAILED, "monitor" if fact.interval and not self.is_ignored(fact):
                 # RC_RUNNING is a failure only if the instance should have been promoted. Another instance may still
                 # have served after this one failed.
                 for service in ((name, True),) if fact.rc == RC_RUNNING else _services(name, is_promoted=True):
                     noticed = min(fact.at, max(fact.failed_at, self._last_ok_at.get(service, 0)))
-                    self._mark_stopped(service, placement, fact.well_at, noticed, fact.key)
+                    self._mark_stopped(service, placement, fact.last_healthy_at, noticed, fact.key)
             case _:
                 return
 
@@ -235,10 +246,10 @@ class Serving:
         """Handle the end of a live migration. The resource counts as having left its source node when it was sent from
         there.
         """
-        sent_at = self._migrating.pop(fact.resource, fact.at)
+        sent_at = self._migration_sent_at.pop(fact.resource, fact.at)
         for placement in [
             placement
-            for placement in self._runs.get((primitive_name(fact.resource), False), ())
+            for placement in self._running_instances.get((primitive_name(fact.resource), False), ())
             if placement.node != fact.node
         ]:
             self._mark_stopped((primitive_name(fact.resource), False), placement, sent_at, fact.at)
@@ -248,43 +259,43 @@ class Serving:
             self._mark_stopped(service, Placement(fact.resource, fact.node), last_ok_at, fact.at, fact.key)
 
     def _mark_running(self, service: Service, placement: Placement, at: int) -> None:
-        if placement not in self._runs.setdefault(service, {}):
-            self._runs[service][placement] = at
-            self._open_stay(service, placement, at)
+        if placement not in self._running_instances.setdefault(service, {}):
+            self._running_instances[service][placement] = at
+            self._open_run_period(service, placement, at)
         gap = self._gaps.pop(service, None)
         if gap is not None:
             gap.update(until=at, node=placement.node)
 
-    def _open_stay(self, service: Service, placement: Placement, since: int | None) -> None:
-        stay = self._open_stays[service, placement] = Stay(service[0], placement.node, service[1], since)
-        self.stays.append(stay)
+    def _open_run_period(self, service: Service, placement: Placement, since: int | None) -> None:
+        period = self._open_periods[service, placement] = RunPeriod(service[0], placement.node, service[1], since)
+        self.run_periods.append(period)
 
     def _mark_stopped(
         self, service: Service, placement: Placement, last_ok_at: int, noticed: int, key: str = ""
     ) -> None:
         """Record that a service stopped on a node. `last_ok_at` is when it was last known to work."""
-        placements = self._runs.get(service, {})
+        placements = self._running_instances.get(service, {})
         if placement not in placements:
             return
-        began = placements.pop(placement)
-        if (stay := self._open_stays.pop((service, placement), None)) is not None:
-            stay.until = noticed
-        self._last_ok_at[service] = max(self._last_ok_at.get(service, last_ok_at), last_ok_at, began)
+        started_at = placements.pop(placement)
+        if (period := self._open_periods.pop((service, placement), None)) is not None:
+            period.until = noticed
+        self._last_ok_at[service] = max(self._last_ok_at.get(service, last_ok_at), last_ok_at, started_at)
         if not placements:
             self._open_gap(service, min(self._last_ok_at[service], noticed), noticed, key)
 
     def _open_gap(self, service: Service, since: int, noticed: int, key: str = "") -> None:
         if service not in self._gaps and self.is_wanted(service[0]):
             interruption = Interruption(resource=service[0], is_promoted=service[1], since=since, noticed=noticed)
-            self._gaps[service] = gap = Gap(interruption, key)
-            self._opened.append(gap)
+            self._gaps[service] = gap = TrackedInterruption(interruption, key)
+            self._new_gaps.append(gap)
 
     def _correct_gap_start(self, service: Service, fact: Fact) -> None:
         """Move the start of a gap to when its action really began, because the action may have been queued first."""
         gap = self._gaps.get(service)
-        if gap is not None and fact.key and gap.ended_by == fact.key:
-            began = max(gap.interruption.since, fact.at - fact.took)
-            gap.update(since=began, noticed=max(gap.interruption.noticed, began))
+        if gap is not None and fact.key and gap.stop_action_key == fact.key:
+            started_at = max(gap.interruption.since, fact.at - fact.duration_ns)
+            gap.update(since=started_at, noticed=max(gap.interruption.noticed, started_at))
 
 
 def _services(resource: str, *, is_promoted: bool) -> tuple[Service, ...]:

@@ -20,9 +20,9 @@ from quorate.model.cib.document import parse_fragment
 from quorate.model.cib.status import COMPLETE, TIMEOUT, effective_rc, has_failed
 from quorate.model.ids import MILLISECOND
 from quorate.model.masked_urls import mask_urls
-from quorate.model.options import CLUSTER
+from quorate.model.options import CLUSTER_BY_NAME
 from quorate.model.sentences import Said, say
-from quorate.model.state.fencings import LAPSE
+from quorate.model.state.fencings import SELF_FENCING_DEVICE
 from quorate.model.words import message_or_fallback
 from quorate.tools.monitor.formatting import RC_TEXT, result_message
 
@@ -42,40 +42,44 @@ class Placement(msgspec.Struct, frozen=True, order=True):
     is_promoted: bool = False
 
 
-class Configured(msgspec.Struct, frozen=True, kw_only=True):
+class ConfigurationSummary(msgspec.Struct, frozen=True, kw_only=True):
     """A summary of the configuration. Primitives are identified by name."""
 
     wanted: frozenset[str] = frozenset()  # Primitives that should run.
-    lonely: frozenset[str] = frozenset()  # Primitives that may run on only one node.
+    single_instance: frozenset[str] = msgspec.field(
+        default=frozenset(), name="lonely"
+    )  # Primitives that may run on only one node.
     promotable: frozenset[str] = frozenset()
     ignored: frozenset[tuple[str, str]] = frozenset()  # (primitive, operation) pairs with on-fail=ignore.
-    runs: frozenset[Placement] | None = None  # What runs where; None if that is to be derived from the facts.
+    placements: frozenset[Placement] | None = msgspec.field(
+        default=None, name="runs"
+    )  # What runs where; None if that is to be derived from the facts.
 
 
-def summarize_configuration(ws: WorkingSet, *, with_placements: bool = True) -> Configured:
+def summarize_configuration(ws: WorkingSet, *, with_placements: bool = True) -> ConfigurationSummary:
     enabled, single_instance, promotable, ignored, placements = set(), set(), set(), set(), set()
-    for top in ws.resources:
-        for primitive in primitives(top):
+    for top_resource in ws.resources:
+        for primitive in primitives(top_resource):
             name = primitive_name(primitive.history_id)
             if primitive.is_fencing_device or primitive.removed:
                 continue
             if primitive.target_role is not Role.STOPPED:
                 enabled.add(name)
-            if top.kind in (ResourceVariant.PRIMITIVE, ResourceVariant.GROUP):
+            if top_resource.kind in (ResourceVariant.PRIMITIVE, ResourceVariant.GROUP):
                 single_instance.add(name)
-            if top.promotable:
+            if top_resource.promotable:
                 promotable.add(name)
             ignored |= {(name, op.name or "") for op in primitive.configured if op.xml.get("on-fail") == "ignore"}
             placements |= {
                 Placement(primitive.history_id, node.name, primitive.role is Role.PROMOTED)
                 for node in primitive.running_on
             }
-    return Configured(
+    return ConfigurationSummary(
         wanted=frozenset(enabled),
-        lonely=frozenset(single_instance),
+        single_instance=frozenset(single_instance),
         promotable=frozenset(promotable),
         ignored=frozenset(ignored),
-        runs=frozenset(placements) if with_placements else None,
+        placements=frozenset(placements) if with_placements else None,
     )
 
 
@@ -109,7 +113,7 @@ _ATTRIBUTE_CHANGE_TAGS = frozenset(
 )
 
 
-class EntryKind(enum.Enum):
+class FactKind(enum.Enum):
     """The kinds of fact."""
 
     FAILED = "failed"  # an agent's action failed
@@ -117,17 +121,17 @@ class EntryKind(enum.Enum):
     DONE = "done"  # an action completed
     BEGUN = "begun"  # an action started
     SEEN = "seen"  # a monitor found that a resource runs, or that it does not
-    TWICE = "twice"  # a resource that may run only once was found here and elsewhere
+    MULTIPLE_ACTIVE = "twice"  # a resource that may run only once was found here and elsewhere
     LOST = "lost"  # a node was lost
-    BACK = "back"  # a node rejoined
-    UNHEARD = "unheard"  # a node went silent on one link
+    REJOINED = "back"  # a node rejoined
+    LINK_SILENT = "unheard"  # a node went silent on one link
     FENCING = "fencing"  # a fencing was requested
     FENCED = "fenced"
     NOT_FENCED = "not-fenced"
     CONFIRMED = "confirmed"  # an operator confirmed that a node is off
-    WORD = "word"  # an operator's decision about the failover from a lost node
-    LAPSED = "lapsed"  # the wait for a lost node, or for its manager, expired
-    LEAVES = "leaves"  # a node was asked to shut down
+    FAILOVER_DECISION = "word"  # an operator's decision about the failover from a lost node
+    WAIT_EXPIRED = "lapsed"  # the wait for a lost node, or for its manager, expired
+    SHUTDOWN_REQUESTED = "leaves"  # a node was asked to shut down
     COMMAND = "command"
     ATTRIBUTE = "attribute"  # an agent or a user changed a node attribute
     CONFIGURED = "configured"  # what should run from now on, and what runs
@@ -138,37 +142,39 @@ class Fact(msgspec.Struct, frozen=True, kw_only=True):
     """One event in the cluster."""
 
     at: int  # Wall-clock time on the recording node, in ns.
-    kind: EntryKind
+    kind: FactKind
     node: str = ""
     resource: str = ""
     operation: str = ""
     why: str = ""  # The reason as text, from the cluster or the agent.
-    told: Said = ""  # `why` as a localized message, with its code.
-    said: str = ""  # The agent's output.
+    why_message: Said = msgspec.field(default="", name="told")  # `why` as a localized message, with its code.
+    agent_output: str = msgspec.field(default="", name="said")  # The agent's output.
     by: str = ""  # The user, node or fence device that acted.
-    took: int = 0  # The duration of an action, in ns.
+    duration_ns: int = msgspec.field(default=0, name="took")  # The duration of an action, in ns.
     key: str = ""  # An id that links the start of something to its result.
     is_device: bool = False  # The resource is a fence device, so it provides no service.
     rc: int = 0
-    is_cut_off: bool = False  # The action timed out.
+    is_timed_out: bool = msgspec.field(default=False, name="is_cut_off")  # The action timed out.
     delay: int = 0  # The fencing delay, in ns.
     change: entries.Change | entries.AttributeUpdate | None = None
     interval: int = 0  # The interval of a recurring monitor, in ns.
-    well_at: int = 0  # When the service or node was last known to be healthy; 0 if unknown.
+    last_healthy_at: int = msgspec.field(
+        default=0, name="well_at"
+    )  # When the service or node was last known to be healthy; 0 if unknown.
     is_alive: bool = (
         # Only the lost node's cluster daemons exited: its services still run, and it is not known to be stopped.
         False
     )
     is_booted: bool = False  # The returning node has rebooted, so nothing runs on it.
     nodes: tuple[str, ...] = ()  # The nodes on which a service that may run only once was found.
-    configured: Configured | None = None
+    configured: ConfigurationSummary | None = None
     onset: Fact | None = None  # The event with which the failure of a monitor began.
     event: entries.ServiceEvent | None = None  # Set in a REPORTED fact.
     signal: entries.StopSignal | None = None  # The signal that made a node leave.
 
     @property
     def reason(self) -> Said:
-        return self.told or self.why
+        return self.why_message or self.why
 
     @property
     def failed_at(self) -> int:
@@ -183,8 +189,8 @@ class Fact(msgspec.Struct, frozen=True, kw_only=True):
 
         This applies with or without fencing enabled.
         """
-        return (self.kind is EntryKind.LAPSED and self.why == "lapse") or (
-            self.kind is EntryKind.FENCED and self.by == LAPSE
+        return (self.kind is FactKind.WAIT_EXPIRED and self.why == "lapse") or (
+            self.kind is FactKind.FENCED and self.by == SELF_FENCING_DEVICE
         )
 
 
@@ -193,28 +199,24 @@ def facts_of(at: int, message: entries.Message, names: Mapping[str, str] | None 
     match message:
         case entries.ActionRequest():
             if not message.interval_ms and message.operation in STATE_CHANGING_OPERATIONS:
-                yield _action_fact(at, message, EntryKind.BEGUN)
+                yield _action_fact(at, message, FactKind.BEGUN)
         case entries.ActionResult():
             yield from _result_facts(at, message)
         case entries.FenceRequest(action="off" | "reboot"):
             yield Fact(
                 at=at,
-                kind=EntryKind.FENCING,
+                kind=FactKind.FENCING,
                 node=message.target,
                 by=message.executor,
                 operation=message.action,
                 why=message.cause,
-                told=message.why,
+                why_message=message.why,
                 key=message.id,
                 delay=message.delay_ms * MILLISECOND,
             )
         case entries.FenceResult(action="off" | "reboot"):
             kind = (
-                EntryKind.CONFIRMED
-                if message.by_hand
-                else EntryKind.FENCED
-                if message.confirmed
-                else EntryKind.NOT_FENCED
+                FactKind.CONFIRMED if message.by_hand else FactKind.FENCED if message.confirmed else FactKind.NOT_FENCED
             )
             yield Fact(
                 at=at,
@@ -223,31 +225,35 @@ def facts_of(at: int, message: entries.Message, names: Mapping[str, str] | None 
                 by=message.device,
                 operation=message.action,
                 why=message.reason,
-                told=message.why,
+                why_message=message.why,
                 key=message.id,
             )
         case entries.ManagerLapsed():
             yield Fact(
                 at=at,
-                kind=EntryKind.LAPSED,
+                kind=FactKind.WAIT_EXPIRED,
                 node=message.node,
                 why="its manager did not come back in time",
                 is_alive=True,
             )
         case entries.PeerLapsed():
-            yield Fact(at=at, kind=EntryKind.LAPSED, node=message.node, why=message.cause)
+            yield Fact(at=at, kind=FactKind.WAIT_EXPIRED, node=message.node, why=message.cause)
         case entries.TakeoverWord():
-            yield Fact(at=at, kind=EntryKind.WORD, node=message.node, by=message.user, why=message.word)
+            yield Fact(at=at, kind=FactKind.FAILOVER_DECISION, node=message.node, by=message.user, why=message.word)
         case entries.ShutdownAsked():
             yield Fact(
-                at=at, kind=EntryKind.LEAVES, node=message.node, by=message.user or "", signal=message.signal or None
+                at=at,
+                kind=FactKind.SHUTDOWN_REQUESTED,
+                node=message.node,
+                by=message.user or "",
+                signal=message.signal or None,
             )
         case entries.Change() if not message.is_of_status and (message.command or message.user):
             yield from _change_facts(at, message, names or {})
         case entries.AttributeUpdate() if not message.name.startswith(_DERIVED_ATTRIBUTE_PREFIXES):
             yield Fact(
                 at=at,
-                kind=EntryKind.ATTRIBUTE,
+                kind=FactKind.ATTRIBUTE,
                 node=message.node,
                 why=_format_attribute(message.name, message.value),
                 by=message.user,
@@ -263,8 +269,8 @@ def is_operator_request(fact: Fact) -> bool:
 
     Other attributes do not count, because agents write attributes too and the author is unknown.
     """
-    return fact.kind in (EntryKind.COMMAND, EntryKind.LEAVES) or (
-        fact.kind is EntryKind.ATTRIBUTE and fact.operation in _OPERATOR_ATTRIBUTES
+    return fact.kind in (FactKind.COMMAND, FactKind.SHUTDOWN_REQUESTED) or (
+        fact.kind is FactKind.ATTRIBUTE and fact.operation in _OPERATOR_ATTRIBUTES
     )
 
 
@@ -272,7 +278,7 @@ def _format_attribute(name: str, value: str | None) -> str:
     return f"{name} is {'gone' if value is None else mask_urls(value)}"
 
 
-def _action_fact(at: int, message: entries.ActionRequest | entries.ActionResult, kind: EntryKind) -> Fact:
+def _action_fact(at: int, message: entries.ActionRequest | entries.ActionResult, kind: FactKind) -> Fact:
     return Fact(
         at=at,
         kind=kind,
@@ -287,7 +293,7 @@ def _action_fact(at: int, message: entries.ActionRequest | entries.ActionResult,
 
 def _result_facts(at: int, message: entries.ActionResult) -> Iterator[Fact]:
     rc = effective_rc(message.rc)
-    took = message.execution_ms * MILLISECOND
+    duration_ns = message.execution_ms * MILLISECOND
     is_conclusive = message.status == COMPLETE and rc in (RC_RUNNING, RC_NOT_RUNNING, RC_RUNNING_PROMOTED)
     is_failure = has_failed(rc, message.status, message.key)
     if (
@@ -296,24 +302,24 @@ def _result_facts(at: int, message: entries.ActionResult) -> Iterator[Fact]:
         and not (is_failure and (message.interval_ms or rc == RC_NOT_RUNNING))
     ):
         # a probe that finds the resource running has not failed
-        yield msgspec.structs.replace(_action_fact(at, message, EntryKind.SEEN), rc=rc, took=took)
+        yield msgspec.structs.replace(_action_fact(at, message, FactKind.SEEN), rc=rc, duration_ns=duration_ns)
     elif is_failure:
-        began = at - took - message.queue_ms * MILLISECOND
+        queued_at = at - duration_ns - message.queue_ms * MILLISECOND
         onset = _onset_fact(at, message)
-        last_run = began - message.interval_ms * MILLISECOND if message.interval_ms else 0
+        previous_run_at = queued_at - message.interval_ms * MILLISECOND if message.interval_ms else 0
         yield msgspec.structs.replace(
-            _action_fact(at, message, EntryKind.FAILED),
-            took=took,
+            _action_fact(at, message, FactKind.FAILED),
+            duration_ns=duration_ns,
             rc=rc,
-            is_cut_off=message.status == TIMEOUT,
-            said=message.output,
+            is_timed_out=message.status == TIMEOUT,
+            agent_output=message.output,
             why=message.reason or f"{RC_TEXT.get(message.rc, 'an unknown code')} (exit code {message.rc})",
-            told=_failure_message(message),
+            why_message=_failure_message(message),
             onset=onset,
-            well_at=last_run if onset is None else onset.at,
+            last_healthy_at=previous_run_at if onset is None else onset.at,
         )
     elif message.operation in STATE_CHANGING_OPERATIONS:
-        yield msgspec.structs.replace(_action_fact(at, message, EntryKind.DONE), took=took)
+        yield msgspec.structs.replace(_action_fact(at, message, FactKind.DONE), duration_ns=duration_ns)
 
 
 def _onset_fact(at: int, message: entries.ActionResult) -> Fact | None:
@@ -322,7 +328,7 @@ def _onset_fact(at: int, message: entries.ActionResult) -> Fact | None:
         return None
     return Fact(
         at=at - event.age_ms * MILLISECOND,
-        kind=EntryKind.REPORTED,
+        kind=FactKind.REPORTED,
         node=message.node,
         resource=message.resource,
         event=event,
@@ -345,13 +351,13 @@ def _change_facts(at: int, message: entries.Change, names: Mapping[str, str]) ->
     if attributes is None:
         if message.command:
             author = f"{message.user or 'root'}@{message.origin}"
-            yield Fact(at=at, kind=EntryKind.COMMAND, by=author, why=mask_urls(message.command), change=message)
+            yield Fact(at=at, kind=FactKind.COMMAND, by=author, why=mask_urls(message.command), change=message)
         return
     for index, (node, name, value) in enumerate(attributes):
         change = None if index else message
         yield Fact(
             at=at,
-            kind=EntryKind.ATTRIBUTE,
+            kind=FactKind.ATTRIBUTE,
             node=names.get(node, node),
             operation=name,
             why=_format_attribute(name, value),
@@ -383,7 +389,7 @@ def _is_operator_setting(name: str) -> bool:
 
     `name` is its name or, for a deletion, its id, which ends with the name.
     """
-    return any(name == known or name.endswith(f"-{known}") for known in (*_OPERATOR_ATTRIBUTES, *CLUSTER))
+    return any(name == setting or name.endswith(f"-{setting}") for setting in (*_OPERATOR_ATTRIBUTES, *CLUSTER_BY_NAME))
 
 
 def _node_of(pair: etree._Element) -> str:

@@ -15,15 +15,15 @@ from lxml import etree
 
 from quorate.core.scheduler.working_set import WorkingSet
 from quorate.model import entries
-from quorate.model.cib.copies import copies
+from quorate.model.cib.copies import multiple_active_findings
 from quorate.model.cib.failures import failed_resource, is_requested
 from quorate.model.cib.status import PENDING
 from quorate.model.cib.status_marks import exit_reason
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages.protocol import FenceRecord, Loss, StatusReply
-from quorate.model.state.fencings import MANUAL
+from quorate.model.state.fencings import MANUAL_DEVICE
 
-from .entries import STATE_CHANGING_OPERATIONS, EntryKind, Fact, Placement, facts_of, summarize_configuration
+from .entries import STATE_CHANGING_OPERATIONS, Fact, FactKind, Placement, facts_of, summarize_configuration
 from .grouping import LOSS_RESOLVED_KINDS
 
 FAILOVER_WINDOW_NS = 120 * SECOND  # a start on another node this soon after a node's loss is part of the failover
@@ -31,13 +31,13 @@ FAILOVER_WINDOW_NS = 120 * SECOND  # a start on another node this soon after a n
 _OPERATIONS_ON_RUNNING = frozenset({"stop", "demote", "monitor"})
 # The order of facts that have the same time.
 _ORDER = (
-    EntryKind.LOST,
-    EntryKind.FENCING,
-    EntryKind.BACK,
-    EntryKind.TWICE,
-    EntryKind.FAILED,
-    EntryKind.BEGUN,
-    EntryKind.DONE,
+    FactKind.LOST,
+    FactKind.FENCING,
+    FactKind.REJOINED,
+    FactKind.MULTIPLE_ACTIVE,
+    FactKind.FAILED,
+    FactKind.BEGUN,
+    FactKind.DONE,
 )
 
 
@@ -54,17 +54,19 @@ def facts(reply: StatusReply, ws: WorkingSet) -> list[Fact]:
         *_node_facts(reply),
         *_rejoin_facts(reply, actions),
     ]
-    latest = max((fact.at for fact in all_facts), default=0)
-    all_facts = [fact if fact.at else msgspec.structs.replace(fact, at=latest) for fact in all_facts]
+    latest_at = max((fact.at for fact in all_facts), default=0)
+    all_facts = [fact if fact.at else msgspec.structs.replace(fact, at=latest_at) for fact in all_facts]
     resolved_seconds = {fact.at // SECOND for fact in all_facts if fact.kind in LOSS_RESOLVED_KINDS}
-    loss_seconds = {fact.at // SECOND for fact in all_facts if fact.kind is EntryKind.LOST} - resolved_seconds
+    loss_seconds = {fact.at // SECOND for fact in all_facts if fact.kind is FactKind.LOST} - resolved_seconds
     all_facts.sort(key=lambda fact: _sort_key(fact, loss_seconds))
     summary = summarize_configuration(ws, with_placements=False)
-    before = msgspec.structs.replace(
-        summary, lonely=frozenset(), runs=frozenset(_initial_placements(all_facts, summary.lonely))
+    initial_summary = msgspec.structs.replace(
+        summary,
+        single_instance=frozenset(),
+        placements=frozenset(_initial_placements(all_facts, summary.single_instance)),
     )
     return [
-        Fact(at=min((fact.at for fact in all_facts), default=0), kind=EntryKind.CONFIGURED, configured=before),
+        Fact(at=min((fact.at for fact in all_facts), default=0), kind=FactKind.CONFIGURED, configured=initial_summary),
         *all_facts,
     ]
 
@@ -87,20 +89,20 @@ def _history_facts(cib: etree._Element) -> Iterator[Fact]:
     """
     for state in cib.iterfind("status/node_state"):
         for resource in state.iterfind("lrm/lrm_resources/lrm_resource"):
-            seen: set[tuple[str | None, str | None]] = set()  # a failure may be recorded twice
+            seen_operations: set[tuple[str | None, str | None]] = set()  # a failure may be recorded twice
             for record in resource.iterchildren("lrm_rsc_op"):
-                name = record.get("operation"), record.get("call-id")
-                began = _int_attribute(record, "last-rc-change") * SECOND
+                operation_id = record.get("operation"), record.get("call-id")
+                started_at = _int_attribute(record, "last-rc-change") * SECOND
                 is_pending = state.get("crmd") == "online" and record.get("op-status") == str(PENDING)
-                if (began or is_pending) and name not in seen:
-                    seen.add(name)
-                    yield from _action_facts(began, _result(record, resource, state.get("uname") or ""))
+                if (started_at or is_pending) and operation_id not in seen_operations:
+                    seen_operations.add(operation_id)
+                    yield from _action_facts(started_at, _result(record, resource, state.get("uname") or ""))
 
 
-def _action_facts(began: int, result: entries.ActionResult) -> Iterator[Fact]:
-    first = Fact(
-        at=began,
-        kind=EntryKind.BEGUN,
+def _action_facts(started_at: int, result: entries.ActionResult) -> Iterator[Fact]:
+    start_fact = Fact(
+        at=started_at,
+        kind=FactKind.BEGUN,
         node=result.node,
         resource=result.resource,
         operation=result.operation,
@@ -108,9 +110,9 @@ def _action_facts(began: int, result: entries.ActionResult) -> Iterator[Fact]:
         is_device=result.agent_class == "stonith",
     )
     if result.operation in STATE_CHANGING_OPERATIONS and not result.interval_ms:
-        yield first
+        yield start_fact
     if result.status != PENDING:
-        yield from facts_of(began + result.execution_ms * MILLISECOND, result)
+        yield from facts_of(started_at + result.execution_ms * MILLISECOND, result)
 
 
 def _result(record: etree._Element, resource: etree._Element, node: str) -> entries.ActionResult:
@@ -143,11 +145,11 @@ def _int_attribute(record: etree._Element, name: str) -> int:
 
 def _duplicate_facts(cib: etree._Element) -> Iterator[Fact]:
     """Yield a fact for each resource that was found running on several nodes."""
-    for duplicate in copies(cib):
+    for duplicate in multiple_active_findings(cib):
         at = duplicate.at * SECOND
         yield Fact(
             at=at,
-            kind=EntryKind.TWICE,
+            kind=FactKind.MULTIPLE_ACTIVE,
             node=duplicate.holders[0],
             resource=duplicate.resource,
             operation="monitor",
@@ -170,7 +172,7 @@ def _fencing_facts(fences: Iterable[FenceRecord]) -> Iterator[Fact]:
             delay_ms=0,
             cause=fence.cause,
             at=fence.began_at,
-            said=entries.localized_field(fence.why),
+            said=entries.localized_field(fence.cause_message),
         )
         yield from facts_of(fence.began_at * SECOND, request)
         if fence.ended_at:
@@ -182,27 +184,29 @@ def _fencing_facts(fences: Iterable[FenceRecord]) -> Iterator[Fact]:
                 executor=fence.executor,
                 device=fence.device,
                 confirmed=fence.state == "success",
-                by_hand=fence.device == MANUAL,
+                by_hand=fence.device == MANUAL_DEVICE,
                 reason=fence.reason,
                 at=fence.ended_at,
-                said=entries.localized_field(fence.outcome),
+                said=entries.localized_field(fence.failure_message),
             )
             yield from facts_of(fence.ended_at * SECOND, result)
 
 
 def _node_facts(reply: StatusReply) -> Iterator[Fact]:
-    boots = {node.name: node.boot_id for node in reply.nodes}
-    known = {(loss.node, loss.boot_id) for loss in reply.losses}
+    boot_ids = {node.name: node.boot_id for node in reply.nodes}
+    reported_losses = {(loss.node, loss.boot_id) for loss in reply.losses}
     for loss in reply.losses:
-        yield from _loss_facts(loss, is_booted=boots.get(loss.node) != loss.boot_id)
+        yield from _loss_facts(loss, is_booted=boot_ids.get(loss.node) != loss.boot_id)
     for node in reply.nodes:
-        if node.lost_at and (node.name, node.boot_id) not in known:
-            known.add((node.name, node.boot_id))
+        if node.lost_at and (node.name, node.boot_id) not in reported_losses:
+            reported_losses.add((node.name, node.boot_id))
             yield _lost_fact(node.name, node.boot_id, node.lost_at)
     for fence in reply.fences:  # all that remains of a resolved loss is its fencing, which followed at once
-        is_after_loss = fence.action != "on" and not is_requested(fence.why) and not failed_resource(fence.why)
-        if is_after_loss and (fence.target, fence.boot_id) not in known:
-            known.add((fence.target, fence.boot_id))
+        is_after_loss = (
+            fence.action != "on" and not is_requested(fence.cause_message) and not failed_resource(fence.cause_message)
+        )
+        if is_after_loss and (fence.target, fence.boot_id) not in reported_losses:
+            reported_losses.add((fence.target, fence.boot_id))
             yield _lost_fact(fence.target, fence.boot_id, fence.began_at)
 
 
@@ -210,33 +214,41 @@ def _rejoin_facts(reply: StatusReply, actions: list[Fact]) -> Iterator[Fact]:
     """Yield a fact for each fenced node that rejoined. The rejoin is not recorded, so it is inferred from the first
     later action there.
     """
-    known = {(loss.node, loss.boot_id) for loss in reply.losses if loss.back_at}
+    reported_rejoins = {(loss.node, loss.boot_id) for loss in reply.losses if loss.back_at}
     for fence in reply.fences:
-        if fence.action != "on" and fence.state == "success" and (fence.target, fence.boot_id) not in known:
+        if fence.action != "on" and fence.state == "success" and (fence.target, fence.boot_id) not in reported_rejoins:
             off_at = fence.ended_at * SECOND
-            back = min((fact.at for fact in actions if fact.node == fence.target and fact.at > off_at), default=None)
-            if back is not None:
-                yield Fact(at=back, kind=EntryKind.BACK, node=fence.target, is_booted=True, well_at=off_at)
+            rejoined_at = min(
+                (fact.at for fact in actions if fact.node == fence.target and fact.at > off_at), default=None
+            )
+            if rejoined_at is not None:
+                yield Fact(
+                    at=rejoined_at, kind=FactKind.REJOINED, node=fence.target, is_booted=True, last_healthy_at=off_at
+                )
 
 
 def _lost_fact(node: str, boot_id: str, at: int) -> Fact:
-    return Fact(at=at * SECOND, kind=EntryKind.LOST, node=node, key=boot_id)
+    return Fact(at=at * SECOND, kind=FactKind.LOST, node=node, key=boot_id)
 
 
 def _loss_facts(loss: Loss, *, is_booted: bool) -> Iterator[Fact]:
     yield _lost_fact(loss.node, loss.boot_id, loss.lost_at)
-    if loss.word:
-        decision = entries.TakeoverWord(request="", node=loss.node, boot_id=loss.boot_id, word=loss.word, user=loss.by)
-        yield from facts_of(loss.said_at * SECOND, decision)
-    if loss.lapsed_at:
-        yield from facts_of(loss.lapsed_at * SECOND, entries.PeerLapsed(node=loss.node, boot_id=loss.boot_id, cause=""))
+    if loss.decision:
+        decision = entries.TakeoverWord(
+            request="", node=loss.node, boot_id=loss.boot_id, word=loss.decision, user=loss.decided_by
+        )
+        yield from facts_of(loss.decided_at * SECOND, decision)
+    if loss.presumed_off_at:
+        yield from facts_of(
+            loss.presumed_off_at * SECOND, entries.PeerLapsed(node=loss.node, boot_id=loss.boot_id, cause="")
+        )
     if loss.back_at:
         yield Fact(
             at=loss.back_at * SECOND,
-            kind=EntryKind.BACK,
+            kind=FactKind.REJOINED,
             node=loss.node,
             is_booted=is_booted,
-            well_at=loss.lost_at * SECOND,
+            last_healthy_at=loss.lost_at * SECOND,
         )
 
 
@@ -246,21 +258,21 @@ def _initial_placements(all_facts: list[Fact], single_instance: frozenset[str]) 
     A resource that was stopped or failed on a node had been running there. A resource that was started after the loss
     of another node, and stopped nowhere, had been running on the lost node.
     """
-    first: dict[tuple[str, str], Fact] = {}
+    first_facts: dict[tuple[str, str], Fact] = {}
     for fact in all_facts:
         if fact.resource and not fact.is_device:
-            first.setdefault((fact.resource, fact.node), fact)
-    occupied = {
+            first_facts.setdefault((fact.resource, fact.node), fact)
+    running_placements = {
         placement
-        for placement, fact in first.items()
-        if fact.operation in _OPERATIONS_ON_RUNNING and fact.kind in (EntryKind.BEGUN, EntryKind.FAILED)
+        for placement, fact in first_facts.items()
+        if fact.operation in _OPERATIONS_ON_RUNNING and fact.kind in (FactKind.BEGUN, FactKind.FAILED)
     }
-    yield from (Placement(resource, node) for resource, node in occupied)
-    node_losses = [fact for fact in all_facts if fact.kind in (EntryKind.LOST, EntryKind.FENCED)]
+    yield from (Placement(resource, node) for resource, node in running_placements)
+    node_losses = [fact for fact in all_facts if fact.kind in (FactKind.LOST, FactKind.FENCED)]
     starts = [
         fact
         for fact in all_facts
-        if fact.kind is EntryKind.DONE and fact.operation == "start" and fact.resource in single_instance
+        if fact.kind is FactKind.DONE and fact.operation == "start" and fact.resource in single_instance
     ]
     for start in starts:
         loss = next(
@@ -273,7 +285,7 @@ def _initial_placements(all_facts: list[Fact], single_instance: frozenset[str]) 
         )
         if (
             loss is not None
-            and not any(resource == start.resource for resource, _ in occupied)
-            and (start.resource, loss.node) not in first
+            and not any(resource == start.resource for resource, _ in running_placements)
+            and (start.resource, loss.node) not in first_facts
         ):
             yield Placement(start.resource, loss.node)

@@ -20,25 +20,32 @@ from quorate.model.cib.failures import is_requested
 from quorate.model.ids import SECOND
 from quorate.tools.monitor.formatting import RC_TEXT
 
-from .availability import Gap, Interruption, Serving, sort_interruptions
+from .availability import AvailabilityTracker, Interruption, TrackedInterruption, sort_interruptions
 from .entries import (
     RC_NOT_RUNNING,
     RC_RUNNING,
     RC_RUNNING_PROMOTED,
-    EntryKind,
     Fact,
+    FactKind,
     is_operator_request,
     primitive_name,
 )
 
 SAME_COMMAND_NS = 3 * SECOND  # changes this close together count as one command
 PROBLEM_KINDS = frozenset(
-    {EntryKind.FAILED, EntryKind.LOST, EntryKind.FENCING, EntryKind.LAPSED, EntryKind.TWICE, EntryKind.UNRECORDED}
+    {
+        FactKind.FAILED,
+        FactKind.LOST,
+        FactKind.FENCING,
+        FactKind.WAIT_EXPIRED,
+        FactKind.MULTIPLE_ACTIVE,
+        FactKind.UNRECORDED,
+    }
 )
 LOSS_RESOLVED_KINDS = frozenset(
-    {EntryKind.FENCED, EntryKind.CONFIRMED, EntryKind.LAPSED, EntryKind.BACK}
+    {FactKind.FENCED, FactKind.CONFIRMED, FactKind.WAIT_EXPIRED, FactKind.REJOINED}
 )  # the facts that resolve the loss of a node
-_NODE_LOSS_KINDS = frozenset({EntryKind.LOST, EntryKind.LAPSED, EntryKind.FENCING})
+_NODE_LOSS_KINDS = frozenset({FactKind.LOST, FactKind.WAIT_EXPIRED, FactKind.FENCING})
 _LEAVING_OPERATIONS = frozenset({"stop", "demote", "migrate_to"})
 
 
@@ -46,10 +53,10 @@ class IncidentCause(enum.Enum):
     """The kinds of first cause of an incident."""
 
     SERVICE = "service-failed"  # a service failed by itself, and its monitor noticed
-    TWICE = "found-twice"  # a service that may run only once was found on several nodes
+    MULTIPLE_ACTIVE = "found-twice"  # a service that may run only once was found on several nodes
     NODE = "node-lost"
-    ORDER = "ordered"  # a user's request or a command
-    RETURN = "node-back"
+    USER_REQUEST = "ordered"  # a user's request or a command
+    NODE_REJOINED = "node-back"
     ATTRIBUTE = "attribute"  # a node attribute changed, regardless of who set it
     FENCING = "fenced"  # the reason is in the fencing request
     ACTION = "action-failed"
@@ -60,15 +67,21 @@ class IncidentCause(enum.Enum):
 def _is_spontaneous(fact: Fact) -> bool:
     """Return whether a node went silent, or a recurring monitor found that its service had stopped."""
     return (
-        fact.kind is EntryKind.UNHEARD
-        or (fact.kind is EntryKind.LOST and not fact.is_alive)
-        or (fact.kind is EntryKind.FAILED and bool(fact.interval))
+        fact.kind is FactKind.LINK_SILENT
+        or (fact.kind is FactKind.LOST and not fact.is_alive)
+        or (fact.kind is FactKind.FAILED and bool(fact.interval))
     )
 
 
 def _is_trigger(fact: Fact) -> bool:
     """Return whether a fact is a trigger: something that makes a healthy cluster act."""
-    return fact.kind in (EntryKind.BACK, EntryKind.LEAVES, EntryKind.COMMAND, EntryKind.ATTRIBUTE, EntryKind.UNHEARD)
+    return fact.kind in (
+        FactKind.REJOINED,
+        FactKind.SHUTDOWN_REQUESTED,
+        FactKind.COMMAND,
+        FactKind.ATTRIBUTE,
+        FactKind.LINK_SILENT,
+    )
 
 
 def _first_cause(facts: Sequence[Fact]) -> tuple[int, IncidentCause]:
@@ -78,13 +91,13 @@ def _first_cause(facts: Sequence[Fact]) -> tuple[int, IncidentCause]:
     attributed to the last trigger before it: a user's request, else a node that rejoined, else an attribute change.
     """
     first_index = next((index for index, fact in enumerate(facts) if is_problem(fact) or _is_leaving_action(fact)), 0)
-    first = facts[first_index]
+    first_fact = facts[first_index]
     if (
-        first.kind in _NODE_LOSS_KINDS
-        and (loss_index := _loss_start_index(facts[: first_index + 1], first.node)) is not None
+        first_fact.kind in _NODE_LOSS_KINDS
+        and (loss_index := _loss_start_index(facts[: first_index + 1], first_fact.node)) is not None
     ):
         return loss_index, IncidentCause.NODE
-    if (cause := _own_cause(first)) is not None:
+    if (cause := _own_cause(first_fact)) is not None:
         return first_index, cause
     for is_cause, cause in _TRIGGERS:
         if triggers := [index for index in range(first_index) if is_cause(facts[index])]:
@@ -94,23 +107,23 @@ def _first_cause(facts: Sequence[Fact]) -> tuple[int, IncidentCause]:
     return (
         first_index,
         IncidentCause.ACTION
-        if first.kind is EntryKind.FAILED
+        if first_fact.kind is FactKind.FAILED
         else IncidentCause.FENCING
-        if first.kind is EntryKind.FENCING
+        if first_fact.kind is FactKind.FENCING
         else IncidentCause.UNKNOWN,
     )
 
 
 _TRIGGERS = (  # (predicate, cause) for each kind of trigger, in order of precedence
-    (is_operator_request, IncidentCause.ORDER),
-    (lambda fact: fact.kind is EntryKind.BACK, IncidentCause.RETURN),
-    (lambda fact: fact.kind is EntryKind.ATTRIBUTE, IncidentCause.ATTRIBUTE),
+    (is_operator_request, IncidentCause.USER_REQUEST),
+    (lambda fact: fact.kind is FactKind.REJOINED, IncidentCause.NODE_REJOINED),
+    (lambda fact: fact.kind is FactKind.ATTRIBUTE, IncidentCause.ATTRIBUTE),
 )
 
 
 def is_problem(fact: Fact) -> bool:
     """Return whether a fact is a problem. A node whose daemons restart at once, as with `quorate reload`, is not one."""
-    return fact.kind in PROBLEM_KINDS and not (fact.kind is EntryKind.LOST and fact.is_alive)
+    return fact.kind in PROBLEM_KINDS and not (fact.kind is FactKind.LOST and fact.is_alive)
 
 
 def _loss_start_index(facts: Sequence[Fact], node: str) -> int | None:
@@ -118,30 +131,30 @@ def _loss_start_index(facts: Sequence[Fact], node: str) -> int | None:
     indexes = [
         index
         for index, fact in enumerate(facts)
-        if fact.node == node and fact.kind in (EntryKind.LOST, EntryKind.UNHEARD)
+        if fact.node == node and fact.kind in (FactKind.LOST, FactKind.LINK_SILENT)
     ]
-    return indexes[0] if any(facts[index].kind is EntryKind.LOST for index in indexes) else None
+    return indexes[0] if any(facts[index].kind is FactKind.LOST for index in indexes) else None
 
 
 def _own_cause(fact: Fact) -> IncidentCause | None:
     """Return the kind of cause that a fact is in itself, or None if it must follow from something else."""
     match fact.kind:
-        case EntryKind.LOST | EntryKind.LAPSED:
+        case FactKind.LOST | FactKind.WAIT_EXPIRED:
             return IncidentCause.NODE
-        case EntryKind.TWICE:
-            return IncidentCause.TWICE
-        case EntryKind.UNRECORDED:
+        case FactKind.MULTIPLE_ACTIVE:
+            return IncidentCause.MULTIPLE_ACTIVE
+        case FactKind.UNRECORDED:
             return IncidentCause.UNRECORDED
-        case EntryKind.FAILED if fact.interval or fact.operation == "monitor":
+        case FactKind.FAILED if fact.interval or fact.operation == "monitor":
             return IncidentCause.SERVICE
-        case EntryKind.FENCING if is_requested(fact.reason):
-            return IncidentCause.ORDER
+        case FactKind.FENCING if is_requested(fact.reason):
+            return IncidentCause.USER_REQUEST
         case _:
             return None
 
 
 def _is_leaving_action(fact: Fact) -> bool:
-    return fact.kind is EntryKind.BEGUN and fact.operation in _LEAVING_OPERATIONS and not fact.is_device
+    return fact.kind is FactKind.BEGUN and fact.operation in _LEAVING_OPERATIONS and not fact.is_device
 
 
 def _is_same_command(earlier: Fact, later: Fact) -> bool:
@@ -154,23 +167,25 @@ def _is_same_command(earlier: Fact, later: Fact) -> bool:
 
 QUIET_NS = 15 * SECOND  # after this long without activity, the next fact has its own cause
 IN_FLIGHT_MAX_NS = 600 * SECOND  # how long an action counts as in flight; its result may have been lost
-_ORIGINS = frozenset(
+_EXTERNAL_KINDS = frozenset(
     {
-        EntryKind.LOST,
-        EntryKind.TWICE,
-        EntryKind.UNRECORDED,
-        EntryKind.COMMAND,
-        EntryKind.LEAVES,
-        EntryKind.BACK,
-        EntryKind.ATTRIBUTE,
-        EntryKind.UNHEARD,
+        FactKind.LOST,
+        FactKind.MULTIPLE_ACTIVE,
+        FactKind.UNRECORDED,
+        FactKind.COMMAND,
+        FactKind.SHUTDOWN_REQUESTED,
+        FactKind.REJOINED,
+        FactKind.ATTRIBUTE,
+        FactKind.LINK_SILENT,
     }
 )
-_QUIET = frozenset(
-    {EntryKind.ATTRIBUTE, EntryKind.CONFIGURED, EntryKind.SEEN, EntryKind.UNHEARD}
+_BACKGROUND_KINDS = frozenset(
+    {FactKind.ATTRIBUTE, FactKind.CONFIGURED, FactKind.SEEN, FactKind.LINK_SILENT}
 )  # these do not count as activity, because they can occur at any time
 _ARRIVING_OPERATIONS = frozenset({"start", "promote", "migrate_from"})
-_SILENCE = frozenset({EntryKind.LOST, EntryKind.UNRECORDED})  # these began some time before they were reported
+_LATE_REPORTED_KINDS = frozenset(
+    {FactKind.LOST, FactKind.UNRECORDED}
+)  # these began some time before they were reported
 _FENCING = "fencing"
 
 
@@ -181,22 +196,22 @@ class Incident(msgspec.Struct, frozen=True, kw_only=True):
     facts: tuple[Fact, ...]  # In time order, beginning with the first cause.
     # When it was noticed, when the kernel or systemd reported that a service exited, or when a lost node was last
     # heard.
-    begins: int
+    started_at: int
     # None while it is not over; `open_interruptions`, `unfenced_nodes` and `has_work_in_flight` then say why.
-    ends: int | None
+    ended_at: int | None
     interruptions: tuple[Interruption, ...] = ()
-    owed: tuple[str, ...] = ()  # Lost nodes that still need fencing.
-    works: bool = False  # An action or a fencing is in flight.
-    is_cut: bool = False  # The reporting node went down before the incident was over.
+    unfenced_nodes: tuple[str, ...] = ()  # Lost nodes that still need fencing.
+    has_work_in_flight: bool = False  # An action or a fencing is in flight.
+    is_truncated: bool = False  # The reporting node went down before the incident was over.
 
     @property
     def is_ongoing(self) -> bool:
-        return self.ends is None and not self.is_cut
+        return self.ended_at is None and not self.is_truncated
 
     @property
-    def first(self) -> Fact:
+    def cause_fact(self) -> Fact:
         """Return the fact that shows the cause."""
-        return next((fact for fact in self.facts if fact.kind is not EntryKind.UNHEARD), self.facts[0])
+        return next((fact for fact in self.facts if fact.kind is not FactKind.LINK_SILENT), self.facts[0])
 
     @property
     def timeline(self) -> list[Fact]:
@@ -209,14 +224,14 @@ class Incident(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def last_at(self) -> int:
-        return max(self.ends or 0, self.facts[-1].at)
+        return max(self.ended_at or 0, self.facts[-1].at)
 
     @property
-    def down(self) -> tuple[Interruption, ...]:
+    def open_interruptions(self) -> tuple[Interruption, ...]:
         """Return the interruptions that have not ended."""
         return tuple(interruption for interruption in self.interruptions if interruption.until is None)
 
-    def concerns(self, resource: str) -> bool:
+    def involves_resource(self, resource: str) -> bool:
         return any(resource in (fact.resource, primitive_name(fact.resource)) for fact in self.facts) or any(
             resource == interruption.resource for interruption in self.interruptions
         )
@@ -227,7 +242,7 @@ def incidents(facts: Iterable[Fact]) -> list[Incident]:
     builder = _IncidentBuilder()
     for fact in facts:
         builder.add_fact(fact)
-    return sorted(builder.finish_all(), key=lambda incident: incident.begins)
+    return sorted(builder.finish_all(), key=lambda incident: incident.started_at)
 
 
 def select_incident(candidates: Sequence[Incident], at: int | None) -> Incident | None:
@@ -242,8 +257,8 @@ def select_incident(candidates: Sequence[Incident], at: int | None) -> Incident 
         candidates,
         key=lambda incident: (
             0
-            if incident.begins <= at <= incident.last_at
-            else min(abs(incident.begins - at), abs(incident.last_at - at))
+            if incident.started_at <= at <= incident.last_at
+            else min(abs(incident.started_at - at), abs(incident.last_at - at))
         ),
     )
 
@@ -253,49 +268,56 @@ class _Draft:
 
     def __init__(self) -> None:
         self.facts: list[Fact] = []
-        self.gaps: list[Gap] = []
+        self.gaps: list[TrackedInterruption] = []
         self.last_activity_at = 0
         # start times of actions and fencings, by (resource, node, operation)
         self.in_flight: dict[tuple[str, str, str], int] = {}
-        self.lost: set[str] = set()  # lost nodes that are not yet known to be stopped
-        self.off: set[str] = set()  # nodes known to be stopped, whose silence is therefore no new loss
-        self.broken: set[str] = set()  # fence devices that have failed
+        self.lost_nodes: set[str] = set()  # lost nodes that are not yet known to be stopped
+        self.stopped_nodes: set[str] = set()  # nodes known to be stopped, whose silence is therefore no new loss
+        self.failed_devices: set[str] = set()  # fence devices that have failed
 
-    def add(self, fact: Fact, gaps: Sequence[Gap]) -> None:
+    def add(self, fact: Fact, gaps: Sequence[TrackedInterruption]) -> None:
         self.facts.append(fact)
         self.gaps += gaps
-        if fact.kind not in _QUIET:
+        if fact.kind not in _BACKGROUND_KINDS:
             self.last_activity_at = fact.at
         match fact.kind:
-            case EntryKind.BEGUN:
+            case FactKind.BEGUN:
                 self.in_flight[primitive_name(fact.resource), fact.node, fact.operation] = fact.at
-            case EntryKind.DONE | EntryKind.FAILED:
+            case FactKind.DONE | FactKind.FAILED:
                 self.in_flight.pop((primitive_name(fact.resource), fact.node, fact.operation), None)
-            case EntryKind.FENCING:
+            case FactKind.FENCING:
                 self.in_flight["", fact.node, _FENCING] = fact.at
-            case EntryKind.NOT_FENCED:
+            case FactKind.NOT_FENCED:
                 self.in_flight.pop(("", fact.node, _FENCING), None)
-            case EntryKind.LOST if fact.node not in self.off:
-                self.lost.add(fact.node)
-            case _ if fact.kind in LOSS_RESOLVED_KINDS and not (fact.kind is EntryKind.LAPSED and fact.is_alive):
-                self.lost.discard(fact.node)
-                (self.off.discard if fact.kind is EntryKind.BACK else self.off.add)(fact.node)
-        is_gone = fact.kind is EntryKind.LOST and not fact.is_alive
+            case FactKind.LOST if fact.node not in self.stopped_nodes:
+                self.lost_nodes.add(fact.node)
+            case _ if fact.kind in LOSS_RESOLVED_KINDS and not (fact.kind is FactKind.WAIT_EXPIRED and fact.is_alive):
+                self.lost_nodes.discard(fact.node)
+                (self.stopped_nodes.discard if fact.kind is FactKind.REJOINED else self.stopped_nodes.add)(fact.node)
+        is_node_down = fact.kind is FactKind.LOST and not fact.is_alive
         # no result will come from that node
-        if is_gone or fact.kind in (EntryKind.FENCED, EntryKind.CONFIRMED):
+        if is_node_down or fact.kind in (FactKind.FENCED, FactKind.CONFIRMED):
             self.in_flight = {
-                key: at for key, at in self.in_flight.items() if key[1] != fact.node or (is_gone and key[2] == _FENCING)
+                key: at
+                for key, at in self.in_flight.items()
+                if key[1] != fact.node or (is_node_down and key[2] == _FENCING)
             }
-        if fact.is_device and fact.kind is EntryKind.FAILED:
-            self.broken.add(fact.resource)
-        elif fact.is_device and fact.kind is EntryKind.DONE:
-            self.broken.discard(fact.resource)
+        if fact.is_device and fact.kind is FactKind.FAILED:
+            self.failed_devices.add(fact.resource)
+        elif fact.is_device and fact.kind is FactKind.DONE:
+            self.failed_devices.discard(fact.resource)
 
     def has_work_in_flight(self, now: int) -> bool:
         return any(now - at < IN_FLIGHT_MAX_NS for at in self.in_flight.values())
 
     def is_over(self, now: int) -> bool:
-        return not (self.lost or self.broken or self.has_work_in_flight(now) or any(gap.is_open for gap in self.gaps))
+        return not (
+            self.lost_nodes
+            or self.failed_devices
+            or self.has_work_in_flight(now)
+            or any(gap.is_open for gap in self.gaps)
+        )
 
     def is_recent(self, now: int) -> bool:
         return bool(self.facts) and now - (self.last_activity_at or self.facts[-1].at) <= QUIET_NS
@@ -304,10 +326,12 @@ class _Draft:
         """Return whether a fact concerns a resource or node that keeps this incident open."""
         name = primitive_name(fact.resource)
         if name:
-            is_open = name in self.broken or any(gap.is_open and gap.interruption.resource == name for gap in self.gaps)
+            is_open = name in self.failed_devices or any(
+                gap.is_open and gap.interruption.resource == name for gap in self.gaps
+            )
             return is_open or any(name == key[0] for key in self.in_flight)
         return bool(fact.node) and (
-            fact.node in self.lost or any(fact.node == key[1] for key in self.in_flight if key[2] == _FENCING)
+            fact.node in self.lost_nodes or any(fact.node == key[1] for key in self.in_flight if key[2] == _FENCING)
         )
 
     def is_completed_request(self, now: int) -> bool:
@@ -324,29 +348,29 @@ class _IncidentBuilder:
     """Takes facts in time order and sorts them into incidents."""
 
     def __init__(self) -> None:
-        self._serving = Serving()
+        self._availability = AvailabilityTracker()
         self._drafts: list[_Draft] = []
         self._incidents: list[Incident] = []
         self._now = 0
 
     def add_fact(self, fact: Fact) -> None:
         self._now = max(self._now, fact.at)
-        if fact.kind is EntryKind.UNRECORDED:
-            self._finish(lambda draft: True, is_cut=True)
-            self._serving = Serving()
+        if fact.kind is FactKind.UNRECORDED:
+            self._finish(lambda draft: True, is_truncated=True)
+            self._availability = AvailabilityTracker()
         else:
             self._finish(lambda draft: draft.is_over(fact.at) and not draft.is_recent(fact.at))
         if (
-            fact.kind is EntryKind.SEEN
+            fact.kind is FactKind.SEEN
             and fact.rc in (RC_RUNNING, RC_RUNNING_PROMOTED)
-            and (others := self._serving.duplicate_nodes(fact))
+            and (other_nodes := self._availability.duplicate_nodes(fact))
         ):
-            nodes = tuple(sorted((*others, fact.node)))
-            fact = msgspec.structs.replace(fact, kind=EntryKind.TWICE, why=_format_nodes(nodes), nodes=nodes)
-        gaps = self._serving.apply_fact(fact)
-        if fact.kind is EntryKind.SEEN and gaps:  # it stopped while no monitor was watching
-            fact = msgspec.structs.replace(fact, kind=EntryKind.FAILED, why=RC_TEXT[RC_NOT_RUNNING])
-        if fact.kind not in (EntryKind.CONFIGURED, EntryKind.SEEN):
+            nodes = tuple(sorted((*other_nodes, fact.node)))
+            fact = msgspec.structs.replace(fact, kind=FactKind.MULTIPLE_ACTIVE, why=_format_nodes(nodes), nodes=nodes)
+        gaps = self._availability.apply_fact(fact)
+        if fact.kind is FactKind.SEEN and gaps:  # it stopped while no monitor was watching
+            fact = msgspec.structs.replace(fact, kind=FactKind.FAILED, why=RC_TEXT[RC_NOT_RUNNING])
+        if fact.kind not in (FactKind.CONFIGURED, FactKind.SEEN):
             self._draft_for(fact).add(fact, gaps)
 
     def finish_all(self) -> list[Incident]:
@@ -357,38 +381,45 @@ class _IncidentBuilder:
         """Return the draft that a fact belongs to: the one about its service or node, else a recent one, else a new
         one.
         """
-        related = next((draft for draft in reversed(self._drafts) if draft.is_about(fact)), None)
-        recent = next((draft for draft in reversed(self._drafts) if draft.is_recent(fact.at)), None)
-        if related is not None:
-            if recent is not None and recent is not related and recent.has_only_triggers and not _is_trigger(fact):
-                related.facts += recent.facts  # these triggers were a reaction to that incident
-                self._drafts.remove(recent)
-            return related
-        if recent is not None and _is_spontaneous(fact) and recent.is_completed_request(fact.at):
-            recent = None  # that was a requested change, and it is complete
-        elif recent is None and not _is_origin(fact):
-            recent = next((draft for draft in reversed(self._drafts) if draft.has_work_in_flight(fact.at)), None)
-        if recent is None:
-            recent = _Draft()
-            self._drafts.append(recent)
-        return recent
+        related_draft = next((draft for draft in reversed(self._drafts) if draft.is_about(fact)), None)
+        recent_draft = next((draft for draft in reversed(self._drafts) if draft.is_recent(fact.at)), None)
+        if related_draft is not None:
+            if (
+                recent_draft is not None
+                and recent_draft is not related_draft
+                and recent_draft.has_only_triggers
+                and not _is_trigger(fact)
+            ):
+                related_draft.facts += recent_draft.facts  # these triggers were a reaction to that incident
+                self._drafts.remove(recent_draft)
+            return related_draft
+        if recent_draft is not None and _is_spontaneous(fact) and recent_draft.is_completed_request(fact.at):
+            recent_draft = None  # that was a requested change, and it is complete
+        elif recent_draft is None and not _is_external(fact):
+            recent_draft = next((draft for draft in reversed(self._drafts) if draft.has_work_in_flight(fact.at)), None)
+        if recent_draft is None:
+            recent_draft = _Draft()
+            self._drafts.append(recent_draft)
+        return recent_draft
 
-    def _finish(self, is_due: Callable[[_Draft], bool], *, is_cut: bool = False) -> None:
+    def _finish(self, is_due: Callable[[_Draft], bool], *, is_truncated: bool = False) -> None:
         for draft in [draft for draft in self._drafts if is_due(draft)]:
             self._drafts.remove(draft)
             if (incident := _build_incident(draft, self._now)) is not None:
-                is_cut_off = is_cut and incident.ends is None
-                self._incidents.append(msgspec.structs.replace(incident, is_cut=True) if is_cut_off else incident)
+                is_unfinished = is_truncated and incident.ended_at is None
+                self._incidents.append(
+                    msgspec.structs.replace(incident, is_truncated=True) if is_unfinished else incident
+                )
 
 
 def _format_nodes(nodes: Sequence[str]) -> str:
-    *first, last = nodes
-    return f"{', '.join(first)} and {last}"
+    *leading_nodes, last_node = nodes
+    return f"{', '.join(leading_nodes)} and {last_node}"
 
 
-def _is_origin(fact: Fact) -> bool:
+def _is_external(fact: Fact) -> bool:
     """Return whether a fact originates outside the cluster's own actions."""
-    return fact.kind in _ORIGINS or (fact.kind is EntryKind.FAILED and bool(fact.interval))
+    return fact.kind in _EXTERNAL_KINDS or (fact.kind is FactKind.FAILED and bool(fact.interval))
 
 
 def _build_incident(draft: _Draft, now: int) -> Incident | None:
@@ -399,26 +430,31 @@ def _build_incident(draft: _Draft, now: int) -> Incident | None:
         return None
     first_index, cause = _first_cause(facts)
     facts = facts[first_index:]
-    begins = min((fact.well_at for fact in facts if fact.kind in _SILENCE and fact.well_at), default=facts[0].at)
-    begins = min(begins, facts[0].at, *(fact.onset.at for fact in facts if fact.onset is not None))
-    interruptions = tuple(sort_interruptions(gap for gap in gaps if gap.noticed >= begins))
+    started_at = min(
+        (fact.last_healthy_at for fact in facts if fact.kind in _LATE_REPORTED_KINDS and fact.last_healthy_at),
+        default=facts[0].at,
+    )
+    started_at = min(started_at, facts[0].at, *(fact.onset.at for fact in facts if fact.onset is not None))
+    interruptions = tuple(sort_interruptions(gap for gap in gaps if gap.noticed >= started_at))
     is_busy = draft.has_work_in_flight(now)
-    is_over = not (is_busy or draft.lost or draft.broken or any(gap.until is None for gap in interruptions))
+    is_over = not (
+        is_busy or draft.lost_nodes or draft.failed_devices or any(gap.until is None for gap in interruptions)
+    )
     return Incident(
         cause=cause,
         facts=tuple(facts),
-        begins=begins,
-        ends=_end_time(facts, interruptions) if is_over else None,
+        started_at=started_at,
+        ended_at=_end_time(facts, interruptions) if is_over else None,
         interruptions=interruptions,
-        owed=tuple(sorted(draft.lost)),
-        works=is_busy,
+        unfenced_nodes=tuple(sorted(draft.lost_nodes)),
+        has_work_in_flight=is_busy,
     )
 
 
 def _has_moved(facts: Sequence[Fact]) -> bool:
-    done = [fact for fact in facts if fact.kind is EntryKind.DONE]
-    departures = {(fact.resource, fact.node) for fact in done if fact.operation in ("stop", "migrate_to")}
-    arrivals = [(fact.resource, fact.node) for fact in done if fact.operation in _ARRIVING_OPERATIONS]
+    completed_actions = [fact for fact in facts if fact.kind is FactKind.DONE]
+    departures = {(fact.resource, fact.node) for fact in completed_actions if fact.operation in ("stop", "migrate_to")}
+    arrivals = [(fact.resource, fact.node) for fact in completed_actions if fact.operation in _ARRIVING_OPERATIONS]
     return any(
         name == resource and target_node != node for name, target_node in arrivals for resource, node in departures
     )
@@ -429,19 +465,19 @@ def _end_time(facts: Sequence[Fact], interruptions: Iterable[Interruption]) -> i
 
     Actions on a node that has rebooted in the meantime do not count.
     """
-    end_time, booted, off = facts[0].at, set(), set()
+    end_time, rebooted_nodes, stopped_nodes = facts[0].at, set(), set()
     for fact in facts:
-        if fact.kind is EntryKind.BACK:
-            is_relevant = fact.node not in off
-            off.discard(fact.node)
+        if fact.kind is FactKind.REJOINED:
+            is_relevant = fact.node not in stopped_nodes
+            stopped_nodes.discard(fact.node)
             if fact.is_booted:
-                booted.add(fact.node)
+                rebooted_nodes.add(fact.node)
         elif fact.kind in LOSS_RESOLVED_KINDS:
             is_relevant = True
-            off.add(fact.node)
-        elif fact.kind is EntryKind.DONE:
-            is_relevant = not fact.is_device and fact.node not in booted
+            stopped_nodes.add(fact.node)
+        elif fact.kind is FactKind.DONE:
+            is_relevant = not fact.is_device and fact.node not in rebooted_nodes
         else:
-            is_relevant = fact.kind in PROBLEM_KINDS and not (fact.kind is EntryKind.LOST and fact.node in off)
+            is_relevant = fact.kind in PROBLEM_KINDS and not (fact.kind is FactKind.LOST and fact.node in stopped_nodes)
         end_time = fact.at if is_relevant else end_time
     return max([end_time, *(interruption.until for interruption in interruptions if interruption.until is not None)])

@@ -21,27 +21,27 @@ from quorate.model.values import boolean
 from .kinds import Element
 from .lexer import TokenCursor
 from .resources import set_id
-from .sets import Context, pair_of, parse_rule, score_value
+from .sets import ParseContext, pair_of, parse_rule, score_value
 
 ROLES = ("Started", "Stopped", "Promoted", "Unpromoted", "Master", "Slave")
 ACTIONS = ("start", "stop", "promote", "demote")
 ORDER_KINDS = ("Mandatory", "Optional", "Serialize")
 LOSS_POLICIES = ("stop", "demote", "fence", "freeze")
-_SCORED = lazy_pattern(r"[^\s:]+:")
-_PATTERN = lazy_pattern(r"/(.+)/", re.DOTALL)
+_SCORE_TOKEN = lazy_pattern(r"[^\s:]+:")
+_RESOURCE_PATTERN = lazy_pattern(r"/(.+)/", re.DOTALL)
 _BRACKETS = lazy_pattern(r"[()\[\]]|[^()\[\]]+")
 _SET_ATTRIBUTES = ("sequential", "require-all")
 
 
-class _Set(msgspec.Struct):
+class _ResourceSet(msgspec.Struct):
     """A resource set while it is being parsed."""
 
-    opened: str = ""  # the opening bracket, or "" for a set without brackets
+    bracket: str = ""  # the opening bracket, or "" for a set without brackets
     attributes: dict[str, str] = msgspec.field(default_factory=dict)
     members: list[tuple[str, str]] = msgspec.field(default_factory=list)  # (resource id, role or action)
 
 
-def _boolean(text: str) -> str | None:
+def _normalize_boolean(text: str) -> str | None:
     value = boolean(text)
     return None if value is None else str(value).lower()
 
@@ -67,35 +67,35 @@ def _split_brackets(tokens: list[str]) -> list[str]:
 
 def _parse_sets(cursor: TokenCursor, tokens: list[str], attribute: str, allowed: Sequence[str]) -> list[Element]:
     """Parse resource sets from the tokens between `{` and `}`, or after the score. `attribute` is "role" or "action"."""
-    resource_sets: list[_Set] = []
-    current: _Set | None = None
+    resource_sets: list[_ResourceSet] = []
+    current_set: _ResourceSet | None = None
     open_bracket = ""
     for text in tokens:
         if text in ("(", "["):
             if open_bracket:
                 raise cursor.error("resource sets cannot be nested", near=text)
-            open_bracket, current = text, None
+            open_bracket, current_set = text, None
         elif text in (")", "]"):
             if {"(": ")", "[": "]"}.get(open_bracket) != text:
                 raise cursor.error("there is no opening bracket for this", near=text)
-            if current is None:
+            if current_set is None:
                 raise cursor.error("a resource set is empty", near=text)
-            open_bracket, current = "", None
+            open_bracket, current_set = "", None
         elif (pair := pair_of(text)) is not None:
-            if current is None or pair[0] not in _SET_ATTRIBUTES or _boolean(pair[1]) is None:
+            if current_set is None or pair[0] not in _SET_ATTRIBUTES or _normalize_boolean(pair[1]) is None:
                 raise cursor.error(
                     "is not an attribute of a resource set",
                     near=text,
                     remedy="sequential=true|false or require-all=true|false",
                 )
-            current.attributes[pair[0]] = _boolean(pair[1]) or ""
+            current_set.attributes[pair[0]] = _normalize_boolean(pair[1]) or ""
         else:
             expected = "an action" if attribute == "action" else "a role"
             member = _split_suffix(cursor, text, allowed, expected)
-            if current is None or current.members[0][1] != member[1]:
-                current = _Set(opened=open_bracket)
-                resource_sets.append(current)
-            current.members.append(member)
+            if current_set is None or current_set.members[0][1] != member[1]:
+                current_set = _ResourceSet(bracket=open_bracket)
+                resource_sets.append(current_set)
+            current_set.members.append(member)
     if open_bracket:
         raise cursor.error("a bracket is not closed", near=tokens[-1] if tokens else None)
     if not resource_sets:
@@ -103,10 +103,10 @@ def _parse_sets(cursor: TokenCursor, tokens: list[str], attribute: str, allowed:
     return [_set_element(resource_set, attribute) for resource_set in resource_sets]
 
 
-def _set_element(resource_set: _Set, attribute: str) -> Element:
+def _set_element(resource_set: _ResourceSet, attribute: str) -> Element:
     element = etree.Element("resource_set")
-    values = {"require-all": "false"} if resource_set.opened == "[" else {}
-    if resource_set.opened:
+    values = {"require-all": "false"} if resource_set.bracket == "[" else {}
+    if resource_set.bracket:
         values["sequential"] = "false"
     values |= resource_set.attributes
     for name, value in values.items():
@@ -125,7 +125,7 @@ def _is_simple(tokens: list[str], count: int) -> bool:
     return len(tokens) == count and not any(t in ("(", ")", "[", "]") or pair_of(t) for t in tokens)
 
 
-def parse_location(cursor: TokenCursor, context: Context) -> Element:
+def parse_location(cursor: TokenCursor, context: ParseContext) -> Element:
     cursor.require_tokens(2, "ID RESOURCE|/PATTERN/|{ SET } [role=...] SCORE: NODE | rule ...")
     element = etree.Element("rsc_location")
     set_id(element, cursor)
@@ -141,12 +141,14 @@ def parse_location(cursor: TokenCursor, context: Context) -> Element:
         while cursor.take_keyword("rule"):
             element.append(parse_rule(cursor, context))
     else:
-        score = cursor.take_if(lambda word: _SCORED.fullmatch(word) is not None)
+        score = cursor.take_if(lambda word: _SCORE_TOKEN.fullmatch(word) is not None)
         if score is None:
             raise cursor.error("expected SCORE: NODE or rule ...", near=cursor.peek())
         kind, value = score_value(score[:-1])
         if kind != "score":
-            raise cursor.error("is not a score", near=score, remedy="a number, inf or -inf; in a rule also an attribute")
+            raise cursor.error(
+                "is not a score", near=score, remedy="a number, inf or -inf; in a rule also an attribute"
+            )
         element.set("score", value)
         element.set("node", cursor.take("the node"))
     cursor.expect_end()
@@ -160,7 +162,7 @@ def _parse_location_target(cursor: TokenCursor, element: Element) -> None:
         element.extend(_parse_sets(cursor, _split_brackets(tokens), "role", ROLES))
         return
     text = cursor.take("a resource")
-    pattern = _PATTERN.fullmatch(text)
+    pattern = _RESOURCE_PATTERN.fullmatch(text)
     if pattern:
         element.set("rsc-pattern", pattern[1])
     else:
@@ -169,11 +171,11 @@ def _parse_location_target(cursor: TokenCursor, element: Element) -> None:
         element.set("rsc", text)
 
 
-def parse_colocation(cursor: TokenCursor, context: Context) -> Element:
+def parse_colocation(cursor: TokenCursor, context: ParseContext) -> Element:
     cursor.require_tokens(2, "ID SCORE: RESOURCE[:ROLE] WITH-RESOURCE[:ROLE] | SETS [node-attribute=...]")
     element = etree.Element("rsc_colocation")
     set_id(element, cursor)
-    score = cursor.take_if(lambda word: _SCORED.fullmatch(word) is not None and word[-1] == ":")
+    score = cursor.take_if(lambda word: _SCORE_TOKEN.fullmatch(word) is not None and word[-1] == ":")
     if score is None:
         raise cursor.error("expected SCORE:", near=cursor.peek(), remedy="write inf: for always, -inf: for never")
     kind, value = score_value(score[:-1])
@@ -192,12 +194,14 @@ def parse_colocation(cursor: TokenCursor, context: Context) -> Element:
     if not tokens:
         raise cursor.error("expected two resources, or sets of them")
     if "node-attribute" in element.attrib:
-        raise cursor.error("node-attribute cannot be used with resource sets", remedy="write a constraint for each pair")
+        raise cursor.error(
+            "node-attribute cannot be used with resource sets", remedy="write a constraint for each pair"
+        )
     element.extend(_parse_sets(cursor, tokens, "role", ROLES))
     return element
 
 
-def parse_order(cursor: TokenCursor, context: Context) -> Element:
+def parse_order(cursor: TokenCursor, context: ParseContext) -> Element:
     cursor.require_tokens(
         2, "ID [Mandatory:|Optional:|Serialize:] FIRST[:ACTION] THEN[:ACTION] | SETS [symmetrical=...]"
     )
@@ -234,7 +238,7 @@ def _order_kind(cursor: TokenCursor, text: str) -> str:
     return "Optional" if value.strip("+-") == "0" else "Mandatory"
 
 
-def parse_ticket(cursor: TokenCursor, context: Context) -> Element:
+def parse_ticket(cursor: TokenCursor, context: ParseContext) -> Element:
     cursor.require_tokens(2, "ID TICKET: RESOURCE[:ROLE] [...] [loss-policy=stop|demote|fence|freeze]")
     element = etree.Element("rsc_ticket")
     set_id(element, cursor)
@@ -267,7 +271,7 @@ def _take_trailing_attributes(
         values = allowed[pair[0]]
         value = pair[1]
         if values is not None:
-            canonical = _boolean(value) if tuple(values) == ("true", "false") else value.lower()
+            canonical = _normalize_boolean(value) if tuple(values) == ("true", "false") else value.lower()
             if canonical not in values:
                 raise cursor.error("is not a possible value", near=tokens[-1], remedy=f"one of {', '.join(values)}")
             value = canonical or value

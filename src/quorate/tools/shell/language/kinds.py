@@ -15,8 +15,8 @@ from quorate.model.patterns import lazy_pattern
 
 Element = etree._Element
 TOPOLOGY_ID = "fencing_topology"
-CONTAINERS = ("group", "clone", "master", "bundle")
-CLONES = ("clone", "master")
+CONTAINER_TAGS = ("group", "clone", "master", "bundle")
+CLONE_TAGS = ("clone", "master")
 RESOURCE_TAGS = ("primitive", "group", "clone", "master", "bundle")
 CONSTRAINT_TAGS = ("rsc_location", "rsc_colocation", "rsc_order", "rsc_ticket")
 
@@ -56,11 +56,11 @@ KINDS = tuple(
         ("alert", "alert", "alerts", 15),
     )
 )
-BY_KEYWORD = {kind.keyword: kind for kind in KINDS}
-_BY_TAG = {kind.tag: kind for kind in KINDS if kind.tag != "meta_attributes"}
+KIND_BY_KEYWORD = {kind.keyword: kind for kind in KINDS}
+_KIND_BY_TAG = {kind.tag: kind for kind in KINDS if kind.tag != "meta_attributes"}
 
 
-class Object(msgspec.Struct, frozen=True, kw_only=True):
+class ConfigObject(msgspec.Struct, frozen=True, kw_only=True):
     """One object of the configuration. A node's id is its name, and the fencing topology's id is `TOPOLOGY_ID`."""
 
     kind: ObjectKind
@@ -76,15 +76,15 @@ def kind_of(element: Element) -> ObjectKind | None:
     """Return the kind of object that an element is, or None if the element is not an object by itself."""
     parent = element.getparent()
     if element.tag == "meta_attributes":
-        return BY_KEYWORD.get(str(parent.tag)) if parent is not None else None
-    return _BY_TAG.get(str(element.tag))
+        return KIND_BY_KEYWORD.get(str(parent.tag)) if parent is not None else None
+    return _KIND_BY_TAG.get(str(element.tag))
 
 
-def object_of(element: Element) -> Object | None:
+def object_of(element: Element) -> ConfigObject | None:
     kind = kind_of(element)
     if kind is None:
         return None
-    return Object(kind=kind, id=id_of(element), element=element)
+    return ConfigObject(kind=kind, id=id_of(element), element=element)
 
 
 def id_of(element: Element) -> str:
@@ -95,7 +95,7 @@ def id_of(element: Element) -> str:
     return element.get("id") or ""
 
 
-def objects(configuration: Element) -> Iterator[Object]:
+def objects(configuration: Element) -> Iterator[ConfigObject]:
     """Yield all objects in document order, each container before its members."""
     for section in configuration.iterchildren(etree.Element):
         if section.tag == "fencing-topology":
@@ -114,7 +114,7 @@ def objects(configuration: Element) -> Iterator[Object]:
                     yield obj
 
 
-def in_listing_order(unsorted_objects: Iterator[Object] | list[Object]) -> list[Object]:
+def in_listing_order(unsorted_objects: Iterator[ConfigObject] | list[ConfigObject]) -> list[ConfigObject]:
     """Return the objects in the order of `show`: by kind, then by id."""
     return sorted(
         unsorted_objects,
@@ -133,7 +133,7 @@ def members(container: Element) -> list[Element]:
 # appended if the id is in use.
 
 
-WITHOUT_ID = frozenset(
+TAGS_WITHOUT_ID = frozenset(
     {
         "operations",
         "docker",
@@ -150,8 +150,8 @@ WITHOUT_ID = frozenset(
     }
 )
 SECTIONS = frozenset(kind.section for kind in KINDS)
-REFERENCES = frozenset({"resource_ref", "obj_ref", "role", "role_ref"})
-_FORBIDDEN = lazy_pattern(r"[^\w.-]")
+REFERENCE_TAGS = frozenset({"resource_ref", "obj_ref", "role", "role_ref"})
+_INVALID_ID_CHARACTER = lazy_pattern(r"[^\w.-]")
 
 
 def taken_ids(root: Element) -> set[str]:
@@ -159,7 +159,7 @@ def taken_ids(root: Element) -> set[str]:
     return {
         element.get("id", "")
         for element in root.iter(etree.Element)
-        if element.get("id") is not None and element.tag not in REFERENCES
+        if element.get("id") is not None and element.tag not in REFERENCE_TAGS
     }
 
 
@@ -197,20 +197,20 @@ def assign_ids(element: Element, used_ids: set[str] | UsedIds) -> None:
     _assign_children(element, prefix or str(element.tag), used_ids)
 
 
-def has_generated_id(element: Element, shown: Container[str]) -> bool:
+def has_generated_id(element: Element, shown_ids: Container[str]) -> bool:
     """Return whether `assign_ids` would generate the same id for `element` again when the rendered text is parsed.
 
     That text is assumed to contain only the ids of objects and those in `shown_ids`.
     """
     parent = element.getparent()
-    while parent is not None and parent.tag in WITHOUT_ID:
+    while parent is not None and parent.tag in TAGS_WITHOUT_ID:
         parent = parent.getparent()
     if parent is None or parent.tag in SECTIONS or element.tag in RESOURCE_TAGS:
         return True  # an object, whose id is always shown
     prefix = parent.get("uname") or parent.get("id") or ""
-    if element.get("id") != _FORBIDDEN.sub("_", _base_id(element, prefix, 0)):
+    if element.get("id") != _INVALID_ID_CHARACTER.sub("_", _base_id(element, prefix, 0)):
         return False
-    return parent.get("id") in shown or has_generated_id(parent, shown)
+    return parent.get("id") in shown_ids or has_generated_id(parent, shown_ids)
 
 
 def _assign_children(parent: Element, prefix: str, used_ids: set[str] | UsedIds) -> None:
@@ -219,11 +219,11 @@ def _assign_children(parent: Element, prefix: str, used_ids: set[str] | UsedIds)
         tag = str(child.tag)
         number = counts.get(tag, 0)
         counts[tag] = number + 1
-        if tag in REFERENCES:
+        if tag in REFERENCE_TAGS:
             continue
         child_id = child.get("id")
-        if child_id is None and child.get("id-ref") is None and tag not in WITHOUT_ID:
-            child_id = unique_id(_FORBIDDEN.sub("_", _base_id(child, prefix, number)), used_ids)
+        if child_id is None and child.get("id-ref") is None and tag not in TAGS_WITHOUT_ID:
+            child_id = unique_id(_INVALID_ID_CHARACTER.sub("_", _base_id(child, prefix, number)), used_ids)
             child.set("id", child_id)
         if child_id is not None:
             used_ids.add(child_id)

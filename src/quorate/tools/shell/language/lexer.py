@@ -17,30 +17,30 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 
 import msgspec
 
-from quorate.model.escaping import invisible_names, visible
+from quorate.model.escaping import invisible_names, replace_invisible
 from quorate.model.patterns import lazy_pattern
 
 LINE_CHARS_MAX = 1 << 20
 LINE_WORDS_MAX = 50_000  # Each word may become an XML element, so this bounds the time that a line takes.
 LINES_MAX = 100_000
-_DOUBLE = "“”„‟″«»"
-_SINGLE_PAIR = lazy_pattern(r"(?<![^\s=])[‘‚‛](.*?)[’‘]")
-_PLAIN = lazy_pattern(r"[\w.+:-]+", re.ASCII)
+_TYPOGRAPHIC_DOUBLE_QUOTES = "“”„‟″«»"
+_TYPOGRAPHIC_SINGLE_QUOTED = lazy_pattern(r"(?<![^\s=])[‘‚‛](.*?)[’‘]")
+_UNQUOTED_VALUE = lazy_pattern(r"[\w.+:-]+", re.ASCII)
 # an XPath: its first quotation mark belongs to a predicate in brackets
 _XPATH = lazy_pattern(r"""[^'"\[]*\[[^'"]*[=,]\s*['"]""")
 _QUOTES = lazy_pattern(r"""['"]""")
-_INSIDE = lazy_pattern(r"""[^\s='"\\]['"]""")
+_QUOTE_INSIDE_WORD = lazy_pattern(r"""[^\s='"\\]['"]""")
 # The pieces of a line: whitespace between tokens, and the parts of a token. The result is that of `shlex.split`, which
 # works character by character.
-_PART = lazy_pattern(
+_LINE_PIECE = lazy_pattern(
     r"""(?P<blank>[ \t\r\n]+)|(?P<plain>[^ \t\r\n'"\\]+)|'(?P<single>[^']*)'"""
     r"""|"(?P<double>[^"\\]*+(?:\\.[^"\\]*+)*+)"|\\(?P<escaped>.)""",
     re.DOTALL,
 )
 _BLANKS = frozenset(" \t\r\n")
-_SPECIAL = frozenset("\"'\\") | _BLANKS
+_SPECIAL_CHARACTERS = frozenset("\"'\\") | _BLANKS
 # within double quotes, a backslash before any other character is literal
-_ESCAPED = lazy_pattern(r"""\\(["\\])""")
+_ESCAPE_IN_DOUBLE_QUOTES = lazy_pattern(r"""\\(["\\])""")
 
 
 class LanguageError(Exception):
@@ -67,15 +67,15 @@ def normalize_typography(text: str) -> tuple[str, str]:
 
     Return the new text and a note that says what was replaced, or "" if nothing was.
     """
-    spaced = visible(text)
-    plain = _SINGLE_PAIR.sub(lambda match: f"'{match[1]}'", spaced)
-    plain = plain.translate({ord(mark): '"' for mark in _DOUBLE})
-    notes = ["typographic quotation marks were read as plain ones"] if plain != spaced else []
-    if spaced != text:
+    visible_text = replace_invisible(text)
+    plain_text = _TYPOGRAPHIC_SINGLE_QUOTED.sub(lambda match: f"'{match[1]}'", visible_text)
+    plain_text = plain_text.translate({ord(quote): '"' for quote in _TYPOGRAPHIC_DOUBLE_QUOTES})
+    notes = ["typographic quotation marks were read as plain ones"] if plain_text != visible_text else []
+    if visible_text != text:
         notes.append(
             f"characters that nobody can see were read as spaces or left out: {', '.join(invisible_names(text))}"
         )
-    return plain, "; ".join(notes)
+    return plain_text, "; ".join(notes)
 
 
 def split(text: str, *, is_argument: bool = False) -> list[str]:
@@ -90,17 +90,19 @@ def split(text: str, *, is_argument: bool = False) -> list[str]:
     parts: list[str] = []  # of the current token; a quoted empty string counts as a part
     position = 0
     while position < len(text):
-        match = _PART.match(text, position)
+        match = _LINE_PIECE.match(text, position)
         if match is None and is_argument and text[position:] == "\\":
             parts.append("\\")
             break
         if match is None:
             raise LanguageError("a quotation mark is not closed", remedy="close it, or put a backslash before it")
         position, part_kind = match.end(), match.lastgroup or ""
-        if part_kind == "escaped" and is_argument and match[part_kind] not in _SPECIAL:
+        if part_kind == "escaped" and is_argument and match[part_kind] not in _SPECIAL_CHARACTERS:
             parts.append(match[0])
         elif part_kind != "blank":
-            parts.append(_ESCAPED.sub(r"\1", match[part_kind]) if part_kind == "double" else match[part_kind])
+            parts.append(
+                _ESCAPE_IN_DOUBLE_QUOTES.sub(r"\1", match[part_kind]) if part_kind == "double" else match[part_kind]
+            )
         elif parts:
             tokens.append("".join(parts))
             parts = []
@@ -130,7 +132,7 @@ def tokenize_arguments(arguments: Sequence[str]) -> list[str]:
 
 def _is_apostrophe(text: str) -> bool:
     """Return whether the text's only quotation mark is inside a word, as in `password=it's`."""
-    return len(_QUOTES.findall(text)) == 1 and _INSIDE.search(text) is not None
+    return len(_QUOTES.findall(text)) == 1 and _QUOTE_INSIDE_WORD.search(text) is not None
 
 
 def check_length(text: str) -> None:
@@ -150,8 +152,8 @@ def lines_of(text: str) -> Iterator[Line]:
     comments: list[str] = []
     pieces: list[str] = []
     start = 0
-    for number, raw in enumerate(text.splitlines(), 1):
-        line = raw.rstrip()
+    for number, raw_line in enumerate(text.splitlines(), 1):
+        line = raw_line.rstrip()
         if not pieces:
             if not line.strip():
                 continue
@@ -160,22 +162,22 @@ def lines_of(text: str) -> Iterator[Line]:
                 continue
             start = number
         if line.endswith("\\"):
-            bare = line.rstrip("\\")
-            pieces.append(bare.rstrip() if not pieces else bare.strip())
+            content = line.rstrip("\\")
+            pieces.append(content.rstrip() if not pieces else content.strip())
             continue
         pieces.append(line if not pieces else line.strip())
-        joined = " ".join(piece for piece in pieces if piece)
-        if joined:
-            yield Line(number=start, text=joined, comments=tuple(comments))
+        logical_line = " ".join(piece for piece in pieces if piece)
+        if logical_line:
+            yield Line(number=start, text=logical_line, comments=tuple(comments))
         comments, pieces = [], []
-    joined = " ".join(piece for piece in pieces if piece)
-    if joined:
-        yield Line(number=start, text=joined, comments=tuple(comments))
+    logical_line = " ".join(piece for piece in pieces if piece)
+    if logical_line:
+        yield Line(number=start, text=logical_line, comments=tuple(comments))
 
 
 def quote_value(value: str) -> str:
     """Return a value for display, in double quotes unless it consists only of letters, digits and `_.+-`."""
-    if _PLAIN.fullmatch(value) and ":" not in value:
+    if _UNQUOTED_VALUE.fullmatch(value) and ":" not in value:
         return value
     escaped = value.replace("\\", "\\\\").replace('"', '\\"')
     return f'"{escaped}"'
@@ -216,9 +218,9 @@ class TokenCursor:
         self._position += 1
         return token
 
-    def take_if(self, accepts: Callable[[str], bool]) -> str | None:
+    def take_if(self, predicate: Callable[[str], bool]) -> str | None:
         token = self.peek()
-        if token is not None and accepts(token):
+        if token is not None and predicate(token):
             self._position += 1
             return token
         return None
@@ -230,10 +232,10 @@ class TokenCursor:
         token = self.peek()
         if token is None:
             return None
-        folded = token.lower().removesuffix(":")
-        if folded in names:
+        normalized_token = token.lower().removesuffix(":")
+        if normalized_token in names:
             self._position += 1
-            return folded
+            return normalized_token
         return None
 
     def take_open_brace(self) -> bool:
@@ -241,12 +243,12 @@ class TokenCursor:
 
         If the brace or its matching `}` is attached to a token, it is split off first.
         """
-        first = self.peek()
-        if first is None or not first.startswith("{"):
+        first_token = self.peek()
+        if first_token is None or not first_token.startswith("{"):
             return False
         end = self._find_closing_brace()
         if end is None:
-            if first != "{":
+            if first_token != "{":
                 return False
         elif self._tokens[end] != "}":
             self._tokens[end : end + 1] = [self._tokens[end][:-1], "}"]
@@ -299,10 +301,12 @@ class TokenCursor:
         return LanguageError(f"{self.command}: {message}", near=near, remedy=remedy)
 
 
-def did_you_mean(name: str, known: Iterable[str]) -> str:
+def did_you_mean(name: str, known_names: Iterable[str]) -> str:
     """Return a "did you mean" message suffix with the closest known name, or "".
 
     `name` itself is never suggested: if it is known, the problem is not its spelling.
     """
-    close = difflib.get_close_matches(name, [candidate for candidate in known if candidate != name], n=1, cutoff=0.6)
-    return f"; did you mean {close[0]}?" if close else ""
+    matches = difflib.get_close_matches(
+        name, [candidate for candidate in known_names if candidate != name], n=1, cutoff=0.6
+    )
+    return f"; did you mean {matches[0]}?" if matches else ""

@@ -17,7 +17,7 @@ from quorate.model.secrets import permission_xpath
 from .kinds import Element
 from .lexer import TokenCursor
 from .resources import bare_id, parse_description, set_id
-from .sets import Context, nvpair, pair_of, parse_attribute_set, parse_pair, parse_rule
+from .sets import ParseContext, nvpair, pair_of, parse_attribute_set, parse_pair, parse_rule
 
 PROPERTY_SET, RSC_DEFAULTS_SET, OP_DEFAULTS_SET = "cib-bootstrap-options", "rsc-options", "op-options"
 NODE_TYPES = ("normal", "member", "ping", "remote")
@@ -26,7 +26,7 @@ _SET_ID = lazy_pattern(r"(?:\$id=(\S+)|([^\s=:]+):)")
 _NODE = lazy_pattern(r"([^\s:=]+)(?::([^\s:=]+))?")
 
 # Accepted as input but displayed as an XPath, because other shells do not know this shortcut.
-SECRETS = "secrets"
+SECRETS_SHORTCUT = "secrets"
 # ACL shortcuts: name -> the XPath for zero, one and two arguments ({0}, {1}); None if that number is not allowed
 SHORTCUTS: dict[str, tuple[str | None, str | None, str | None]] = {
     "cib": ("/cib", None, None),
@@ -58,28 +58,28 @@ SHORTCUTS: dict[str, tuple[str | None, str | None, str | None]] = {
 }
 
 
-def parse_property_set(cursor: TokenCursor, context: Context) -> Element:
+def parse_property_set(cursor: TokenCursor, context: ParseContext) -> Element:
     return _parse_option_set(cursor, context, "cluster_property_set", PROPERTY_SET)
 
 
-def parse_rsc_defaults(cursor: TokenCursor, context: Context) -> Element:
+def parse_rsc_defaults(cursor: TokenCursor, context: ParseContext) -> Element:
     return _parse_option_set(cursor, context, "meta_attributes", RSC_DEFAULTS_SET)
 
 
-def parse_op_defaults(cursor: TokenCursor, context: Context) -> Element:
+def parse_op_defaults(cursor: TokenCursor, context: ParseContext) -> Element:
     return _parse_option_set(cursor, context, "meta_attributes", OP_DEFAULTS_SET)
 
 
-_TYPES = {
+_SECTION_BY_SET_ID = {
     PROPERTY_SET: "crm_config",
     RSC_DEFAULTS_SET: "rsc_defaults",
     OP_DEFAULTS_SET: "op_defaults",
 }  # the values of crm_attribute's --type
 
 
-def _parse_option_set(cursor: TokenCursor, context: Context, tag: str, default: str) -> Element:
+def _parse_option_set(cursor: TokenCursor, context: ParseContext, tag: str, default_id: str) -> Element:
     cursor.require_tokens(1, "[SET-ID:] [rule ...] NAME=VALUE ...")
-    element = etree.Element(tag, id=default)
+    element = etree.Element(tag, id=default_id)
     text = cursor.take_if(lambda word: _SET_ID.fullmatch(word) is not None)
     if text is not None:
         match = _SET_ID.fullmatch(text)
@@ -88,17 +88,19 @@ def _parse_option_set(cursor: TokenCursor, context: Context, tag: str, default: 
     while cursor.take_keyword("rule"):
         element.append(parse_rule(cursor, context))
     while (text := cursor.peek()) is not None:
-        if text.startswith(("$", "@")) and (shared := parse_pair(text, cursor)) is not None:
+        if text.startswith(("$", "@")) and (shared_pair := parse_pair(text, cursor)) is not None:
             cursor.take("a pair")
-            element.append(shared)
+            element.append(shared_pair)
             continue
         name_value = pair_of(text)
         if name_value is None:
             break
         if name_value[0] == "id":
-            raise cursor.error("id is not an option", near=text, remedy=f"for the id of the set say '$id={name_value[1]}'")
+            raise cursor.error(
+                "id is not an option", near=text, remedy=f"for the id of the set say '$id={name_value[1]}'"
+            )
         if not name_value[1]:
-            delete_command = f"crm_attribute --type {_TYPES[default]} --name {name_value[0]} --delete"
+            delete_command = f"crm_attribute --type {_SECTION_BY_SET_ID[default_id]} --name {name_value[0]} --delete"
             raise cursor.error(
                 f"{name_value[0]} has no value", near=text, remedy=f"to remove the option, type `{delete_command}`"
             )
@@ -108,7 +110,7 @@ def _parse_option_set(cursor: TokenCursor, context: Context, tag: str, default: 
     return element
 
 
-def parse_node(cursor: TokenCursor, context: Context) -> Element:
+def parse_node(cursor: TokenCursor, context: ParseContext) -> Element:
     cursor.require_tokens(1, "[ID:] NAME[:TYPE] [attributes ...] [utilization ...]")
     element = etree.Element("node")
     id = cursor.take_if(lambda word: word.startswith("$id=") or (word.endswith(":") and len(word) > 1))
@@ -124,13 +126,13 @@ def parse_node(cursor: TokenCursor, context: Context) -> Element:
     if "id" not in element.attrib:
         element.set("id", match[1])  # an existing node of that name keeps its id
     parse_description(cursor, element)
-    stop = ("attributes", "utilization")
-    first = cursor.peek()
-    if first is not None and first.lower() not in stop:
-        element.append(parse_attribute_set(cursor, "instance_attributes", context, stop))
-    while (part := cursor.take_keyword(*stop)) is not None:
-        tag = "utilization" if part == "utilization" else "instance_attributes"
-        element.append(parse_attribute_set(cursor, tag, context, stop))
+    section_keywords = ("attributes", "utilization")
+    first_token = cursor.peek()
+    if first_token is not None and first_token.lower() not in section_keywords:
+        element.append(parse_attribute_set(cursor, "instance_attributes", context, section_keywords))
+    while (section_keyword := cursor.take_keyword(*section_keywords)) is not None:
+        tag = "utilization" if section_keyword == "utilization" else "instance_attributes"
+        element.append(parse_attribute_set(cursor, tag, context, section_keywords))
     cursor.expect_end()
     return element
 
@@ -140,7 +142,7 @@ def parse_fencing_topology(cursor: TokenCursor, nodes: Sequence[str]) -> Element
     element = etree.Element("fencing-topology")
     target: dict[str, str] | None = None
     counts: dict[str, int] = {}
-    for_all: list[str] = []
+    untargeted_levels: list[str] = []
     while (text := cursor.peek()) is not None:
         cursor.take("a device")
         if text == ":":
@@ -157,11 +159,11 @@ def parse_fencing_topology(cursor: TokenCursor, nodes: Sequence[str]) -> Element
         else:
             _check_devices(cursor, text)
             if target is None:
-                for_all.append(text)
+                untargeted_levels.append(text)
             else:
                 _add_level(element, target, text, counts)
-    for position, node in enumerate(name for name in nodes for _ in for_all):
-        level = _add_level(element, {"target": node}, for_all[position % len(for_all)], counts)
+    for position, node in enumerate(name for name in nodes for _ in untargeted_levels):
+        level = _add_level(element, {"target": node}, untargeted_levels[position % len(untargeted_levels)], counts)
         element.insert(position, level)
     return element
 
@@ -180,7 +182,7 @@ def _add_level(element: Element, target: dict[str, str], devices: str, counts: d
     return level
 
 
-def parse_tag(cursor: TokenCursor, context: Context) -> Element:
+def parse_tag(cursor: TokenCursor, context: ParseContext) -> Element:
     cursor.require_tokens(2, "ID: OBJECT [OBJECT ...]")
     element = etree.Element("tag", id=bare_id(cursor.take("an id")).removesuffix(":"))
     if cursor.peek() == ":":
@@ -190,7 +192,7 @@ def parse_tag(cursor: TokenCursor, context: Context) -> Element:
     return element
 
 
-def parse_role(cursor: TokenCursor, context: Context) -> Element:
+def parse_role(cursor: TokenCursor, context: ParseContext) -> Element:
     cursor.require_tokens(2, "ID RIGHT SPECIFICATION [RIGHT SPECIFICATION ...]")
     element = etree.Element("acl_role")
     set_id(element, cursor)
@@ -207,7 +209,7 @@ def parse_role(cursor: TokenCursor, context: Context) -> Element:
 def _parse_permissions(cursor: TokenCursor, access: str) -> list[Element]:
     spec: dict[str, str] = {}
     while (text := cursor.peek()) is not None and text.lower() not in RIGHTS:
-        word, colon, rest = text.partition(":")
+        prefix, colon, rest = text.partition(":")
         spec_key = {
             "xpath": "xpath",
             "ref": "reference",
@@ -217,18 +219,18 @@ def _parse_permissions(cursor: TokenCursor, access: str) -> list[Element]:
             "type": "object-type",
             "attribute": "attribute",
             "attr": "attribute",
-        }.get(word)
+        }.get(prefix)
         if spec_key is not None and colon:
             spec[spec_key] = rest
-        elif text == SECRETS:
+        elif text == SECRETS_SHORTCUT:
             spec["xpath"] = permission_xpath()
-        elif word in SHORTCUTS:
-            spec["xpath"] = _expand_shortcut(cursor, word, rest.split(":") if colon else [])
+        elif prefix in SHORTCUTS:
+            spec["xpath"] = _expand_shortcut(cursor, prefix, rest.split(":") if colon else [])
         else:
             raise cursor.error(
                 "is not a specification of what may be accessed",
                 near=text,
-                remedy=f"xpath:, ref:, type:, attribute: or one of {', '.join((*SHORTCUTS, SECRETS))}",
+                remedy=f"xpath:, ref:, type:, attribute: or one of {', '.join((*SHORTCUTS, SECRETS_SHORTCUT))}",
             )
         cursor.take("a specification")
     selectors = [name for name in ("xpath", "reference", "object-type") if name in spec]
@@ -244,19 +246,19 @@ def _parse_permissions(cursor: TokenCursor, access: str) -> list[Element]:
     return permissions
 
 
-def _expand_shortcut(cursor: TokenCursor, word: str, arguments: list[str]) -> str:
-    forms = SHORTCUTS[word]
+def _expand_shortcut(cursor: TokenCursor, shortcut: str, arguments: list[str]) -> str:
+    forms = SHORTCUTS[shortcut]
     form = forms[len(arguments)] if len(arguments) < 3 else None
     if form is None:
-        raise cursor.error(f"{word} takes a different number of arguments", near=cursor.peek())
+        raise cursor.error(f"{shortcut} takes a different number of arguments", near=cursor.peek())
     return form.format(*arguments)
 
 
-def parse_acl_target(cursor: TokenCursor, context: Context) -> Element:
+def parse_acl_target(cursor: TokenCursor, context: ParseContext) -> Element:
     return _parse_acl_subject(cursor, "acl_target")
 
 
-def parse_acl_group(cursor: TokenCursor, context: Context) -> Element:
+def parse_acl_group(cursor: TokenCursor, context: ParseContext) -> Element:
     return _parse_acl_subject(cursor, "acl_group")
 
 
@@ -269,10 +271,10 @@ def _parse_acl_subject(cursor: TokenCursor, tag: str) -> Element:
     return element
 
 
-def parse_user(cursor: TokenCursor, context: Context) -> Element:
+def parse_user(cursor: TokenCursor, context: ParseContext) -> Element:
     """Parse a `user` statement, the legacy ACL syntax that gives a user roles and permissions."""
     cursor.require_tokens(2, "NAME role:ROLE ... | RIGHT SPECIFICATION ...")
-    if not context.old_acls:
+    if not context.has_legacy_acls:
         raise cursor.error(
             "this configuration's schema does not support legacy ACL users", remedy="use acl_target NAME ROLE"
         )
@@ -286,14 +288,16 @@ def parse_user(cursor: TokenCursor, context: Context) -> Element:
         if access is None:
             raise cursor.error("expected role:ROLE or a right", near=text)
         for permission in _parse_permissions(cursor, access):
-            old = etree.SubElement(element, access)
+            legacy_permission = etree.SubElement(element, access)
             for name, value in permission.attrib.items():
                 if name != "kind":
-                    old.set({"reference": "ref", "object-type": "tag"}.get(str(name), str(name)), str(value))
+                    legacy_permission.set(
+                        {"reference": "ref", "object-type": "tag"}.get(str(name), str(name)), str(value)
+                    )
     return element
 
 
-def parse_alert(cursor: TokenCursor, context: Context) -> Element:
+def parse_alert(cursor: TokenCursor, context: ParseContext) -> Element:
     cursor.require_tokens(2, "ID PATH [attributes ...] [meta ...] [select ...] [to { RECIPIENT ... }]")
     element = etree.Element("alert")
     set_id(element, cursor)
@@ -311,7 +315,7 @@ def parse_alert(cursor: TokenCursor, context: Context) -> Element:
     return element
 
 
-def _parse_alert_sets(cursor: TokenCursor, element: Element, context: Context) -> None:
+def _parse_alert_sets(cursor: TokenCursor, element: Element, context: ParseContext) -> None:
     while (part := cursor.take_keyword("attributes", "meta")) is not None:
         tag = "meta_attributes" if part == "meta" else "instance_attributes"
         element.append(parse_attribute_set(cursor, tag, context, ("attributes", "meta", "to", "select")))
@@ -332,8 +336,8 @@ def _parse_select(cursor: TokenCursor, element: Element) -> None:
         raise cursor.error("expected nodes, fencing, resources or attributes { NAME ... }", near=cursor.peek())
 
 
-def _parse_recipient(cursor: TokenCursor, element: Element, context: Context) -> None:
-    braced = cursor.take_open_brace()
+def _parse_recipient(cursor: TokenCursor, element: Element, context: ParseContext) -> None:
+    is_braced = cursor.take_open_brace()
     recipient = etree.SubElement(element, "recipient")
     id_token = cursor.take_if(lambda word: word.startswith("$id="))
     if id_token is not None:
@@ -341,5 +345,5 @@ def _parse_recipient(cursor: TokenCursor, element: Element, context: Context) ->
     recipient.set("value", cursor.take("a recipient"))
     parse_description(cursor, recipient)
     _parse_alert_sets(cursor, recipient, context)
-    if braced and cursor.take("the closing }") != "}":
+    if is_braced and cursor.take("the closing }") != "}":
         raise cursor.error("expected } after the recipient", near=cursor.peek())

@@ -1,7 +1,7 @@
 """Parse one line of the crm configuration language into the CIB element that it describes.
 
 `parse` dispatches on the first token, using the table `PARSERS`. It generates no ids for elements that the user did not
-name. The functions are pure: what they need to know about the configuration is passed in a `Context`.
+name. The functions are pure: what they need to know about the configuration is passed in a `ParseContext`.
 """
 
 from __future__ import annotations
@@ -13,12 +13,12 @@ from lxml import etree
 from quorate.model.patterns import lazy_pattern
 
 from . import constraints, others, resources
-from .kinds import BY_KEYWORD, REFERENCES, Element, ObjectKind
+from .kinds import KIND_BY_KEYWORD, REFERENCE_TAGS, Element, ObjectKind
 from .lexer import LanguageError, TokenCursor
-from .sets import Context
+from .sets import ParseContext
 
 _UNDECODABLE = lazy_pattern("[\udc80-\udcff]")  # surrogate escapes for bytes that could not be decoded
-Parser = Callable[[TokenCursor, Context], Element]
+Parser = Callable[[TokenCursor, ParseContext], Element]
 PARSERS: dict[str, Parser] = {
     "node": others.parse_node,
     "rsc_template": resources.parse_template,
@@ -45,13 +45,13 @@ PARSERS: dict[str, Parser] = {
 ALIASES = {"master": "ms", "collocation": "colocation"}
 
 
-def keyword_of(word: str) -> str | None:
+def keyword_of(token: str) -> str | None:
     """Return the canonical keyword for the first token of a line, or None if the token does not begin an object."""
-    name = ALIASES.get(word, word).replace("-", "_")
+    name = ALIASES.get(token, token).replace("-", "_")
     return name if name in PARSERS or name in ("fencing_topology", "xml") else None
 
 
-def parse(tokens: Sequence[str], context: Context, *, nodes: Sequence[str] = ()) -> Element:
+def parse(tokens: Sequence[str], context: ParseContext, *, nodes: Sequence[str] = ()) -> Element:
     """Parse the tokens of a line into an element.
 
     `nodes` holds the node names for a fencing topology without targets. Raises LanguageError, which says what is wrong
@@ -79,10 +79,10 @@ def parse(tokens: Sequence[str], context: Context, *, nodes: Sequence[str] = ())
 def kind_for(tokens: Sequence[str], element: Element) -> ObjectKind:
     """Return the kind of the object that `parse` built from `tokens`."""
     if element.tag == "meta_attributes":
-        holder = element.getparent()
-        name = str(holder.tag) if holder is not None else tokens[0].replace("-", "_")
-        return BY_KEYWORD["op_defaults" if name == "op_defaults" else "rsc_defaults"]
-    for kind in BY_KEYWORD.values():
+        parent = element.getparent()
+        name = str(parent.tag) if parent is not None else tokens[0].replace("-", "_")
+        return KIND_BY_KEYWORD["op_defaults" if name == "op_defaults" else "rsc_defaults"]
+    for kind in KIND_BY_KEYWORD.values():
         if kind.tag == element.tag:
             return kind
     raise LanguageError(f"<{element.tag}> is not a configuration object")
@@ -99,7 +99,7 @@ def parse_xml(text: str) -> Element:
         raise LanguageError("xml: a document type declaration is not accepted")
     if element.tag in ("rsc_defaults", "op_defaults") and len(element) == 1:
         element = element[0]
-    if not any(kind.tag == element.tag for kind in BY_KEYWORD.values()) or element.tag in REFERENCES:
+    if not any(kind.tag == element.tag for kind in KIND_BY_KEYWORD.values()) or element.tag in REFERENCE_TAGS:
         raise LanguageError(f"xml: <{element.tag}> is not a configuration object")
     element.tail = None
     return element

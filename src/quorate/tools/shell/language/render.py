@@ -14,34 +14,37 @@ from collections.abc import Callable, Sequence
 
 from lxml import etree
 
-from quorate.model.escaping import escape_xml, one_line
+from quorate.model.escaping import escape_one_line, escape_xml
 
 from . import render_sets
-from .kinds import RESOURCE_TAGS, Element, Object, members
+from .kinds import RESOURCE_TAGS, ConfigObject, Element, members
 from .lexer import LanguageError, lines_of, quote_if_needed, quote_value, split
 from .others import SHORTCUTS
 from .parse import kind_for, parse
-from .render_sets import Rendering
+from .render_sets import RenderOptions
 from .resources import CONTAINER_ENGINES, MEMBER
-from .sets import Context
+from .sets import ParseContext
 
 HIDDEN_VALUE = "******"
 
 
-def render(obj: Object, rendering: Rendering, *, single_line: bool = False) -> str:
+def render(obj: ConfigObject, rendering: RenderOptions, *, single_line: bool = False) -> str:
     """Return the object's text, without a final newline."""
-    plain = Rendering(referenced=rendering.referenced, nodes=rendering.nodes)
+    plain_rendering = RenderOptions(referenced_ids=rendering.referenced_ids, nodes=rendering.nodes)
     nested_rule = obj.element.find(".//rule//rule") if obj.element.tag != "rule" else None
     is_lossless = nested_rule is None and (
-        not rendering.checked or _is_round_trip_safe(obj, _format_lines(obj, plain), rendering.nodes)
+        not rendering.checks_round_trip
+        or _is_round_trip_safe(obj, _format_lines(obj, plain_rendering), rendering.nodes)
     )
     lines = _format_lines(obj, rendering) if is_lossless else [_format_xml(obj.element, rendering)]
-    if is_lossless and not rendering.checked:
-        lines = [one_line(line) for line in lines]
+    if is_lossless and not rendering.checks_round_trip:
+        lines = [escape_one_line(line) for line in lines]
     joiner = " " if single_line else " \\\n\t"
     text = joiner.join(line for line in lines if line)
     comments = [line.strip() for c in obj.element.iterchildren(etree.Comment) for line in (c.text or "").splitlines()]
-    return "\n".join([*(one_line(line if line.startswith("#") else f"# {line}") for line in comments if line), text])
+    return "\n".join(
+        [*(escape_one_line(line if line.startswith("#") else f"# {line}") for line in comments if line), text]
+    )
 
 
 def is_xml(rendered: str) -> bool:
@@ -49,34 +52,34 @@ def is_xml(rendered: str) -> bool:
     return any(line.startswith("xml ") for line in rendered.split("\n"))
 
 
-def obscure(root: Element, rendering: Rendering) -> None:
+def mask_secrets(root: Element, rendering: RenderOptions) -> None:
     """Mask the secrets under an element, in place."""
     for element in root.iter("nvpair", "recipient"):
         if (value := element.get("value")) is not None:
-            is_hidden = element.tag == "nvpair" and rendering.hidden(element.get("name") or "")
-            element.set("value", HIDDEN_VALUE if is_hidden else rendering.shown(value))
+            is_hidden = element.tag == "nvpair" and rendering.is_hidden(element.get("name") or "")
+            element.set("value", HIDDEN_VALUE if is_hidden else rendering.display_value(value))
 
 
-def _format_xml(element: Element, rendering: Rendering) -> str:
-    copied = etree.fromstring(etree.tostring(element, with_tail=False))
-    obscure(copied, rendering)
+def _format_xml(element: Element, rendering: RenderOptions) -> str:
+    element_copy = etree.fromstring(etree.tostring(element, with_tail=False))
+    mask_secrets(element_copy, rendering)
     # only the parent element shows whether these are rsc_defaults or op_defaults
-    if copied.tag == "meta_attributes":
-        holder = etree.Element(str(getattr(element.getparent(), "tag", "rsc_defaults")))
-        holder.append(copied)
-        copied = holder
-    text = etree.tostring(copied, pretty_print=True, encoding="unicode").strip()
+    if element_copy.tag == "meta_attributes":
+        wrapper = etree.Element(str(getattr(element.getparent(), "tag", "rsc_defaults")))
+        wrapper.append(element_copy)
+        element_copy = wrapper
+    text = etree.tostring(element_copy, pretty_print=True, encoding="unicode").strip()
     return "xml " + " \\\n".join(escape_xml(text).splitlines())
 
 
-def _format_lines(obj: Object, rendering: Rendering) -> list[str]:
+def _format_lines(obj: ConfigObject, rendering: RenderOptions) -> list[str]:
     head, body = _RENDERERS[obj.keyword](obj.element, rendering)
     keyword = rendering.style.highlight("keyword", obj.keyword)
     lines = [f"{keyword} {head}".rstrip(), *body]
     return lines
 
 
-def _format_id(element: Element, rendering: Rendering) -> str:
+def _format_id(element: Element, rendering: RenderOptions) -> str:
     return rendering.style.highlight("id", quote_if_needed(element.get("id") or ""))
 
 
@@ -85,7 +88,7 @@ def _format_description(element: Element) -> list[str]:
     return [] if text is None else [f"description={quote_value(text)}"]
 
 
-def _format_primitive(element: Element, rendering: Rendering) -> tuple[str, list[str]]:
+def _format_primitive(element: Element, rendering: RenderOptions) -> tuple[str, list[str]]:
     if element.get("template") is not None:
         agent = f"@{element.get('template')}"
     else:
@@ -101,13 +104,13 @@ def _format_primitive(element: Element, rendering: Rendering) -> tuple[str, list
 
 def agent_name(element: Element) -> str:
     """Return the agent's name for display: just the type for ocf:heartbeat agents (`IPaddr2`), otherwise the full name."""
-    standard, provider, kind = element.get("class") or "", element.get("provider"), element.get("type") or ""
+    standard, provider, agent_type = element.get("class") or "", element.get("provider"), element.get("type") or ""
     if standard == "ocf" and provider == "heartbeat":
-        return kind
-    return ":".join(part for part in (standard, provider, kind) if part)
+        return agent_type
+    return ":".join(part for part in (standard, provider, agent_type) if part)
 
 
-def _format_operations(operations: Element, owner: Element, rendering: Rendering) -> list[str]:
+def _format_operations(operations: Element, owner: Element, rendering: RenderOptions) -> list[str]:
     lines = []
     own_id, reference = operations.get("id"), operations.get("id-ref")
     if reference is not None:
@@ -127,7 +130,7 @@ def _format_operations(operations: Element, owner: Element, rendering: Rendering
     return lines
 
 
-def _format_container(element: Element, rendering: Rendering) -> tuple[str, list[str]]:
+def _format_container(element: Element, rendering: RenderOptions) -> tuple[str, list[str]]:
     names = " ".join(
         rendering.style.highlight("id", quote_if_needed(member.get("id") or "")) for member in members(element)
     )
@@ -139,7 +142,7 @@ def _format_container(element: Element, rendering: Rendering) -> tuple[str, list
     return f"{_format_id(element, rendering)} {names}", body
 
 
-def _format_bundle(element: Element, rendering: Rendering) -> tuple[str, list[str]]:
+def _format_bundle(element: Element, rendering: RenderOptions) -> tuple[str, list[str]]:
     body = _format_description(element)
     order = (*CONTAINER_ENGINES, "network", "storage", *RESOURCE_TAGS)
     children = sorted(
@@ -149,8 +152,8 @@ def _format_bundle(element: Element, rendering: Rendering) -> tuple[str, list[st
         tag = str(child.tag)
         if tag in CONTAINER_ENGINES or tag in ("network", "storage"):
             tokens = [tag, *_format_xml_attributes(child, rendering)]
-            for inner in child.iterchildren("port-mapping", "storage-mapping"):
-                tokens += [str(inner.tag), *_format_xml_attributes(inner, rendering)]
+            for mapping in child.iterchildren("port-mapping", "storage-mapping"):
+                tokens += [str(mapping.tag), *_format_xml_attributes(mapping, rendering)]
             body.append(" ".join(tokens))
         elif tag in RESOURCE_TAGS:
             body.append(f"primitive {quote_if_needed(child.get('id') or '')}")
@@ -159,27 +162,27 @@ def _format_bundle(element: Element, rendering: Rendering) -> tuple[str, list[st
     return _format_id(element, rendering), body
 
 
-def _format_xml_attributes(element: Element, rendering: Rendering) -> list[str]:
+def _format_xml_attributes(element: Element, rendering: RenderOptions) -> list[str]:
     return [render_sets.format_pair(str(name), str(value), rendering) for name, value in element.attrib.items()]
 
 
-def _format_node(element: Element, rendering: Rendering) -> tuple[str, list[str]]:
+def _format_node(element: Element, rendering: RenderOptions) -> tuple[str, list[str]]:
     name, id, kind = element.get("uname") or "", element.get("id") or "", element.get("type")
-    shown = rendering.style.highlight("id", quote_if_needed(name)) + (f":{kind}" if kind else "")
-    head = shown if id == name else f"{id}: {shown}"
+    name_text = rendering.style.highlight("id", quote_if_needed(name)) + (f":{kind}" if kind else "")
+    head = name_text if id == name else f"{id}: {name_text}"
     body = _format_description(element)
     for child in element.iterchildren("instance_attributes", "utilization"):
         body.append(render_sets.format_attribute_set(child, rendering, params="attributes"))
     return head, body
 
 
-def _format_option_set(element: Element, rendering: Rendering) -> tuple[str, list[str]]:
+def _format_option_set(element: Element, rendering: RenderOptions) -> tuple[str, list[str]]:
     body = [render_sets.format_rule(child, rendering) for child in element.iterchildren("rule")]
     body += [render_sets.format_nvpair(child, rendering) for child in element.iterchildren("nvpair")]
     return f"{_format_id(element, rendering)}:", body
 
 
-def _format_topology(element: Element, rendering: Rendering) -> tuple[str, list[str]]:
+def _format_topology(element: Element, rendering: RenderOptions) -> tuple[str, list[str]]:
     targets: dict[str, list[tuple[int, str]]] = {}
     for level in element.iterchildren("fencing-level"):
         if level.get("target") is not None:
@@ -196,7 +199,7 @@ def _format_topology(element: Element, rendering: Rendering) -> tuple[str, list[
     return "", [f"{quote_if_needed(key)} {devices}" for key, devices in rows.items()]
 
 
-def _format_tag(element: Element, rendering: Rendering) -> tuple[str, list[str]]:
+def _format_tag(element: Element, rendering: RenderOptions) -> tuple[str, list[str]]:
     names = " ".join(
         rendering.style.highlight("id", quote_if_needed(reference.get("id") or ""))
         for reference in element.iterchildren("obj_ref")
@@ -204,7 +207,7 @@ def _format_tag(element: Element, rendering: Rendering) -> tuple[str, list[str]]
     return f"{_format_id(element, rendering)} {names}", []
 
 
-def _format_role(element: Element, rendering: Rendering) -> tuple[str, list[str]]:
+def _format_role(element: Element, rendering: RenderOptions) -> tuple[str, list[str]]:
     body = _format_description(element)
     for permission in element.iterchildren("acl_permission"):
         tokens = [rendering.style.highlight("right", permission.get("kind") or "")]
@@ -228,21 +231,23 @@ def _shortcut_of(xpath: str) -> str:
                 continue
             pattern = re.escape(form)
             for number in (0, 1):
-                mark = re.escape(f"{{{number}}}")
-                pattern = pattern.replace(mark, f"(?P<p{number}>[^':]+)", 1).replace(mark, f"(?P=p{number})")
+                placeholder = re.escape(f"{{{number}}}")
+                pattern = pattern.replace(placeholder, f"(?P<p{number}>[^':]+)", 1).replace(
+                    placeholder, f"(?P=p{number})"
+                )
             match = re.fullmatch(pattern, xpath)
             if match is not None:
                 return ":".join([name, *match.groups()])
     return f'xpath:"{xpath}"' if '"' not in xpath else f"xpath:{quote_value(xpath)}"
 
 
-def _format_acl_subject(element: Element, rendering: Rendering) -> tuple[str, list[str]]:
+def _format_acl_subject(element: Element, rendering: RenderOptions) -> tuple[str, list[str]]:
     return _format_id(element, rendering), [
         quote_if_needed(role.get("id") or "") for role in element.iterchildren("role")
     ]
 
 
-def _format_user(element: Element, rendering: Rendering) -> tuple[str, list[str]]:
+def _format_user(element: Element, rendering: RenderOptions) -> tuple[str, list[str]]:
     body = []
     for child in element.iterchildren(etree.Element):
         if child.tag == "role_ref":
@@ -254,7 +259,7 @@ def _format_user(element: Element, rendering: Rendering) -> tuple[str, list[str]
     return _format_id(element, rendering), body
 
 
-def _format_alert(element: Element, rendering: Rendering) -> tuple[str, list[str]]:
+def _format_alert(element: Element, rendering: RenderOptions) -> tuple[str, list[str]]:
     body = _format_description(element)
     for child in element.iterchildren(etree.Element):
         if child.tag == "select":
@@ -266,7 +271,11 @@ def _format_alert(element: Element, rendering: Rendering) -> tuple[str, list[str
                 render_sets.format_attribute_set(attribute_set, rendering, params="attributes")
                 for attribute_set in child.iterchildren(etree.Element)
             ]
-            tokens = [_format_path(rendering.shown(child.get("value") or "")), *_format_description(child), *sets]
+            tokens = [
+                _format_path(rendering.display_value(child.get("value") or "")),
+                *_format_description(child),
+                *sets,
+            ]
             body.append(f"to {' '.join(tokens)}")
         else:
             body.append(render_sets.format_attribute_set(child, rendering, params="attributes"))
@@ -292,7 +301,7 @@ def _format_selector(element: Element) -> str:
 
 
 # Keyword -> formatter. Each formatter returns the rest of the first line, and the continuation lines.
-_RENDERERS: dict[str, Callable[[Element, Rendering], tuple[str, list[str]]]] = {
+_RENDERERS: dict[str, Callable[[Element, RenderOptions], tuple[str, list[str]]]] = {
     "node": _format_node,
     "rsc_template": _format_primitive,
     "primitive": _format_primitive,
@@ -317,11 +326,11 @@ _RENDERERS: dict[str, Callable[[Element, Rendering], tuple[str, list[str]]]] = {
 }
 
 
-def _is_round_trip_safe(obj: Object, lines: list[str], nodes: Sequence[str]) -> bool:
+def _is_round_trip_safe(obj: ConfigObject, lines: list[str], nodes: Sequence[str]) -> bool:
     """Return whether the lines are safe to print and parse back into an equivalent object."""
-    if any(one_line(line) != line for line in lines):
+    if any(escape_one_line(line) != line for line in lines):
         return False
-    context = Context(find=lambda id: None, agent=_agent_as_written, old_acls=True)
+    context = ParseContext(find_element=lambda id: None, resolve_agent=_agent_as_written, has_legacy_acls=True)
     try:
         texts = list(lines_of(" ".join(lines)))
         if len(texts) != 1:
@@ -346,13 +355,13 @@ def canonical_form(element: Element) -> tuple[object, ...]:
     It leaves out the ids of inner elements, attributes that only spell out a default, and the definitions of a
     container's members.
     """
-    return _canonical_form(element, top=True)
+    return _canonical_form(element, is_top_level=True)
 
 
-def _canonical_form(element: Element, *, top: bool) -> tuple[object, ...]:
+def _canonical_form(element: Element, *, is_top_level: bool) -> tuple[object, ...]:
     tag = str(element.tag)
     attributes = {str(name): str(value) for name, value in element.attrib.items()}
-    if not top and tag not in ("resource_ref", "obj_ref", "role", "role_ref", MEMBER, *RESOURCE_TAGS):
+    if not is_top_level and tag not in ("resource_ref", "obj_ref", "role", "role_ref", MEMBER, *RESOURCE_TAGS):
         attributes.pop("id", None)
     if tag == "rule":
         if attributes.get("score") == "INFINITY":
@@ -367,10 +376,12 @@ def _canonical_form(element: Element, *, top: bool) -> tuple[object, ...]:
                 del attributes[name]
     if tag == "rsc_order" and "score" in attributes and "kind" not in attributes:
         attributes["kind"] = "Optional" if attributes.pop("score").strip("+-") == "0" else "Mandatory"
-    if not top and tag in (MEMBER, *RESOURCE_TAGS):
+    if not is_top_level and tag in (MEMBER, *RESOURCE_TAGS):
         return (MEMBER, attributes.get("id"))
     relevant_children = [child for child in element.iterchildren(etree.Element) if not _is_empty_operations(child)]
-    children = sorted((_canonical_form(child, top=False) for child in relevant_children), key=lambda form: str(form[0]))
+    children = sorted(
+        (_canonical_form(child, is_top_level=False) for child in relevant_children), key=lambda form: str(form[0])
+    )
     return (tag, tuple(sorted(attributes.items())), tuple(children))
 
 

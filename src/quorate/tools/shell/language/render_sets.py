@@ -17,8 +17,8 @@ from .kinds import Element, has_generated_id
 from .lexer import quote_if_needed, quote_value
 
 _KEYWORDS = {"instance_attributes": "params", "meta_attributes": "meta", "utilization": "utilization"}
-_HIDDEN = '"******"'
-_CODES = {"keyword": "36", "id": "1", "name": "34", "value": "32", "score": "35", "right": "33"}
+_MASKED_VALUE = '"******"'
+_ANSI_CODES = {"keyword": "36", "id": "1", "name": "34", "value": "32", "score": "35", "right": "33"}
 
 
 class Style(msgspec.Struct, frozen=True, kw_only=True):
@@ -33,7 +33,7 @@ class Style(msgspec.Struct, frozen=True, kw_only=True):
         """
         if self.uppercase and part == "keyword":
             text = text.upper()
-        return f"\x1b[{_CODES[part]}m{text}\x1b[0m" if self.color and text else text
+        return f"\x1b[{_ANSI_CODES[part]}m{text}\x1b[0m" if self.color and text else text
 
 
 PLAIN = Style()
@@ -43,23 +43,23 @@ def style_for(display: str) -> Style:
     return Style(color="color" in display, uppercase="uppercase" in display)
 
 
-class Rendering(msgspec.Struct, frozen=True, kw_only=True):
+class RenderOptions(msgspec.Struct, frozen=True, kw_only=True):
     """Options for rendering objects as text."""
 
-    hidden: Callable[[str], bool] = lambda name: False  # attribute name -> whether its value is masked
-    referenced: Collection[str] = ()  # ids that something refers to
+    is_hidden: Callable[[str], bool] = lambda name: False  # attribute name -> whether its value is masked
+    referenced_ids: Collection[str] = ()  # ids that something refers to
     # node names, so that a fencing topology that is the same for all nodes is shown once
     nodes: Sequence[str] = ()
     style: Style = msgspec.field(default=PLAIN)
-    checked: bool = True  # parse the output again and compare; off if the text is only displayed
+    checks_round_trip: bool = True  # parse the output again and compare; off if the text is only displayed
     masks_urls: bool = False  # whether secrets inside URLs are masked
 
-    def shown(self, value: str) -> str:
+    def display_value(self, value: str) -> str:
         """Return the display form of a value whose name does not mark it as a secret."""
         return mask_urls(value) if self.masks_urls else value
 
 
-def format_attribute_set(element: Element, rendering: Rendering, *, params: str = "params") -> str:
+def format_attribute_set(element: Element, rendering: RenderOptions, *, params: str = "params") -> str:
     """Format an attribute set as in `params a=1 b=2`, with its id, score and rules where needed.
 
     `params` is the keyword to use for instance attributes.
@@ -68,7 +68,7 @@ def format_attribute_set(element: Element, rendering: Rendering, *, params: str 
     tokens = [rendering.style.highlight("keyword", params if keyword == "params" else keyword)]
     if element.get("id-ref") is not None:
         return " ".join([*tokens, f"$id-ref={element.get('id-ref')}"])
-    if element.get("id") in rendering.referenced:
+    if element.get("id") in rendering.referenced_ids:
         tokens.append(f"$id={element.get('id')}")
     if element.get("score") is not None:
         tokens.append(rendering.style.highlight("score", f"{format_score(element.get('score') or '')}:"))
@@ -77,21 +77,23 @@ def format_attribute_set(element: Element, rendering: Rendering, *, params: str 
     return " ".join(tokens)
 
 
-def format_nvpair(element: Element, rendering: Rendering) -> str:
+def format_nvpair(element: Element, rendering: RenderOptions) -> str:
     if element.get("id-ref") is not None:
         name = element.get("name")
         return f"@{element.get('id-ref')}" + (f":{name}" if name else "")
     name, value = element.get("name") or "", element.get("value")
     if value is None:
         return rendering.style.highlight("name", quote_if_needed(name))
-    is_named = element.get("id") in rendering.referenced and not has_generated_id(element, rendering.referenced)
+    is_named = element.get("id") in rendering.referenced_ids and not has_generated_id(element, rendering.referenced_ids)
     id_prefix = f"${element.get('id')}:" if is_named else ""
     return id_prefix + format_pair(name, value, rendering)
 
 
-def format_pair(name: str, value: str, rendering: Rendering) -> str:
-    shown = _HIDDEN if rendering.hidden(name) else quote_value(rendering.shown(value))
-    return f"{rendering.style.highlight('name', quote_if_needed(name))}={rendering.style.highlight('value', shown)}"
+def format_pair(name: str, value: str, rendering: RenderOptions) -> str:
+    value_text = _MASKED_VALUE if rendering.is_hidden(name) else quote_value(rendering.display_value(value))
+    return (
+        f"{rendering.style.highlight('name', quote_if_needed(name))}={rendering.style.highlight('value', value_text)}"
+    )
 
 
 def format_score(score: str) -> str:
@@ -99,11 +101,11 @@ def format_score(score: str) -> str:
     return score.replace("INFINITY", "inf")
 
 
-def format_rule(element: Element, rendering: Rendering) -> str:
+def format_rule(element: Element, rendering: RenderOptions) -> str:
     tokens = [rendering.style.highlight("keyword", "rule")]
     if element.get("id-ref") is not None:
         return " ".join([*tokens, f"$id-ref={element.get('id-ref')}"])
-    if element.get("id") in rendering.referenced:
+    if element.get("id") in rendering.referenced_ids:
         tokens.append(f"$id={element.get('id')}")
     if element.get("role") is not None:
         tokens.append(f"$role={element.get('role')}")
@@ -124,8 +126,8 @@ def _format_expression(element: Element) -> str:
     if operation in ("defined", "not_defined"):
         return f"{operation} {attribute}"
     kind = element.get("type")
-    compared = operation if kind in (None, "string") else f"{kind}:{operation}"
-    return f"{attribute} {compared} {quote_value(element.get('value') or '')}"
+    comparison = operation if kind in (None, "string") else f"{kind}:{operation}"
+    return f"{attribute} {comparison} {quote_value(element.get('value') or '')}"
 
 
 def _format_date_expression(element: Element) -> str:
@@ -139,11 +141,11 @@ def _format_date_expression(element: Element) -> str:
     return " ".join([*tokens, *(f"{n}={quote_value(v)}" for n, v in pairs if v is not None)])
 
 
-def _format_id(text: str | None, rendering: Rendering) -> str:
+def _format_id(text: str | None, rendering: RenderOptions) -> str:
     return rendering.style.highlight("id", quote_if_needed(text or ""))
 
 
-def format_location(element: Element, rendering: Rendering) -> tuple[str, list[str]]:
+def format_location(element: Element, rendering: RenderOptions) -> tuple[str, list[str]]:
     tokens = [_format_id(element.get("id"), rendering)]
     sets = element.findall("resource_set")
     if element.get("rsc") is not None:
@@ -161,11 +163,11 @@ def format_location(element: Element, rendering: Rendering) -> tuple[str, list[s
     return " ".join(tokens), rules
 
 
-def _format_constraint_score(element: Element, rendering: Rendering) -> str:
+def _format_constraint_score(element: Element, rendering: RenderOptions) -> str:
     return rendering.style.highlight("score", f"{format_score(element.get('score') or '')}:")
 
 
-def _format_resource_sets(sets: list[Element], attribute: str, rendering: Rendering) -> list[str]:
+def _format_resource_sets(sets: list[Element], attribute: str, rendering: RenderOptions) -> list[str]:
     """Return the tokens for a constraint's resource sets.
 
     Adjacent plain sets would be parsed as one, so such a set is written in parentheses: `( a b sequential=true )`.
@@ -174,25 +176,27 @@ def _format_resource_sets(sets: list[Element], attribute: str, rendering: Render
     previous_set: str | None = None
     for position, resource_set in enumerate(sets):
         role = resource_set.get(attribute)
-        following = sets[position + 1] if position + 1 < len(sets) else None
-        would_merge_with_next = following is not None and _is_plain(following) and following.get(attribute) == role
-        inner = [
+        next_set = sets[position + 1] if position + 1 < len(sets) else None
+        would_merge_with_next = next_set is not None and _is_plain(next_set) and next_set.get(attribute) == role
+        member_tokens = [
             _format_id(m.get("id"), rendering) + (f":{role}" if role else "")
             for m in resource_set.iterchildren("resource_ref")
         ]
-        sequential, all_needed = (
+        is_sequential, requires_all = (
             is_true(resource_set.get("sequential"), True),
             is_true(resource_set.get("require-all"), True),
         )
-        if not all_needed:
-            tokens += ["[", *inner, *(["sequential=true"] if sequential else []), "]"]
-        elif not sequential:
-            tokens += ["(", *inner, ")"]
+        if not requires_all:
+            tokens += ["[", *member_tokens, *(["sequential=true"] if is_sequential else []), "]"]
+        elif not is_sequential:
+            tokens += ["(", *member_tokens, ")"]
         elif would_merge_with_next or previous_set == f"plain {role}":
-            tokens += ["(", *inner, "sequential=true", ")"]
+            tokens += ["(", *member_tokens, "sequential=true", ")"]
         else:
-            tokens += inner
-        previous_set = f"plain {role}" if all_needed and sequential and not (tokens and tokens[-1] == ")") else None
+            tokens += member_tokens
+        previous_set = (
+            f"plain {role}" if requires_all and is_sequential and not (tokens and tokens[-1] == ")") else None
+        )
     return tokens
 
 
@@ -201,7 +205,9 @@ def _is_plain(resource_set: Element) -> bool:
     return is_true(resource_set.get("sequential"), True) and is_true(resource_set.get("require-all"), True)
 
 
-def _format_resource_pair(element: Element, first: str, second: str, suffix: str, rendering: Rendering) -> list[str]:
+def _format_resource_pair(
+    element: Element, first: str, second: str, suffix: str, rendering: RenderOptions
+) -> list[str]:
     tokens = []
     for attribute in (first, second):
         role = element.get(f"{attribute}-{suffix}")
@@ -213,23 +219,23 @@ def _format_trailing_attributes(element: Element, *names: str) -> list[str]:
     return [f"{name}={quote_value(element.get(name) or '')}" for name in names if element.get(name) is not None]
 
 
-def format_colocation(element: Element, rendering: Rendering) -> tuple[str, list[str]]:
+def format_colocation(element: Element, rendering: RenderOptions) -> tuple[str, list[str]]:
     sets = element.findall("resource_set")
-    middle = (
+    resource_tokens = (
         _format_resource_sets(sets, "role", rendering)
         if sets
         else _format_resource_pair(element, "rsc", "with-rsc", "role", rendering)
     )
-    tokens = [_format_id(element.get("id"), rendering), _format_constraint_score(element, rendering), *middle]
+    tokens = [_format_id(element.get("id"), rendering), _format_constraint_score(element, rendering), *resource_tokens]
     return " ".join([*tokens, *_format_trailing_attributes(element, "node-attribute", "influence")]), []
 
 
-def format_order(element: Element, rendering: Rendering) -> tuple[str, list[str]]:
+def format_order(element: Element, rendering: RenderOptions) -> tuple[str, list[str]]:
     sets = element.findall("resource_set")
     kind = element.get("kind")
     if kind is None and element.get("score") is not None:
         kind = "Optional" if (element.get("score") or "").strip("+-") == "0" else "Mandatory"
-    middle = (
+    resource_tokens = (
         _format_resource_sets(sets, "action", rendering)
         if sets
         else _format_resource_pair(element, "first", "then", "action", rendering)
@@ -237,17 +243,17 @@ def format_order(element: Element, rendering: Rendering) -> tuple[str, list[str]
     tokens = [
         _format_id(element.get("id"), rendering),
         *([rendering.style.highlight("score", f"{kind}:")] if kind else []),
-        *middle,
+        *resource_tokens,
     ]
     return " ".join([*tokens, *_format_trailing_attributes(element, "symmetrical")]), []
 
 
-def format_ticket(element: Element, rendering: Rendering) -> tuple[str, list[str]]:
+def format_ticket(element: Element, rendering: RenderOptions) -> tuple[str, list[str]]:
     sets = element.findall("resource_set")
     if sets:
-        middle = _format_resource_sets(sets, "role", rendering)
+        resource_tokens = _format_resource_sets(sets, "role", rendering)
     else:
         role = element.get("rsc-role")
-        middle = [_format_id(element.get("rsc"), rendering) + (f":{role}" if role else "")]
-    tokens = [_format_id(element.get("id"), rendering), f"{element.get('ticket')}:", *middle]
+        resource_tokens = [_format_id(element.get("rsc"), rendering) + (f":{role}" if role else "")]
+    tokens = [_format_id(element.get("id"), rendering), f"{element.get('ticket')}:", *resource_tokens]
     return " ".join([*tokens, *_format_trailing_attributes(element, "loss-policy")]), []

@@ -12,7 +12,7 @@ from lxml import etree
 
 from .kinds import Element
 from .lexer import LanguageError, TokenCursor, did_you_mean
-from .sets import Context, nvpair, pair_of, parse_attribute_set, parse_pair, resolve
+from .sets import ParseContext, nvpair, pair_of, parse_attribute_set, parse_pair, resolve_set_id
 
 MEMBER = "member"  # the tag of a member placeholder in a parsed container
 CONTAINER_ENGINES = ("docker", "podman", "rkt")
@@ -29,16 +29,16 @@ OP_ATTRIBUTES = (
     "description",
     "disabled",
 )
-_SETS = {"params": "instance_attributes", "meta": "meta_attributes", "utilization": "utilization"}
-_PARTS = ("params", "meta", "utilization", "operations", "op")
-_OP_PARTS = ("op_params", "op_meta")
-_ENDS = (
-    *_PARTS,
-    *_OP_PARTS,
+_SET_TAG_BY_KEYWORD = {"params": "instance_attributes", "meta": "meta_attributes", "utilization": "utilization"}
+_SECTION_KEYWORDS = ("params", "meta", "utilization", "operations", "op")
+_OP_SECTION_KEYWORDS = ("op_params", "op_meta")
+_LIST_END_KEYWORDS = (
+    *_SECTION_KEYWORDS,
+    *_OP_SECTION_KEYWORDS,
 )  # keywords that end an attribute list; the operation keywords are never attribute names, wherever they appear
 
 
-def parse_primitive(cursor: TokenCursor, context: Context) -> Element:
+def parse_primitive(cursor: TokenCursor, context: ParseContext) -> Element:
     cursor.require_tokens(2, "ID [CLASS:[PROVIDER:]]TYPE|@TEMPLATE [params ...] [meta ...] [op ...]")
     element = etree.Element("primitive")
     set_id(element, cursor)
@@ -51,7 +51,7 @@ def parse_primitive(cursor: TokenCursor, context: Context) -> Element:
     return element
 
 
-def parse_template(cursor: TokenCursor, context: Context) -> Element:
+def parse_template(cursor: TokenCursor, context: ParseContext) -> Element:
     cursor.require_tokens(2, "ID [CLASS:[PROVIDER:]]TYPE [params ...] [meta ...] [op ...]")
     element = etree.Element("template")
     set_id(element, cursor)
@@ -72,12 +72,12 @@ def bare_id(text: str) -> str:
     return text.removeprefix("$").removeprefix("id=") if text.startswith(("$id=", "id=")) else text
 
 
-def _set_agent(element: Element, spec: str, context: Context) -> None:
-    standard, provider, kind = context.agent(spec)
+def _set_agent(element: Element, spec: str, context: ParseContext) -> None:
+    standard, provider, agent_type = context.resolve_agent(spec)
     element.set("class", standard)
     if provider is not None:
         element.set("provider", provider)
-    element.set("type", kind)
+    element.set("type", agent_type)
 
 
 def parse_description(cursor: TokenCursor, element: Element) -> None:
@@ -86,16 +86,18 @@ def parse_description(cursor: TokenCursor, element: Element) -> None:
         element.set("description", text.partition("=")[2])
 
 
-def _parse_resource_body(cursor: TokenCursor, element: Element, context: Context) -> None:
+def _parse_resource_body(cursor: TokenCursor, element: Element, context: ParseContext) -> None:
     parse_description(cursor, element)
-    first = cursor.peek()
-    if first is not None and first.lower().removesuffix(":") not in _PARTS:
-        element.append(parse_attribute_set(cursor, "instance_attributes", context, _ENDS))
+    first_token = cursor.peek()
+    if first_token is not None and first_token.lower().removesuffix(":") not in _SECTION_KEYWORDS:
+        element.append(parse_attribute_set(cursor, "instance_attributes", context, _LIST_END_KEYWORDS))
     operations: Element | None = None
-    while (part := cursor.take_keyword(*_PARTS)) is not None:
-        if part in _SETS:
-            element.append(parse_attribute_set(cursor, _SETS[part], context, _ENDS))
-        elif part == "operations":
+    while (section_keyword := cursor.take_keyword(*_SECTION_KEYWORDS)) is not None:
+        if section_keyword in _SET_TAG_BY_KEYWORD:
+            element.append(
+                parse_attribute_set(cursor, _SET_TAG_BY_KEYWORD[section_keyword], context, _LIST_END_KEYWORDS)
+            )
+        elif section_keyword == "operations":
             operations = _parse_operations_ids(cursor, element, operations, context)
         else:
             if operations is None:
@@ -121,18 +123,20 @@ def _move_requires_to_meta(element: Element) -> None:
             meta.append(nvpair("requires", value))
 
 
-def _parse_operations_ids(cursor: TokenCursor, element: Element, existing: Element | None, context: Context) -> Element:
+def _parse_operations_ids(
+    cursor: TokenCursor, element: Element, existing: Element | None, context: ParseContext
+) -> Element:
     operations = existing if existing is not None else etree.SubElement(element, "operations")
     id_token = cursor.take_if(lambda word: word.startswith(("$id=", "id=")))
     if id_token is not None:
         operations.set("id", id_token.partition("=")[2])
     reference = cursor.take_if(lambda word: word.startswith(("$id-ref=", "id-ref=")))
     if reference is not None:
-        operations.set("id-ref", resolve(reference.partition("=")[2], "operations", context))
+        operations.set("id-ref", resolve_set_id(reference.partition("=")[2], "operations", context))
     return operations
 
 
-def parse_operation(cursor: TokenCursor, context: Context) -> Element:
+def parse_operation(cursor: TokenCursor, context: ParseContext) -> Element:
     """Parse what follows `op`: the operation's name and attributes. Unknown attributes become its instance attributes."""
     name = cursor.take("the name of an operation")
     if pair_of(name) or name.startswith("$"):
@@ -143,9 +147,9 @@ def parse_operation(cursor: TokenCursor, context: Context) -> Element:
         element.set("id", id_token[4:])
     extra_attributes = etree.Element("instance_attributes")
     _parse_operation_pairs(cursor, element, extra_attributes)
-    while (part := cursor.take_keyword(*_OP_PARTS)) is not None:
-        tag = "instance_attributes" if part == "op_params" else "meta_attributes"
-        parsed_set = parse_attribute_set(cursor, tag, context, (*_PARTS, *_OP_PARTS))
+    while (section_keyword := cursor.take_keyword(*_OP_SECTION_KEYWORDS)) is not None:
+        tag = "instance_attributes" if section_keyword == "op_params" else "meta_attributes"
+        parsed_set = parse_attribute_set(cursor, tag, context, (*_SECTION_KEYWORDS, *_OP_SECTION_KEYWORDS))
         if (
             tag == "instance_attributes"
             and len(extra_attributes)
@@ -171,44 +175,44 @@ def parse_operation(cursor: TokenCursor, context: Context) -> Element:
 
 
 def _parse_operation_pairs(cursor: TokenCursor, element: Element, extra_attributes: Element) -> None:
-    stop = (*_PARTS, *_OP_PARTS)
-    while (text := cursor.peek()) is not None and text.lower().removesuffix(":") not in stop:
+    stop_keywords = (*_SECTION_KEYWORDS, *_OP_SECTION_KEYWORDS)
+    while (text := cursor.peek()) is not None and text.lower().removesuffix(":") not in stop_keywords:
         name_value = pair_of(text)
         if name_value is None or name_value[0] not in OP_ATTRIBUTES:
-            shared = parse_pair(text, cursor) if text.startswith(("$", "@")) else None
+            shared_pair = parse_pair(text, cursor) if text.startswith(("$", "@")) else None
             cursor.take("a pair")
-            extra_attributes.append(shared if shared is not None else nvpair(*(name_value or (text, None))))
+            extra_attributes.append(shared_pair if shared_pair is not None else nvpair(*(name_value or (text, None))))
             continue
         cursor.take("a pair")
         element.set(*name_value)
 
 
-def parse_group(cursor: TokenCursor, context: Context) -> Element:
+def parse_group(cursor: TokenCursor, context: ParseContext) -> Element:
     cursor.require_tokens(2, "ID MEMBER [MEMBER ...] [description=...] [meta ...]")
     element = etree.Element("group")
     set_id(element, cursor)
-    seen: set[str] = set()
+    member_names: set[str] = set()
     while (name := cursor.peek()) is not None and not pair_of(name) and name.lower() not in ("params", "meta"):
         cursor.take("a member")
-        if name in seen:
+        if name in member_names:
             raise cursor.error("is named twice in the group", near=name)
-        seen.add(name)
+        member_names.add(name)
         etree.SubElement(element, MEMBER, id=name)
-    if not seen:
+    if not member_names:
         raise cursor.error("a group needs a member")
     _parse_container_body(cursor, element, context)
     return element
 
 
-def parse_clone(cursor: TokenCursor, context: Context) -> Element:
+def parse_clone(cursor: TokenCursor, context: ParseContext) -> Element:
     return _parse_clone_as(cursor, context, "clone")
 
 
-def parse_master(cursor: TokenCursor, context: Context) -> Element:
+def parse_master(cursor: TokenCursor, context: ParseContext) -> Element:
     return _parse_clone_as(cursor, context, "master")
 
 
-def parse_promotable(cursor: TokenCursor, context: Context) -> Element:
+def parse_promotable(cursor: TokenCursor, context: ParseContext) -> Element:
     """Parse `promotable`, the shorthand for a clone with `promotable=true`."""
     element = _parse_clone_as(cursor, context, "clone")
     meta = element.find("meta_attributes")
@@ -220,7 +224,7 @@ def parse_promotable(cursor: TokenCursor, context: Context) -> Element:
     return element
 
 
-def _parse_clone_as(cursor: TokenCursor, context: Context, tag: str) -> Element:
+def _parse_clone_as(cursor: TokenCursor, context: ParseContext, tag: str) -> Element:
     cursor.require_tokens(2, "ID RESOURCE [description=...] [meta ...]")
     element = etree.Element(tag)
     set_id(element, cursor)
@@ -229,23 +233,25 @@ def _parse_clone_as(cursor: TokenCursor, context: Context, tag: str) -> Element:
     return element
 
 
-def _parse_container_body(cursor: TokenCursor, element: Element, context: Context) -> None:
+def _parse_container_body(cursor: TokenCursor, element: Element, context: ParseContext) -> None:
     """Parse a group's or clone's description and attribute sets. The sets go before the members, as older schemas
     require.
     """
     parse_description(cursor, element)
     position = 0
-    first = cursor.peek()
-    if first is not None and first.lower().removesuffix(":") not in ("params", "meta"):
+    first_token = cursor.peek()
+    if first_token is not None and first_token.lower().removesuffix(":") not in ("params", "meta"):
         element.insert(position, parse_attribute_set(cursor, "instance_attributes", context, ("params", "meta")))
         position += 1
-    while (part := cursor.take_keyword("params", "meta")) is not None:
-        element.insert(position, parse_attribute_set(cursor, _SETS[part], context, ("params", "meta")))
+    while (section_keyword := cursor.take_keyword("params", "meta")) is not None:
+        element.insert(
+            position, parse_attribute_set(cursor, _SET_TAG_BY_KEYWORD[section_keyword], context, ("params", "meta"))
+        )
         position += 1
     cursor.expect_end()
 
 
-def parse_bundle(cursor: TokenCursor, context: Context) -> Element:
+def parse_bundle(cursor: TokenCursor, context: ParseContext) -> Element:
     cursor.require_tokens(2, "ID docker|podman IMAGE... [network ...] [storage ...] [primitive RESOURCE] [meta ...]")
     element = etree.Element("bundle")
     set_id(element, cursor)
@@ -263,11 +269,15 @@ def parse_bundle(cursor: TokenCursor, context: Context) -> Element:
         storage = etree.SubElement(element, "storage")
         while cursor.take_keyword("storage-mapping"):
             _parse_xml_attributes(cursor, etree.SubElement(storage, "storage-mapping"))
-    while (part := cursor.take_keyword("primitive", "meta", "params")) is not None:
-        if part == "primitive":
+    while (section_keyword := cursor.take_keyword("primitive", "meta", "params")) is not None:
+        if section_keyword == "primitive":
             etree.SubElement(element, MEMBER, id=cursor.take("a resource"))
         else:
-            element.append(parse_attribute_set(cursor, _SETS[part], context, ("primitive", "meta", "params")))
+            element.append(
+                parse_attribute_set(
+                    cursor, _SET_TAG_BY_KEYWORD[section_keyword], context, ("primitive", "meta", "params")
+                )
+            )
     cursor.expect_end()
     return element
 

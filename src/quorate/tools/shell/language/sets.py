@@ -51,12 +51,18 @@ _DATE_OPERATIONS = {
 }
 
 
-class Context(msgspec.Struct, frozen=True, kw_only=True):
+class ParseContext(msgspec.Struct, frozen=True, kw_only=True):
     """What the parsers need to know about the configuration that they parse for."""
 
-    find: Callable[[str], Element | None]  # id -> element, or None if there is none
-    agent: Callable[[str], tuple[str, str | None, str]]  # agent name as typed -> (class, provider, type)
-    old_acls: bool = False  # whether the schema has the legacy ACL syntax
+    find_element: Callable[[str], Element | None] = msgspec.field(
+        name="find"
+    )  # id -> element, or None if there is none
+    resolve_agent: Callable[[str], tuple[str, str | None, str]] = msgspec.field(
+        name="agent"
+    )  # agent name as typed -> (class, provider, type)
+    has_legacy_acls: bool = msgspec.field(
+        default=False, name="old_acls"
+    )  # whether the schema has the legacy ACL syntax
 
 
 def score_value(text: str) -> tuple[str, str]:
@@ -68,8 +74,8 @@ def score_value(text: str) -> tuple[str, str]:
     match = _INFINITE.fullmatch(text)
     if match:
         return "score", f"{match[1]}INFINITY"
-    word = {"mandatory": "INFINITY", "advisory": "0"}.get(text.lower())
-    return ("score", word) if word is not None else ("score-attribute", text)
+    named_score = {"mandatory": "INFINITY", "advisory": "0"}.get(text.lower())
+    return ("score", named_score) if named_score is not None else ("score-attribute", text)
 
 
 def pair_of(text: str) -> tuple[str, str] | None:
@@ -78,13 +84,15 @@ def pair_of(text: str) -> tuple[str, str] | None:
     return (match[1], match[2]) if match else None
 
 
-def parse_attribute_set(cursor: TokenCursor, tag: str, context: Context, stop: Sequence[str] = ()) -> Element:
+def parse_attribute_set(
+    cursor: TokenCursor, tag: str, context: ParseContext, stop_keywords: Sequence[str] = ()
+) -> Element:
     """Parse an attribute set, up to the first of `stop_keywords` or the first token that cannot belong to the set."""
     element = etree.Element(tag)
     _parse_ids(cursor, element, tag, context)
     if element.get("id-ref") is not None:
         return element
-    score = cursor.take_if(lambda w: _SCORE.fullmatch(w) is not None and w[:-1].lower() not in stop)
+    score = cursor.take_if(lambda w: _SCORE.fullmatch(w) is not None and w[:-1].lower() not in stop_keywords)
     if score is not None:
         kind, value = score_value(score[:-1])
         if kind != "score":
@@ -92,37 +100,37 @@ def parse_attribute_set(cursor: TokenCursor, tag: str, context: Context, stop: S
         element.set("score", value)
     while cursor.take_keyword("rule"):
         element.append(parse_rule(cursor, context))
-    parse_pairs(cursor, element, stop)
+    parse_pairs(cursor, element, stop_keywords)
     return element
 
 
-def _parse_ids(cursor: TokenCursor, element: Element, tag: str, context: Context) -> None:
+def _parse_ids(cursor: TokenCursor, element: Element, tag: str, context: ParseContext) -> None:
     id_token = cursor.take_if(lambda w: _ID.fullmatch(w) is not None)
     if id_token is not None:
         element.set("id", id_token[4:])
     reference = cursor.take_if(lambda w: _REFERENCE.fullmatch(w) is not None)
     if reference is not None:
-        element.set("id-ref", resolve(reference[8:], tag, context))
+        element.set("id-ref", resolve_set_id(reference[8:], tag, context))
 
 
-def resolve(name: str, tag: str, context: Context) -> str:
+def resolve_set_id(name: str, tag: str, context: ParseContext) -> str:
     """Return the id of the set that `name` refers to. `name` is the id of either the set itself or an object that
     contains one.
     """
-    element = context.find(name)
+    element = context.find_element(name)
     if element is not None and element.tag != tag:
-        inner = element.find(tag)
-        if inner is not None and inner.get("id"):
-            return str(inner.get("id"))
+        attribute_set = element.find(tag)
+        if attribute_set is not None and attribute_set.get("id"):
+            return str(attribute_set.get("id"))
     return name
 
 
-def parse_pairs(cursor: TokenCursor, element: Element, stop: Sequence[str] = ()) -> int:
+def parse_pairs(cursor: TokenCursor, element: Element, stop_keywords: Sequence[str] = ()) -> int:
     """Parse name-value pairs, append them to `element`, and return their number. A bare name is a pair without a value."""
     count = 0
     while True:
         text = cursor.peek()
-        if text is None or text.lower().removesuffix(":") in stop or text == "rule":
+        if text is None or text.lower().removesuffix(":") in stop_keywords or text == "rule":
             return count
         pair_element = parse_pair(text, cursor)
         if pair_element is None:
@@ -142,13 +150,13 @@ def parse_pair(text: str, cursor: TokenCursor) -> Element | None:
             element.set("name", name)
         return element
     if text.startswith("$"):
-        named = _PAIR_WITH_ID.fullmatch(text)
-        if named is None or named[1] in ("id", "id-ref"):
+        id_match = _PAIR_WITH_ID.fullmatch(text)
+        if id_match is None or id_match[1] in ("id", "id-ref"):
             raise cursor.error(
                 "an id comes first in its list", near=text, remedy="for the id of one pair say $ID:NAME=VALUE"
             )
-        element = nvpair(named[2] or named[1], named[3])
-        element.set("id", named[1])
+        element = nvpair(id_match[2] or id_match[1], id_match[3])
+        element.set("id", id_match[1])
         return element
     name_value = pair_of(text)
     if name_value is not None:
@@ -169,7 +177,7 @@ def nvpair(name: str, value: str | None) -> Element:
     return element
 
 
-def parse_rule(cursor: TokenCursor, context: Context) -> Element:
+def parse_rule(cursor: TokenCursor, context: ParseContext) -> Element:
     """Parse what follows the keyword `rule`: ids, role, score and expressions."""
     element = etree.Element("rule")
     _parse_ids(cursor, element, "rule", context)
@@ -184,14 +192,14 @@ def parse_rule(cursor: TokenCursor, context: Context) -> Element:
     boolean_op: str | None = None
     while True:
         element.append(_parse_expression(cursor))
-        word = cursor.take_keyword("and", "or")
-        if word is None:
+        operator = cursor.take_keyword("and", "or")
+        if operator is None:
             break
-        if boolean_op is not None and boolean_op != word:
+        if boolean_op is not None and boolean_op != operator:
             raise cursor.error(
-                f"'and' and 'or' cannot be mixed in one rule ({boolean_op}, then {word})", remedy="use two rules"
+                f"'and' and 'or' cannot be mixed in one rule ({boolean_op}, then {operator})", remedy="use two rules"
             )
-        boolean_op = word
+        boolean_op = operator
     if boolean_op == "or":
         element.set("boolean-op", "or")
     return element

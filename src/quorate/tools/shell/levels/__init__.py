@@ -29,29 +29,29 @@ import msgspec
 
 from ..session import Session
 
-Run = Callable[[Session, list[str]], int]
+CommandHandler = Callable[[Session, list[str]], int]
 # A completer gets the arguments after the command's name, the last of which is being typed (and may be ""). It returns
 # all candidates for that argument, unfiltered.
-Complete = Callable[[Session, list[str]], Iterable[str]]
+CommandCompleter = Callable[[Session, list[str]], Iterable[str]]
 
 
 class Command(msgspec.Struct, frozen=True, kw_only=True):
     """A command of the shell."""
 
     name: str
-    run: Run
+    run: CommandHandler
     usage: str = ""  # the arguments, without the command's name
     summary: str = ""
     example: str = ""  # a complete working line, as typed at the top level
     details: str = ""
     aliases: tuple[str, ...] = ()  # other current names; they are completed and listed in the help
-    older: tuple[str, ...] = ()  # deprecated names; they still work, and a note gives the current name
-    complete: Complete | None = None
+    deprecated_names: tuple[str, ...] = ()  # deprecated names; they still work, and a note gives the current name
+    complete: CommandCompleter | None = None
     hidden: bool = False
 
     @property
     def names(self) -> tuple[str, ...]:
-        return (self.name, *self.aliases, *self.older)
+        return (self.name, *self.aliases, *self.deprecated_names)
 
 
 class Level(msgspec.Struct, frozen=True, kw_only=True):
@@ -63,13 +63,13 @@ class Level(msgspec.Struct, frozen=True, kw_only=True):
     aliases: tuple[str, ...] = ()
     sublevels: tuple[str, ...] = ()  # keys of `LEVELS` that can be entered from this level
     # runs on entering the level, before the first command; returns an exit code
-    enter: Callable[[Session], int] | None = None
+    on_enter: Callable[[Session], int] | None = None
     # runs on leaving the level, also at the end of the input; returns an exit code
-    leave: Callable[[Session], int] | None = None
+    on_leave: Callable[[Session], int] | None = None
 
-    def find(self, word: str) -> Command | None:
+    def find(self, typed_name: str) -> Command | None:
         """Return the command that has this name, or None. `-` and `_` are interchangeable."""
-        normalized = word.replace("-", "_")
+        normalized = typed_name.replace("-", "_")
         for command in self.commands:
             if any(name.replace("-", "_") == normalized for name in command.names):
                 return command
@@ -101,11 +101,11 @@ LEVELS: dict[str, str] = {
     "corosync": "corosync",
     "options": "options",
 }
-_NOT_AT_TOP = ("root", "template")
+_NOT_TOP_LEVELS = ("root", "template")
 ALIASES: dict[str, str] = {"report": "history"}
 
 
-def level(name: str) -> Level:
+def load_level(name: str) -> Level:
     """Import and return a level by its name or alias. Raises KeyError if there is no such level."""
     definition = importlib.import_module(f"{__name__}.{LEVELS[ALIASES.get(name, name)]}").LEVEL
     assert isinstance(definition, Level)
@@ -116,13 +116,13 @@ def is_level(name: str) -> bool:
     return name in LEVELS or name in ALIASES
 
 
-def full_name(word: str, among: Iterable[str]) -> str | None:
+def full_name(typed_name: str, level_names: Iterable[str]) -> str | None:
     """Return the one of `level_names` that `typed_name` names or abbreviates, or None if there is no match or more than
     one.
     """
-    matches = [name for name in among if name.startswith(word)]
-    return word if word in matches else matches[0] if len(matches) == 1 and len(word) > 1 else None
+    matches = [name for name in level_names if name.startswith(typed_name)]
+    return typed_name if typed_name in matches else matches[0] if len(matches) == 1 and len(typed_name) > 1 else None
 
 
 def top_levels() -> list[str]:
-    return [name for name in LEVELS if name not in _NOT_AT_TOP]
+    return [name for name in LEVELS if name not in _NOT_TOP_LEVELS]

@@ -17,10 +17,10 @@ from ..session import Session
 from ..structure import did_you_mean
 from . import Command, Level
 
-LIVE = ("live", "")
+LIVE_NAMES = ("live", "")
 
 
-def _complete(session: Session, args: list[str]) -> Iterable[str]:
+def _complete_shadow_names(session: Session, args: list[str]) -> Iterable[str]:
     return shadow_names(session.call)
 
 
@@ -41,11 +41,11 @@ def _new(session: Session, args: list[str]) -> int:
     """Run `new NAME [withstatus] [force] [empty]`: create a shadow configuration and switch to it."""
     options = {word for word in args[1:] if word.lstrip("-") in ("withstatus", "force", "empty")}
     if not args or len(options) != len(args) - 1:
-        raise session.usage("cib new NAME [withstatus] [force] [empty]")
-    plain = {word.lstrip("-") for word in options}
-    forced = ["--force"] if "force" in plain or session.options.force else []
-    kind = "--create-empty" if "empty" in plain else "--create"
-    code, _, errors = session.output_of("crm_shadow", kind, args[0], "--batch", *forced, on_base_cib=True)
+        raise session.usage_error("cib new NAME [withstatus] [force] [empty]")
+    flags = {word.lstrip("-") for word in options}
+    force_option = ["--force"] if "force" in flags or session.options.force else []
+    kind = "--create-empty" if "empty" in flags else "--create"
+    code, _, errors = session.run_captured("crm_shadow", kind, args[0], "--batch", *force_option, on_base_cib=True)
     if code != 0:
         raise CommandFailed(code, errors.strip().removeprefix("crm_shadow: "))
     session.info(f"{args[0]} shadow configuration made")
@@ -53,9 +53,9 @@ def _new(session: Session, args: list[str]) -> int:
     return 0
 
 
-def use(session: Session, name: str | None) -> None:
+def switch_shadow(session: Session, name: str | None) -> None:
     """Switch to the shadow configuration `name`, or to the live cluster for None, "" or "live"."""
-    if name is None or name in LIVE:
+    if name is None or name in LIVE_NAMES:
         session.use_shadow(None)
         return
     _require_shadow(session, name)
@@ -64,19 +64,19 @@ def use(session: Session, name: str | None) -> None:
 
 def _use(session: Session, args: list[str]) -> int:
     if len(args) > 2 or (len(args) == 2 and args[1] != "withstatus"):
-        raise session.usage("cib use [NAME]")
+        raise session.usage_error("cib use [NAME]")
     if session.has_staged_changes and not session.confirm("staged changes are lost; go on", default=True):
         return 1
-    use(session, args[0] if args else None)
+    switch_shadow(session, args[0] if args else None)
     return 0
 
 
 def _reset(session: Session, args: list[str]) -> int:
     name = args[0] if args else _current_shadow(session)
     if name is None or len(args) > 1:
-        raise session.usage("cib reset NAME")
+        raise session.usage_error("cib reset NAME")
     _require_shadow(session, name)
-    code, _, errors = session.output_of("crm_shadow", "--reset", name, "--batch", "--force", on_base_cib=True)
+    code, _, errors = session.run_captured("crm_shadow", "--reset", name, "--batch", "--force", on_base_cib=True)
     if code != 0:
         raise CommandFailed(code, errors.strip().removeprefix("crm_shadow: "))
     session.info(f"copied the cluster's configuration to {name}")
@@ -86,7 +86,7 @@ def _reset(session: Session, args: list[str]) -> int:
 
 def _delete(session: Session, args: list[str]) -> int:
     if not args:
-        raise session.usage("cib delete NAME [NAME ...]")
+        raise session.usage_error("cib delete NAME [NAME ...]")
     for name in args:
         path = _require_shadow(session, name)
         if name == _current_shadow(session):
@@ -100,26 +100,24 @@ def _commit(session: Session, args: list[str]) -> int:
     """Verify a shadow configuration and commit it to the cluster."""
     name = args[0] if args else _current_shadow(session)
     if name is None or len(args) > 1:
-        raise session.usage("cib commit [NAME]")
+        raise session.usage_error("cib commit [NAME]")
     path = _require_shadow(session, name)
-    code, _, errors = session.output_of("crm_verify", "--xml-file", path, "-V")
+    code, _, errors = session.run_captured("crm_verify", "--xml-file", path, "-V")
     if code != 0 and not session.options.force:
         session.call.err.write(errors)
-        return session.error(
-            f"{name} was not committed; correct it, or commit it anyway: crm -F cib commit {name}"
-        )
-    code, _, errors = session.output_of("crm_shadow", "--commit", name, "--force", "--batch", on_base_cib=True)
+        return session.error(f"{name} was not committed; correct it, or commit it anyway: crm -F cib commit {name}")
+    code, _, errors = session.run_captured("crm_shadow", "--commit", name, "--force", "--batch", on_base_cib=True)
     if code != 0:
         raise CommandFailed(code, errors.strip().removeprefix("crm_shadow: "))
     session.info(f"committed {name} to the cluster")
-    session.wants_wait = True
+    session.has_pending_change = True
     return 0
 
 
 def _diff(session: Session, args: list[str]) -> int:
     if _current_shadow(session) is None:
         raise CommandFailed(Exit.NOSUCH, "no shadow configuration is in use; cib use NAME")
-    code, output, errors = session.output_of("crm_shadow", "--diff", on_base_cib=True)
+    code, output, errors = session.run_captured("crm_shadow", "--diff", on_base_cib=True)
     session.call.out.write(output)
     session.call.err.write(errors)
     return 0 if code in (0, 1) else 1
@@ -134,7 +132,7 @@ def _list(session: Session, args: list[str]) -> int:
 def _import(session: Session, args: list[str]) -> int:
     """Create a shadow configuration from a CIB file and switch to it."""
     if len(args) not in (1, 2):
-        raise session.usage("cib import FILE [NAME]")
+        raise session.usage_error("cib import FILE [NAME]")
     name = args[1] if len(args) == 2 else os.path.basename(args[0])
     data = session.call.read_file(args[0])
     try:
@@ -166,7 +164,7 @@ LEVEL = Level(
             summary="Work on a shadow configuration; without a name, on the cluster",
             example="cib use trial",
             run=_use,
-            complete=_complete,
+            complete=_complete_shadow_names,
         ),
         Command(
             name="reset",
@@ -174,7 +172,7 @@ LEVEL = Level(
             summary="Copy the cluster's configuration again",
             example="cib reset trial",
             run=_reset,
-            complete=_complete,
+            complete=_complete_shadow_names,
         ),
         Command(
             name="commit",
@@ -182,7 +180,7 @@ LEVEL = Level(
             summary="Commit the shadow configuration to the cluster",
             example="cib commit trial",
             run=_commit,
-            complete=_complete,
+            complete=_complete_shadow_names,
         ),
         Command(
             name="delete",
@@ -190,7 +188,7 @@ LEVEL = Level(
             summary="Delete shadow configurations",
             example="cib delete trial",
             run=_delete,
-            complete=_complete,
+            complete=_complete_shadow_names,
         ),
         Command(name="diff", summary="Difference between shadow and cluster", example="cib diff", run=_diff),
         Command(name="list", summary="Shadow configurations", example="cib list", run=_list),

@@ -13,13 +13,13 @@ import time
 from pathlib import Path
 
 from quorate.base.locations import config_file
-from quorate.core.doctor import Severity, cost_of_leaving, examine
+from quorate.core.doctor import Severity, examine, impact_of_leaving
 from quorate.model import python
 from quorate.model.messages import protocol
 from quorate.model.node_names import canonical_name
 from quorate.model.settings import SettingsError
 from quorate.model.words import in_words
-from quorate.tools.installation.layout import UNIT, has_systemd
+from quorate.tools.installation.layout import UNIT_NAME, has_systemd
 
 from ... import overview
 from ...doctor.gathering import gather
@@ -30,15 +30,15 @@ from ...setup.check import faulty_arbiters
 from .. import completions
 from ..session import Session
 from ..structure import did_you_mean
-from . import Command, Level, Run
+from . import Command, CommandHandler, Level
 
-STARTUP_SECONDS = 120
-STEP_SECONDS = 0.5
-_READY = ("S_IDLE", "S_NOT_DC", "S_POLICY_ENGINE", "S_TRANSITION_ENGINE")
+STARTUP_TIMEOUT_SECONDS = 120
+POLL_SECONDS = 0.5
+_READY_STATES = ("S_IDLE", "S_NOT_DC", "S_POLICY_ENGINE", "S_TRANSITION_ENGINE")
 
 
 def _query_status(session: Session) -> protocol.StatusReply:
-    if not session.live:
+    if not session.is_live:
         raise CommandFailed(Exit.DISCONNECT, "this needs a running cluster; CIB_file or CIB_shadow is set")
     return session.backend.status(cib=False)
 
@@ -52,26 +52,30 @@ def _status(session: Session, args: list[str]) -> int:
 def _health(session: Session, args: list[str]) -> int:
     """Print one line for each health check, and return 1 if any check fails."""
     status = _query_status(session)
-    absent = [node.name for node in status.nodes if not (node.in_view and node.manager)]
-    down = [f"{link.peer} over {link.link}" for link in status.links if not link.up]
+    absent_nodes = [node.name for node in status.nodes if not (node.in_view and node.manager)]
+    down_links = [f"{link.peer} over {link.link}" for link in status.links if not link.up]
     checks = [
         ("quorum", status.quorate, f"{status.votes} of {status.expected_votes} votes"),
         ("DC", status.dc is not None, status.dc or "there is no DC; check quorum and links"),
         (
             "nodes",
-            not absent,
-            f"not members: {', '.join(absent)}" if absent else f"all {len(status.nodes)} are members",
+            not absent_nodes,
+            f"not members: {', '.join(absent_nodes)}" if absent_nodes else f"all {len(status.nodes)} are members",
         ),
-        ("links", not down, f"down: {', '.join(down)}" if down else f"all {len(status.links)} are up"),
+        (
+            "links",
+            not down_links,
+            f"down: {', '.join(down_links)}" if down_links else f"all {len(status.links)} are up",
+        ),
         _check_configuration(session),
         _check_failed_actions(session),
         *_check_safety(session),
     ]
-    for name, good, text in checks:
-        session.print_line(f"{'ok  ' if good else 'BAD '} {name:<13} {text}")
+    for name, is_ok, text in checks:
+        session.print_line(f"{'ok  ' if is_ok else 'BAD '} {name:<13} {text}")
     for banner in status.banners:
         session.print_line(f"BAD  {'safety':<13} {banner}")
-    return 0 if all(good for _, good, _ in checks) and not status.banners else 1
+    return 0 if all(is_ok for _, is_ok, _ in checks) and not status.banners else 1
 
 
 def _check_safety(session: Session) -> list[tuple[str, bool, str]]:
@@ -79,27 +83,27 @@ def _check_safety(session: Session) -> list[tuple[str, bool, str]]:
     summary.
     """
     try:
-        gathered = gather(_config_path(session), None, session.call.environ)
+        node_data = gather(_config_path(session), None, session.call.environ)
     except SettingsError as error:
-        return [("safety", False, f"{error.mistakes[0]}")]
-    diagnosis = examine(gathered.facts)
-    unsafe = [finding for finding in diagnosis.findings if finding.severity >= Severity.UNSAFE]
-    if unsafe:
+        return [("safety", False, f"{error.problems[0]}")]
+    diagnosis = examine(node_data.facts)
+    unsafe_findings = [finding for finding in diagnosis.findings if finding.severity >= Severity.UNSAFE]
+    if unsafe_findings:
         return [
-            ("safety", False, f"{in_words(finding.what)}; {in_words(finding.remedy)} (quorate doctor)")
-            for finding in unsafe
+            ("safety", False, f"{in_words(finding.problem)}; {in_words(finding.remedy)} (quorate doctor)")
+            for finding in unsafe_findings
         ]
     return [
         (
             "safety",
             True,
-            f"{format_verdict(diagnosis, gathered)}" + ("; see quorate doctor" if diagnosis.findings else ""),
+            f"{format_verdict(diagnosis, node_data)}" + ("; see quorate doctor" if diagnosis.findings else ""),
         )
     ]
 
 
 def _check_configuration(session: Session) -> tuple[str, bool, str]:
-    code, _, err = session.output_of("crm_verify", "-L", "-V")
+    code, _, err = session.run_captured("crm_verify", "-L", "-V")
     messages = [line for line in err.splitlines() if line.startswith(("error:", "warning:"))]
     return (
         "configuration",
@@ -109,11 +113,11 @@ def _check_configuration(session: Session) -> tuple[str, bool, str]:
 
 
 def _check_failed_actions(session: Session) -> tuple[str, bool, str]:
-    code, out, err = session.output_of("crm_mon", "-1", "--include=none,failures", "--output-as=text")
-    failed = [line.strip(" *") for line in out.splitlines() if line.startswith("  * ")]
+    code, out, err = session.run_captured("crm_mon", "-1", "--include=none,failures", "--output-as=text")
+    failed_actions = [line.strip(" *") for line in out.splitlines() if line.startswith("  * ")]
     if code:
         return "resources", False, err.strip()
-    return "resources", not failed, "; ".join(failed) if failed else "no failed actions"
+    return "resources", not failed_actions, "; ".join(failed_actions) if failed_actions else "no failed actions"
 
 
 def _start(session: Session, args: list[str]) -> int:
@@ -133,14 +137,12 @@ def _start(session: Session, args: list[str]) -> int:
 
 def _start_here(session: Session) -> int:
     if not has_systemd():
-        return session.error(
-            "systemd does not run here: start this node with `quorate run` under its service manager"
-        )
+        return session.error("systemd does not run here: start this node with `quorate run` under its service manager")
     process = subprocess.run(
-        ["systemctl", "start", UNIT], capture_output=True, text=True, errors="replace", check=False
+        ["systemctl", "start", UNIT_NAME], capture_output=True, text=True, errors="replace", check=False
     )
     if process.returncode:
-        return session.error(f"systemctl start {UNIT}: {process.stderr.strip()}")
+        return session.error(f"systemctl start {UNIT_NAME}: {process.stderr.strip()}")
     session.info("started")
     return 0
 
@@ -151,36 +153,36 @@ def _stop(session: Session, args: list[str]) -> int:
     Each node hands over its resources, leaves the cluster and exits. If that would cost quorum or a service, the user
     is warned first and must confirm.
     """
-    forced = session.options.force or "--force" in args
-    args = [word for word in args if word != "--force"]
+    force = session.options.force or "--force" in args
+    args = [arg for arg in args if arg != "--force"]
     status = _query_status(session)
     node_names = [node.name for node in status.nodes]
-    names = node_names if args == ["--all"] else [canonical_name(word, node_names) for word in args] or [status.node]
+    names = node_names if args == ["--all"] else [canonical_name(arg, node_names) for arg in args] or [status.node]
     for name in names:
         if name not in node_names:
             return session.error(f"{name} is not a node of the cluster{did_you_mean(name, node_names)}")
-    running = [node.name for node in status.nodes if node.manager]
-    if not _confirm_stop(session, status, [name for name in names if name in running], forced):
+    running_nodes = [node.name for node in status.nodes if node.manager]
+    if not _confirm_stop(session, status, [name for name in names if name in running_nodes], force):
         return session.error("nothing was done; to stop anyway: crm cluster stop --force")
     # Stop this node last, because the requests to the other nodes go through it.
-    for name in sorted((n for n in names if n in running), key=lambda n: n == status.node):
+    for name in sorted((n for n in names if n in running_nodes), key=lambda n: n == status.node):
         session.backend.request("shutdown", node=name)
         session.info(f"{name} is asked to hand over its resources and leave")
-    for name in (n for n in names if n not in running):
+    for name in (n for n in names if n not in running_nodes):
         session.info(f"{name} does not run")
-    return _wait_until_stopped(session, status.node, {name for name in names if name in running})
+    return _wait_until_stopped(session, status.node, {name for name in names if name in running_nodes})
 
 
-def _wait_until_stopped(session: Session, local_node: str, leaving: set[str]) -> int:
+def _wait_until_stopped(session: Session, local_node: str, leaving_nodes: set[str]) -> int:
     """Wait until the nodes have left, so that the next command finds them stopped."""
-    if staying := wait_for_nodes_to_leave(leaving, lambda: _present_nodes(session, local_node)):
+    if remaining_nodes := wait_for_nodes_to_leave(leaving_nodes, lambda: _member_names(session, local_node)):
         return session.error(
-            f"{' '.join(staying)}: did not leave within {LEAVE_TIMEOUT_S:g} s; `crm_mon -1` shows what holds it"
+            f"{' '.join(remaining_nodes)}: did not leave within {LEAVE_TIMEOUT_S:g} s; `crm_mon -1` shows what holds it"
         )
     return 0
 
 
-def _present_nodes(session: Session, local_node: str) -> set[str]:
+def _member_names(session: Session, local_node: str) -> set[str]:
     """Return the members as this node sees them. Once its manager stops answering, return only this node until it has
     exited.
     """
@@ -196,27 +198,27 @@ def _present_nodes(session: Session, local_node: str) -> set[str]:
     return {local_node} if settings is not None and not has_exited(settings) else set()
 
 
-def _confirm_stop(session: Session, status: protocol.StatusReply, leaving: list[str], forced: bool) -> bool:
+def _confirm_stop(session: Session, status: protocol.StatusReply, leaving_nodes: list[str], force: bool) -> bool:
     """Return whether to stop the nodes: either it costs neither quorum nor a service, or the user forces or confirms
     it.
     """
-    if not leaving:
+    if not leaving_nodes:
         return True
     try:
         settings = read_settings(_config_path(session))
     except SettingsError:  # no permission, or the file is being edited: assume simple majority quorum
         settings = None
-    cib, now = session.cib(), int(session.call.wall())
-    cost = cost_of_leaving(cib, status, settings, leaving, now)
+    cib, now = session.cib(), int(session.call.wall_clock())
+    cost = impact_of_leaving(cib, status, settings, leaving_nodes, now)
     if cost.arbiters and settings is not None:
-        cost = cost_of_leaving(cib, status, settings, leaving, now, silent=faulty_arbiters(settings))
+        cost = impact_of_leaving(cib, status, settings, leaving_nodes, now, silent_arbiters=faulty_arbiters(settings))
     if cost.is_harmless:
         if cost.arbiters:
             session.note(in_words(cost.message))
         return True
-    if forced or session.ask is None:
+    if force or session.ask is None:
         session.warn_stderr(in_words(cost.message))
-    return forced or session.confirm(f"{in_words(cost.message)}; go on")
+    return force or session.confirm(f"{in_words(cost.message)}; go on")
 
 
 def _config_path(session: Session) -> Path:
@@ -225,12 +227,12 @@ def _config_path(session: Session) -> Path:
 
 def _wait_for_startup(session: Session, args: list[str]) -> int:
     if len(args) > 1 or (args and not args[0].isdecimal()):
-        raise session.usage("cluster wait_for_startup [SECONDS]")
-    seconds = int(args[0]) if args else STARTUP_SECONDS
+        raise session.usage_error("cluster wait_for_startup [SECONDS]")
+    seconds = int(args[0]) if args else STARTUP_TIMEOUT_SECONDS
     deadline = time.clock_gettime_ns(time.CLOCK_BOOTTIME) + seconds * 10**9
     while True:
         try:
-            if session.backend.status(cib=False).controller_state in _READY:
+            if session.backend.status(cib=False).controller_state in _READY_STATES:
                 return 0
             reason = "the controller is not ready"
         except CommandFailed as failure:
@@ -238,7 +240,7 @@ def _wait_for_startup(session: Session, args: list[str]) -> int:
             session.reopen()
         if time.clock_gettime_ns(time.CLOCK_BOOTTIME) > deadline:
             return session.error(f"the cluster has not started within {seconds} s: {reason}")
-        time.sleep(STEP_SECONDS)
+        time.sleep(POLL_SECONDS)
 
 
 # the options that crmsh accepts
@@ -251,20 +253,18 @@ def _remove(session: Session, args: list[str]) -> int:
     Stop at the first node that cannot be removed.
     """
     if "--qdevice" in args:
-        return session.error(
-            "`quorate arbiters` lists the arbiters, and `quorate arbiter remove NAME` removes one"
-        )
-    names = [word for word in args if not word.startswith("-")]  # includes the name after -c
-    if not names or any(word.startswith("-") and word not in _REMOVAL_OPTIONS for word in args):
-        raise session.usage("cluster remove [--yes] [--force] NODE ...")
-    forced = session.options.force or "-F" in args or "--force" in args
-    is_confirmed = forced or "-y" in args or "--yes" in args
-    is_up = {node.name: node.in_view for node in _query_status(session).nodes}
+        return session.error("`quorate arbiters` lists the arbiters, and `quorate arbiter remove NAME` removes one")
+    names = [arg for arg in args if not arg.startswith("-")]  # includes the name after -c
+    if not names or any(arg.startswith("-") and arg not in _REMOVAL_OPTIONS for arg in args):
+        raise session.usage_error("cluster remove [--yes] [--force] NODE ...")
+    force = session.options.force or "-F" in args or "--force" in args
+    is_confirmed = force or "-y" in args or "--yes" in args
+    is_up_by_node = {node.name: node.in_view for node in _query_status(session).nodes}
     for name in names:
-        if name not in is_up:  # a remote node, or one that is left only in the CIB
-            code = session.command("crm_node", "--remove", name, *(["--force"] if forced else []))
-        elif is_confirmed or _confirm_removal(session, name, is_up[name]):
-            code = _remove_member(session, name, forced)
+        if name not in is_up_by_node:  # a remote node, or one that is left only in the CIB
+            code = session.run_command("crm_node", "--remove", name, *(["--force"] if force else []))
+        elif is_confirmed or _confirm_removal(session, name, is_up_by_node[name]):
+            code = _remove_member(session, name, force)
         else:
             return 1
         session.drop_staged()
@@ -288,10 +288,10 @@ def _confirm_removal(session: Session, name: str, is_up: bool) -> bool:
     return False
 
 
-def _remove_member(session: Session, name: str, forced: bool) -> int:
+def _remove_member(session: Session, name: str, force: bool) -> int:
     """Remove a node with `quorate node remove`, and relay that command's output in the shell's message format."""
     session.info(f"removing {name}")
-    args = ["remove", name, "--stop", "--yes", *(["--force"] if forced else [])]
+    args = ["remove", name, "--stop", "--yes", *(["--force"] if force else [])]
     process = subprocess.run(
         _quorate_argv("node", args),
         cwd=session.call.cwd,
@@ -355,10 +355,10 @@ def _run_quorate(session: Session, subcommand: str, args: list[str]) -> int:
 
 
 def _quorate_argv(subcommand: str, args: list[str]) -> list[str]:
-    return python.command(subcommand, *args)
+    return python.command_argv(subcommand, *args)
 
 
-def _unsupported_command(remedy: str) -> Run:
+def _unsupported_command(remedy: str) -> CommandHandler:
     """Return a stub for a command that crmsh runs over ssh. The stub only prints `remedy`, the alternative, and fails."""
 
     def run(session: Session, args: list[str]) -> int:
@@ -367,7 +367,7 @@ def _unsupported_command(remedy: str) -> Run:
     return run
 
 
-_RUNNING = completions.nodes
+_complete_nodes = completions.nodes
 
 LEVEL = Level(
     name="cluster",
@@ -388,7 +388,7 @@ LEVEL = Level(
             summary="Move resources off nodes and stop the cluster on them",
             example="cluster stop node3",
             run=_stop,
-            complete=_RUNNING,
+            complete=_complete_nodes,
             details="Where that costs quorum or a service, it says so and asks; a script needs --force then.",
         ),
         Command(

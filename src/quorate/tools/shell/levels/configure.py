@@ -14,7 +14,7 @@ from ..language.lexer import LanguageError, TokenCursor
 from ..language.parse import keyword_of
 from ..language.resources import parse_monitor
 from ..session import Session
-from ..structure import delete, find, group_add, group_remove, rename, require
+from ..structure import delete, find_object, group_add, group_remove, rename, require_object
 from . import Command, Level, configure_changes, configure_commit, configure_load, configure_show
 
 
@@ -30,9 +30,9 @@ def create_object(session: Session, keyword: str, args: list[str]) -> int:
     for text in advice.deprecation_notes([keyword, *args]):
         session.note(text)
     obj, notes = staged.create(line)
-    for text in staged.agent_registry.old_spellings:
+    for text in staged.agent_registry.deprecation_notes:
         session.note(text)
-    staged.agent_registry.old_spellings.clear()
+    staged.agent_registry.deprecation_notes.clear()
     print_notes(session, notes)
     for text in advice.risk_notes(obj, args):
         session.note(text)
@@ -59,7 +59,7 @@ def _note_maintenance_overrides(session: Session, args: list[str]) -> None:
 def _add_monitor(session: Session, args: list[str]) -> int:
     name, operation = parse_monitor(TokenCursor(["monitor", *args]))
     staged = session.staged
-    resource = require(staged.configuration, name, ("primitive",))
+    resource = require_object(staged.configuration, name, ("primitive",))
     if resource.element.tag not in ("primitive", "template"):
         raise LanguageError(f"{name} is a {resource.keyword}, not a primitive")
     interval = operation.get("interval") or ""
@@ -75,17 +75,17 @@ def _add_monitor(session: Session, args: list[str]) -> int:
                 f"{name} has a monitor operation with interval {interval} for another role",
                 remedy="each monitor operation needs an interval of its own",
             )
-    with staged.step():
+    with staged.transaction():
         configure_changes.add_operation(staged.configuration, resource.element, operation)
     return 0
 
 
 def _modify_group(session: Session, args: list[str]) -> int:
     if len(args) < 3:
-        raise session.usage("modgroup GROUP add MEMBER [after|before MEMBER] | modgroup GROUP remove MEMBER")
+        raise session.usage_error("modgroup GROUP add MEMBER [after|before MEMBER] | modgroup GROUP remove MEMBER")
     group, action, member, *rest = args
     staged = session.staged
-    with staged.step():
+    with staged.transaction():
         if action == "add":
             before = after = None
             if rest:
@@ -103,30 +103,30 @@ def _modify_group(session: Session, args: list[str]) -> int:
 
 
 def _delete(session: Session, args: list[str]) -> int:
-    forced = session.options.force or "--force" in args
+    force = session.options.force or "--force" in args
     names = [word for word in args if word != "--force"]
     if not names:
         return 0
     staged = session.staged
     selected_ids = configure_show.resolve_ids(session, names)
-    if not forced:
+    if not force:
         configure_changes.refuse_if_running(session, selected_ids)
-    with staged.step():
+    with staged.transaction():
         notes = delete(staged.configuration, selected_ids)
-    if forced:
-        staged.released.update(staged.removed_resources())
+    if force:
+        staged.force_deleted.update(staged.removed_resources())
     print_notes(session, notes)
     return 0
 
 
 def _rename(session: Session, args: list[str]) -> int:
     if len(args) != 2:
-        raise session.usage("rename OLD-ID NEW-ID")
-    if find(session.staged.configuration, args[0]) is not None:
+        raise session.usage_error("rename OLD-ID NEW-ID")
+    if find_object(session.staged.configuration, args[0]) is not None:
         configure_changes.refuse_if_running(session, [args[0]])
-    with session.staged.step():
+    with session.staged.transaction():
         notes = rename(session.staged.configuration, *args)
-    session.staged.released.add(args[0])
+    session.staged.force_deleted.add(args[0])
     print_notes(session, notes)
     return 0
 
@@ -138,7 +138,7 @@ def _object_command(
     example: str,
     *,
     aliases: tuple[str, ...] = (),
-    older: tuple[str, ...] = (),
+    deprecated_names: tuple[str, ...] = (),
     hidden: bool = False,
 ) -> Command:
     """Build the command that defines an object of the kind `keyword`."""
@@ -148,14 +148,14 @@ def _object_command(
         summary=summary,
         example=f"configure {example}",
         run=lambda session, args: create_object(session, keyword, args),
-        complete=partial(completions.object_line, keyword),
+        complete=partial(completions.complete_object_line, keyword),
         aliases=aliases,
-        older=older,
+        deprecated_names=deprecated_names,
         hidden=hidden,
     )
 
 
-_OBJECTS = (
+_OBJECT_COMMANDS = (
     _object_command(
         "primitive",
         "ID [CLASS:[PROVIDER:]]TYPE|@TEMPLATE [params ...] [meta ...] [utilization ...] [op ...]",
@@ -185,7 +185,7 @@ _OBJECTS = (
         "ID RESOURCE [meta ...]",
         "Old name for a promotable clone",
         "ms db-clone db meta master-max=1",
-        older=("master",),
+        deprecated_names=("master",),
     ),
     _object_command(
         "bundle",
@@ -210,7 +210,7 @@ _OBJECTS = (
         "ID SCORE: RESOURCE[:ROLE] WITH[:ROLE] | SETS [node-attribute=...]",
         "What runs on the same node, or never does",
         "colocation web-with-vip inf: web vip",
-        older=("collocation",),
+        deprecated_names=("collocation",),
     ),
     _object_command(
         "order",
@@ -276,16 +276,16 @@ LEVEL = Level(
     name="configure",
     summary="The configuration: resources, constraints, options; staged until committed",
     sublevels=("cib", "template", "ra"),
-    leave=configure_commit.on_leave,
+    on_leave=configure_commit.on_leave,
     commands=(
-        *_OBJECTS,
+        *_OBJECT_COMMANDS,
         Command(
             name="monitor",
             usage="RESOURCE[:ROLE] INTERVAL[:TIMEOUT]",
             summary="Add a monitor operation",
             example="configure monitor vip 20s:30s",
             run=_add_monitor,
-            complete=completions.first(completions.primitives),
+            complete=completions.first_argument_only(completions.primitives),
         ),
         Command(
             name="modgroup",
@@ -293,7 +293,7 @@ LEVEL = Level(
             summary="Add a member to a group, or take one out",
             example="configure modgroup web-group add fs before web",
             run=_modify_group,
-            complete=completions.modgroup,
+            complete=completions.complete_modgroup,
         ),
         Command(
             name="delete",
@@ -302,7 +302,7 @@ LEVEL = Level(
             example="configure delete web-home",
             run=_delete,
             complete=completions.ids,
-            older=("rm",),
+            deprecated_names=("rm",),
         ),
         Command(
             name="rename",
@@ -310,7 +310,7 @@ LEVEL = Level(
             summary="Give an object another id, everywhere",
             example="configure rename web apache",
             run=_rename,
-            complete=completions.first(completions.ids),
+            complete=completions.first_argument_only(completions.ids),
         ),
         *configure_show.COMMANDS,
         *configure_changes.COMMANDS,

@@ -12,10 +12,10 @@ from quorate.model.time import format_interval
 from ...failure import CommandFailed, Exit
 from .. import completions, failover_time
 from ..agents import spec_of
-from ..language.kinds import RESOURCE_TAGS, Element, Object, assign_ids, taken_ids, unique_id
+from ..language.kinds import RESOURCE_TAGS, ConfigObject, Element, assign_ids, taken_ids, unique_id
 from ..language.lexer import LanguageError
 from ..session import Session
-from ..structure import did_you_mean, erase, erase_nodes, find, require
+from ..structure import did_you_mean, erase, erase_nodes, find_object, require_object
 from . import Command
 
 _OPERATION_ATTRIBUTES = (
@@ -36,7 +36,7 @@ def refuse_if_running(session: Session, names: list[str]) -> None:
 
     The check is skipped with `--force`, and when the session does not work on the live cluster.
     """
-    if session.options.force or not session.live:
+    if session.options.force or not session.is_live:
         return
     from ...commands import resources
 
@@ -61,12 +61,12 @@ def add_operation(configuration: Element, primitive: Element, operation: Element
 
 def _set(session: Session, args: list[str]) -> int:
     if len(args) != 2 or not args[1]:
-        raise session.usage("set OBJECT.[OPERATION.][INTERVAL.]NAME VALUE")
+        raise session.usage_error("set OBJECT.[OPERATION.][INTERVAL.]NAME VALUE")
     path, value = args
     parts = path.split(".")
     staged = session.staged
-    for cut in range(len(parts) - 1, 0, -1):  # An id may contain dots, so try the longest prefix first.
-        obj = find(staged.configuration, ".".join(parts[:cut]))
+    for id_length in range(len(parts) - 1, 0, -1):  # An id may contain dots, so try the longest prefix first.
+        obj = find_object(staged.configuration, ".".join(parts[:id_length]))
         if obj is not None:
             break
     else:
@@ -74,18 +74,18 @@ def _set(session: Session, args: list[str]) -> int:
             f"set: there is no object {parts[0]}"
             + did_you_mean(parts[0], [candidate.id for candidate in staged.objects()])
         )
-    rest = parts[cut:]
-    with staged.step():
-        if len(rest) == 1:
-            _set_pair(obj, rest[0], value)
-        elif len(rest) in (2, 3):
-            _set_operation(session, obj, rest, value)
+    attribute_path = parts[id_length:]
+    with staged.transaction():
+        if len(attribute_path) == 1:
+            _set_pair(obj, attribute_path[0], value)
+        elif len(attribute_path) in (2, 3):
+            _set_operation(session, obj, attribute_path, value)
         else:
             raise LanguageError("set: the path is OBJECT.[OPERATION.][INTERVAL.]NAME", near=path)
     return 0
 
 
-def _set_pair(obj: Object, name: str, value: str) -> None:
+def _set_pair(obj: ConfigObject, name: str, value: str) -> None:
     """Change the value of an existing attribute of `obj`. Raises LanguageError if there is no such attribute."""
     pairs = [
         pair
@@ -104,7 +104,7 @@ def _set_pair(obj: Object, name: str, value: str) -> None:
     pairs[0].set("value", value)
 
 
-def _set_operation(session: Session, obj: Object, path_parts: list[str], value: str) -> None:
+def _set_operation(session: Session, obj: ConfigObject, path_parts: list[str], value: str) -> None:
     """Set an attribute of an operation. `path_parts` is [OPERATION, NAME] or [OPERATION, INTERVAL, NAME].
 
     A non-recurring operation such as `start` exists implicitly, so its element is created when its first value is set.
@@ -140,12 +140,12 @@ def _set_operation(session: Session, obj: Object, path_parts: list[str], value: 
 
 def _erase(session: Session, args: list[str]) -> int:
     if args not in ([], ["nodes"]):
-        raise session.usage("erase [nodes]")
+        raise session.usage_error("erase [nodes]")
     scope = "all nodes" if args else "the whole configuration but the nodes"
     if not session.confirm(f"this removes {scope}; go on", default=True):
         return 1
     was_auto = failover_time.is_auto(session.staged.cib)
-    with session.staged.step():
+    with session.staged.transaction():
         (erase_nodes if args else erase)(session.staged.configuration)
         if was_auto:
             failover_time.keep_auto(session.staged.cib)
@@ -154,38 +154,38 @@ def _erase(session: Session, args: list[str]) -> int:
 
 def _set_default_timeouts(session: Session, args: list[str]) -> int:
     staged = session.staged
-    with staged.step():
+    with staged.transaction():
         for name in args:
-            primitive = require(staged.configuration, name, ("primitive",))
+            primitive = require_object(staged.configuration, name, ("primitive",))
             if primitive.element.tag != "primitive":
                 raise LanguageError(f"{name} is a {primitive.keyword}, not a primitive")
             _apply_advised_timeouts(session, primitive)
     return 0
 
 
-def _apply_advised_timeouts(session: Session, primitive: Object) -> None:
+def _apply_advised_timeouts(session: Session, primitive: ConfigObject) -> None:
     """Give a primitive's operations that have no timeout the one that its agent advises.
 
     Fence devices are left unchanged, because the cluster has its own timeouts for them.
     """
     if primitive.element.get("class") == "stonith":
         return
-    template = find(session.staged.configuration, primitive.element.get("template") or "")
+    template = find_object(session.staged.configuration, primitive.element.get("template") or "")
     spec = spec_of(template.element if template is not None else primitive.element)
     metadata = session.staged.agent_registry.metadata(spec)
     if metadata is None:
         raise LanguageError(f"{primitive.id}: {spec} provides no metadata")
     operations = primitive.element.find("operations")
     for op in operations if operations is not None else ():
-        advised = metadata.action(op.get("name") or "", op.get("role"))
-        if op.get("timeout") is None and advised is not None and advised.timeout_ms is not None:
-            op.set("timeout", format_interval(advised.timeout_ms))
+        advised_action = metadata.action(op.get("name") or "", op.get("role"))
+        if op.get("timeout") is None and advised_action is not None and advised_action.timeout_ms is not None:
+            op.set("timeout", format_interval(advised_action.timeout_ms))
     for name in ("start", "stop", "promote", "demote"):
-        advised = metadata.action(name)
-        present = operations is not None and any(op.get("name") == name for op in operations)
-        if advised is None or advised.timeout_ms is None or present:
+        advised_action = metadata.action(name)
+        has_operation = operations is not None and any(op.get("name") == name for op in operations)
+        if advised_action is None or advised_action.timeout_ms is None or has_operation:
             continue
-        operation = etree.Element("op", name=name, timeout=format_interval(advised.timeout_ms), interval="0")
+        operation = etree.Element("op", name=name, timeout=format_interval(advised_action.timeout_ms), interval="0")
         add_operation(session.staged.configuration, primitive.element, operation)
         operations = primitive.element.find("operations")
 
@@ -200,13 +200,13 @@ def _assist(session: Session, args: list[str]) -> int:
     kind, *names = args
     staged = session.staged
     if kind == "template":
-        with staged.step():
+        with staged.transaction():
             session.info(f"template {_create_common_template(session, names)} made")
         return 0
     if kind == "weak-bond":
         if len(names) < 2:
-            raise session.usage("assist weak-bond RESOURCE RESOURCE ...")
-        with staged.step():
+            raise session.usage_error("assist weak-bond RESOURCE RESOURCE ...")
+        with staged.transaction():
             _create_weak_bond(session, names)
         return 0
     raise LanguageError(f"assist: {kind!r} is unknown{did_you_mean(kind, ('template', 'weak-bond'))}")
@@ -216,17 +216,17 @@ def _create_common_template(session: Session, names: list[str]) -> str:
     """Create a template for primitives that use the same agent, make them refer to it, and return its id."""
     staged = session.staged
     if not names:
-        raise session.usage("assist template PRIMITIVE ...")
+        raise session.usage_error("assist template PRIMITIVE ...")
     primitives = []
     for name in names:
-        obj = find(staged.configuration, name)
+        obj = find_object(staged.configuration, name)
         if obj is None or obj.element.tag != "primitive" or obj.element.get("template") is not None:
             raise LanguageError(f"assist: there is no primitive {name} that names its own agent")
         primitives.append(obj.element)
     if len({spec_of(element) for element in primitives}) != 1:
         raise LanguageError("assist: the primitives use different agents")
-    kind = (primitives[0].get("type") or "").lower()
-    template_id = unique_id(f"template-{kind}-1", taken_ids(staged.configuration))
+    agent_type = (primitives[0].get("type") or "").lower()
+    template_id = unique_id(f"template-{agent_type}-1", taken_ids(staged.configuration))
     template = etree.Element("template", id=template_id)
     for attribute in ("class", "provider", "type"):
         value = primitives[0].get(attribute)
@@ -249,7 +249,7 @@ def _create_weak_bond(session: Session, names: list[str]) -> None:
     """
     staged = session.staged
     for name in names:
-        resource = find(staged.configuration, name)
+        resource = find_object(staged.configuration, name)
         if resource is None or resource.element.tag not in RESOURCE_TAGS:
             raise LanguageError(
                 f"assist: there is no resource {name}"
@@ -278,7 +278,7 @@ COMMANDS = (
         summary="Remove everything except the nodes; with `nodes`, remove the nodes",
         example="configure erase",
         run=_erase,
-        complete=completions.first(completions.fixed_choices("nodes")),
+        complete=completions.first_argument_only(completions.fixed_choices("nodes")),
     ),
     Command(
         name="default-timeouts",
@@ -288,7 +288,7 @@ COMMANDS = (
         run=_set_default_timeouts,
         complete=completions.primitives,
         aliases=(),
-        older=("default_timeouts",),
+        deprecated_names=("default_timeouts",),
     ),
     Command(
         name="assist",
@@ -296,6 +296,6 @@ COMMANDS = (
         summary="Build common patterns",
         example="configure assist weak-bond web db",
         run=_assist,
-        complete=completions.sequence(completions.fixed_choices("template", "weak-bond"), completions.resources),
+        complete=completions.by_position(completions.fixed_choices("template", "weak-bond"), completions.resources),
     ),
 )

@@ -10,22 +10,22 @@ import difflib
 import os
 
 from quorate.model.cib.document import SCHEMA_DEFAULT
-from quorate.model.options import CLUSTER, option_value
+from quorate.model.options import CLUSTER_BY_NAME, option_value
 from quorate.model.options.cluster import pacemaker_default
 from quorate.model.values import is_true
 
 from ...commands.cib import upgrade
 from ...failure import CommandFailed, Exit
 from .. import completions
-from ..agent_checks import Remark
+from ..agent_checks import ConfigFinding
 from ..agents import spec_of
-from ..configuration import HIDDEN_DEFAULT
+from ..configuration import DEFAULT_HIDDEN_PATTERNS
 from ..language.kinds import in_listing_order, objects
 from ..language.lexer import LanguageError
 from ..language.render import render
-from ..language.render_sets import Rendering
+from ..language.render_sets import RenderOptions
 from ..session import Session
-from ..structure import did_you_mean, find
+from ..structure import did_you_mean, find_object
 from . import Command
 from .configure_changes import refuse_if_running
 
@@ -40,16 +40,16 @@ SCHEMAS = (
 )
 
 
-def report_findings(session: Session, findings: list[Remark]) -> bool:
+def report_findings(session: Session, findings: list[ConfigFinding]) -> bool:
     """Print the findings of a configuration check, and return True if none of them is an error."""
     for finding in findings:
-        if finding.error:
-            session.error(finding.text, line=session.staged.origins.get(finding.about))
+        if finding.is_error:
+            session.error(finding.text, line=session.staged.source_lines.get(finding.source_id))
         elif finding.is_note:
             session.warn_stderr(finding.text)
         else:
             session.warn(finding.text)
-    return not any(finding.error for finding in findings)
+    return not any(finding.is_error for finding in findings)
 
 
 def commit(session: Session, *, force: bool = False, replace_all: bool = False) -> int:
@@ -60,10 +60,10 @@ def commit(session: Session, *, force: bool = False, replace_all: bool = False) 
     if not staged.has_changes:
         session.info("there is nothing to commit")
         return 0
-    forced = force or session.options.force
+    is_forced = force or session.options.force
     findings = staged.new_findings()
     if not report_findings(session, findings):
-        if not forced:
+        if not is_forced:
             force_hint = (
                 "use `commit force`"
                 if session.options.interactive
@@ -75,17 +75,17 @@ def commit(session: Session, *, force: bool = False, replace_all: bool = False) 
     elif findings and session.options.interactive and not session.confirm("commit anyway", default=True):
         return 1
     # This covers every way to remove a resource: delete, erase, an editor, or a file that omits it.
-    if not forced:
+    if not is_forced:
         refuse_if_running(session, staged.removed_resources())
-    staged.commit(replace_all=replace_all, forced=forced)
-    session.wants_wait = True
+    staged.commit(replace_all=replace_all, forced=is_forced)
+    session.has_pending_change = True
     return 0
 
 
 def _commit(session: Session, args: list[str]) -> int:
-    unknown = [word for word in args if word not in ("force", "replace")]
-    if unknown:
-        raise session.usage("commit [force] [replace]")
+    unknown_args = [word for word in args if word not in ("force", "replace")]
+    if unknown_args:
+        raise session.usage_error("commit [force] [replace]")
     return commit(session, force="force" in args, replace_all="replace" in args)
 
 
@@ -120,16 +120,19 @@ def _diff(session: Session, args: list[str]) -> int:
 def format_staged_diff(session: Session) -> str:
     """Return a unified diff from the cluster's configuration to the staged one, with secrets hidden."""
     staged = session.staged
-    rendering = Rendering(
-        hidden=staged.rendering(hide=HIDDEN_DEFAULT).hidden, nodes=staged.node_names(), checked=False, masks_urls=True
+    rendering = RenderOptions(
+        is_hidden=staged.rendering(hidden_patterns=DEFAULT_HIDDEN_PATTERNS).is_hidden,
+        nodes=staged.node_names(),
+        checks_round_trip=False,
+        masks_urls=True,
     )
-    before = [
+    cluster_lines = [
         line
         for obj in in_listing_order(objects(staged.original.configuration))
         for line in render(obj, rendering).splitlines()
     ]
-    after = [line for obj in staged.objects() for line in render(obj, rendering).splitlines()]
-    lines = difflib.unified_diff(before, after, "in the cluster", "staged", lineterm="", n=1)
+    staged_lines = [line for obj in staged.objects() for line in render(obj, rendering).splitlines()]
+    lines = difflib.unified_diff(cluster_lines, staged_lines, "in the cluster", "staged", lineterm="", n=1)
     return "".join(f"{line}\n" for line in lines)
 
 
@@ -144,7 +147,7 @@ def _ptest(session: Session, args: list[str]) -> int:
             raise LanguageError(f"ptest: {word!r} is unknown{did_you_mean(word, flag_by_word)}")
         if flag_by_word[word]:
             simulate_args.append(flag_by_word[word])
-    return session.command("crm_simulate", *simulate_args, stdin=session.staged.cib.serialize())
+    return session.run_command("crm_simulate", *simulate_args, stdin=session.staged.cib.serialize())
 
 
 def _refresh(session: Session, args: list[str]) -> int:
@@ -156,21 +159,21 @@ def _refresh(session: Session, args: list[str]) -> int:
 
 
 def _show_or_set_schema(session: Session, args: list[str]) -> int:
-    current = session.staged.cib.root.get("validate-with") or ""
+    current_schema = session.staged.cib.root.get("validate-with") or ""
     if not args:
-        session.print_text(current)
+        session.print_text(current_schema)
         return 0
     if len(args) > 1 or args[0] not in SCHEMAS:
         raise LanguageError(f"there is no schema {' '.join(args)}{did_you_mean(args[0], SCHEMAS)}")
     session.staged.cib.root.set("validate-with", args[0])
-    session.staged.cib.touch()
+    session.staged.cib.invalidate_caches()
     return 0
 
 
 def _upgrade(session: Session, args: list[str]) -> int:
     """Upgrade the cluster's configuration to the current schema immediately, without staging the change."""
     if args not in ([], ["force"]):
-        raise session.usage("upgrade [force]")
+        raise session.usage_error("upgrade [force]")
     if session.has_staged_changes:
         raise LanguageError("commit or refresh first: an upgrade works on what is in the cluster")
     schema = session.staged.cib.root.get("validate-with") or ""
@@ -185,7 +188,7 @@ def _get_property(session: Session, args: list[str]) -> int:
     as_boolean = bool(args) and args[0] in ("-t", "--true")
     names = args[1:] if as_boolean else args
     if not names:
-        for name in sorted(CLUSTER):
+        for name in sorted(CLUSTER_BY_NAME):
             session.print_text(name)
         return 0
     for name in names:
@@ -196,24 +199,26 @@ def _get_property(session: Session, args: list[str]) -> int:
         )
         value = pair.get("value") if pair is not None else None
         if value is None:
-            value = CLUSTER[name].default if name in CLUSTER else pacemaker_default(name)
+            value = CLUSTER_BY_NAME[name].default if name in CLUSTER_BY_NAME else pacemaker_default(name)
         if as_boolean:
             is_enabled = (
-                is_true(value) if name not in CLUSTER else option_value(CLUSTER[name], {name: value or ""}) is True
+                is_true(value)
+                if name not in CLUSTER_BY_NAME
+                else option_value(CLUSTER_BY_NAME[name], {name: value or ""}) is True
             )
             session.print_text(str(is_enabled).lower())
         elif value is None:
-            raise LanguageError(f"{name} is not set{did_you_mean(name, list(CLUSTER))}")
+            raise LanguageError(f"{name} is not set{did_you_mean(name, list(CLUSTER_BY_NAME))}")
         else:
-            session.call.value(value)
+            session.call.print_value(value)
     return 0
 
 
 def _validate_all(session: Session, args: list[str]) -> int:
     """Run the agent's `validate-all` action on the staged parameters of a resource."""
     if len(args) != 1:
-        raise session.usage("validate-all RESOURCE")
-    resource = find(session.staged.configuration, args[0])
+        raise session.usage_error("validate-all RESOURCE")
+    resource = find_object(session.staged.configuration, args[0])
     if resource is None or resource.element.tag != "primitive":
         raise LanguageError(
             f"validate-all: there is no primitive {args[0]}"
@@ -221,7 +226,7 @@ def _validate_all(session: Session, args: list[str]) -> int:
         )
     element = resource.element
     if element.get("template") is not None:
-        template = find(session.staged.configuration, element.get("template") or "")
+        template = find_object(session.staged.configuration, element.get("template") or "")
         element = template.element if template is not None else element
     metadata = session.staged.agent_registry.metadata(spec_of(element))
     if metadata is None or not metadata.has_action("validate-all"):
@@ -242,7 +247,7 @@ def _validate_all(session: Session, args: list[str]) -> int:
         resource=resource.id,
         parameters=parameters,
     )
-    result = agent_actions.run(call, session.call.environ, timeout_s=20)
+    result = agent_actions.run_agent(call, session.call.environ, timeout_s=20)
     session.call.out.write(result.output)
     session.call.err.write(result.errors)
     return 0 if result.code == 0 else 1
@@ -251,13 +256,13 @@ def _validate_all(session: Session, args: list[str]) -> int:
 def _test_resources(session: Session, args: list[str]) -> int:
     """Run the validate and monitor actions of each resource's agent directly, bypassing the cluster."""
     if not args:
-        raise session.usage("rsctest RESOURCE [RESOURCE ...]")
+        raise session.usage_error("rsctest RESOURCE [RESOURCE ...]")
     if os.geteuid() != 0:
         raise CommandFailed(Exit.INSUFFICIENT_PRIV, "testing resources needs root")
     exit_code = 0
     for name in args:
         for action in ("validate", "force-check"):
-            code = session.command("crm_resource", f"--{action}", "--resource", name)
+            code = session.run_command("crm_resource", f"--{action}", "--resource", name)
             exit_code = exit_code or (1 if code not in (0, 7) else 0)
     return exit_code
 
@@ -294,7 +299,7 @@ COMMANDS = (
         summary="Show or choose the schema",
         example="configure schema",
         run=_show_or_set_schema,
-        complete=completions.first(completions.fixed_choices(*SCHEMAS)),
+        complete=completions.first_argument_only(completions.fixed_choices(*SCHEMAS)),
     ),
     Command(
         name="upgrade",
@@ -309,8 +314,8 @@ COMMANDS = (
         summary="Show an option of the cluster",
         example="configure get-property stonith-enabled",
         run=_get_property,
-        older=("get_property",),
-        complete=completions.fixed_choices(*CLUSTER),
+        deprecated_names=("get_property",),
+        complete=completions.fixed_choices(*CLUSTER_BY_NAME),
     ),
     Command(
         name="validate-all",
@@ -318,8 +323,8 @@ COMMANDS = (
         summary="Let the agent check a resource's parameters",
         example="configure validate-all vip",
         run=_validate_all,
-        older=("validate_all",),
-        complete=completions.first(completions.primitives),
+        deprecated_names=("validate_all",),
+        complete=completions.first_argument_only(completions.primitives),
     ),
     Command(
         name="rsctest",

@@ -22,17 +22,26 @@ from quorate.tools.shell.insertion import find_existing, insert, merge, objects_
 
 from ...failure import CommandFailed, Exit
 from .. import advice, completions, failover_time
-from ..language.kinds import BY_KEYWORD, CONTAINERS, RESOURCE_TAGS, Element, ObjectKind, id_of, members, objects
+from ..language.kinds import (
+    CONTAINER_TAGS,
+    KIND_BY_KEYWORD,
+    RESOURCE_TAGS,
+    Element,
+    ObjectKind,
+    id_of,
+    members,
+    objects,
+)
 from ..language.lexer import LanguageError, check_length, lines_of, normalize_typography, split
 from ..language.parse import keyword_of, kind_for, parse, parse_xml
 from ..language.resources import bare_id
 from ..session import Session, decode_text
-from ..structure import MERGED_KEYWORDS, detach, did_you_mean, erase, section
+from ..structure import MERGED_KEYWORDS, detach, did_you_mean, ensure_section, erase
 from . import Command
 
 METHODS = ("replace", "update", "push")
 URL_BYTES_MAX = 16 * 1024 * 1024
-URL_SECONDS = 20
+URL_TIMEOUT_SECONDS = 20
 _WIDE_ENCODING_DECLARATION = lazy_pattern(
     r"^(\s*<\?xml[^>]*?)(?<!\s)\s++encoding=[\"']UTF-(?:16|32)\w*[\"']", re.IGNORECASE
 )  # removed before parsing, because the text is no longer in that encoding
@@ -48,7 +57,7 @@ class LoadedLine(msgspec.Struct, frozen=True, kw_only=True):
 
     number: int
     keyword: str
-    words: list[str]
+    tokens: list[str]
     comments: tuple[str, ...]
 
 
@@ -65,7 +74,7 @@ def read_source(session: Session, name: str) -> str:
         # Otherwise Python 3.13 rejects certificates made by plain openssl.
         context.verify_flags &= ~ssl.VERIFY_X509_STRICT
         try:
-            with urlopen(name, timeout=URL_SECONDS, context=context) as response:  # The user chose this URL.
+            with urlopen(name, timeout=URL_TIMEOUT_SECONDS, context=context) as response:  # The user chose this URL.
                 data: bytes = response.read(URL_BYTES_MAX + 1)
         except (URLError, OSError, ValueError) as error:
             raise CommandFailed(Exit.NOINPUT, f"cannot read {name}: {error}") from None
@@ -88,28 +97,34 @@ def ordered_lines(session: Session, text: str) -> list[LoadedLine]:
     if note:
         session.note(note)
     lines: list[LoadedLine] = []
-    seen: dict[tuple[str, str], int] = {}
+    first_line_numbers: dict[tuple[str, str], int] = {}
     for line in lines_of(text):
         try:
-            words = ["xml", line.text[4:]] if line.text.startswith("xml ") else split(line.text)
-            keyword = keyword_of(words[0]) if words else None
+            tokens = ["xml", line.text[4:]] if line.text.startswith("xml ") else split(line.text)
+            keyword = keyword_of(tokens[0]) if tokens else None
             if keyword is None:
                 keywords = [*_LOAD_ORDER, "xml"]
                 raise LanguageError(
-                    f"{words[0] if words else ''!r} does not begin a configuration object"
-                    + did_you_mean(words[0] if words else "", keywords)
+                    f"{tokens[0] if tokens else ''!r} does not begin a configuration object"
+                    + did_you_mean(tokens[0] if tokens else "", keywords)
                 )
         except LanguageError as error:
             raise LanguageError(f"line {line.number}: {error}") from None
         if keyword == "xml":
-            element = _parse_xml_line(line.number, " ".join(words[1:]))
+            element = _parse_xml_line(line.number, " ".join(tokens[1:]))
             keyword = kind_for([keyword], element).keyword
-        name = bare_id(words[1]) if len(words) > 1 else ""
+        name = bare_id(tokens[1]) if len(tokens) > 1 else ""
         key = ("resource" if keyword in ("primitive", "group", "clone", "ms", "bundle") else keyword, name)
-        if key in seen and keyword not in ("node", "property", "rsc_defaults", "op_defaults", "fencing_topology"):
-            raise LanguageError(f"line {line.number}: {name} is defined in line {seen[key]} already")
-        seen.setdefault(key, line.number)
-        lines.append(LoadedLine(number=line.number, keyword=keyword, words=words, comments=line.comments))
+        if key in first_line_numbers and keyword not in (
+            "node",
+            "property",
+            "rsc_defaults",
+            "op_defaults",
+            "fencing_topology",
+        ):
+            raise LanguageError(f"line {line.number}: {name} is defined in line {first_line_numbers[key]} already")
+        first_line_numbers.setdefault(key, line.number)
+        lines.append(LoadedLine(number=line.number, keyword=keyword, tokens=tokens, comments=line.comments))
     return sorted(lines, key=lambda loaded_line: _LOAD_ORDER.get(loaded_line.keyword, 6))
 
 
@@ -124,26 +139,36 @@ def defined_objects(lines: list[LoadedLine]) -> set[tuple[str, str]]:
     """Return the (keyword, id) of each object that the lines define, in the form that staged objects use."""
     keys: set[tuple[str, str]] = set()
     for line in lines:
-        words = line.words[1:]
+        arguments = line.tokens[1:]
         keyword = "clone" if line.keyword == "promotable" else line.keyword
         if keyword == "fencing_topology":
             keys.add((keyword, "fencing_topology"))
-        elif line.words[0] == "xml":
-            keys.add((keyword, id_of(parse_xml(" ".join(line.words[1:])))))
+        elif line.tokens[0] == "xml":
+            keys.add((keyword, id_of(parse_xml(" ".join(line.tokens[1:])))))
         elif keyword == "node":
             name = (
-                words[1]
-                if len(words) > 1 and (words[0].endswith(":") or words[0].startswith("$id="))
-                else (words or [""])[0]
+                arguments[1]
+                if len(arguments) > 1 and (arguments[0].endswith(":") or arguments[0].startswith("$id="))
+                else (arguments or [""])[0]
             )
             keys.add((keyword, name.partition(":")[0]))
         elif keyword in ("property", "rsc_defaults", "op_defaults"):
-            default = {"property": "cib-bootstrap-options", "rsc_defaults": "rsc-options", "op_defaults": "op-options"}
-            first = words[0] if words else ""
-            set_id = first[4:] if first.startswith("$id=") else first[:-1] if first.endswith(":") else default[keyword]
+            default_set_ids = {
+                "property": "cib-bootstrap-options",
+                "rsc_defaults": "rsc-options",
+                "op_defaults": "op-options",
+            }
+            first_argument = arguments[0] if arguments else ""
+            set_id = (
+                first_argument[4:]
+                if first_argument.startswith("$id=")
+                else first_argument[:-1]
+                if first_argument.endswith(":")
+                else default_set_ids[keyword]
+            )
             keys.add((keyword, set_id))
         else:
-            keys.add((keyword, bare_id((words or [""])[0]).removesuffix(":")))
+            keys.add((keyword, bare_id((arguments or [""])[0]).removesuffix(":")))
     return keys
 
 
@@ -154,19 +179,19 @@ def stage_lines(session: Session, lines: list[LoadedLine], *, whole: bool) -> No
     """
     staged = session.staged
     for line in lines:
-        for text in advice.deprecation_notes(line.words):
+        for text in advice.deprecation_notes(line.tokens):
             session.note(f"line {line.number}: {text}")
         try:
-            obj, notes = staged.put(line.words, line.comments, line=line.number, whole=whole)
+            obj, notes = staged.create_or_replace(line.tokens, line.comments, line=line.number, whole=whole)
             _check_resources(session, line.keyword, obj.element)
         except LanguageError as error:
             raise LanguageError(f"line {line.number}: {error}") from None
         for note in notes:
             session.info(note)
-        for text in staged.agent_registry.old_spellings:
+        for text in staged.agent_registry.deprecation_notes:
             session.note(f"line {line.number}: {text}")
-        staged.agent_registry.old_spellings.clear()
-        for text in advice.risk_notes(obj, line.words):
+        staged.agent_registry.deprecation_notes.clear()
+        for text in advice.risk_notes(obj, line.tokens):
             session.note(f"line {line.number}: {text}")
 
 
@@ -196,7 +221,7 @@ def stage_xml(session: Session, text: str, method: str) -> set[str]:
         erase(cib.configuration)
     elif method == "push":
         _remove_objects_except(cib.configuration, {(kind.keyword, id_of(e)) for e, kind in _top_objects(configuration)})
-    cib.touch()
+    cib.invalidate_caches()
     for element, kind in _top_objects(configuration):
         _stage_element(cib, element, kind.keyword)
     return {pair.get("name", "") for pair in configuration.iterfind("crm_config/cluster_property_set/nvpair")}
@@ -207,47 +232,49 @@ def _top_objects(configuration: Element) -> list[tuple[Element, ObjectKind]]:
     top_level: list[tuple[Element, ObjectKind]] = []
     for obj in objects(configuration):
         parent = obj.element.getparent()
-        if parent is not None and parent.tag not in CONTAINERS:
+        if parent is not None and parent.tag not in CONTAINER_TAGS:
             top_level.append((obj.element, obj.kind))
     return top_level
 
 
 def _stage_element(cib: Cib, element: Element, keyword: str) -> None:
     """Insert a copy of `element` into the CIB. An existing object of that kind and id is merged with it or replaced."""
-    kind = BY_KEYWORD[keyword]
-    for inner in element.iter(*RESOURCE_TAGS):  # Remove each new member from its previous position.
-        for other in objects_with_id(cib, inner.get("id") or "")[:1] if inner is not element else ():
-            cib.unindex_subtree(other.element)
-            detach(other.element)
-    old = find_existing(cib, kind, element)
-    parsed = etree.fromstring(etree.tostring(element, with_tail=False))
-    if old is None or old.kind != kind:
-        insert(cib, kind, parsed)
+    kind = KIND_BY_KEYWORD[keyword]
+    for member_element in element.iter(*RESOURCE_TAGS):  # Remove each new member from its previous position.
+        for previous_object in (
+            objects_with_id(cib, member_element.get("id") or "")[:1] if member_element is not element else ()
+        ):
+            cib.unindex_subtree(previous_object.element)
+            detach(previous_object.element)
+    existing = find_existing(cib, kind, element)
+    element_copy = etree.fromstring(etree.tostring(element, with_tail=False))
+    if existing is None or existing.kind != kind:
+        insert(cib, kind, element_copy)
     elif keyword in MERGED_KEYWORDS:
-        merge(cib, old.element, parsed)
+        merge(cib, existing.element, element_copy)
     else:
-        kept = {m.get("id") for m in members(parsed)}
-        if old.element.tag in CONTAINERS:
-            for member in members(old.element):
-                if member.get("id") in kept:
+        new_member_ids = {m.get("id") for m in members(element_copy)}
+        if existing.element.tag in CONTAINER_TAGS:
+            for member in members(existing.element):
+                if member.get("id") in new_member_ids:
                     cib.unindex_subtree(member)
-                    old.element.remove(member)
-        replace(cib, old, parsed, kind)
+                    existing.element.remove(member)
+        replace(cib, existing, element_copy, kind)
 
 
-def _remove_objects_except(configuration: Element, keep: set[tuple[str, str]]) -> None:
+def _remove_objects_except(configuration: Element, kept_keys: set[tuple[str, str]]) -> None:
     """Remove every object, except nodes, whose (keyword, id) is not in `kept_keys`.
 
     Members of a removed container become top-level resources if they are in `kept_keys`.
     """
     for obj in list(objects(configuration)):
-        if (obj.keyword, obj.id) in keep or obj.keyword == "node":
+        if (obj.keyword, obj.id) in kept_keys or obj.keyword == "node":
             continue
         parent = obj.element.getparent()
         if parent is None:
             continue
-        if obj.element.tag in CONTAINERS:
-            resources_section = section(configuration, "resources")
+        if obj.element.tag in CONTAINER_TAGS:
+            resources_section = ensure_section(configuration, "resources")
             for member in members(obj.element):
                 resources_section.append(member)
         parent.remove(obj.element)
@@ -256,7 +283,7 @@ def _remove_objects_except(configuration: Element, keep: set[tuple[str, str]]) -
 def load(session: Session, method: str, text: str, *, xml: bool) -> None:
     """Load `text` into the staged configuration, completely or not at all."""
     was_auto = failover_time.is_auto(session.staged.cib)
-    with session.staged.step():
+    with session.staged.transaction():
         named_options = stage_xml(session, text, method) if xml else _stage_text(session, text, method)
         if was_auto:
             failover_time.reconcile_after_load(session, named_options, is_update=method == "update")
@@ -267,14 +294,14 @@ def _stage_text(session: Session, text: str, method: str) -> set[str]:
     staged, lines = session.staged, ordered_lines(session, text)
     if method == "replace":
         erase(staged.configuration)
-        staged.cib.touch()
+        staged.cib.invalidate_caches()
     elif method == "push":
         _remove_objects_except(staged.configuration, defined_objects(lines))
-        staged.cib.touch()
+        staged.cib.invalidate_caches()
     stage_lines(session, lines, whole=False)
     if method != "update":
         _replace_nodes(session, lines)
-    sets = (parse(line.words, staged.context()) for line in lines if line.keyword == "property")
+    sets = (parse(line.tokens, staged.parse_context()) for line in lines if line.keyword == "property")
     return {pair.get("name", "") for element in sets for pair in element.iter("nvpair")}
 
 
@@ -283,15 +310,15 @@ def _replace_nodes(session: Session, lines: list[LoadedLine]) -> None:
     says.
     """
     for line in lines:
-        if line.keyword == "node" and line.words[0] != "xml":
-            session.staged.put(line.words, line.comments, line=line.number, whole=True)
+        if line.keyword == "node" and line.tokens[0] != "xml":
+            session.staged.create_or_replace(line.tokens, line.comments, line=line.number, whole=True)
 
 
 def _load(session: Session, args: list[str]) -> int:
     xml = bool(args) and args[0] == "xml"
     rest = args[1:] if xml else args
     if len(rest) != 2:
-        raise session.usage("load [xml] replace|update|push FILE|URL|-")
+        raise session.usage_error("load [xml] replace|update|push FILE|URL|-")
     method, name = rest
     if method not in METHODS:
         raise LanguageError(f"{method!r} is not a load method", remedy=f"one of {', '.join(METHODS)}")
@@ -309,6 +336,6 @@ COMMANDS = (
         summary="Load a configuration from a file",
         example="configure load update web.crm",
         run=_load,
-        complete=completions.first(completions.fixed_choices("xml", *METHODS)),
+        complete=completions.first_argument_only(completions.fixed_choices("xml", *METHODS)),
     ),
 )

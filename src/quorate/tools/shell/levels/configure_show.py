@@ -15,12 +15,12 @@ import msgspec
 from lxml import etree
 
 from .. import completions
-from ..configuration import HIDDEN_DEFAULT, StagedCib
-from ..language.kinds import CONTAINERS, RESOURCE_TAGS, Object, members
+from ..configuration import DEFAULT_HIDDEN_PATTERNS, StagedCib
+from ..language.kinds import CONTAINER_TAGS, RESOURCE_TAGS, ConfigObject, members
 from ..language.lexer import LanguageError, split
-from ..language.render import agent_name, obscure
+from ..language.render import agent_name, mask_secrets
 from ..session import Session
-from ..structure import delete, refers_to, require, suggestion
+from ..structure import delete, format_suggestion, refers_to, require_object
 from . import Command, configure_load
 
 # A command selects objects by id, glob pattern, `type:`, `tag:`, `related:` or `changed`, combined with `and` and `or`.
@@ -29,29 +29,33 @@ from . import Command, configure_load
 class Selection(msgspec.Struct, frozen=True, kw_only=True):
     """The objects that a command's arguments select, and how to show them."""
 
-    objects: list[Object]
-    missing: list[str]
-    hide: tuple[str, ...]  # Patterns of attribute names whose values are obscured.
-    xml: bool
-    everything: bool  # True if no selector was given, so that all objects are selected.
+    objects: list[ConfigObject]
+    unmatched_names: list[str]
+    hidden_patterns: tuple[str, ...]  # Patterns of attribute names whose values are obscured.
+    is_xml: bool
+    selects_all: bool  # True if no selector was given, so that all objects are selected.
 
 
-def _select(staged: StagedCib, args: list[str], *, hide: tuple[str, ...] = HIDDEN_DEFAULT) -> Selection:
+def _select(
+    staged: StagedCib, args: list[str], *, hidden_patterns: tuple[str, ...] = DEFAULT_HIDDEN_PATTERNS
+) -> Selection:
     """Return the objects that `args` select.
 
-    An `obscure:PATTERN` argument adds to `hidden_patterns`. If the first of the other arguments is `xml`, the output is
+    An `obscure:PATTERN` argument adds to `hidden_patterns`. If the first of the other arguments is `is_xml`, the output is
     XML.
     """
-    xml = False
-    hide += tuple(word[8:] for word in args if word.startswith("obscure:"))
-    terms = [word for word in args if not word.startswith("obscure:")]
+    is_xml = False
+    hidden_patterns += tuple(arg[8:] for arg in args if arg.startswith("obscure:"))
+    terms = [arg for arg in args if not arg.startswith("obscure:")]
     if terms and terms[0] == "xml":
-        xml, terms = True, terms[1:]
+        is_xml, terms = True, terms[1:]
     all_objects = staged.objects()
     if not terms:
-        return Selection(objects=all_objects, missing=[], hide=hide, xml=xml, everything=True)
-    selected: list[Object] | None = None
-    missing: list[str] = []
+        return Selection(
+            objects=all_objects, unmatched_names=[], hidden_patterns=hidden_patterns, is_xml=is_xml, selects_all=True
+        )
+    selected_objects: list[ConfigObject] | None = None
+    unmatched_names: list[str] = []
     operator = "or"
     for term in terms:
         if term in ("and", "or"):
@@ -59,47 +63,55 @@ def _select(staged: StagedCib, args: list[str], *, hide: tuple[str, ...] = HIDDE
             continue
         matches = _match_term(staged, all_objects, term)
         if not matches and not _may_be_empty(term):
-            missing.append(term)
-        if selected is None:
-            selected = matches
+            unmatched_names.append(term)
+        if selected_objects is None:
+            selected_objects = matches
         elif operator == "and":
-            selected = [obj for obj in selected if obj in matches]
+            selected_objects = [obj for obj in selected_objects if obj in matches]
         else:
-            selected = selected + [obj for obj in matches if obj not in selected]
+            selected_objects = selected_objects + [obj for obj in matches if obj not in selected_objects]
         operator = "or"
-    ordered = [obj for obj in all_objects if obj in (selected or [])]
-    return Selection(objects=ordered, missing=missing, hide=hide, xml=xml, everything=False)
+    ordered_objects = [obj for obj in all_objects if obj in (selected_objects or [])]
+    return Selection(
+        objects=ordered_objects,
+        unmatched_names=unmatched_names,
+        hidden_patterns=hidden_patterns,
+        is_xml=is_xml,
+        selects_all=False,
+    )
 
 
 def _may_be_empty(term: str) -> bool:
     return term == "changed" or term.partition(":")[0] in ("type", "tag", "related")
 
 
-def _match_term(staged: StagedCib, all_objects: list[Object], term: str) -> list[Object]:
+def _match_term(staged: StagedCib, all_objects: list[ConfigObject], term: str) -> list[ConfigObject]:
     """Return the objects that one selector matches."""
-    prefix, colon, rest = term.partition(":")
+    prefix, colon, argument = term.partition(":")
     if term == "changed":
-        changed = {(obj.keyword, obj.id) for obj in staged.changed_objects()}
-        return [obj for obj in all_objects if (obj.keyword, obj.id) in changed]
+        changed_keys = {(obj.keyword, obj.id) for obj in staged.changed_objects()}
+        return [obj for obj in all_objects if (obj.keyword, obj.id) in changed_keys]
     if colon and prefix == "type":
-        return [obj for obj in all_objects if obj.keyword == rest]
+        return [obj for obj in all_objects if obj.keyword == argument]
     if colon and prefix == "tag":
         names = [
             reference.get("id")
             for tag in all_objects
-            if tag.keyword == "tag" and tag.id == rest
+            if tag.keyword == "tag" and tag.id == argument
             for reference in tag.element.iterchildren("obj_ref")
         ]
         return [obj for obj in all_objects if obj.id in names]
     if colon and prefix == "related":
-        return _related_objects(all_objects, rest)
-    exact = [obj for obj in all_objects if obj.id == term or (obj.keyword == "node" and obj.element.get("id") == term)]
-    if exact:
-        return exact
+        return _related_objects(all_objects, argument)
+    exact_matches = [
+        obj for obj in all_objects if obj.id == term or (obj.keyword == "node" and obj.element.get("id") == term)
+    ]
+    if exact_matches:
+        return exact_matches
     return [obj for obj in all_objects if fnmatch.fnmatchcase(obj.id, term)] if any(c in term for c in "*?[") else []
 
 
-def _related_objects(all_objects: list[Object], name: str) -> list[Object]:
+def _related_objects(all_objects: list[ConfigObject], name: str) -> list[ConfigObject]:
     """Return the object `name`, its container, and the constraints and tags that refer to it.
 
     If `name` is an agent, return the resources that use it.
@@ -120,20 +132,20 @@ def _related_objects(all_objects: list[Object], name: str) -> list[Object]:
     return related
 
 
-def _agent_names(resource: Object) -> tuple[str, ...]:
+def _agent_names(resource: ConfigObject) -> tuple[str, ...]:
     """Return the short and long names by which the agent of `resource` can be selected."""
     element = resource.element
-    full = ":".join(p for p in (element.get("class"), element.get("provider"), element.get("type")) if p)
-    return (element.get("type") or "", agent_name(element), full)
+    full_name = ":".join(p for p in (element.get("class"), element.get("provider"), element.get("type")) if p)
+    return (element.get("type") or "", agent_name(element), full_name)
 
 
 def _require_all(staged: StagedCib, selection: Selection) -> None:
     """Raise LanguageError for the first name that matches no object."""
-    for name in selection.missing:
-        raise LanguageError(f"there is no object {name}{suggestion(staged.configuration, name)}")
+    for name in selection.unmatched_names:
+        raise LanguageError(f"there is no object {name}{format_suggestion(staged.configuration, name)}")
 
 
-_ALWAYS_SHOWN = ("crm_config", "nodes", "resources", "constraints")
+_ALWAYS_SHOWN_SECTIONS = ("crm_config", "nodes", "resources", "constraints")
 EDITOR_DEFAULT = "vi"
 
 
@@ -141,7 +153,7 @@ def _hidden_patterns(session: Session) -> tuple[str, ...]:
     """Return the patterns of names whose values are hidden: the option `core.obscure_pattern`, or passwords by default."""
     setting = session.options.settings.get("core.obscure_pattern")
     if setting is None:
-        return HIDDEN_DEFAULT
+        return DEFAULT_HIDDEN_PATTERNS
     return tuple(part for part in setting.replace("|", " ").split() if part)
 
 
@@ -150,7 +162,7 @@ def resolve_ids(session: Session, names: list[str]) -> list[str]:
     ids: list[str] = []
     for name in names:
         if not any(char in name for char in "*?["):
-            require(session.staged.configuration, name)
+            require_object(session.staged.configuration, name)
             ids.append(name)
             continue
         selection = _select(session.staged, [name])
@@ -160,13 +172,13 @@ def resolve_ids(session: Session, names: list[str]) -> list[str]:
 
 
 def _show(session: Session, args: list[str]) -> int:
-    selection = _select(session.staged, args, hide=_hidden_patterns(session))
-    if selection.xml:
+    selection = _select(session.staged, args, hidden_patterns=_hidden_patterns(session))
+    if selection.is_xml:
         session.print_verbatim(_format_xml(session, selection))
         _require_all(session.staged, selection)
         return 0
     _require_all(session.staged, selection)
-    text = session.staged.text(selection.objects, hide=selection.hide)
+    text = session.staged.format_objects(selection.objects, hidden_patterns=selection.hidden_patterns)
     if text:
         session.print_verbatim(text)
     return 0
@@ -178,51 +190,51 @@ def _format_xml(session: Session, selection: Selection) -> str:
     for name, value in session.staged.cib.root.attrib.items():
         root.set(name, value)
     source = session.staged.configuration
-    if selection.everything:
+    if selection.selects_all:
         root.append(copy.deepcopy(source))
     else:
-        root.append(_extract(source, selection.objects))
-    obscure(root, session.staged.rendering(hide=selection.hide))
+        root.append(_copy_selected(source, selection.objects))
+    mask_secrets(root, session.staged.rendering(hidden_patterns=selection.hidden_patterns))
     return '<?xml version="1.0" ?>\n' + etree.tostring(root, pretty_print=True, encoding="unicode")
 
 
-def _extract(source: etree._Element, selected: list[Object]) -> etree._Element:
+def _copy_selected(source: etree._Element, selected_objects: list[ConfigObject]) -> etree._Element:
     """Return a new `<configuration>` with a copy of each selected object, or of its outermost container."""
     configuration = etree.Element("configuration")
-    for name in _ALWAYS_SHOWN:
+    for name in _ALWAYS_SHOWN_SECTIONS:
         etree.SubElement(configuration, name)
-    copied: list[etree._Element] = []
-    for obj in selected:
-        top = obj.element
-        for ancestor in obj.element.iterancestors(*CONTAINERS):
-            top = ancestor
-        if top in copied:
+    copied_elements: list[etree._Element] = []
+    for obj in selected_objects:
+        outermost = obj.element
+        for ancestor in obj.element.iterancestors(*CONTAINER_TAGS):
+            outermost = ancestor
+        if outermost in copied_elements:
             continue
-        copied.append(top)
+        copied_elements.append(outermost)
         if obj.keyword == "fencing_topology":
-            configuration.append(copy.deepcopy(top))
+            configuration.append(copy.deepcopy(outermost))
             continue
         section = configuration.find(obj.kind.section)
         if section is None:
             section = etree.SubElement(configuration, obj.kind.section)
-        section.append(copy.deepcopy(top))
+        section.append(copy.deepcopy(outermost))
     return configuration
 
 
 def _save(session: Session, args: list[str]) -> int:
     if not args or args == ["xml"]:
-        raise session.usage("save [xml] [ID ...] FILE")
+        raise session.usage_error("save [xml] [ID ...] FILE")
     *selectors, name = args
-    selection = _select(session.staged, selectors, hide=())
+    selection = _select(session.staged, selectors, hidden_patterns=())
     _require_all(session.staged, selection)
-    if selection.xml:
+    if selection.is_xml:
         text = _format_xml(session, selection)
     else:
-        text = session.staged.text(selection.objects, hide=(), plain=True)
+        text = session.staged.format_objects(selection.objects, hidden_patterns=(), plain=True)
     if name == "-":
         session.print_verbatim(text)
         return 0
-    path = session.call.path(name)
+    path = session.call.resolve_path(name)
     if os.path.exists(path) and not session.confirm(f"{name} exists; overwrite it", default=True):
         return 1
     with open(path, "w", encoding="utf-8") as file:
@@ -233,7 +245,7 @@ def _save(session: Session, args: list[str]) -> int:
 def _format_for_editing(session: Session, selection: Selection, *, single_line: bool) -> str:
     from ..language.render import render
 
-    if selection.xml:
+    if selection.is_xml:
         return _format_xml(session, selection)
     rendering = session.staged.rendering()
     return "".join(render(obj, rendering, single_line=single_line) + "\n" for obj in selection.objects)
@@ -246,30 +258,30 @@ def _apply_edited_text(session: Session, selection: Selection, text: str) -> Non
     configuration if everything was selected, and updates it otherwise.
     """
     staged = session.staged
-    with staged.step():
-        if selection.xml:
-            configure_load.stage_xml(session, text, "replace" if selection.everything else "update")
+    with staged.transaction():
+        if selection.is_xml:
+            configure_load.stage_xml(session, text, "replace" if selection.selects_all else "update")
             return
         lines = configure_load.ordered_lines(session, text)
-        defined = configure_load.defined_objects(lines)
-        removed_ids = [obj.id for obj in selection.objects if (obj.keyword, obj.id) not in defined]
+        defined_keys = configure_load.defined_objects(lines)
+        removed_ids = [obj.id for obj in selection.objects if (obj.keyword, obj.id) not in defined_keys]
         if removed_ids:
             for note in delete(staged.configuration, [name for name in removed_ids]):
                 session.info(note)
-            staged.cib.touch()
+            staged.cib.invalidate_caches()
         configure_load.stage_lines(session, lines, whole=True)
 
 
 def _filter(session: Session, args: list[str]) -> int:
     if not args:
-        raise session.usage("filter PROGRAM [xml] [ID ...]")
-    selection = _select(session.staged, args[1:], hide=())
+        raise session.usage_error("filter PROGRAM [xml] [ID ...]")
+    selection = _select(session.staged, args[1:], hidden_patterns=())
     _require_all(session.staged, selection)
-    before = _format_for_editing(session, selection, single_line=True)
+    original_text = _format_for_editing(session, selection, single_line=True)
     result = subprocess.run(
         args[0],
         shell=True,
-        input=before,
+        input=original_text,
         capture_output=True,
         text=True,
         errors="strict",
@@ -283,7 +295,7 @@ def _filter(session: Session, args: list[str]) -> int:
         if not result.stderr:
             session.error(f"filter: {args[0]} exited with code {result.returncode}; nothing was changed")
         return 1
-    if result.stdout != before:
+    if result.stdout != original_text:
         _apply_edited_text(session, selection, result.stdout)
     return 0
 
@@ -291,16 +303,16 @@ def _filter(session: Session, args: list[str]) -> int:
 def _edit(session: Session, args: list[str]) -> int:
     if session.ask is None or not session.call.interactive:
         return session.error("edit needs a terminal; use filter in scripts")
-    selection = _select(session.staged, args, hide=())
+    selection = _select(session.staged, args, hidden_patterns=())
     _require_all(session.staged, selection)
-    text = before = (
+    text = original_text = (
         _format_for_editing(session, selection, single_line=False)
-        if selection.xml
-        else (session.staged.text(selection.objects, hide=(), plain=True) + "\n")
+        if selection.is_xml
+        else (session.staged.format_objects(selection.objects, hidden_patterns=(), plain=True) + "\n")
     )
     while True:
-        text = _run_editor(session, text, ".xml" if selection.xml else ".crm")
-        if text == before:
+        text = _run_editor(session, text, ".xml" if selection.is_xml else ".crm")
+        if text == original_text:
             return 0
         try:
             _apply_edited_text(session, selection, text)

@@ -14,8 +14,8 @@ from ..session import Session
 from ..structure import did_you_mean
 from . import Command, Level
 
-CONFIGURATION = "/etc/corosync/corosync.conf"
-_VIEWS = {
+COROSYNC_CONF_PATH = "/etc/corosync/corosync.conf"
+_COMMAND_BY_VIEW = {
     "ring": ("corosync-cfgtool", "-s"),
     "quorum": ("corosync-quorumtool", "-s"),
     "nodes": ("corosync-quorumtool", "-l"),
@@ -29,16 +29,17 @@ def _is_engine_embedded(session: Session) -> bool:
 
 def _status(session: Session, args: list[str]) -> int:
     view = args[0] if args else "ring"
-    if len(args) > 1 or view not in _VIEWS:
+    if len(args) > 1 or view not in _COMMAND_BY_VIEW:
         raise LanguageError(
-            f"there is no view {view}{did_you_mean(view, _VIEWS)}", remedy="one of " + ", ".join(_VIEWS)
+            f"there is no view {view}{did_you_mean(view, _COMMAND_BY_VIEW)}",
+            remedy="one of " + ", ".join(_COMMAND_BY_VIEW),
         )
-    return session.run(*_VIEWS[view])
+    return session.run(*_COMMAND_BY_VIEW[view])
 
 
 def _get(session: Session, args: list[str]) -> int:
     if len(args) != 1:
-        raise session.usage("corosync get KEY")
+        raise session.usage_error("corosync get KEY")
     return session.run("corosync-cmapctl", "-g", args[0])
 
 
@@ -47,7 +48,7 @@ def _show(session: Session, args: list[str]) -> int:
         return session.error(
             "the engine of this node is the embedded one, which has no corosync.conf; see quorate.toml"
         )
-    session.print_text(session.call.read_file(CONFIGURATION).decode(errors="replace").rstrip())
+    session.print_text(session.call.read_file(COROSYNC_CONF_PATH).decode(errors="replace").rstrip())
     return 0
 
 
@@ -67,7 +68,7 @@ LEVEL = Level(
             summary="Links, quorum or members",
             example="corosync status quorum",
             run=_status,
-            complete=completions.first(completions.fixed_choices(*_VIEWS)),
+            complete=completions.first_argument_only(completions.fixed_choices(*_COMMAND_BY_VIEW)),
         ),
         Command(
             name="get",

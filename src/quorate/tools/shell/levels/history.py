@@ -15,10 +15,10 @@ import msgspec
 
 from quorate.base.locations import config_file
 from quorate.model.cib import Cib
-from quorate.model.cib.copies import copies
+from quorate.model.cib.copies import multiple_active_findings
 from quorate.model.messages import protocol
 from quorate.model.patterns import lazy_pattern
-from quorate.model.state.fencings import MANUAL
+from quorate.model.state.fencings import MANUAL_DEVICE
 from quorate.model.time import clamp_to_calendar
 
 from ...client import raw_settings
@@ -29,10 +29,10 @@ from ..session import Session
 from ..structure import did_you_mean
 from . import Command, Level
 
-STATE_DEFAULT = "/var/lib/quorate"
+STATE_DIR_DEFAULT = "/var/lib/quorate"
 _INPUT_FILE_NAME = lazy_pattern(r"^pe-input-(\d+)\.(?:bz2|xml)$")
 _RESULT_TEXTS = {"0": "ok", "7": "not running", "8": "promoted", "193": "no result yet"}
-SHOWN_DEFAULT = 20  # Number of transitions that `history transitions` lists by default.
+DEFAULT_TRANSITION_COUNT = 20  # Number of transitions that `history transitions` lists by default.
 
 
 class HistoryEvent(msgspec.Struct, frozen=True, order=True):
@@ -61,19 +61,19 @@ def operation_events(cib: Cib) -> Iterator[HistoryEvent]:
                 interval_suffix = "" if interval == "0" else f" every {interval} ms"
                 key_fields = (op.get("transition-key") or "").split(":")
                 expected_code = key_fields[2] if len(key_fields) > 3 else "0"
-                mark = "" if code == expected_code else "  UNEXPECTED"
+                unexpected_suffix = "" if code == expected_code else "  UNEXPECTED"
                 reason = f" ({op.get('exit-reason')})" if op.get("exit-reason") else ""
                 result_text = _RESULT_TEXTS.get(code, f"failed with {code}")
                 yield HistoryEvent(
                     int(at),
                     state.get("uname") or "",
-                    f"{task} of {name}{interval_suffix}: {result_text}{reason}{mark}",
+                    f"{task} of {name}{interval_suffix}: {result_text}{reason}{unexpected_suffix}",
                     name,
                 )
 
 
 def _fencing_events(session: Session) -> Iterator[HistoryEvent]:
-    if not session.live:
+    if not session.is_live:
         return
     for record in session.backend.status(cib=False).fences:
         executor = record.executor or "nobody yet"
@@ -87,7 +87,7 @@ def _fencing_events(session: Session) -> Iterator[HistoryEvent]:
 
 def _multiple_active_events(cib: Cib) -> Iterator[HistoryEvent]:
     """Yield an event for each time that a resource was found running on several nodes at once."""
-    for incident in copies(cib.root):
+    for incident in multiple_active_findings(cib.root):
         description = f"{incident.resource} WAS FOUND RUNNING on {' and '.join(incident.nodes)} at once"
         yield HistoryEvent(incident.at, incident.holders[0], description, incident.resource)
 
@@ -118,8 +118,8 @@ def _show_failovers(session: Session, args: list[str]) -> int:
     The replicated data has a resolution of one second. The DC's log has the milliseconds.
     """
     if len(args) > 1:
-        raise session.usage("history takeovers [NODE]")
-    if not session.live:
+        raise session.usage_error("history takeovers [NODE]")
+    if not session.is_live:
         return session.error("a CIB file has no fencing history; use a live cluster")
     records = session.backend.status(cib=False).fences
     fencings = [r for r in records if r.state == "success" and r.action != "on" and (not args or r.target == args[0])]
@@ -149,7 +149,7 @@ def format_failover(record: protocol.FenceRecord, starts: Iterable[tuple[int, st
     later_starts = sorted(
         start for start in starts if ended_at <= start[0] <= ended_at + FAILOVER_WINDOW_S and start[2] != record.target
     )
-    method = f"device {record.device}" if record.device != MANUAL else f"confirmed by hand: {record.reason}"
+    method = f"device {record.device}" if record.device != MANUAL_DEVICE else f"confirmed by hand: {record.reason}"
     lines = [
         HistoryEvent(began_at, record.target, f"lost or marked for fencing: {record.cause}").format_line(),
         HistoryEvent(
@@ -176,12 +176,12 @@ def _inputs_directory(session: Session) -> str:
     """Return the directory in which this node saves the scheduler's inputs."""
     path = config_file(session.call.environ)
     try:
-        state = raw_settings(path).get("state_dir") or STATE_DEFAULT
+        state_dir = raw_settings(path).get("state_dir") or STATE_DIR_DEFAULT
     except FileNotFoundError:
-        state = STATE_DEFAULT
+        state_dir = STATE_DIR_DEFAULT
     except ValueError as error:
         raise CommandFailed(Exit.CONFIG, f"{path}: {error}") from None
-    return os.path.join(str(state), "pengine")
+    return os.path.join(str(state_dir), "pengine")
 
 
 def _inputs(session: Session) -> dict[int, str]:
@@ -197,11 +197,11 @@ def _inputs(session: Session) -> dict[int, str]:
 
 def _transitions(session: Session, args: list[str]) -> int:
     if len(args) > 1 or (args and not args[0].isdecimal()):
-        raise session.usage("history transitions [HOW-MANY]")
+        raise session.usage_error("history transitions [HOW-MANY]")
     inputs = _inputs(session)
     if not inputs:
         session.info("this node has kept no inputs of the scheduler; the DC has them")
-    for number, path in list(inputs.items())[-(int(args[0]) if args else SHOWN_DEFAULT) :]:
+    for number, path in list(inputs.items())[-(int(args[0]) if args else DEFAULT_TRANSITION_COUNT) :]:
         timestamp = time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(os.stat(path).st_mtime))
         session.print_text(f"{number:>6}  {timestamp}  {path}")
     return 0
@@ -216,7 +216,7 @@ def _input_path(session: Session, number: str) -> str:
 
 def _transition(session: Session, args: list[str]) -> int:
     if len(args) > 1:
-        raise session.usage("history transition [NUMBER]")
+        raise session.usage_error("history transition [NUMBER]")
     inputs = _inputs(session)
     if not args and not inputs:
         return session.error("this node has kept no inputs of the scheduler; the DC has them")
@@ -226,9 +226,9 @@ def _transition(session: Session, args: list[str]) -> int:
 
 def _diff(session: Session, args: list[str]) -> int:
     if len(args) != 2:
-        raise session.usage("history diff NUMBER NUMBER")
-    old, new = (_input_path(session, word) for word in args)
-    code, text, errors = session.output_of("crm_diff", "--original", old, "--new", new)
+        raise session.usage_error("history diff NUMBER NUMBER")
+    old_path, new_path = (_input_path(session, number) for number in args)
+    code, text, errors = session.run_captured("crm_diff", "--original", old_path, "--new", new_path)
     session.call.out.write(text)
     if code not in (0, 1):
         return session.error(errors.strip() or f"crm_diff exited with code {code}")

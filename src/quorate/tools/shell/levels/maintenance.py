@@ -16,7 +16,7 @@ from ..session import Session
 from . import Command, Level
 from .resource import require_resource
 
-_ACTIONS = {  # The `crm_resource` option for each agent action.
+_OPTION_BY_ACTION = {  # The `crm_resource` option for each agent action.
     "start": "force-start",
     "stop": "force-stop",
     "monitor": "force-check",
@@ -34,7 +34,7 @@ def _make_mode_setter(value: str) -> Callable[[Session, list[str]], int]:
 
     def run(session: Session, args: list[str]) -> int:
         if len(args) > 1:
-            raise session.usage("on|off [RESOURCE]")
+            raise session.usage_error("on|off [RESOURCE]")
         if args:
             require_resource(session, args[0])
             argv = ["-r", args[0], "--meta", "-p", "maintenance", "-v", value]
@@ -68,14 +68,14 @@ def is_in_maintenance(session: Session, name: str) -> bool:
 
 def _run_action(session: Session, args: list[str]) -> int:
     """Run an agent action on this node, bypassing the cluster. This is refused while the cluster manages the resource."""
-    if len(args) != 2 or args[1] not in _ACTIONS:
-        raise session.usage(f"action RESOURCE {'|'.join(_ACTIONS)}")
+    if len(args) != 2 or args[1] not in _OPTION_BY_ACTION:
+        raise session.usage_error(f"action RESOURCE {'|'.join(_OPTION_BY_ACTION)}")
     if not is_in_maintenance(session, args[0]):
         raise LanguageError(f"{args[0]} is managed by the cluster", remedy=f"first: crm maintenance on {args[0]}")
-    return session.run("crm_resource", f"--{_ACTIONS[args[1]]}", "-r", args[0])
+    return session.run("crm_resource", f"--{_OPTION_BY_ACTION[args[1]]}", "-r", args[0])
 
 
-_COMPLETE_RESOURCE = completions.first(completions.resources)
+_COMPLETE_RESOURCE = completions.first_argument_only(completions.resources)
 
 LEVEL = Level(
     name="maintenance",
@@ -103,7 +103,7 @@ LEVEL = Level(
             summary="Run the agent on this node, bypassing the cluster",
             example="maintenance action web monitor",
             run=_run_action,
-            complete=completions.sequence(completions.resources, completions.fixed_choices(*_ACTIONS)),
+            complete=completions.by_position(completions.resources, completions.fixed_choices(*_OPTION_BY_ACTION)),
         ),
     ),
 )

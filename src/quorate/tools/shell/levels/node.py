@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 from lxml import etree
 
-from quorate.model.cib.remotes import names_in
+from quorate.model.cib.remotes import remote_and_guest_names
 from quorate.model.node_names import is_same_name
 
 from ...commands.nodes import confirm_standby
@@ -35,21 +35,23 @@ def _require_node(session: Session, name: str) -> Element:
     for element in elements:
         if is_same_name(_node_name(element), name) or element.get("id") == name:
             return element
-    remote = names_in(session.cib().configuration)
-    if name in remote:  # A remote node has no element until its first attribute is set.
+    remote_names = remote_and_guest_names(session.cib().configuration)
+    if name in remote_names:  # A remote node has no element until its first attribute is set.
         return etree.Element("node", id=name, uname=name, type="remote")
-    raise LanguageError(f"{name} is not a node of the cluster{did_you_mean(name, [*map(_node_name, elements), *remote])}")
+    raise LanguageError(
+        f"{name} is not a node of the cluster{did_you_mean(name, [*map(_node_name, elements), *remote_names])}"
+    )
 
 
 def _nodes_and_lifetime(session: Session, args: list[str]) -> tuple[list[str], str]:
     """Parse `[NODE ...|--all] [reboot|forever]`. The defaults are the local node and `forever`."""
-    rest = [word for word in args if word != "--all"]
+    node_args = [arg for arg in args if arg != "--all"]
     lifetime = "forever"
-    if rest and rest[-1] in _LIFETIMES:
-        lifetime = rest.pop()
+    if node_args and node_args[-1] in _LIFETIMES:
+        lifetime = node_args.pop()
     if "--all" in args:
         return [_node_name(element) for element in _node_elements(session)], lifetime
-    return ([_node_name(_require_node(session, name)) for name in rest] or [_local_node_name(session)]), lifetime
+    return ([_node_name(_require_node(session, name)) for name in node_args] or [_local_node_name(session)]), lifetime
 
 
 def _local_node_name(session: Session) -> str:
@@ -58,10 +60,10 @@ def _local_node_name(session: Session) -> str:
 
 
 def _standby(session: Session, args: list[str]) -> int:
-    forced = session.options.force or "--force" in args
+    force = session.options.force or "--force" in args
     names, lifetime = _nodes_and_lifetime(session, [word for word in args if word != "--force"])
-    ask = session.confirm if session.ask is not None and not forced else None
-    if not confirm_standby(session.backend, names, int(session.call.wall()), session.call.error, ask):
+    ask = session.confirm if session.ask is not None and not force else None
+    if not confirm_standby(session.backend, names, int(session.call.wall_clock()), session.call.print_error, ask):
         return session.error("nothing was changed")
     section = "nodes" if lifetime == "forever" else "status"
     return _set_attribute_on_nodes(session, names, section, "standby", "on")
@@ -84,7 +86,7 @@ def _online(session: Session, args: list[str]) -> int:
     names, _ = _nodes_and_lifetime(session, args)
     for name in names:
         element = _require_node(session, name)
-        if session.live and session.backend.attributes("standby", node=name):
+        if session.is_live and session.backend.attributes("standby", node=name):
             session.backend.set_attribute("standby", None, node=name)
         if element.find("instance_attributes/nvpair[@name='standby']") is not None and _set_attribute_on_nodes(
             session, [name], "nodes", "standby", "off"
@@ -95,15 +97,15 @@ def _online(session: Session, args: list[str]) -> int:
 
 def _maintenance(session: Session, args: list[str]) -> int:
     if len(args) > 1:
-        raise session.usage("maintenance [NODE]")
+        raise session.usage_error("maintenance [NODE]")
     element = _require_node(session, args[0]) if args else _require_node(session, session.backend.local_node())
-    pairs = element.find("instance_attributes")
-    if pairs is None:
+    existing_set = element.find("instance_attributes")
+    if existing_set is None:
         return _set_attribute_on_nodes(session, [_node_name(element)], "nodes", "maintenance", "true")
-    existing_pair = pairs.find("nvpair[@name='maintenance']")
+    existing_pair = existing_set.find("nvpair[@name='maintenance']")
     node = etree.Element("node", id=element.get("id") or "")
-    attribute_set = etree.SubElement(node, "instance_attributes", id=pairs.get("id") or "")
-    pair_id = existing_pair.get("id") if existing_pair is not None else f"{pairs.get('id')}-maintenance"
+    attribute_set = etree.SubElement(node, "instance_attributes", id=existing_set.get("id") or "")
+    pair_id = existing_pair.get("id") if existing_pair is not None else f"{existing_set.get('id')}-maintenance"
     etree.SubElement(attribute_set, "nvpair", id=pair_id or "", name="maintenance", value="true")
     session.backend.change("modify", section="nodes", xml=etree.tostring(node))
     session.note_change()
@@ -112,7 +114,7 @@ def _maintenance(session: Session, args: list[str]) -> int:
 
 def _ready(session: Session, args: list[str]) -> int:
     if len(args) > 1:
-        raise session.usage("ready [NODE]")
+        raise session.usage_error("ready [NODE]")
     name = _node_name(_require_node(session, args[0])) if args else _local_node_name(session)
     return _set_attribute_on_nodes(session, [name], "nodes", "maintenance", "off")
 
@@ -124,7 +126,7 @@ def _make_attribute_handler(command_name: str, *options: str) -> Callable[[Sessi
 
     def run(session: Session, args: list[str]) -> int:
         if len(args) < 3 or args[1] not in ("show", "set", "delete") or (args[1] == "set") != (len(args) == 4):
-            raise session.usage(f"{command_name} NODE show|set|delete NAME [VALUE]")
+            raise session.usage_error(f"{command_name} NODE show|set|delete NAME [VALUE]")
         name, action, attribute = args[:3]
         argv = [*options, "-N", name, "-n", attribute]
         argv += ["-v", args[3]] if action == "set" else ["-G" if action == "show" else "-D"]
@@ -137,7 +139,7 @@ def _make_attribute_handler(command_name: str, *options: str) -> Callable[[Sessi
 
 def _show(session: Session, args: list[str]) -> int:
     if len(args) > 1:
-        raise session.usage("show [NODE]")
+        raise session.usage_error("show [NODE]")
     for element in _node_elements(session):
         if args and args[0] != _node_name(element):
             continue
@@ -160,38 +162,36 @@ def _server(session: Session, args: list[str]) -> int:
 
 def _fence(session: Session, args: list[str]) -> int:
     if len(args) != 1:
-        raise session.usage("fence NODE")
+        raise session.usage_error("fence NODE")
     name = _node_name(_require_node(session, args[0]))
     if not session.confirm(f"{name} will be fenced, and what runs there is lost; go on"):
         return session.error(f"nothing was done; to skip the confirmation: crm -F node fence {name}")
-    if not session.live:
+    if not session.is_live:
         return _set_attribute_on_nodes(session, [name], "status", "terminate", "true")
     return session.run("stonith_admin", "--fence", name)
 
 
 def _clearstate(session: Session, args: list[str]) -> int:
     if len(args) != 1:
-        raise session.usage("clearstate NODE")
+        raise session.usage_error("clearstate NODE")
     name = _node_name(_require_node(session, args[0]))
     if not session.confirm(f"this says that {name} is certainly off; if it is not, data will be lost; go on"):
         return session.error(f"nothing was done; to skip the confirmation: crm -F node clearstate {name}")
-    if not session.live:
+    if not session.is_live:
         raise CommandFailed(Exit.DISCONNECT, "this needs a running cluster; CIB_file or CIB_shadow is set")
     return session.run("stonith_admin", "--confirm", name)
 
 
 def _delete(session: Session, args: list[str]) -> int:
     if len(args) != 1:
-        raise session.usage("delete NODE")
+        raise session.usage_error("delete NODE")
     element = _require_node(session, args[0])
     name = _node_name(element)
-    if session.live:
+    if session.is_live:
         argv = ["--remove", name, *(["--force"] if session.options.force else [])]
         return session.run("crm_node", *argv)
     if not session.options.force:
-        message = (
-            f"only a running cluster knows whether {name} is gone; to delete it anyway: crm -F node delete {name}"
-        )
+        message = f"only a running cluster knows whether {name} is gone; to delete it anyway: crm -F node delete {name}"
         raise CommandFailed(Exit.DISCONNECT, message)
     session.backend.change(
         "delete", section="nodes", xml=etree.tostring(etree.Element("node", id=element.get("id") or ""))
@@ -201,8 +201,8 @@ def _delete(session: Session, args: list[str]) -> int:
     return 0
 
 
-_COMPLETE_NODE = completions.first(completions.nodes)
-_COMPLETE_ATTRIBUTE_COMMAND = completions.sequence(
+_COMPLETE_NODE = completions.first_argument_only(completions.nodes)
+_COMPLETE_ATTRIBUTE_COMMAND = completions.by_position(
     completions.nodes, completions.fixed_choices("show", "set", "delete"), completions.fixed_choices()
 )
 
@@ -217,7 +217,7 @@ LEVEL = Level(
             example="node show node1",
             run=_show,
             complete=_COMPLETE_NODE,
-            older=("list",),
+            deprecated_names=("list",),
         ),
         Command(
             name="standby",

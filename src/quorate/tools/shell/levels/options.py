@@ -17,7 +17,7 @@ from . import Command, Level
 class _Option(msgspec.Struct, frozen=True, kw_only=True):
     """A shell option: its description, its allowed values, and the functions that read and change it."""
 
-    text: str
+    description: str
     values: tuple[str, ...]  # The allowed values. If this is empty, any value is allowed.
     get: Callable[[Session], str]
     set: Callable[[Session, str], None]
@@ -29,10 +29,10 @@ def _flag_accessors(name: str) -> tuple[Callable[[Session], str], Callable[[Sess
     def get(session: Session) -> str:
         return "yes" if getattr(session.options, name) else "no"
 
-    def set_to(session: Session, value: str) -> None:
+    def set_value(session: Session, value: str) -> None:
         setattr(session.options, name, is_true(value))
 
-    return get, set_to
+    return get, set_value
 
 
 def _environment_accessors(name: str) -> tuple[Callable[[Session], str], Callable[[Session, str], None]]:
@@ -43,10 +43,10 @@ def _environment_accessors(name: str) -> tuple[Callable[[Session], str], Callabl
     def get(session: Session) -> str:
         return session.call.environ.get(name, "")
 
-    def set_to(session: Session, value: str) -> None:
+    def set_value(session: Session, value: str) -> None:
         session.call.environ = {**session.call.environ, name: value}
 
-    return get, set_to
+    return get, set_value
 
 
 def _set_display(session: Session, value: str) -> None:
@@ -54,13 +54,17 @@ def _set_display(session: Session, value: str) -> None:
 
 
 def _option(
-    text: str, values: tuple[str, ...], accessors: tuple[Callable[[Session], str], Callable[[Session, str], None]]
+    description: str,
+    values: tuple[str, ...],
+    accessors: tuple[Callable[[Session], str], Callable[[Session, str], None]],
 ) -> _Option:
-    return _Option(text=text, values=values, get=accessors[0], set=accessors[1])
+    return _Option(description=description, values=values, get=accessors[0], set=accessors[1])
 
 
 OPTIONS = {
-    "output": _Option(text="how things are shown", values=DISPLAYS, get=lambda s: s.options.display, set=_set_display),
+    "output": _Option(
+        description="how things are shown", values=DISPLAYS, get=lambda s: s.options.display, set=_set_display
+    ),
     "wait": _option(
         "wait after each change until the cluster is idle", (*TRUE_WORDS, *FALSE_WORDS), _flag_accessors("wait")
     ),
@@ -82,13 +86,13 @@ def _require_option(name: str) -> _Option:
 def _show(session: Session, args: list[str]) -> int:
     for name in args or OPTIONS:
         option = _require_option(name)
-        session.print_text(f"{name:<8} {option.get(session) or '(not set)':<16} {option.text}".rstrip())
+        session.print_text(f"{name:<8} {option.get(session) or '(not set)':<16} {option.description}".rstrip())
     return 0
 
 
 def _set(session: Session, args: list[str]) -> int:
     if len(args) != 2:
-        raise session.usage("options set NAME VALUE")
+        raise session.usage_error("options set NAME VALUE")
     option, value = _require_option(args[0]), args[1]
     if option.values and value not in option.values:
         remedy = "one of " + ", ".join(option.values)

@@ -22,23 +22,25 @@ from ..structure import did_you_mean
 from . import Command, Level
 
 CLASSES = ("lsb", "ocf", "service", "stonith", "systemd")
-VALIDATION_SECONDS = 20
-_WIDTH = 78
+VALIDATION_TIMEOUT_SECONDS = 20
+_TEXT_WIDTH = 78
 
 
 def _classes(session: Session, args: list[str]) -> int:
-    installed = agents.standards()
+    installed_classes = agents.standards()
     for name in CLASSES:
         if name == "ocf":
             session.print_text(f"ocf / {' '.join(agents.providers(session.call.environ))}")
-        elif name in installed:
+        elif name in installed_classes:
             session.print_text(name)
     return 0
 
 
 def _require_class(name: str) -> str:
     if name in ("upstart", "nagios", "heartbeat"):
-        raise LanguageError(f"the class {name} is not supported here", remedy="the supported ones are " + ", ".join(CLASSES))
+        raise LanguageError(
+            f"the class {name} is not supported here", remedy="the supported ones are " + ", ".join(CLASSES)
+        )
     if name not in CLASSES:
         raise LanguageError(
             f"there is no class {name}{did_you_mean(name, CLASSES)}", remedy="one of " + ", ".join(CLASSES)
@@ -48,7 +50,7 @@ def _require_class(name: str) -> str:
 
 def _list(session: Session, args: list[str]) -> int:
     if not 1 <= len(args) <= 2:
-        raise session.usage("ra list CLASS [PROVIDER]")
+        raise session.usage_error("ra list CLASS [PROVIDER]")
     standard, environ = _require_class(args[0]), session.call.environ
     provider = args[1] if len(args) == 2 else None
     if provider is not None and standard == "ocf" and provider not in agents.providers(environ):
@@ -72,7 +74,7 @@ def _format_columns(names: list[str], count: int = 3) -> list[str]:
 
 def _providers(session: Session, args: list[str]) -> int:
     if not 1 <= len(args) <= 2:
-        raise session.usage("ra providers TYPE [CLASS]")
+        raise session.usage_error("ra providers TYPE [CLASS]")
     if len(args) == 2 and _require_class(args[1]) != "ocf":
         raise LanguageError(f"agents of the class {args[1]} have no providers")
     providers = agents.providers(session.call.environ, args[0])
@@ -89,20 +91,20 @@ def _agent_spec(session: Session, args: list[str], usage: str) -> str:
     name itself.
     """
     if len(args) == 1:
-        standard, provider, kind = AgentRegistry(session.call.environ).resolve(args[0])
-        if kind == args[0] and not agents.providers(session.call.environ, kind):
-            standard, provider = _guess_class(session, kind)
+        standard, provider, agent_type = AgentRegistry(session.call.environ).resolve(args[0])
+        if agent_type == args[0] and not agents.providers(session.call.environ, agent_type):
+            standard, provider = _guess_class(session, agent_type)
     elif 2 <= len(args) <= 3:
-        kind, standard, provider = args[0], _require_class(args[1]), args[2] if len(args) == 3 else None
+        agent_type, standard, provider = args[0], _require_class(args[1]), args[2] if len(args) == 3 else None
     else:
-        raise session.usage(usage)
-    return ":".join(part for part in (standard, provider, kind) if part)
+        raise session.usage_error(usage)
+    return ":".join(part for part in (standard, provider, agent_type) if part)
 
 
-def _guess_class(session: Session, kind: str) -> tuple[str, str | None]:
+def _guess_class(session: Session, agent_type: str) -> tuple[str, str | None]:
     """Return the class and provider for a bare agent name that no OCF provider has. The fallback is `ocf:heartbeat`."""
     for standard in ("stonith", "lsb", "systemd"):
-        if kind in agents.agents(session.call.environ, standard):
+        if agent_type in agents.agents(session.call.environ, standard):
             return standard, None
     return "ocf", "heartbeat"
 
@@ -165,10 +167,12 @@ def _format_action(action: AgentAction) -> str:
 
 def _wrap_paragraphs(text: str, indent: str) -> list[str]:
     lines: list[str] = []
-    for part in re.split(r"\n\s*\n", text.strip()):
+    for paragraph in re.split(r"\n\s*\n", text.strip()):
         if lines:
             lines.append("")
-        lines += textwrap.wrap(" ".join(part.split()), _WIDTH, initial_indent=indent, subsequent_indent=indent)
+        lines += textwrap.wrap(
+            " ".join(paragraph.split()), _TEXT_WIDTH, initial_indent=indent, subsequent_indent=indent
+        )
     return lines
 
 
@@ -183,22 +187,24 @@ def _validate(session: Session, args: list[str]) -> int:
     validate them.
     """
     if not args:
-        raise session.usage("ra validate [CLASS:[PROVIDER:]]TYPE [NAME=VALUE ...]")
+        raise session.usage_error("ra validate [CLASS:[PROVIDER:]]TYPE [NAME=VALUE ...]")
     spec = _agent_spec(session, args[:1], "ra validate AGENT")
     metadata = _require_metadata(session, spec)
     parameters: dict[str, str] = {}
-    for word in args[1:]:
-        name, equals, value = word.partition("=")
+    for arg in args[1:]:
+        name, equals, value = arg.partition("=")
         if not equals:
-            raise LanguageError(f"{word} is not a parameter", remedy="write NAME=VALUE")
+            raise LanguageError(f"{arg} is not a parameter", remedy="write NAME=VALUE")
         if metadata.parameter(name) is None:
             raise LanguageError(
                 f"{spec} has no parameter {name}{did_you_mean(name, [p.name for p in metadata.parameters])}"
             )
         parameters[name] = value
-    missing = [p.name for p in metadata.parameters if p.required and p.default is None and p.name not in parameters]
-    if missing:
-        raise LanguageError(f"{spec} needs {', '.join(missing)}")
+    missing_names = [
+        p.name for p in metadata.parameters if p.required and p.default is None and p.name not in parameters
+    ]
+    if missing_names:
+        raise LanguageError(f"{spec} needs {', '.join(missing_names)}")
     if not metadata.has_action("validate-all"):
         session.print_text(f"the parameters are known; {spec} itself offers no validation")
         return 0
@@ -207,16 +213,16 @@ def _validate(session: Session, args: list[str]) -> int:
 
 def _run_agent_validation(session: Session, spec: str, parameters: dict[str, str]) -> int:
     standard, _, rest = spec.partition(":")
-    provider, _, kind = rest.rpartition(":")
+    provider, _, agent_type = rest.rpartition(":")
     call = agent_actions.AgentCall(
         action="validate",
         standard=standard,
         provider=provider or None,
-        agent=kind,
+        agent=agent_type,
         resource=None,
         parameters=parameters,
     )
-    result = agent_actions.run(call, session.call.environ, timeout_s=VALIDATION_SECONDS)
+    result = agent_actions.run_agent(call, session.call.environ, timeout_s=VALIDATION_TIMEOUT_SECONDS)
     if result.code:
         output_lines = (result.errors or result.output).strip().splitlines()
         reason = next(
@@ -245,7 +251,7 @@ def _complete_validate(session: Session, args: list[str]) -> Iterable[str]:
     return [f"{parameter.name}=" for parameter in metadata.parameters] if metadata is not None else ()
 
 
-_COMPLETE_AGENT = completions.first(completions.agent_names)
+_COMPLETE_AGENT = completions.first_argument_only(completions.agent_names)
 
 LEVEL = Level(
     name="ra",

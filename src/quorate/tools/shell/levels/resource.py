@@ -17,10 +17,10 @@ from quorate.model.values import boolean, is_true
 from ...commands import parameters, resources
 from ...failure import CommandFailed, Exit
 from .. import completions
-from ..language.kinds import CLONES, RESOURCE_TAGS, Element, Object, assign_ids, taken_ids
+from ..language.kinds import CLONE_TAGS, RESOURCE_TAGS, ConfigObject, Element, assign_ids, taken_ids
 from ..language.lexer import LanguageError
 from ..session import Session
-from ..structure import did_you_mean, find
+from ..structure import did_you_mean, find_object
 from . import Command, Level
 
 META = "meta_attributes"
@@ -29,11 +29,11 @@ TRACE_DIRECTORY = "/var/lib/heartbeat/trace_ra"
 _DEFAULT_TRACED_OPERATIONS = ("start", "stop")
 
 
-def require_resource(session: Session, name: str) -> Object:
+def require_resource(session: Session, name: str) -> ConfigObject:
     """Return the resource `name` from the current configuration. Raises LanguageError, with a spelling suggestion, if
     there is none.
     """
-    obj = find(session.cib().configuration, name)
+    obj = find_object(session.cib().configuration, name)
     if obj is None or obj.element.tag not in RESOURCE_TAGS:
         resource_ids = [
             candidate.id for candidate in session.staged.objects() if candidate.element.tag in RESOURCE_TAGS
@@ -62,7 +62,7 @@ def _make_meta_setter(attribute: str, value: str, usage: str) -> Callable[[Sessi
 
     def run(session: Session, args: list[str]) -> int:
         if not args:
-            raise session.usage(usage)
+            raise session.usage_error(usage)
         return set_meta(session, args, attribute, value)
 
     return run
@@ -70,7 +70,7 @@ def _make_meta_setter(attribute: str, value: str, usage: str) -> Callable[[Sessi
 
 def _maintenance(session: Session, args: list[str]) -> int:
     if not args or len(args) > 2 or (len(args) == 2 and boolean(args[1]) is None):
-        raise session.usage("maintenance RESOURCE [on|off]")
+        raise session.usage_error("maintenance RESOURCE [on|off]")
     enable = len(args) == 1 or is_true(args[1])
     return set_meta(session, args[:1], "maintenance", "true" if enable else "false")
 
@@ -84,13 +84,13 @@ def _make_attribute_handler(option: str | None, command_name: str) -> Callable[[
     def run(session: Session, args: list[str]) -> int:
         usage = f"{command_name} RESOURCE show|set|delete NAME [VALUE]"
         if len(args) < 3 or args[1] not in ("show", "set", "delete") or (args[1] == "set") != (len(args) == 4):
-            raise session.usage(usage)
+            raise session.usage_error(usage)
         name, action, attribute = args[:3]
         argv = [option] if option else []
         argv += ["--resource", name]
         if action == "set":
             argv += ["--set-parameter", attribute, "--parameter-value", args[3]]
-            session.wants_wait = True
+            session.has_pending_change = True
         else:
             argv += ["--get-parameter" if action == "show" else "--delete-parameter", attribute]
         code = session.run("crm_resource", *argv)
@@ -105,11 +105,11 @@ def _make_role_setter(role: str) -> Callable[[Session, list[str]], int]:
 
     def run(session: Session, args: list[str]) -> int:
         if len(args) != 1:
-            raise session.usage("promote|demote CLONE")
+            raise session.usage_error("promote|demote CLONE")
         clone = require_resource(session, args[0])
         if not is_promotable(clone.element):
             raise LanguageError(f"{args[0]} is not a promotable clone")
-        session.wants_wait = True
+        session.has_pending_change = True
         return session.run(
             "crm_resource",
             "--meta",
@@ -128,34 +128,36 @@ def is_promotable(element: Element) -> bool:
     if element.tag == "master":
         return True
     pairs = element.iterfind("meta_attributes/nvpair[@name='promotable']")
-    return element.tag in CLONES and any(is_true(p.get("value")) for p in pairs)
+    return element.tag in CLONE_TAGS and any(is_true(p.get("value")) for p in pairs)
 
 
 def _parse_move_args(session: Session, args: list[str]) -> tuple[str, str | None, str | None, bool]:
     """Parse the arguments of `move` and `ban` into (resource, node, lifetime, force)."""
-    rest = [word for word in args if word not in ("force", "--force")]
-    force = len(rest) < len(args) or session.options.force
+    positionals = [arg for arg in args if arg not in ("force", "--force")]
+    force = len(positionals) < len(args) or session.options.force
     lifetime = None
-    for index, word in enumerate(rest):
-        if word.startswith("--lifetime"):
-            lifetime = word.partition("=")[2] or (rest[index + 1] if index + 1 < len(rest) else "")
-            del rest[index : index + (1 if "=" in word else 2)]
+    for index, arg in enumerate(positionals):
+        if arg.startswith("--lifetime"):
+            lifetime = arg.partition("=")[2] or (positionals[index + 1] if index + 1 < len(positionals) else "")
+            del positionals[index : index + (1 if "=" in arg else 2)]
             break
-    name = rest[0]
-    node = rest[1] if len(rest) > 1 else None
+    name = positionals[0]
+    node = positionals[1] if len(positionals) > 1 else None
     if (
         node is not None
         and lifetime is None
-        and len(rest) == 2
+        and len(positionals) == 2
         and _LIFETIME.fullmatch(node)
         and not _is_node(session, node)
     ):
         node, lifetime = None, node
-    if len(rest) > 2:
-        lifetime = rest[2]
-    if len(rest) > 3 or (lifetime is not None and not _LIFETIME.fullmatch(lifetime)):
+    if len(positionals) > 2:
+        lifetime = positionals[2]
+    if len(positionals) > 3 or (lifetime is not None and not _LIFETIME.fullmatch(lifetime)):
         raise LanguageError(
-            "expected RESOURCE [NODE] [LIFETIME] [force]", near=rest[-1], remedy="a lifetime is like PT1H or PT30M"
+            "expected RESOURCE [NODE] [LIFETIME] [force]",
+            near=positionals[-1],
+            remedy="a lifetime is like PT1H or PT30M",
         )
     return name, node, lifetime, force
 
@@ -173,7 +175,7 @@ def _is_node(session: Session, name: str) -> bool:
 
 def _move(session: Session, args: list[str]) -> int:
     if not args:
-        raise session.usage("move RESOURCE [NODE] [LIFETIME] [force]")
+        raise session.usage_error("move RESOURCE [NODE] [LIFETIME] [force]")
     name, node, lifetime, force = _parse_move_args(session, args)
     if node is not None and not _is_node(session, node):
         node_names = completions.nodes(session, [])
@@ -192,7 +194,7 @@ def _move(session: Session, args: list[str]) -> int:
 
 def _ban(session: Session, args: list[str]) -> int:
     if not args:
-        raise session.usage("ban RESOURCE [NODE] [LIFETIME] [force]")
+        raise session.usage_error("ban RESOURCE [NODE] [LIFETIME] [force]")
     name, node, lifetime, force = _parse_move_args(session, args)
     if session.run("crm_resource", "--ban", *_move_options(name, node, lifetime, force)):
         return 1
@@ -205,9 +207,9 @@ def _ban(session: Session, args: list[str]) -> int:
 
 def _clear(session: Session, args: list[str]) -> int:
     if len(args) != 1:
-        raise session.usage("clear RESOURCE")
+        raise session.usage_error("clear RESOURCE")
     require_resource(session, args[0])
-    if session.command("crm_resource", "--quiet", "--clear", "--resource", args[0]) != 0:
+    if session.run_command("crm_resource", "--quiet", "--clear", "--resource", args[0]) != 0:
         return 1
     session.info(f"constraints of moves and bans of {args[0]} are removed")
     session.note_change()
@@ -216,10 +218,10 @@ def _clear(session: Session, args: list[str]) -> int:
 
 def _restart(session: Session, args: list[str]) -> int:
     if not args:
-        raise session.usage("restart RESOURCE [RESOURCE ...]")
+        raise session.usage_error("restart RESOURCE [RESOURCE ...]")
     for name in args:
         require_resource(session, name)
-    if not session.live:
+    if not session.is_live:
         raise CommandFailed(Exit.DISCONNECT, "a restart needs a running cluster; CIB_file or CIB_shadow is set")
     exit_code = 0
     for name in args:
@@ -238,16 +240,16 @@ def _status(session: Session, args: list[str]) -> int:
 
 def _locate(session: Session, args: list[str]) -> int:
     if not args:
-        raise session.usage("locate RESOURCE [RESOURCE ...]")
+        raise session.usage_error("locate RESOURCE [RESOURCE ...]")
     for name in args:
-        session.command("crm_resource", "--resource", name, "--locate")
+        session.run_command("crm_resource", "--resource", name, "--locate")
     return 0
 
 
 def _constraints(session: Session, args: list[str]) -> int:
     if len(args) != 1:
-        raise session.usage("constraints RESOURCE")
-    session.command("crm_resource", "--stack", "--resource", args[0])
+        raise session.usage_error("constraints RESOURCE")
+    session.run_command("crm_resource", "--stack", "--resource", args[0])
     return 0
 
 
@@ -260,7 +262,7 @@ def _operations(session: Session, args: list[str]) -> int:
 
 def _scores(session: Session, args: list[str]) -> int:
     if args:
-        raise session.usage("scores")
+        raise session.usage_error("scores")
     return session.run("crm_simulate", "-sUL")
 
 
@@ -274,11 +276,11 @@ def _make_cleanup_handler(option: str) -> Callable[[Session, list[str]], int]:
 
     def run(session: Session, args: list[str]) -> int:
         argv = [option]
-        rest = [word for word in args if word != "force"]
-        argv += ["--force"] if len(rest) < len(args) else []
-        for name, word in zip(("--resource", "--node"), rest, strict=False):
-            argv += [name, word]
-        session.wants_wait = True
+        positionals = [arg for arg in args if arg != "force"]
+        argv += ["--force"] if len(positionals) < len(args) else []
+        for name, arg in zip(("--resource", "--node"), positionals, strict=False):
+            argv += [name, arg]
+        session.has_pending_change = True
         return session.run("crm_resource", *argv)
 
     return run
@@ -286,49 +288,51 @@ def _make_cleanup_handler(option: str) -> Callable[[Session, list[str]], int]:
 
 def _failcount(session: Session, args: list[str]) -> int:
     if len(args) < 3 or args[1] not in ("show", "set", "delete"):
-        raise session.usage("failcount RESOURCE show|set|delete NODE [VALUE] [OPERATION] [INTERVAL]")
-    name, action, node, *rest = args
-    if find(session.cib().configuration, name) is None:
+        raise session.usage_error("failcount RESOURCE show|set|delete NODE [VALUE] [OPERATION] [INTERVAL]")
+    name, action, node, *extra_args = args
+    if find_object(session.cib().configuration, name) is None:
         session.warn(f"there is no resource {name}")
         return 0
-    if not session.live:
+    if not session.is_live:
         raise CommandFailed(Exit.DISCONNECT, "fail counts are kept by a running cluster; CIB_file or CIB_shadow is set")
     argv = ["--resource", name, "--node", node]
     if action == "set":
-        if not rest:
-            raise session.usage("failcount RESOURCE set NODE 0")
-        if rest[0] != "0":
-            raise LanguageError("a fail count can only be set to 0", near=rest[0])
+        if not extra_args:
+            raise session.usage_error("failcount RESOURCE set NODE 0")
+        if extra_args[0] != "0":
+            raise LanguageError("a fail count can only be set to 0", near=extra_args[0])
         argv.append("--delete")
-        rest = rest[1:]
+        extra_args = extra_args[1:]
     else:
         argv.append("--query" if action == "show" else "--delete")
-    for option, word in zip(("--operation", "--interval"), rest, strict=False):
-        argv += [option, word]
+    for option, arg in zip(("--operation", "--interval"), extra_args, strict=False):
+        argv += [option, arg]
     return session.run("crm_failcount", *argv)
 
 
-def _require_primitive(session: Session, name: str) -> Object:
-    obj = find(session.staged.configuration, name)
+def _require_primitive(session: Session, name: str) -> ConfigObject:
+    obj = find_object(session.staged.configuration, name)
     if obj is None or obj.element.tag != "primitive":
         raise LanguageError(f"there is no primitive {name}{did_you_mean(name, completions.primitives(session, []))}")
     return obj
 
 
-def _trace_operations(session: Session, primitive: Object, args: list[str]) -> list[Element]:
+def _trace_operations(session: Session, primitive: ConfigObject, args: list[str]) -> list[Element]:
     """Return the operations to trace for `args`, which is [OPERATION [INTERVAL]], adding any that are not configured.
 
     Without arguments these are all configured operations plus start and stop. A monitor operation is never added.
     """
     operations = primitive.element.find("operations")
-    existing = list(operations) if operations is not None else []
+    existing_ops = list(operations) if operations is not None else []
     if not args:
         names = [
-            op_name for op_name in _DEFAULT_TRACED_OPERATIONS if not any(op.get("name") == op_name for op in existing)
+            op_name
+            for op_name in _DEFAULT_TRACED_OPERATIONS
+            if not any(op.get("name") == op_name for op in existing_ops)
         ]
-        return existing + [_add_operation(primitive, name) for name in names]
+        return existing_ops + [_add_operation(primitive, name) for name in names]
     name = args[0]
-    matches = [op for op in existing if op.get("name") == name]
+    matches = [op for op in existing_ops if op.get("name") == name]
     if len(args) > 1:
         matches = [op for op in matches if (op.get("interval") or "").rstrip("s") == args[1].rstrip("s")]
         if not matches:
@@ -338,7 +342,7 @@ def _trace_operations(session: Session, primitive: Object, args: list[str]) -> l
     return matches or [_add_operation(primitive, name)]
 
 
-def _add_operation(primitive: Object, name: str) -> Element:
+def _add_operation(primitive: ConfigObject, name: str) -> Element:
     operations = primitive.element.find("operations")
     if operations is None:
         operations = etree.SubElement(primitive.element, "operations")
@@ -347,37 +351,37 @@ def _add_operation(primitive: Object, name: str) -> Element:
 
 def _trace(session: Session, args: list[str]) -> int:
     if not args or len(args) > 4:
-        raise session.usage("trace RESOURCE [OPERATION] [INTERVAL] [DIRECTORY]")
-    directory = next((word for word in args[1:] if word.startswith("/")), None)
-    rest = [word for word in args[1:] if word != directory]
+        raise session.usage_error("trace RESOURCE [OPERATION] [INTERVAL] [DIRECTORY]")
+    directory = next((arg for arg in args[1:] if arg.startswith("/")), None)
+    operation_args = [arg for arg in args[1:] if arg != directory]
     staged = session.staged
-    with staged.step():
+    with staged.transaction():
         primitive = _require_primitive(session, args[0])
-        for op in _trace_operations(session, primitive, rest):
-            pairs = op.find("instance_attributes")
-            if pairs is None:
-                pairs = etree.SubElement(op, "instance_attributes")
+        for op in _trace_operations(session, primitive, operation_args):
+            attribute_set = op.find("instance_attributes")
+            if attribute_set is None:
+                attribute_set = etree.SubElement(op, "instance_attributes")
             for name, value in (("trace_ra", "1"), *((("trace_dir", directory),) if directory else ())):
-                pair = pairs.find(f"nvpair[@name='{name}']")
+                pair = attribute_set.find(f"nvpair[@name='{name}']")
                 if pair is None:
-                    pair = etree.SubElement(pairs, "nvpair", name=name)
+                    pair = etree.SubElement(attribute_set, "nvpair", name=name)
                 pair.set("value", value)
         assign_ids(primitive.element, taken_ids(staged.configuration))
-        kind = primitive.element.get("type") or ""
+        agent_type = primitive.element.get("type") or ""
     staged.commit(forced=True)
     session.info(
-        f"the trace of {':'.join([args[0], *rest[:1]])} is written to {directory or TRACE_DIRECTORY + '/' + kind}"
+        f"the trace of {':'.join([args[0], *operation_args[:1]])} is written to {directory or TRACE_DIRECTORY + '/' + agent_type}"
     )
-    if not rest or rest[0] != "monitor":
+    if not operation_args or operation_args[0] != "monitor":
         session.info(f"what is traced is the next start and stop: crm resource restart {args[0]}")
     return 0
 
 
 def _untrace(session: Session, args: list[str]) -> int:
     if not args or len(args) > 3:
-        raise session.usage("untrace RESOURCE [OPERATION] [INTERVAL]")
+        raise session.usage_error("untrace RESOURCE [OPERATION] [INTERVAL]")
     staged = session.staged
-    with staged.step():
+    with staged.transaction():
         primitive = _require_primitive(session, args[0])
         operations = primitive.element.find("operations")
         for op in list(operations) if operations is not None else []:
@@ -393,25 +397,25 @@ def _untrace(session: Session, args: list[str]) -> int:
 
 def _drop_trace(op: Element) -> None:
     """Remove the trace attributes from `op`, and remove `op` itself if it existed only for the trace."""
-    dropped = False
-    for pairs in op.findall("instance_attributes"):
-        for pair in pairs.findall("nvpair"):
+    had_trace = False
+    for attribute_set in op.findall("instance_attributes"):
+        for pair in attribute_set.findall("nvpair"):
             if pair.get("name") in ("trace_ra", "trace_dir"):
-                pairs.remove(pair)
-                dropped = True
-        if not len(pairs):
-            op.remove(pairs)
-    bare = not len(op) and set(op.attrib) <= {"id", "name", "interval"} and op.get("interval") == "0"
+                attribute_set.remove(pair)
+                had_trace = True
+        if not len(attribute_set):
+            op.remove(attribute_set)
+    is_otherwise_empty = not len(op) and set(op.attrib) <= {"id", "name", "interval"} and op.get("interval") == "0"
     parent = op.getparent()
-    if dropped and bare and parent is not None:
+    if had_trace and is_otherwise_empty and parent is not None:
         parent.remove(op)
 
 
 _COMPLETE_RESOURCES = completions.resources
-_COMPLETE_ATTRIBUTE_COMMAND = completions.sequence(
+_COMPLETE_ATTRIBUTE_COMMAND = completions.by_position(
     completions.resources, completions.fixed_choices("show", "set", "delete"), completions.fixed_choices()
 )
-_COMPLETE_RESOURCE_AND_NODE = completions.sequence(
+_COMPLETE_RESOURCE_AND_NODE = completions.by_position(
     completions.resources, completions.nodes, completions.fixed_choices()
 )
 
@@ -481,7 +485,7 @@ LEVEL = Level(
             summary="Leave a resource alone altogether",
             example="resource maintenance web on",
             run=_maintenance,
-            complete=completions.sequence(completions.resources, completions.fixed_choices("on", "off")),
+            complete=completions.by_position(completions.resources, completions.fixed_choices("on", "off")),
         ),
         Command(
             name="move",
@@ -490,7 +494,7 @@ LEVEL = Level(
             example="resource move web node2 PT1H",
             run=_move,
             complete=_COMPLETE_RESOURCE_AND_NODE,
-            older=("migrate",),
+            deprecated_names=("migrate",),
         ),
         Command(
             name="ban",
@@ -507,7 +511,7 @@ LEVEL = Level(
             example="resource clear web",
             run=_clear,
             complete=_COMPLETE_RESOURCES,
-            older=("unmove", "unmigrate", "unban", "--un-move"),
+            deprecated_names=("unmove", "unmigrate", "unban", "--un-move"),
         ),
         Command(
             name="status",
@@ -516,7 +520,7 @@ LEVEL = Level(
             example="resource status web",
             run=_status,
             complete=_COMPLETE_RESOURCES,
-            older=("list", "show"),
+            deprecated_names=("list", "show"),
         ),
         Command(
             name="locate",
@@ -565,7 +569,7 @@ LEVEL = Level(
             example="resource refresh web",
             run=_make_cleanup_handler("--refresh"),
             complete=_COMPLETE_RESOURCE_AND_NODE,
-            older=("reprobe",),
+            deprecated_names=("reprobe",),
         ),
         Command(
             name="failcount",

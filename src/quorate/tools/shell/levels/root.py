@@ -26,21 +26,21 @@ def _status(session: Session, args: list[str]) -> int:
     argv = ["-1"]
     if not args:
         argv.append("-r")
-    for word in args:
-        if word == "full":
+    for arg in args:
+        if arg == "full":
             argv += ["-n", "-c", "-r", "-f", "-t"]
-        elif word == "xml":
+        elif arg == "xml":
             argv.append("--as-xml")
-        elif word == "simple":
+        elif arg == "simple":
             argv.append("-s")
-        elif word.startswith("-"):  # Pass crm_mon's own options through.
-            argv.append(word)
-        elif word in _STATUS_FLAGS:
-            argv.append(f"-{_STATUS_FLAGS[word]}")
+        elif arg.startswith("-"):  # Pass crm_mon's own options through.
+            argv.append(arg)
+        elif arg in _STATUS_FLAGS:
+            argv.append(f"-{_STATUS_FLAGS[arg]}")
         else:
             keywords = [*_STATUS_FLAGS, "full", "xml", "simple"]
             raise LanguageError(
-                f"status: {word!r} is unknown{did_you_mean(word, keywords)}", remedy=f"one of {', '.join(keywords)}"
+                f"status: {arg!r} is unknown{did_you_mean(arg, keywords)}", remedy=f"one of {', '.join(keywords)}"
             )
     return session.run("crm_mon", *argv)
 
@@ -50,8 +50,8 @@ def _report(session: Session, args: list[str]) -> int:
 
 
 def _verify(session: Session, args: list[str]) -> int:
-    code = session.command("crm_verify", "-L", "-V")
-    simulate_code = session.command("crm_simulate", "-L", "-j", *(["-s"] if "scores" in args else []))
+    code = session.run_command("crm_verify", "-L", "-V")
+    simulate_code = session.run_command("crm_simulate", "-L", "-j", *(["-s"] if "scores" in args else []))
     return 0 if code == 0 and simulate_code == 0 else 1
 
 

@@ -9,7 +9,7 @@ from ..session import Session
 from ..structure import did_you_mean
 from . import Command, Level
 
-_ACTIONS = {
+_OPTIONS_BY_ACTION = {
     "grant": ("--grant",),
     "revoke": ("--revoke",),
     "standby": ("--standby",),
@@ -27,19 +27,19 @@ _CONFIRMATIONS = {
 
 def _ticket(session: Session, args: list[str]) -> int:
     if len(args) != 2:
-        raise session.usage(f"site ticket {'|'.join(_ACTIONS)} TICKET")
+        raise session.usage_error(f"site ticket {'|'.join(_OPTIONS_BY_ACTION)} TICKET")
     action, ticket = args
-    if action not in _ACTIONS:
+    if action not in _OPTIONS_BY_ACTION:
         raise LanguageError(
-            f"there is no ticket action {action}{did_you_mean(action, _ACTIONS)}",
-            remedy="one of " + ", ".join(_ACTIONS),
+            f"there is no ticket action {action}{did_you_mean(action, _OPTIONS_BY_ACTION)}",
+            remedy="one of " + ", ".join(_OPTIONS_BY_ACTION),
         )
     question = _CONFIRMATIONS.get(action)
     if question is not None and not session.confirm(f"{ticket}: {question}", default=True):
         return session.error("nothing was done")
     force = ["--force"] if question is not None else []  # The shell has already handled the confirmation.
-    code = session.run("crm_ticket", "-t", ticket, *_ACTIONS[action], *force)
-    session.wants_wait = action not in ("show", "time")
+    code = session.run("crm_ticket", "-t", ticket, *_OPTIONS_BY_ACTION[action], *force)
+    session.has_pending_change = action not in ("show", "time")
     return code
 
 
@@ -50,8 +50,8 @@ def _configured_tickets(session: Session) -> list[str]:
     return list(dict.fromkeys(name for name in tickets if name))
 
 
-def _complete(session: Session, args: list[str]) -> Iterable[str]:
-    return _ACTIONS if len(args) <= 1 else _configured_tickets(session)
+def _complete_ticket(session: Session, args: list[str]) -> Iterable[str]:
+    return _OPTIONS_BY_ACTION if len(args) <= 1 else _configured_tickets(session)
 
 
 LEVEL = Level(
@@ -60,11 +60,11 @@ LEVEL = Level(
     commands=(
         Command(
             name="ticket",
-            usage=f"{'|'.join(_ACTIONS)} TICKET",
+            usage=f"{'|'.join(_OPTIONS_BY_ACTION)} TICKET",
             summary="Grant, revoke, look at a ticket by hand",
             example="site ticket grant ticketA",
             run=_ticket,
-            complete=_complete,
+            complete=_complete_ticket,
             details="A ticket that is granted on two sites lets both run what depends on it: nothing here knows of the "
             "other site.",
         ),

@@ -23,25 +23,30 @@ _PLACEHOLDER = lazy_pattern(r"%([a-z][a-z0-9_]*)")
 
 class Template(msgspec.Struct, frozen=True, kw_only=True):
     summary: str
-    blanks: dict[str, str]  # The description of each placeholder, by name.
+    placeholders: dict[str, str]  # The description of each placeholder, by name.
     text: str
 
 
 TEMPLATES = {
     "virtual-ip": Template(
         summary="A virtual IP (floating IP)",
-        blanks={"id": "id of the resource", "ip": "the address", "netmask": "length of the network's prefix"},
+        placeholders={"id": "id of the resource", "ip": "the address", "netmask": "length of the network's prefix"},
         text="primitive %id ocf:heartbeat:IPaddr2 params ip=%ip cidr_netmask=%netmask op monitor interval=10s timeout=20s",
     ),
     "filesystem": Template(
         summary="A file system on shared storage",
-        blanks={"id": "id of the resource", "device": "block device", "directory": "mount point", "fstype": "type"},
+        placeholders={
+            "id": "id of the resource",
+            "device": "block device",
+            "directory": "mount point",
+            "fstype": "type",
+        },
         text="primitive %id ocf:heartbeat:Filesystem params device=%device directory=%directory fstype=%fstype "
         "op monitor interval=20s timeout=40s op start interval=0 timeout=60s op stop interval=0 timeout=60s",
     ),
     "apache": Template(
         summary="A web server with its address, on one node",
-        blanks={"id": "prefix of the ids", "ip": "the address", "configfile": "configuration file of apache"},
+        placeholders={"id": "prefix of the ids", "ip": "the address", "configfile": "configuration file of apache"},
         text="primitive %id-ip ocf:heartbeat:IPaddr2 params ip=%ip op monitor interval=10s timeout=20s\n"
         "primitive %id-server ocf:heartbeat:apache params configfile=%configfile "
         "op monitor interval=20s timeout=30s op start interval=0 timeout=60s op stop interval=0 timeout=60s\n"
@@ -49,7 +54,7 @@ TEMPLATES = {
     ),
     "ping": Template(
         summary="Stay away from nodes that do not reach an address",
-        blanks={
+        placeholders={
             "id": "prefix of the ids",
             "hosts": "addresses, separated by spaces",
             "resource": "the resource to keep off such nodes",
@@ -76,10 +81,10 @@ def _require_template(name: str) -> Template:
 
 def _show(session: Session, args: list[str]) -> int:
     if len(args) != 1:
-        raise session.usage("template show NAME")
+        raise session.usage_error("template show NAME")
     template = _require_template(args[0])
     session.print_text(template.summary)
-    for name, text in template.blanks.items():
+    for name, text in template.placeholders.items():
         session.print_text(f"  {name:<12} {text}")
     session.print_text(template.text)
     return 0
@@ -87,17 +92,19 @@ def _show(session: Session, args: list[str]) -> int:
 
 def _apply(session: Session, args: list[str]) -> int:
     if not args:
-        raise session.usage("template apply NAME BLANK=VALUE ...")
+        raise session.usage_error("template apply NAME BLANK=VALUE ...")
     template = _require_template(args[0])
     values: dict[str, str] = {}
-    for word in args[1:]:
-        name, equals, value = word.partition("=")
-        if not equals or name not in template.blanks:
-            raise LanguageError(f"{args[0]} has no blank {name}{did_you_mean(name, template.blanks)}")
+    for arg in args[1:]:
+        name, equals, value = arg.partition("=")
+        if not equals or name not in template.placeholders:
+            raise LanguageError(f"{args[0]} has no blank {name}{did_you_mean(name, template.placeholders)}")
         values[name] = value
-    missing = [name for name in template.blanks if not values.get(name)]
-    if missing:
-        raise LanguageError(f"{args[0]} needs {', '.join(f'{name}= ({template.blanks[name]})' for name in missing)}")
+    missing_names = [name for name in template.placeholders if not values.get(name)]
+    if missing_names:
+        raise LanguageError(
+            f"{args[0]} needs {', '.join(f'{name}= ({template.placeholders[name]})' for name in missing_names)}"
+        )
     unquoted_names = {"id", "resource"}
     text = _PLACEHOLDER.sub(
         lambda m: values[m[1]] if m[1] in unquoted_names else quote_value(values[m[1]]), template.text
@@ -107,10 +114,10 @@ def _apply(session: Session, args: list[str]) -> int:
     return 0
 
 
-def _complete(session: Session, args: list[str]) -> Iterable[str]:
+def _complete_apply(session: Session, args: list[str]) -> Iterable[str]:
     if len(args) <= 1:
         return TEMPLATES
-    return [f"{name}=" for name in TEMPLATES[args[0]].blanks] if args[0] in TEMPLATES else ()
+    return [f"{name}=" for name in TEMPLATES[args[0]].placeholders] if args[0] in TEMPLATES else ()
 
 
 LEVEL = Level(
@@ -138,7 +145,7 @@ LEVEL = Level(
             summary="Stage what a template makes",
             example="configure template apply virtual-ip id=vip ip=10.0.0.5 netmask=24",
             run=_apply,
-            complete=_complete,
+            complete=_complete_apply,
         ),
     ),
 )

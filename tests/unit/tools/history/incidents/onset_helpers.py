@@ -9,4 +9,4 @@ from quorate.tools.history.incidents.grouping import incidents
 
 def account(*facts: Fact) -> list[str]:
     (incident,) = incidents(facts)
-    return list(text.format_account(incident, "n2"))
+    return list(text.format_incident(incident, "n2"))

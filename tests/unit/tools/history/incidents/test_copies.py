@@ -11,7 +11,7 @@ from quorate.core.controller.requests import internal_cleanup
 from quorate.core.doctor import Running, Severity, examine
 from quorate.model import entries
 from quorate.model.cib import Cib
-from quorate.model.cib.copies import copies, detect_copies
+from quorate.model.cib.copies import detect_multiple_active, multiple_active_findings
 from quorate.model.words import in_words
 from quorate.model.zones import UTC, LocalTime
 from tests.unit.core.controller.rig import ControllerRig, cib_with
@@ -62,8 +62,8 @@ def test_a_probe_shows_it_when_the_service_answers_elsewhere(
     here: str, found: entries.ActionResult, is_told: bool
 ) -> None:
     cib = cluster(here, resources=APP + PING + POWER).cib
-    assert (detect_copies(cib, found, ("n1", "n2"), AT) is not None) is is_told
-    assert detect_copies(cib, found, ("n2",), AT) is None, "n1 is lost"
+    assert (detect_multiple_active(cib, found, ("n1", "n2"), AT) is not None) is is_told
+    assert detect_multiple_active(cib, found, ("n2",), AT) is None, "n1 is lost"
 
 
 def test_the_dc_writes_it_down_until_somebody_cleans_up() -> None:
@@ -71,7 +71,7 @@ def test_the_dc_writes_it_down_until_somebody_cleans_up() -> None:
     rig.all_online()
     for node, key in (("n1", "1:1:7:u"), ("n2", "2:1:7:u")):
         rig.foreign(replace(probe(key=key), node=node, executor=node))
-    (found,) = copies(rig.state.cib.root)
+    (found,) = multiple_active_findings(rig.state.cib.root)
     assert (found.resource, found.nodes, found.holders) == ("app", ("n1", "n2"), ("n1", "n2"))
     for cleared in (
         entries.HistoryCleared(request="r1", node=None, resource="other"),
@@ -82,16 +82,16 @@ def test_the_dc_writes_it_down_until_somebody_cleans_up() -> None:
         internal_cleanup(probe()),
     ):
         rig.foreign(cleared)
-        assert copies(rig.state.cib.root) == (found,)
+        assert multiple_active_findings(rig.state.cib.root) == (found,)
     rig.foreign(entries.HistoryCleared(request="r3", node=None, resource="app"))
-    assert copies(rig.state.cib.root) == ()
+    assert multiple_active_findings(rig.state.cib.root) == ()
 
 
 def test_it_outlives_the_restart_of_one_node() -> None:
     """A node loses its transient attributes then. What an earlier version wrote on one node alone counts too."""
     one = cluster("", "", resources=APP, attributes=ENDED)
     both = cluster("", "", resources=APP, attributes={1: {"#found-twice-app": f"{AT + 9} n1 n2"}, **ENDED})
-    assert [(each.at, each.holders) for state in (one, both) for each in copies(state.cib.root)] == [
+    assert [(each.at, each.holders) for state in (one, both) for each in multiple_active_findings(state.cib.root)] == [
         (AT, ("n2",)),
         (AT + 9, ("n1", "n2")),
     ]
@@ -101,7 +101,7 @@ def test_the_doctor_asks_for_a_look_at_the_data() -> None:
     def told(state: State) -> list[tuple[str, Severity]]:
         known = facts(configuration=state.cib, running=Running(status=state.reply()), now=NOW)
         found = [each for each in examine(known).findings if each.code == "service-twice"]
-        return [(in_words(each.what), each.severity) for each in found]
+        return [(in_words(each.problem), each.severity) for each in found]
 
     assert told(after()) == [("app was found running on n1 and n2 at once: its data may be damaged", Severity.WARNING)]
     ((still, severity),) = told(cluster(up("power", "app"), up("app"), resources=APP + POWER, attributes=ENDED))
@@ -119,4 +119,4 @@ def test_the_console_has_an_incident() -> None:
 def test_an_attribute_that_somebody_has_typed_breaks_nothing() -> None:
     for value in ("", "soon n1 n2", "7"):
         cib = Cib.parse(after().cib.serialize().replace(f"{AT} n1 n2".encode(), value.encode()))
-        assert len(copies(cib.root)) == (value == "7")
+        assert len(multiple_active_findings(cib.root)) == (value == "7")

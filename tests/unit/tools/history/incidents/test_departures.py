@@ -6,7 +6,7 @@ import pytest
 
 from quorate.model.entries import ShutdownAsked, StopSignal
 from quorate.model.ids import SECOND
-from quorate.tools.history.incidents.entries import EntryKind, facts_of
+from quorate.tools.history.incidents.entries import FactKind, facts_of
 
 from .onset_helpers import account
 from .told import begun, done, fact, runs
@@ -41,5 +41,5 @@ def test_only_the_unfinished_actions_of_the_node_are_named() -> None:
 
 
 def test_a_node_that_is_lost_during_an_action_names_it() -> None:
-    lines = account(runs(("data", "n1")), begun(11, "stop", "n1", "data"), fact(12, EntryKind.LOST, node="n1"))
+    lines = account(runs(("data", "n1")), begun(11, "stop", "n1", "data"), fact(12, FactKind.LOST, node="n1"))
     assert any(line.endswith("n1 IS LOST, during the stop of data") for line in lines)

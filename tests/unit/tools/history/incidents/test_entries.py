@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from quorate.model import entries
-from quorate.tools.history.incidents.entries import EntryKind, Fact, facts_of
+from quorate.tools.history.incidents.entries import Fact, FactKind, facts_of
 
 
 def change(xml: bytes, command: str) -> list[Fact]:
@@ -23,7 +23,7 @@ def attribute(name: str) -> bytes:
 def test_what_an_agent_writes_down_is_nobodys_command() -> None:
     """As those of PostgreSQL and RabbitMQ do."""
     (found,) = change(attribute("data-status"), "crm_attribute -l forever -N n1 -n data-status -v LATEST")
-    assert (found.kind, found.node, found.why, found.by) == (EntryKind.ATTRIBUTE, "n1", "data-status is LATEST", "")
+    assert (found.kind, found.node, found.why, found.by) == (FactKind.ATTRIBUTE, "n1", "data-status is LATEST", "")
 
 
 @pytest.mark.parametrize(
@@ -39,7 +39,7 @@ def test_what_an_agent_writes_down_is_nobodys_command() -> None:
 )
 def test_an_order_is_told_with_who_gave_it(xml: bytes) -> None:
     (found,) = change(xml, "crm node standby n1")
-    assert (found.kind, found.by, found.why) == (EntryKind.COMMAND, "root@n1", "crm node standby n1")
+    assert (found.kind, found.by, found.why) == (FactKind.COMMAND, "root@n1", "crm node standby n1")
 
 
 def result(rc: int, target: int, interval_ms: int = 0, operation: str = "monitor") -> list[Fact]:
@@ -65,31 +65,31 @@ def result(rc: int, target: int, interval_ms: int = 0, operation: str = "monitor
 @pytest.mark.parametrize(
     ("rc", "target", "interval_ms", "kind"),
     [
-        (0, 7, 0, EntryKind.SEEN),  # a probe finds that it runs
-        (7, 7, 0, EntryKind.SEEN),
-        (7, 0, 0, EntryKind.FAILED),  # it was to run
-        (1, 7, 0, EntryKind.FAILED),
-        (0, 0, 10_000, EntryKind.SEEN),
-        (190, 0, 10_000, EntryKind.SEEN),  # degraded: it runs
-        (7, 0, 10_000, EntryKind.FAILED),
-        (0, 8, 10_000, EntryKind.FAILED),  # it was to be promoted
+        (0, 7, 0, FactKind.SEEN),  # a probe finds that it runs
+        (7, 7, 0, FactKind.SEEN),
+        (7, 0, 0, FactKind.FAILED),  # it was to run
+        (1, 7, 0, FactKind.FAILED),
+        (0, 0, 10_000, FactKind.SEEN),
+        (190, 0, 10_000, FactKind.SEEN),  # degraded: it runs
+        (7, 0, 10_000, FactKind.FAILED),
+        (0, 8, 10_000, FactKind.FAILED),  # it was to be promoted
     ],
 )
-def test_a_monitor_that_finds_something_has_not_failed(rc: int, target: int, interval_ms: int, kind: EntryKind) -> None:
+def test_a_monitor_that_finds_something_has_not_failed(rc: int, target: int, interval_ms: int, kind: FactKind) -> None:
     (found,) = result(rc, target, interval_ms)
     assert found.kind is kind
 
 
 def test_a_monitor_that_fails_knows_when_it_had_the_last_answer() -> None:
     (found,) = result(7, 0, 10_000)
-    assert found.well_at == 49_900_000_000
+    assert found.last_healthy_at == 49_900_000_000
 
 
 @pytest.mark.parametrize(
     ("by_hand", "confirmed", "kind"),
-    [(True, True, EntryKind.CONFIRMED), (False, True, EntryKind.FENCED), (False, False, EntryKind.NOT_FENCED)],
+    [(True, True, FactKind.CONFIRMED), (False, True, FactKind.FENCED), (False, False, FactKind.NOT_FENCED)],
 )
-def test_a_persons_word_is_no_fencing(by_hand: bool, confirmed: bool, kind: EntryKind) -> None:
+def test_a_persons_word_is_no_fencing(by_hand: bool, confirmed: bool, kind: FactKind) -> None:
     message = entries.FenceResult(
         id="f",
         target="n2",

@@ -5,16 +5,16 @@ from __future__ import annotations
 from typing import Any
 
 from quorate.model.ids import SECOND
-from quorate.tools.history.incidents.entries import Configured, EntryKind, Fact, Placement
+from quorate.tools.history.incidents.entries import ConfigurationSummary, Fact, FactKind, Placement
 
 
-def fact(at_s: float, kind: EntryKind, **fields: Any) -> Fact:
+def fact(at_s: float, kind: FactKind, **fields: Any) -> Fact:
     return Fact(at=int(at_s * SECOND), kind=kind, **fields)
 
 
 def begun(at_s: float, operation: str, node: str, resource: str = "web") -> Fact:
     return fact(
-        at_s, EntryKind.BEGUN, operation=operation, node=node, resource=resource, key=f"{operation}-{node}-{at_s}"
+        at_s, FactKind.BEGUN, operation=operation, node=node, resource=resource, key=f"{operation}-{node}-{at_s}"
     )
 
 
@@ -24,9 +24,7 @@ def done(at_s: float, operation: str, node: str, resource: str = "web", took_s: 
     took = int(took_s * SECOND)
     return [
         first,
-        fact(
-            at_s + took_s, EntryKind.DONE, operation=operation, node=node, resource=resource, key=first.key, took=took
-        ),
+        fact(at_s + took_s, FactKind.DONE, operation=operation, node=node, resource=resource, key=first.key, took=took),
     ]
 
 
@@ -35,7 +33,7 @@ def dies(at_s: float, node: str, resource: str = "web", interval_s: int = 10) ->
     interval = interval_s * SECOND
     return fact(
         at_s,
-        EntryKind.FAILED,
+        FactKind.FAILED,
         operation="monitor",
         node=node,
         resource=resource,
@@ -47,7 +45,7 @@ def dies(at_s: float, node: str, resource: str = "web", interval_s: int = 10) ->
 
 
 def typed(at_s: float, command: str) -> Fact:
-    return fact(at_s, EntryKind.COMMAND, by="root@n1", why=command)
+    return fact(at_s, FactKind.COMMAND, by="root@n1", why=command)
 
 
 def runs(*places: tuple[str, str], wanted: tuple[str, ...] = (), clones: tuple[str, ...] = ()) -> Fact:
@@ -56,6 +54,8 @@ def runs(*places: tuple[str, str], wanted: tuple[str, ...] = (), clones: tuple[s
     found = frozenset(Placement(resource, node) for resource, node in places)
     return fact(
         -100,
-        EntryKind.CONFIGURED,
-        configured=Configured(wanted=frozenset(names), lonely=frozenset(names - set(clones)), runs=found),
+        FactKind.CONFIGURED,
+        configured=ConfigurationSummary(
+            wanted=frozenset(names), single_instance=frozenset(names - set(clones)), placements=found
+        ),
     )
