@@ -11,7 +11,7 @@ ENGINE ?= heartbeat
 LOWEST = tests/contract/test_lock_interfaces.py tests/unit/host/agents/test_systemd.py $(patsubst %,tests/unit/%,model/cib console arbiter_servers model/settings tools/shell)
 CHANGED = $(wildcard $(shell git ls-files --modified --others --exclude-standard))
 
-.PHONY: help help-all format setup demo pictures deb rpm demo-rpm demo-machines demo-storage bundles-podman booth soak-storage soak-watchdog soak-store soak-claims simulate-store simulate-services simulate-self-fencing soak-update test test-all test-of unit test-again check lint bench bench-peer bench-commands bench-scheduler bench-locks bench-size bench-size-live bench-growth docs lowest soak soak-access soak-links soak-pair soak-reload truth simulate groups planted pairs fuzz matrix lock clean packages conformance
+.PHONY: help help-all format setup demo pictures deb rpm demo-rpm demo-machines demo-storage bundles-podman booth soak-storage soak-watchdog soak-store soak-claims simulate-store simulate-services simulate-self-fencing soak-update test test-long test-all test-of unit test-again check lint bench bench-peer bench-commands bench-scheduler bench-locks bench-size bench-size-live bench-growth docs lowest soak soak-access soak-links soak-pair soak-reload truth simulate groups planted pairs fuzz matrix lock clean packages conformance
 .DEFAULT_GOAL := help
 
 help:
@@ -38,7 +38,8 @@ help-all:
 	@echo "make unit        the quick tests: tests/unit, without root"
 	@echo "make test-of     the quick tests of a file or directory, FILE=src/...; without FILE: of the files that you changed"
 	@echo "make test        tests of every part; the cluster tests need root (docs/testing.md: which directory tests what)"
-	@echo "make test-all    these, and the long ones: what CI runs"
+	@echo "make test-long   the long tests, which make test leaves out"
+	@echo "make test-all    both in one run"
 	@echo "make test-again  the tests that failed, with nothing beside them"
 	@echo "make lowest      tests of what touches other packages, with the lowest versions that pyproject.toml allows"
 	@echo "make check       lint, types, imports, tests: what CI runs"
@@ -168,7 +169,8 @@ demo-confinement: deb
 	@$(PYTHON) -m tests.machines.confinement
 
 test: CHOSEN := -m "not soak and not long"
-test test-all: .venv/.ready .venv/.compiled
+test-long: CHOSEN := -m "long and not soak"
+test test-long test-all: .venv/.ready .venv/.compiled
 	@sh tests/machines/packages.sh --optional
 	@env -u PYTHONDONTWRITEBYTECODE $(BIN)/pytest -n $(PARALLEL) --dist loadfile $(CHOSEN) tests
 

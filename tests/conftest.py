@@ -85,12 +85,6 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
             item.add_marker(pytest.mark.skip(reason=problem))
 
 
-def pytest_sessionfinish(session: pytest.Session, exitstatus: int) -> None:
-    """For .ci/run, since make does not hand it on: after a run that broke off, it is not enough to repeat what has failed."""
-    if hasattr(session.config, "cache") and not hasattr(session.config, "workerinput"):
-        session.config.cache.set("exit-code", int(exitstatus))
-
-
 @pytest.hookimpl(optionalhook=True)
 def pytest_xdist_make_scheduler(config: pytest.Config, log: Any) -> Sharing | None:  # noqa: ANN401 - of pytest-xdist
     return Sharing(config, log) if config.getvalue("dist") == "loadfile" else None
