@@ -1,4 +1,4 @@
-"""English: how lists and times are written. The sentences are in the modules, one for each part of the program."""
+"""English formats for lists and times. The message templates are in this package's modules, one per component."""
 
 from __future__ import annotations
 
@@ -9,17 +9,17 @@ NAMED_MAX = 6
 
 
 def listed(names: Sequence[str]) -> str:
-    """Names as a list: `a`, `a and b`, `a, b and c`."""
+    """Join names into a list: `a`, `a and b`, `a, b and c`."""
     return names[0] if len(names) == 1 else f"{', '.join(names[:-1])} and {names[-1]}" if names else "nobody"
 
 
 def several(names: Sequence[str]) -> str:
-    """Names as `listed` writes them; of too many only the first are named."""
+    """Join names like `listed`, but name at most `NAMED_MAX` and count the rest."""
     return listed([*names[:NAMED_MAX], *([f"{len(names) - NAMED_MAX} more"] if len(names) > NAMED_MAX else [])])
 
 
 def any_of(names: Sequence[str]) -> str:
-    """Names as a choice: `a`, `a or b`; of many: `one of them`."""
+    """Join names as alternatives: `a`, `a or b`, or `one of them` if there are too many."""
     return " or ".join(names) if len(names) <= NAMED_MAX else "one of them"
 
 
@@ -28,12 +28,12 @@ def seconds(milliseconds: int) -> str:
 
 
 def with_article(word: str) -> str:
-    """`a link`, `an arbiter`: of a word that is spoken as it is written."""
+    """Prefix the indefinite article, chosen by the first letter: `a link`, `an arbiter`."""
     return f"{'an' if word[:1].lower() in 'aeio' else 'a'} {word}"
 
 
 def begun(text: str) -> str:
-    """The text with a capital letter, as a sentence begins, unless it begins with a name."""
+    """Capitalize the first letter, unless the text begins with a name."""
     return text[:1].upper() + text[1:] if text.split(" ", 1)[0].isalpha() else text
 
 

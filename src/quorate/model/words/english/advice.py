@@ -1,46 +1,49 @@
-"""What quorate.toml or the configuration allows and is unwise all the same, and what to write instead. Scripts read those of
-quorate.toml, so they stay as they are."""
+"""Warnings about settings in quorate.toml or the CIB that are valid but risky, each followed by its remedy."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
-    "one-node": "there is one node only: nothing can be taken over",
+    "one-node": "there is only one node, so nothing can fail over",
     "add-nodes": "add the others under [[nodes]]",
-    "one-path": "there is one heartbeat path only, so one cable can part the nodes",
-    "add-path": "add a second [[links]] over another card, switch or a serial cable, on all nodes",
+    "one-path": "there is only one heartbeat link, so one cable fault can split the cluster",
+    "add-path": "add a second [[links]] over another NIC and switch, or a serial cable, on all nodes",
     "addresses-crossed": "the addresses of {node} on {first} and {second} are each in the network of the other link",
-    "swap-addresses": "see whether they stand in the wrong order; `quorate link change {link} {node}=ADDRESS` sets another one",
+    "swap-addresses": "check whether they are swapped; `quorate link change {link} {node}=ADDRESS` sets another one",
     "no-majority-of-two": "two nodes without two_node: when one is lost the other has no majority and stops everything",
     "set-two-node": "set two_node = true under [quorum] on both nodes and configure fencing",
-    "no-wait-for-all": "two_node without wait_for_all: a node that boots alone may fence a peer that is well",
+    "no-wait-for-all": "two_node without wait_for_all: a node that boots alone may fence a healthy peer",
     "leave-wait-for-all": "leave wait_for_all out or set it to true, on both nodes",
-    "even-votes": "an even number of votes ({votes}): a split into equal halves leaves no side with quorum",
+    "even-votes": "an even number of votes ({votes}): a split into equal halves leaves no partition with quorum",
     "odd-votes": "an odd number of nodes, an arbiter that votes, or auto_tie_breaker = true under [quorum] avoids that",
     "last-man-without-wait": (
-        "last_man_standing without wait_for_all: nodes that boot while the others are away may not know that they have left the "
-        "electorate"
+        "last_man_standing without wait_for_all: nodes that boot while the others are offline may not know that "
+        "their votes no longer count"
     ),
     "set-wait-for-all": "set wait_for_all = true under [quorum]",
-    "grace-short": "manager_grace_ms ({grace_ms}) is shorter than token_ms ({token_ms}): a manager's restart may cost the node its power",
+    "grace-short": (
+        "manager_grace_ms ({grace_ms}) is shorter than token_ms ({token_ms}): a restart of the manager may get the "
+        "node fenced"
+    ),
     "longer-grace": "use {grace_ms} or more",
     "bound-to-device": (
         "{service} runs only where or after the fence device {device} runs: when the device does not answer, "
         "{service} is stopped"
     ),
-    "unbind": "Fencing needs no constraint: a device works wherever it runs. Delete the bond",
+    "unbind": "Fencing needs no constraint: a device works wherever it runs. Delete the constraint",
     "starts-before-disk": (
         "{service} has {path} on the file system of {disk}, and nothing makes it wait until that is mounted: "
         "it may start on the empty directory"
     ),
     "start-disk-first": "Mount it first",
     "data-stays": (
-        "{service} is a database, and nothing takes its data along: each node has files of its own, so after a takeover "
-        "other data is served"
+        "{service} is a database, and its data does not move with it: each node has its own files, so after a "
+        "failover it serves different data"
     ),
     "take-data-along": (
-        "Put its files on a disk that the cluster mounts before it, or let the database copy its data to the other nodes: docs/install.md, "
-        '"A service with data", shows how. If all nodes see the same files already, accept this finding'
+        "Put its files on a disk that the cluster mounts before it, or let the database replicate its data to the "
+        'other nodes: docs/install.md, "A service with data", shows how. If all nodes see the same files already, '
+        "accept this finding"
     ),
 }

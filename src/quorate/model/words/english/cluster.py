@@ -1,65 +1,92 @@
-"""What the console says of a cluster: how it stands, what went wrong, what an act does. Without a full stop at the end."""
+"""Descriptions of the cluster's state, its problems and its incidents, for the status summary and the console.
+
+The messages have no final full stop.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
-    "not-joined": "{node} has not joined the cluster: what it shows may be old. Ask another node",
-    "nodes-hidden": "You may not see the state of the nodes (access lists), so nothing here can say what runs",
+    "not-joined": "{node} has not joined the cluster: what it shows may be out of date. Ask another node",
+    "nodes-hidden": "ACLs hide the state of the nodes from you, so this page cannot show what is running",
     "found-twice": "{name} runs on {nodes:listed} at once, but it must run only once: its data may be damaged",
-    "no-quorum": "This side of the cluster has no quorum and starts nothing",
-    "quorum-ignored": "This side of the cluster has no quorum and goes on all the same (no-quorum-policy)",
-    "stands-still": "The cluster starts, moves and recovers nothing. What runs goes on",
-    "scheduler-fails": "The scheduler fails on {node}",
-    "stopped-all": "All services are stopped, because somebody has set stop-all-resources",
+    "no-quorum": "This partition has no quorum and starts nothing",
+    "quorum-ignored": "This partition has no quorum and continues anyway (no-quorum-policy)",
+    "stands-still": "The cluster does not start, move or recover anything. Running services keep running",
+    "scheduler-fails": "The scheduler is failing on {node}",
+    "stopped-all": "All services are stopped, because stop-all-resources is set",
     "down": "{names:several} {names:is|are} down",
     "down-part": "{name} is down: {part} does not run on any node",
     "down-lost": "{nodes:several} {nodes:is|are} lost, and {names:several} {names:is|are} down",
-    "down-here": "{names:several} {names:does|do} not run on this side of the cluster",
-    "down-unseen": "{nodes:several} {nodes:is|are} lost{fails}. Nobody knows whether {names:several} still {names:runs|run} there{waits}",
-    "and-fencing-fails": ", and the fencing fails",
+    "down-here": "{names:several} {names:does|do} not run in this partition",
+    "down-unseen": (
+        "{nodes:several} {nodes:is|are} lost{fails}. It is unknown whether {names:several} still {names:runs|run} "
+        "there{waits}"
+    ),
+    # Inserted into "down-unseen" as {fails} and {waits}.
+    "and-fencing-fails": ", and fencing is failing",
     "so-it-waits": ", so {names:it is|they are} not started elsewhere",
     "unpromoted": "{names:several} {names:is|are} down: no instance is promoted",
-    "stuck": "{names:several} {names:is|are} blocked: the cluster does nothing more with {names:it|them}, and {names:it|they} may "
-    "still run",
+    "stuck": (
+        "{names:several} {names:is|are} blocked: the cluster takes no further action on {names:it|them}, and "
+        "{names:it|they} may still run"
+    ),
     "at-work": "{names:several} {names:is|are} being {work}",
+    # Inserted into "at-work" as {work}.
     "work-start": "started",
-    "work-look": "looked for on the nodes. What runs nowhere is then started",
+    "work-look": "probed on the nodes. Whatever is not running is then started",
     "work-stop": "stopped",
     "work-both": "started or stopped",
-    "being-fenced": "{nodes:several} {nodes:is|are} being fenced. What {nodes:it|they} held is started when that has worked",
+    "being-fenced": (
+        "{nodes:several} {nodes:is|are} being fenced. {nodes:Its|Their} services fail over when fencing has succeeded"
+    ),
     "lost": "{nodes:several} {nodes:is|are} lost{runs}",
     "down-fencing": "{nodes:several} {nodes:is|are} lost and {nodes:is|are} being fenced. After that, {names:several} {names:is|are} "
     "started elsewhere",
-    "down-asked": "{names:several} {names:waits|wait} for your decision: {nodes:several} {nodes:is|are} lost, and nobody knows whether "
-    "{names:it still runs|they still run} there",
-    "if-over": "If the work is over:",
-    "if-unwanted": "If nobody wants that any more (the service may then move at once):",
-    "end-it": "See what still runs there and end it by hand, then `crm resource cleanup {name}`",
-    "ended-twice": "The cluster now {ends}. If the data matters, keep {name} stopped: `crm resource stop {name}`. End by hand any copy "
-    "that still runs, check the data, then `crm resource start {name}`",
-    "ends-all": "stops all copies and starts one",
-    "ends-others": "stops all copies but one",
-    "unmanaged-twice": "The cluster does nothing about it, because {name} is not managed: end one by hand, then check the data",
-    "left-twice": "The cluster does nothing about it (multiple-active): end one by hand, then check the data",
-    "bring-back": "Switch {nodes:several} on, or start quorate there",
-    "bring-back-left": (
-        "{nodes:It has|They have} left the cluster and not joined again. If the work there is over, start {nodes:it|them} again. "
-        "If a start has failed, `quorate doctor` there says why"
+    "down-asked": (
+        "{names:several} {names:waits|wait} for your decision: {nodes:several} {nodes:is|are} lost, and it is "
+        "unknown whether {names:it still runs|they still run} there"
     ),
-    "bring-back-seen": "See first that the network of {node} works: a node that starts and does not see {node} may fence it. Then switch "
-    "{nodes:several} on, or start quorate there",
-    "mend-there": "Mend the cause there and run `crm resource cleanup {name}`; the service may then move at once",
+    # These two introduce a command.
+    "if-over": "If the maintenance is finished:",
+    "if-unwanted": "If that is no longer wanted (the service may then move at once):",
+    "end-it": "Check what still runs there and stop it by hand, then run `crm resource cleanup {name}`",
+    "ended-twice": (
+        "The cluster now {ends}. If the data matters, keep {name} stopped: `crm resource stop {name}`. Stop any "
+        "remaining instance by hand, check the data, then `crm resource start {name}`"
+    ),
+    # Inserted into "ended-twice" as {ends}.
+    "ends-all": "stops all instances and starts one",
+    "ends-others": "stops all instances but one",
+    "unmanaged-twice": (
+        "The cluster takes no action, because {name} is not managed: stop one instance by hand, then check the data"
+    ),
+    "left-twice": "The cluster takes no action (multiple-active): stop one instance by hand, then check the data",
+    "bring-back": "Power on {nodes:several}, or start quorate there",
+    "bring-back-left": (
+        "{nodes:It has|They have} left the cluster and not rejoined. If the maintenance is finished, start "
+        "{nodes:it|them} again. If a start has failed, `quorate doctor` there says why"
+    ),
+    "bring-back-seen": (
+        "First check that the network of {node} works: a node that starts and does not see {node} may fence it. "
+        "Then power on {nodes:several}, or start quorate there"
+    ),
+    "mend-there": "Fix the cause there and run `crm resource cleanup {name}`; the service may then move at once",
     "next-none-fenced": "No node can be fenced: {devices:several} {devices:does|do} not run. If {nodes:several} {nodes:is|are} lost, "
     "{nodes:its|their} services stay down",
     "no-ticket": "{names:several} {names:does|do} not run here, because this site does not hold the ticket {tickets:listed}",
     "on-other-site": "On the other site, check whether it holds the ticket:",
-    "nothing-unfenced": "No services are configured yet. Configure a fence device first: without one, none would start",
-    "in-part": "{name} runs without {parts:listed}, which somebody has stopped",
+    "nothing-unfenced": (
+        "No services are configured yet. Configure a fence device first: without one, no service starts"
+    ),
+    "in-part": "{name} runs without {parts:listed}, which an administrator has stopped",
     "failed-before": "{runs}{names:several} {names:has|have} failed before, on {nodes:several}{barred}",
-    "more-time": "If it only needs longer, give its start a longer timeout (`quorate doctor` there shows how), and clean up the failure",
-    "barred": ". Until that is cleaned up, {nodes:several} cannot take over",
+    "more-time": (
+        "If it only needs more time, give its start a longer timeout (`quorate doctor` there shows how), and clean "
+        "up the failure"
+    ),
+    "barred": ". Until that is cleaned up, no failover to {nodes:several} is possible",
     "because": "{problem}. {why:begun}",
     "since-minutes": "{problem}. This began {minutes} {minutes:minute|minutes} ago",
     "since-hours": "{problem}. This began {hours} hours ago",
@@ -67,115 +94,148 @@ SENTENCES: Mapping[str, str] = {
     "see": "{said} (`{command}`)",
     "then-do": "{said} `{command}`",
     "of-one": "{name}: {why}",
+    # Short descriptions of a failed operation's result.
     "timed-out": "timed out",
-    "bad-parameter": "a parameter is wrong",
-    "no-privileges": "a right is missing",
+    "bad-parameter": "a parameter is invalid",
+    "no-privileges": "insufficient privileges",
     "not-installed": "something is not installed",
     "not-configured": "something is not configured",
-    "not-running": "it did not run",
+    "not-running": "it was not running",
     "exit-code": "exit code {rc}",
-    "no-node": "No node can take services: all are away, in standby or in maintenance",
-    "all-standby": "No node can take services: all are in standby",
-    "kept-away": "These constraints keep it away from every node: {constraints:several}",
-    "starts-soon": "Nothing keeps it away, and the cluster is to start it on {node}. If that does not begin within a minute, the log of "
-    "{dc} says why",
-    "no-promotion-score": "Its agent has given no node a promotion score; the log of the nodes says why",
-    "promotion-refused": "Its agent says that no node may be promoted; the log of the nodes says why",
+    "no-node": "No node can run services: all are offline, in standby or in maintenance",
+    "all-standby": "No node can run services: all are in standby",
+    "kept-away": "These constraints ban it from every node: {constraints:several}",
+    "starts-soon": (
+        "Nothing prevents it from running, and the cluster is about to start it on {node}. If that does not begin "
+        "within a minute, the log of {dc} says why"
+    ),
+    "no-promotion-score": "Its agent has given no node a promotion score; see the nodes' logs for the reason",
+    "promotion-refused": "Its agent says that no node may be promoted; see the nodes' logs for the reason",
     "not-tried": "No failure is known on {nodes:several}, which {nodes:is|are} off",
-    "forbidden": "Constraints, failures or the state of the nodes keep it away from every node",
-    "question": "A question about {nodes:several} waits for an answer",
-    "unwatched": "The cluster is in maintenance: it starts, stops and watches nothing",
-    "perhaps-twice": "Nobody knows whether {names:several} also {names:runs|run} on {nodes:several}: {names:its monitor fails|their "
-    "monitors fail} there{why}",
+    "forbidden": "Constraints, failures or the state of the nodes prevent it from running on any node",
+    "question": "A question about {nodes:several} is waiting for an answer",
+    "unwatched": "The cluster is in maintenance: it does not start, stop or monitor anything",
+    "perhaps-twice": (
+        "It is unknown whether {names:several} also {names:runs|run} on {nodes:several}: {names:its monitor "
+        "fails|their monitors fail} there{why}"
+    ),
     "as-answered": " ({reason})",
-    "look-for-second": "Log in to {nodes:several} and see whether {names:several} {names:runs|run} there. If so, stop {names:it|them} there"
-    "{here} and check the data. Mend what the monitor lacks there, then `crm resource cleanup {name}`",
+    "look-for-second": (
+        "Log in to {nodes:several} and check whether {names:several} {names:runs|run} there. If so, stop "
+        "{names:it|them} there{here} and check the data. Fix what makes the monitor fail there, then `crm resource "
+        "cleanup {name}`"
+    ),
     "but-not-on": ", not on {nodes:or},",
-    "next-quorum": "{nodes:several} {nodes:is|are} away. If one more node is lost, the cluster has no quorum and stops all services",
+    # The messages that begin with "next-" say what the next failure would cause.
+    "next-quorum": (
+        "{nodes:several} {nodes:is|are} offline. If one more node is lost, the cluster loses quorum and stops all "
+        "services"
+    ),
     "next-unfenced": "{nodes:several} cannot be fenced: {devices:several} {devices:does|do} not run. If {nodes:any} is lost, its "
     "services stay down",
     "next-untried": "The last fencing of {nodes:several} failed. If {nodes:any} is lost, its services may stay down",
-    "fencing-doubtful": "{runs}The last fencing of {nodes:several} failed, and none has worked since. If {nodes:any} is lost, its "
-    "services may stay down",
+    "fencing-doubtful": (
+        "{runs}The last fencing of {nodes:several} failed, and none has succeeded since. If {nodes:any} is lost, "
+        "its services may stay down"
+    ),
     "next-alone": "{names:several} {names:runs|run} on {node} alone: {others:several} {others:is|are} not in the cluster",
     "next-resting": "{names:several} {names:runs|run} on {node} alone: {others:several} {others:is|are} {how}",
+    # Inserted into "next-resting" as {how}.
     "in-standby": "in standby",
     "in-maintenance": "in maintenance",
     "at-rest": "in standby or in maintenance",
-    "next-failed": "{names:several}{needed} can run on {nodes:several} only, because {names:it has|they have} failed on {others:several}",
+    "next-failed": (
+        "{names:several}{needed} can run only on {nodes:several}, because {names:it has|they have} failed on "
+        "{others:several}"
+    ),
     "needed-by": " (which {names:several} {names:needs|need})",
     "next-apart": "{names:several} must not run on the same node as {others:several}, and no other node is free. If a node is lost, "
     "{names:several} may stop",
-    "next-unready": "{names:several} can be promoted on {nodes:several} only: {others:several} {others:is|are} not ready",
-    "next-banned": "{names:several} can run on {nodes:several} only: an earlier `crm resource move` or `ban` keeps {names:it|them} away "
-    "from {others:several}",
-    "next-unhealthy": "{names:several} can run on {nodes:several} only: {others:several} {others:is|are} not healthy",
-    "next-configured": "{names:several} can run on {nodes:several} only, as it is configured",
+    "next-unready": (
+        "{names:several} can be promoted only on {nodes:several}: {others:several} {others:is|are} not ready"
+    ),
+    "next-banned": (
+        "{names:several} can run only on {nodes:several}: an earlier `crm resource move` or `ban` keeps "
+        "{names:it|them} away from {others:several}"
+    ),
+    "next-unhealthy": "{names:several} can run only on {nodes:several}: {others:several} {others:is|are} not healthy",
+    "next-configured": "{names:several} can run only on {nodes:several}, as configured",
     "next-crowded": "If {lost} is lost, {node} needs {needs} GiB of memory and has {has}: {names:several} {names:starts|start} there",
-    "unmanaged": "{names:several} {names:is|are} not managed: nobody starts {names:it|them} again after a failure",
-    "all-run": "All services run. ",
-    "and-all-run-once": ". All services run, but what fails now may not start again before that is settled",
-    "and-all-run": ". All services run",
+    "unmanaged": (
+        "{names:several} {names:is|are} not managed: the cluster does not restart {names:it|them} after a failure"
+    ),
+    # Inserted as {runs}: the first at the start of a message, the other two at its end.
+    "all-run": "All services are running. ",
+    "and-all-run-once": ". All services are running, but none can fail over until that is resolved",
+    "and-all-run": ". All services are running",
     "partly": "{names:several} {names:does|do} not run everywhere",
     "links-down": "{runs}{where}",
-    "link-silent": "{nodes:several} {nodes:is|are} not heard on link {link}{risk}",
+    "link-silent": "{nodes:several} {nodes:is|are} unreachable on link {link}{risk}",
     "links-silent": "{count} heartbeat links are down: {paths:several}",
     "link-needed": ". If {links:link|links} {links:listed} {links:fails|fail} too, {node} loses {nodes:several}, and services may stop",
     "arbiter": "{runs}The arbiter {names:several} {names:does|do} not answer{risk}",
-    "arbiter-needed": ". If a node is lost before it does, the cluster may have no quorum and stop all services",
+    "arbiter-needed": ". If a node is lost before it does, the cluster may lose quorum and stop all services",
     "off": "{runs}{nodes:several} {nodes:is|are} not in the cluster",
     "update": "{what}",
-    "warned": "All services run. {first:begun}",
-    "nothing": "The cluster works. No services are configured yet",
+    "warned": "All services are running. {first:begun}",
+    "nothing": "The cluster is running. No services are configured yet",
     "none-wanted": "{names:several} {names:is|are} stopped on purpose. No other service is meant to run",
-    "well": "All is well: {services} {services:service runs|services run}, {nodes} {nodes:node is|nodes are} online",
-    "disabled": "Somebody has stopped it (target-role)",
-    "blocked": "It stays like this until somebody cleans up the failure",
+    "well": (
+        "All is well: {services} {services:service is running|services are running}, {nodes} {nodes:node is|nodes "
+        "are} online"
+    ),
+    "disabled": "It was stopped by an administrator (target-role)",
+    "blocked": "It stays blocked until the failure is cleaned up",
     "failed-there": "{operation} failed on {nodes:several}: {last}{reason}",
     "last-there": "last on {node}, ",
-    "where-unknown": "It may still run on {nodes:listed}, which nobody can see",
-    "nowhere": "It runs nowhere at present",
-    "takeover": "{node} is lost. Take over its services?",
-    "takeover-refused": "{node} is lost, and somebody has said no to the takeover. Take over its services after all?",
-    "is-off": "Is the power of {node} off?",
-    "say-now": "Take over now",
-    "say-no": "Do not take over",
-    "say-off": "Yes, {node} is certainly off",
+    "where-unknown": "It may still run on {nodes:listed}, which the cluster cannot reach",
+    "nowhere": "It is not running on any node",
+    # Questions for the operator, and the buttons that answer them.
+    "takeover": "{node} is lost. Fail over its services?",
+    "takeover-refused": "{node} is lost, and the failover was declined. Fail over its services after all?",
+    "is-off": "Is {node} powered off?",
+    "say-now": "Fail over now",
+    "say-no": "Do not fail over",
+    "say-off": "Yes, {node} is definitely off",
+    # Titles of incidents.
     "incident-lost": "{node} was lost",
     "incident-fenced": "{node} was lost and fenced",
     "incident-fencing": "{node} is lost and is being fenced",
     "incident-fencing-failed": "{what}",
     "lost-unfenced": "{node} was lost, and its fencing failed",
     "not-fenced": "The fencing of {node} failed",
-    "incident-by-hand": "{node} was fenced because somebody asked for it",
+    "incident-by-hand": "{node} was fenced on request",
     "incident-failed-there": "{resource} failed on {node}, and {node} was fenced",
-    "incident-now": "{node} was lost, and {by} allowed the takeover of its services",
-    "incident-no": "{node} was lost, and {by} said no to the takeover of its services",
-    "incident-unfenced": "{node} was lost, and counts as off without fencing",
+    "incident-now": "{node} was lost, and {by} approved the failover of its services",
+    "incident-no": "{node} was lost, and {by} declined the failover of its services",
+    "incident-unfenced": "{node} was lost, and is assumed to be off without fencing",
     "incident-failure": "{resource} failed on {node}",
     "was-twice": "{name} was found running on {nodes:listed} at once: its data may be damaged",
+    # Events on an incident's timeline.
     "mark-lost": "{node} was lost",
     "mark-fencing": "{by} begins to fence {node} ({action}): {cause}",
-    "mark-fenced": "{node} is off, as {device} says",
-    "mark-confirmed": "A person has said that {node} is off",
+    "mark-fenced": "{node} is off, as confirmed by {device}",
+    "mark-confirmed": "An operator confirmed that {node} is off",
     "mark-fencing-failed": "The fencing of {node} failed: {reason}",
-    "mark-now": "{by} allowed the takeover of the services of {node}",
-    "mark-no": "{by} said no to the takeover of the services of {node}",
+    "mark-now": "{by} approved the failover of the services of {node}",
+    "mark-no": "{by} declined the failover of the services of {node}",
     "mark-expired": "The promise of {node} has expired: it has stopped its services or self-fenced",
-    "mark-lapsed": "{node} counts as off. It was not fenced",
+    "mark-lapsed": "{node} is assumed to be off. It was not fenced",
     "mark-failure": "{operation} of {resource} failed: {reason}",
     "mark-start": "{resource} was started",
     "mark-stop": "{resource} was stopped",
     "mark-promote": "{resource} was promoted",
     "mark-demote": "{resource} was demoted",
     "mark-return": "{node} is back",
+    # Headlines of the explanation of a resource's placement.
     "why-nowhere": "{name} does not run, and no node can start it at present",
     "why-will-start": "{name} does not run yet. The cluster starts it on {nodes:listed}",
     "why-stays": "{name} runs on {nodes:listed} and stays there",
     "why-moves": "{name} runs on {nodes:listed} and moves to {others:listed}",
     "why-ends": "{name} runs on {nodes:listed}, and the cluster will stop it",
-    "why-lost": "{name} was on {nodes:listed}, and nobody knows whether it still runs there",
+    "why-lost": "{name} was on {nodes:listed}, and it is unknown whether it still runs there",
     "why-lost-moves": (
-        "{name} was on {nodes:listed}, and nobody knows whether it still runs there. When that is settled, it starts on {others:listed}"
+        "{name} was on {nodes:listed}, and it is unknown whether it still runs there. When that is resolved, it "
+        "starts on {others:listed}"
     ),
 }

@@ -1,56 +1,61 @@
-"""What Corosync cannot do, and what is wrong in its file or its key. Scripts read these texts, so they stay as they are."""
+"""Limits of Corosync, and errors in corosync.conf or its key file, followed by the remedies."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
+    # Settings that Corosync does not support.
     "no-serial": 'Corosync has no serial links: remove {links:row}, or use engine = "heartbeat"',
     "no-udp": "Corosync needs at least one udp link: add one under [[links]]",
     "no-first-link": (
         "Corosync cannot start without its link 0: keep the link with number 0, and give it other addresses if need be"
     ),
-    "link-number": "Corosync numbers its links 0 to {most}: give link {link} a free number of these",
+    "link-number": "Corosync numbers its links 0 to {most}: give link {link} a free number in this range",
     "votes-of-two": "two_node needs one vote for each node: correct votes",
     "link-moved": (
         "Corosync cannot give link {links:row} other addresses or another port while no other link carries the cluster; add a link "
         "first, or restart Corosync on all nodes"
     ),
+    # Syntax errors in corosync.conf.
     "nameless-section": "a section has no name",
     "too-deep": "sections are nested too deeply; a closing brace is missing",
-    "lone-brace": "this closing brace closes nothing",
+    "lone-brace": "this closing brace has no opening brace",
     "no-entry": "{line!r} is neither KEY: VALUE nor a section",
     "open-section": "section {section} is not closed",
     "no-utf8": "this is UTF-16, which Corosync cannot read",
-    "unseen": "{characters:row} stands in this line, which Corosync takes for a letter",
-    "marked": "a byte order mark stands before it, so Corosync does not know the line",
+    "unseen": "this line contains {characters:row}, which Corosync treats as a letter",
+    "marked": "it begins with a byte order mark, so Corosync does not recognize the line",
+    # Problems with a value. Each follows the name of its key.
     "other-cluster": "is {name!r}, and quorate.toml says {wanted!r}",
     "other-transport": "{transport} has neither encryption nor several links",
-    "no-encryption": "there is no encryption: whoever reaches the network could speak for a node",
+    "no-encryption": "there is no encryption: anyone on the network could impersonate a node",
     "no-authentication": "messages are not authenticated",
     "weak-hash": "{hash} is weak",
-    "no-times": "token, token_coefficient and consensus are numbers of milliseconds",
+    "no-times": "token, token_coefficient and consensus must be numbers of milliseconds",
     "token-short": (
-        "is shorter than the manager can keep: a peer is lost after {together_ms} ms (token {token} and consensus {consensus}), and "
-        "quorate.toml says token_ms = {token_ms}"
+        "is shorter than the manager can tolerate: a peer is lost after {together_ms} ms (token {token} and "
+        "consensus {consensus}), and quorate.toml says token_ms = {token_ms}"
     ),
     "token-long": (
-        "a peer is lost after {together_ms} ms only (token {token} and consensus {consensus}), and quorate.toml says "
-        "token_ms = {token_ms}"
+        "a peer is lost only after {together_ms} ms (token {token} and consensus {consensus}), and quorate.toml "
+        "says token_ms = {token_ms}"
     ),
     "token-refused": (
-        "Corosync does not start with a token of {token} ms: it would send it again after {retransmit_ms} ms, and takes {least} ms or more"
+        "Corosync does not start with a token of {token} ms: it would retransmit it after {retransmit_ms} ms, and "
+        "requires {least} ms or more"
     ),
     "link-shaky": (
-        "one lost packet is enough to take link {link} down: Corosync waits {timeout_ms} ms for an answer, and asks every {interval_ms} ms"
+        "one lost packet is enough to take link {link} down: Corosync waits {timeout_ms} ms for an answer, and "
+        "pings every {interval_ms} ms"
     ),
     "takeover-late": (
         "if a link fails, a healthy node can be lost although another link works: Corosync needs up to {needed_ms} ms to use the other "
         "one, and a peer is lost after {together_ms} ms"
     ),
     "switched-off": (
-        "if the interface of a link is switched off, a healthy node can be lost although another link works: Corosync needs up to "
-        "{needed_ms} ms to use the other one alone, and a peer is lost after {together_ms} ms"
+        "if the interface of a link is set down, a healthy node can be lost although another link works: Corosync "
+        "needs up to {needed_ms} ms to use the other one alone, and a peer is lost after {together_ms} ms"
     ),
     "nameless-node": "has no name or no nodeid",
     "node-missing": "node {node} of quorate.toml is missing",
@@ -61,18 +66,19 @@ SENTENCES: Mapping[str, str] = {
     "other-port": "link {link} has port {port} in quorate.toml, and {here} here",
     "other-address": "ring{number}_addr is {here}, and {address} on link {link} of quorate.toml",
     "address-missing": "ring{number}_addr is missing, and {address} on link {link} of quorate.toml",
-    "no-provider": "Corosync says nothing of its rings without it",
-    "two-node-here": "is 1, and false in quorate.toml: Corosync's opinion only vetoes",
-    "two-node-there": "is 0, and true in quorate.toml: Corosync's opinion only vetoes",
+    "no-provider": "without it, Corosync does not report its ring membership",
+    "two-node-here": "is 1, and false in quorate.toml: Corosync's quorum acts only as a veto",
+    "two-node-there": "is 0, and true in quorate.toml: Corosync's quorum acts only as a veto",
     "two-node-decided": "is not 1: when one node is lost, votequorum stops the other one too, whatever the arbiter or the tie-breaker says",
-    "runs-open": "it runs without encryption (totem.crypto_cipher): whoever reaches the network could speak for a node",
+    "runs-open": "it runs without encryption (totem.crypto_cipher): anyone on the network could impersonate a node",
     "runs-short": (
-        "it loses a peer after {together_ms} ms (token {token} and consensus {consensus}), which is shorter than the manager can keep: "
-        "token_ms = {token_ms}"
+        "it loses a peer after {together_ms} ms (token {token} and consensus {consensus}), which is shorter than "
+        "the manager can tolerate: token_ms = {token_ms}"
     ),
     "key-open": "others may read or write it (mode {mode})",
     "key-of-other": "belongs to user {owner}",
-    "key-length": "is {size} bytes long, and Corosync takes {least} to {most}",
+    "key-length": "is {size} bytes long, and Corosync accepts {least} to {most}",
+    # Remedies.
     "write-name": "write NAME {{",
     "remove-brace": "remove it",
     "add-brace": "add a brace",

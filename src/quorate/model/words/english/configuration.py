@@ -1,4 +1,8 @@
-"""Why a change of the configuration is refused, and what is wrong with a document. Scripts read these texts, so they stay as they are."""
+"""Reasons for refusing a configuration change, and errors in a CIB document.
+
+The replicated log records the text of a refusal, so most of these texts are stored and must never change
+(tests/golden/messages/stored.txt).
+"""
 
 from __future__ import annotations
 
@@ -48,8 +52,8 @@ SENTENCES: Mapping[str, str] = {
     "acl-more": "user {user!r} would have more rights than before, on this element",
     "acl-governors": "only root, hacluster and who may write all of <acls> can do that",
     "slow-list": (
-        "{xpath!r} in an access list may take long on every node, so it is not searched for: a grant by it grants nothing, a denial "
-        "denies everything; use names and tests of attributes, such as //nvpair[@name='passwd']"
+        "{xpath!r} in an ACL may be slow on every node, so it is not evaluated: a grant with it grants nothing, "
+        "and a denial denies everything; use names and attribute tests, such as //nvpair[@name='passwd']"
     ),
     "no-resource": "there is no resource {resource!r}",
     "list-resources": "`crm_resource --list` names the resources",
@@ -97,14 +101,15 @@ SENTENCES: Mapping[str, str] = {
     "keep-it": "remove this element first, or keep {id!r}",
     "correct-element": "correct the element",
     "dlm": (
-        "{agent} is not supported: the DLM cannot have a lost node fenced here, so its locks would wait for ever on all nodes; "
-        "use the storage on one node at a time (docs/compatibility.md)"
+        "{agent} is not supported: the DLM cannot have a lost node fenced here, so its locks would wait forever on "
+        "all nodes; use the storage on one node at a time (docs/compatibility.md)"
     ),
     "needs-dlm": "{what} usually needs the DLM, which is not supported; use the storage on one node at a time (docs/compatibility.md)",
-    "in-bundle": "a resource inside a bundle of rkt is not supported; use podman or docker",
+    "in-bundle": "a resource inside an rkt bundle is not supported; use podman or docker",
     "value": "{name}={value!r} is not valid",
     "must-be": "{name} must be {kind}",
     "one-of": "one of {values:row}",
+    # Inserted into "must-be" as {kind}.
     "a-text": "text",
     "an-id": "an id (a letter or _, then letters, digits, . _ -)",
     "a-reference": "the id of another element",
@@ -114,6 +119,7 @@ SENTENCES: Mapping[str, str] = {
     "a-score": "a score: a whole number, INFINITY or -INFINITY",
     "a-port": "a port or a range PORT-PORT",
     "devices": "device names separated by commas",
+    # Invalid combinations of attributes and children. Each follows the name of the element.
     "template-and-class": "has both template and class or type; keep one of them",
     "needs-class": "needs class and type",
     "needs-class-or-template": "needs class and type, or template",
@@ -155,5 +161,5 @@ SENTENCES: Mapping[str, str] = {
     "secret-resource": "{name!r} cannot be the name of a resource: letters, digits and _ . : @ + - are allowed, at most 128",
     "secret-parameter": "{name!r} cannot be the name of a parameter: letters, digits and _ . : @ + - are allowed, at most 128",
     "secret-long": "the value has more than {most} KiB",
-    "secret-zero": "the value holds a zero byte, which no agent can be given",
+    "secret-zero": "the value contains a NUL byte, which cannot be passed to an agent",
 }

@@ -1,13 +1,13 @@
-"""What a side that has lost a node does, in the table of `quorate arbiters --table`."""
+"""What a partition does after it has lost a node. These are the cells of `quorate arbiters --table`."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
-    "deliberates": "goes on for a moment, begins nothing",
-    "takes-over": "fences, then takes over",
+    "deliberates": "continues briefly, starts nothing",
+    "takes-over": "fences, then fails over",
     "fences": "fences",
-    "keeps": "keeps what runs, takes nothing over",
-    "stops": "stops what it runs",
+    "keeps": "keeps its services, no failover",
+    "stops": "stops its services",
 }

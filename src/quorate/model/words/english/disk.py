@@ -1,31 +1,44 @@
-"""What is wrong with a quorum disk and its times, who holds its lease, and what became of a letter to a node."""
+"""Messages of the quorum disk: timing advice, damaged slots, the state of the lease, and the outcome of a poison pill.
+
+Arbiter answers and fencing results go into the replicated log, so most of these texts are stored and must never change
+(tests/golden/messages/stored.txt).
+"""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
-    "no-watchdog": "disk fencing without a watchdog: a node that cannot read its letter box is never off for certain",
+    # Problems with the timing settings, each followed by its remedy.
+    "no-watchdog": "disk fencing without a watchdog: a node that cannot read its poison pill is never known to be off",
     "set-watchdog": "set `device` under [watchdog] on every node",
-    "watchdog-hasty": "a watchdog of {watchdog_ms} ms strikes healthy nodes",
+    "watchdog-hasty": "a watchdog timeout of {watchdog_ms} ms resets healthy nodes",
     "give-more": "give it {least_ms} ms or more",
     "fencing-long": "disk fencing may need {longest_ms} ms and is given {given_ms} ms",
     "raise-timeouts": "raise pcmk_off_timeout and pcmk_reboot_timeout (or stonith-timeout), or shorten the watchdog's timeout_ms",
-    "letter-short": "letter_wait of {letter_ms} ms is shorter than the {wait_ms} ms within which a node that reads no letter is off",
+    "letter-short": (
+        "letter_wait of {letter_ms} ms is shorter than the {wait_ms} ms within which a node that cannot read its "
+        "poison pill self-fences"
+    ),
     "raise-or-leave-out": "raise it, or leave it out",
     "read-seldom": (
-        "a letter box that is read every {interval_ms} ms counts as unwatched after {watch_ms} ms: one slow read costs a node its life"
+        "a slot that is polled for a poison pill every {interval_ms} ms counts as unwatched after {watch_ms} ms: "
+        "one slow read resets the node"
     ),
     "read-often": "make the interval {most_ms} ms or less",
-    "lease-short": "a lease of {lease_ms} ms, claimed every {ask_ms} ms with {timeout_ms} ms for an answer, is lost by one slow answer",
+    "lease-short": (
+        "a lease of {lease_ms} ms, renewed every {ask_ms} ms with {timeout_ms} ms for an answer, is lost by one "
+        "slow answer"
+    ),
     "longer-lease": "make lease_ms {least_ms} or more",
     "timeout-short": "timeout_ms = {timeout_ms}: a grant needs eight operations on the disk, one after the other",
     "longer-timeout": "use 1000 or more",
     "watchdog-slow": (
-        "the watchdog waits {watchdog_ms} ms, far longer than the manager may stall ({stall_ms} ms): a takeover without power fencing "
-        "waits for it"
+        "the watchdog waits {watchdog_ms} ms, far longer than the manager may stall ({stall_ms} ms): a failover "
+        "without power fencing waits for it"
     ),
     "shorten-watchdog": "shorten timeout_ms under [watchdog]",
+    # Faults of the header or a slot. Each follows its subject, for example as {fault} in "slot".
     "wrong-size": (
         "is of the wrong size: {size} bytes, and its {slots} slots of {block} bytes need {needed}; give it the whole device again, or "
         "make a new one with `quorate disk init`"
@@ -68,6 +81,7 @@ SENTENCES: Mapping[str, str] = {
         "another machine writes into this node's slot: two nodes have the same id, or a node runs twice; give each its own id and "
         "start this one again"
     ),
+    # The state of the lease ("it"), for the detail of an arbiter answer.
     "nobody-holds": "nobody holds it",
     "held": "{node} holds it (term {term})",
     "held-until": "{node} holds it (term {term}); unless it claims it anew it lapses in {rest_ms} ms",
@@ -90,9 +104,10 @@ SENTENCES: Mapping[str, str] = {
     "sees": "sees {nodes:spaced}",
     "sees-nobody": "sees nobody",
     "being-ended": "this node is being ended by a letter on the disk",
-    "letter-by": "a letter on the quorum disk, written by node {node}: {cause}",
-    "letter": "a letter on the quorum disk: {cause}",
+    "letter-by": "a poison pill on the quorum disk, written by node {node}: {cause}",
+    "letter": "a poison pill on the quorum disk: {cause}",
     "no-cause": "no cause given",
+    # Outcomes of fencing by poison pill, which these stored texts call a letter.
     "never-written": "{node} has never written to this disk: it would not read a letter; fence it in another way",
     "answered": "{node} has answered and writes no more",
     "boot-over": "{node} was started anew: the boot that was meant is over",

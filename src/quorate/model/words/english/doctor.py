@@ -1,23 +1,18 @@
-"""What `quorate doctor` finds, and what to do about it. Ends without a full stop; who shows it adds one, or a colon before commands."""
+"""Findings of `quorate doctor`, each followed by its remedies.
+
+The messages have no final full stop. The caller adds one, or a colon if commands follow.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
 
-_OFF = "Fencing is switched off (stonith-enabled=false): a node that does not answer is taken for dead while it may still write, "
-_KINDS = " a device for each node. `crm ra list stonith` names the kinds, `crm ra info stonith:KIND` their parameters{instead}"
-_IGNORED = "no-quorum-policy=ignore: every part of a split cluster goes on as if it were the whole"
-_ONE_MACHINE = "{device} ({agent}) switches one machine and "
-_ANOTHER = ": it may be used against another node, and that one then counts as off"
-_UNTESTED = "Nobody has ever seen {nodes:listed} being fenced: a wrong password or host name shows when it is too late"
-_LEAD = "Both nodes may shoot when they lose each other. One of them has a lead of {lead_ms:seconds}, and switching off takes "
-_CLOCK = " that of {node}: logs do not fit together, and rules with dates and failure-timeout change with the DC"
-
 SENTENCES: Mapping[str, str] = {
     "correct": "Correct it",
-    "leave-to-root": "Let only root write there",
+    "leave-to-root": "Make it writable only by root",
     "install-it": "Install it",
     "as-told": "{text:begun}",
+    # Locations of findings.
     "configuration": "configuration (CIB)",
     "all-nodes": "nodes",
     "network": "network",
@@ -25,146 +20,261 @@ SENTENCES: Mapping[str, str] = {
     "arbiter": "{file}: arbiter {arbiter}",
     "place-on-node": "{node}, {place}",
     "nodes": "{nodes:listed}",
-    "no-fencing": "No fencing device is configured. A node that does not answer cannot be switched off, so nobody knows whether it still "
-    "writes; therefore no service is started, and none would be taken over",
-    "configure-devices": "Configure" + _KINDS,
-    "configure-devices-later": "Once the cluster runs, configure" + _KINDS,
-    "or-without-device": ". Your arbiter and watchdogs can do without a device: then say so with `crm configure property "
-    "stonith-enabled=false`",
-    "say-have-watchdog": "stonith-watchdog-timeout is set: it counts when have-watchdog says that every node has a watchdog",
-    "name-and-say-have-watchdog": "stonith-watchdog-timeout is set: it counts when have-watchdog says that every node has a watchdog, and "
-    "quorate.toml must name that on each of them",
-    "no-watchdog": "Fencing is switched off (stonith-enabled=false), and the nodes have no watchdog. The arbiter lets one side go on, and "
-    "the other stops; but a machine that hangs and wakes up later writes for a moment before it notices",
-    "give-watchdogs": "Give every node a watchdog (`modprobe softdog` where there is no hardware one)",
-    "fencing-disabled": _OFF + "and its services are started a second time",
-    "fencing-disabled-refused": _OFF
-    + "and these nodes have no other defence. Therefore nothing that must not run twice is started",
-    "switch-on": "The devices are there: switch it on{accept}",
-    "configure-and-switch-on": "Configure a device for each node, then switch it on{accept}",
+    "no-fencing": (
+        "No fence device is configured. An unresponsive node cannot be powered off, so it may still be writing; "
+        "therefore no service is started, and none would fail over"
+    ),
+    "configure-devices": (
+        "Configure a device for each node. `crm ra list stonith` lists the fence agents, `crm ra info "
+        "stonith:KIND` their parameters{instead}"
+    ),
+    "configure-devices-later": (
+        "Once the cluster runs, configure a device for each node. `crm ra list stonith` lists the fence agents, "
+        "`crm ra info stonith:KIND` their parameters{instead}"
+    ),
+    "or-without-device": (
+        ". Your arbiter and watchdogs can replace a fence device: in that case run `crm configure property "
+        "stonith-enabled=false`"
+    ),
+    "say-have-watchdog": (
+        "stonith-watchdog-timeout is set: it takes effect when have-watchdog says that every node has a watchdog"
+    ),
+    "name-and-say-have-watchdog": (
+        "stonith-watchdog-timeout is set: it takes effect when have-watchdog says that every node has a watchdog, "
+        "and quorate.toml must name the watchdog on each of them"
+    ),
+    "no-watchdog": (
+        "Fencing is disabled (stonith-enabled=false), and the nodes have no watchdog. The arbiter lets one "
+        "partition continue, and the other stops; but a machine that hangs and wakes up later writes for a moment "
+        "before it notices"
+    ),
+    "give-watchdogs": "Give every node a watchdog (`modprobe softdog` if there is no hardware watchdog)",
+    "fencing-disabled": (
+        "Fencing is disabled (stonith-enabled=false): an unresponsive node is assumed to be dead while it may "
+        "still be writing, and its services are started a second time"
+    ),
+    "fencing-disabled-refused": (
+        "Fencing is disabled (stonith-enabled=false): an unresponsive node is assumed to be dead while it may "
+        "still be writing, and these nodes have no other protection. Therefore nothing that must not run twice is "
+        "started"
+    ),
+    "switch-on": "Fence devices are configured: enable fencing{accept}",
+    "configure-and-switch-on": "Configure a device for each node, then enable fencing{accept}",
     "or-accept": " (or accept that services may run twice: `crm configure property {option}={value}`)",
-    "node-without-device": "Nothing can switch {node} off: {why}. When it is lost, what it served stays down until a person confirms that "
-    "it is off",
-    "device-for-several": _ONE_MACHINE + "is given for {nodes:listed}" + _ANOTHER,
-    "device-for-anybody": _ONE_MACHINE + "does not say which" + _ANOTHER,
-    "name-its-node": "Name the node whose power it switches",
-    "name-its-node-and-others": "Name the node whose power it switches, and give each other node a device of its own",
-    "shared-power": "{nodes:listed} can be fenced by {nodes:its|their} own management controller only, which lives on the same power "
-    "supply: when that is gone, fencing fails, and nothing is taken over until a person confirms",
-    "add-second-way": "Or add a fence device with another power supply, such as a PDU, as a further level of fencing_topology. "
-    "For the first way, you need these lines",
+    "node-without-device": (
+        "No device can fence {node}: {why}. If it is lost, its services stay down until an operator confirms that "
+        "it is off"
+    ),
+    "device-for-several": (
+        "{device} ({agent}) controls one machine and is configured for {nodes:listed}: it may be used to fence "
+        "another node, which is then wrongly assumed to be off"
+    ),
+    "device-for-anybody": (
+        "{device} ({agent}) controls one machine and does not say which: it may be used to fence another node, "
+        "which is then wrongly assumed to be off"
+    ),
+    "name-its-node": "Name the node whose power it controls",
+    "name-its-node-and-others": "Name the node whose power it controls, and give each other node a device of its own",
+    "shared-power": (
+        "{nodes:listed} can be fenced only by {nodes:its|their} own BMC, which shares the node's power supply: if "
+        "that fails, fencing fails, and nothing fails over until an operator confirms"
+    ),
+    "add-second-way": (
+        "Or add a fence device with a separate power supply, such as a PDU, as a further level of "
+        "fencing_topology. For the first option, you need these lines"
+    ),
     "add-watchdog": "Give every node a watchdog: the services then fail over when the lost node's promise to self-fence has expired. "
     "{other}",
     "add-watchdog-and-arbiter": "Give every node a watchdog, and add an arbiter that votes in place of two_node, such as a lock service "
     "(`quorate-arbiter init` on a third machine): the services then fail over when the lost node's promise to self-fence has expired. "
     "{other}",
-    "node-only-self-fences": "No fence device can switch {node} off: {why}. When it is lost, its services fail over only when its promise "
-    "to self-fence has expired",
-    "device-stopped": "The fencing device {device} is started on no node: as a rule because it did not answer, and then it will not fence "
-    "either",
-    "see-why-stopped": "See why. Its start is tried again every 30 s, or after its failure-timeout if it has one, and at once after a "
-    "cleanup",
+    "node-only-self-fences": (
+        "No fence device can power off {node}: {why}. When it is lost, its services fail over only when its "
+        "promise to self-fence has expired"
+    ),
+    "device-stopped": (
+        "The fence device {device} is not started on any node: usually because it did not respond, and then it "
+        "cannot fence either"
+    ),
+    "see-why-stopped": (
+        "Find out why. Its start is retried every 30 s, or after its failure-timeout if it has one, and at once "
+        "after a cleanup"
+    ),
     "fencing-failed": "The last fencing of {node} failed",
     "fencing-failed-why": "The last fencing of {node} failed ({why})",
-    "mend-device": "When the device is mended, test it at a quiet time from another node: `crm node standby {node}` moves the services "
-    "away, `stonith_admin --reboot {node}` switches {node} off and on, and `crm node online {node}` lets it serve again. Ask the device "
-    "now, which switches nothing",
-    "fencing-untested": _UNTESTED,
-    "fencing-untested-race": _UNTESTED
-    + "; and how long it takes decides by how much one of the two must be first when both may shoot",
-    "try-fencing-later": "Try it when all nodes are online again, at a quiet time: the node is switched off and on",
-    "mend-device-later": "Mend the device now, and test the fencing when all nodes are online again. To ask the device, which switches "
-    "nothing",
-    "try-fencing": "Try it at a quiet time, one node after the other, each from another node: its services move, it is switched off and on",
+    "mend-device": (
+        "When the device is fixed, test it at a quiet time from another node: `crm node standby {node}` moves the "
+        "services away, `stonith_admin --reboot {node}` power-cycles {node}, and `crm node online {node}` lets it "
+        "run services again. Query the device now, which fences nothing"
+    ),
+    "fencing-untested": (
+        "Fencing of {nodes:listed} has never been tested: a wrong password or host name would show only when it is "
+        "too late"
+    ),
+    "fencing-untested-race": (
+        "Fencing of {nodes:listed} has never been tested: a wrong password or host name would show only when it is "
+        "too late; and the time it takes determines the fencing delay that prevents a fence race"
+    ),
+    "try-fencing-later": "Test it when all nodes are online again, at a quiet time: the node is power-cycled",
+    "mend-device-later": (
+        "Fix the device now, and test the fencing when all nodes are online again. To query the device, which "
+        "fences nothing"
+    ),
+    "try-fencing": (
+        "Test it at a quiet time, one node at a time, each from another node: its services move, and it is power-cycled"
+    ),
     "fencing-test-old": "The last successful fencing of {nodes:listed} was {days} days ago; passwords and cables change",
-    "try-fencing-again": "Try it again at a quiet time",
-    "head-start-short": _LEAD + "up to {needed_s} s: both can end up off",
-    "head-start-unknown": _LEAD + "time: both can end up off",
-    "lengthen-lead": "Make the lead longer than the device needs",
-    "lengthen-lead-not-delays": "Take out the devices' delays, which count in place of the head start, and make that longer than a device "
-    "needs",
-    "policy-overrides-arbiter": "no-quorum-policy={policy} lets the side go on that the arbiter has refused, and nothing switches it off",
-    "stop-side": "Let the side without quorum stop",
-    "policy-ignore-unfenced": _IGNORED + ", and no fencing ends the others: services run twice",
-    "policy-ignore-two": _IGNORED
-    + ". With two nodes that is what two_node is for, which also waits for the peer after a boot",
-    "policy-ignore-many": _IGNORED + ": one node whose cable is out may switch off all the others",
-    "stop-part": "Let the part without quorum stop",
-    "write-two-node": "Write this into quorate.toml on both nodes and start them anew, one after the other; then change the policy",
-    "arbiter-objects-only": "{names:listed} cannot decide between the two nodes: both nodes may reach it, and then both serve",
-    "arbiter-delays-only": "{names:listed} cannot decide between the two nodes: a delay makes nothing safe: in the end both serve",
-    "add-defence": "Configure fencing, or an arbiter that grants to one side at a time: a lock service outside the two nodes "
-    "(`quorate-arbiter`), a quorum disk or a witness, in place of two_node",
+    "try-fencing-again": "Test it again at a quiet time",
+    "head-start-short": (
+        "Both nodes may fence each other when they lose contact. The fencing delay is {lead_ms:seconds}, and "
+        "powering off takes up to {needed_s} s: both can end up off"
+    ),
+    "head-start-unknown": (
+        "Both nodes may fence each other when they lose contact. The fencing delay is {lead_ms:seconds}, and "
+        "powering off takes time: both can end up off"
+    ),
+    "lengthen-lead": "Make the fencing delay longer than the device needs",
+    "lengthen-lead-not-delays": (
+        "Remove the devices' own delays, which override the cluster's fencing delay, and make that longer than a "
+        "device needs"
+    ),
+    "policy-overrides-arbiter": (
+        "no-quorum-policy={policy} lets a partition continue that the arbiter has refused, and nothing fences it"
+    ),
+    "stop-side": "Let the partition without quorum stop",
+    "policy-ignore-unfenced": (
+        "no-quorum-policy=ignore: every partition of a split cluster continues as if it were the whole cluster, "
+        "and no fencing stops the others: services run twice"
+    ),
+    "policy-ignore-two": (
+        "no-quorum-policy=ignore: every partition of a split cluster continues as if it were the whole cluster. "
+        "With two nodes, use two_node instead, which also waits for the peer after a boot"
+    ),
+    "policy-ignore-many": (
+        "no-quorum-policy=ignore: every partition of a split cluster continues as if it were the whole cluster: "
+        "one node with an unplugged cable may fence all the others"
+    ),
+    "stop-part": "Let the partition without quorum stop",
+    "write-two-node": (
+        "Write this into quorate.toml on both nodes and restart them one at a time; then change the policy"
+    ),
+    "arbiter-objects-only": (
+        "{names:listed} cannot decide between the two nodes: both nodes may reach it, and then both run the services"
+    ),
+    "arbiter-delays-only": (
+        "{names:listed} cannot decide between the two nodes: it only delays, and in the end both run the services"
+    ),
+    "add-defence": (
+        "Configure fencing, or an arbiter that grants its vote to one partition at a time: a lock service outside "
+        "the two nodes (`quorate-arbiter`), a quorum disk or a witness, in place of two_node"
+    ),
     "shared-path": "The heartbeat links {one} and {other} fail together: {why}",
-    "same-network": "both are in the network {network}, so the kernel sends them by one card, and one switch carries both",
-    "same-card": "both go through the card {card}, so one cable carries both",
-    "part-links": "Give {other} addresses in a network of its own, over another card and another switch, or use a serial cable",
-    "arbiter-shares-path": "The arbiter {arbiter} ({hosts:row}) is in the network of all heartbeats: one dead switch takes both, and then "
-    "every node stops its services",
+    # Inserted into "shared-path" as {why}.
+    "same-network": (
+        "both are in the network {network}, so the kernel sends them through one interface, and one switch carries both"
+    ),
+    "same-card": "both go through the interface {card}, so one cable carries both",
+    "part-links": (
+        "Give {other} addresses in a network of its own, over another NIC and another switch, or use a serial cable"
+    ),
+    "arbiter-shares-path": (
+        "The arbiter {arbiter} ({hosts:row}) is in the same network as all heartbeat links: one failed switch "
+        "takes out both, and then every node stops its services"
+    ),
     "part-arbiter": "Add a heartbeat link over another network or a serial cable, or reach the arbiter over another network",
-    "arbiter-on-each-node": "Each node asks itself at {host}, so the arbiter {arbiter} says yes to both sides",
+    "arbiter-on-each-node": "Each node asks itself at {host}, so the arbiter {arbiter} says yes to both partitions",
     "arbiter-is-node": "The arbiter {arbiter} ({host}) is {node} itself: when {node} is lost, so is the arbiter, and the others stop",
     "use-gateway": "Use a third machine, such as the gateway",
     "use-third-machine": "Use a third machine, outside the cluster",
-    "watchdog-wait-unused": "stonith-watchdog-timeout has no effect: each of the two nodes may go on alone (two_node or "
-    "no-quorum-policy=ignore), so neither can count on the other's end",
-    "add-device-or-arbiter": "Configure a fencing device, or an arbiter that votes in place of two_node",
-    "watchdog-wait-unnamed": "have-watchdog and stonith-watchdog-timeout have no effect, because quorate.toml names no watchdog: a lost "
-    "node is not taken for off, however long the others wait",
+    "watchdog-wait-unused": (
+        "stonith-watchdog-timeout has no effect: each of the two nodes may continue alone (two_node or "
+        "no-quorum-policy=ignore), so neither can rely on the other to self-fence"
+    ),
+    "add-device-or-arbiter": "Configure a fence device, or an arbiter that votes in place of two_node",
+    "watchdog-wait-unnamed": (
+        "have-watchdog and stonith-watchdog-timeout have no effect, because quorate.toml names no watchdog: a lost "
+        "node is never assumed to be off, however long the others wait"
+    ),
     "write-watchdog": "Write the watchdog into quorate.toml on every node",
     "time-too-short": "{name} ({given_ms:seconds}) is shorter than a token of {token_ms} ms and a watchdog allow. The nodes promise to "
     "self-fence within {off_ms:seconds} instead, and the others wait for that",
-    "lengthen-wait": "Set a time that can be kept, or lower token_ms",
-    "lease-over-takeover": "The lease of arbiter {arbiter} is {lease_ms:seconds}, longer than the takeover time ({takeover_ms:seconds}, "
-    "arbiter {delay}): it cannot be kept",
-    "lease-long": "The lease of arbiter {arbiter} is {lease_ms:seconds}, and a takeover waits until it has run out when its holder has "
-    "died",
+    "lengthen-wait": "Set a time that can be met, or lower token_ms",
+    "lease-over-takeover": (
+        "The lease of arbiter {arbiter} is {lease_ms:seconds}, longer than the failover delay "
+        "({takeover_ms:seconds}, arbiter {delay}): that time cannot be met"
+    ),
+    "lease-long": (
+        "The lease of arbiter {arbiter} is {lease_ms:seconds}, and if its holder dies, the failover waits until it "
+        "has expired"
+    ),
     "shorten-token": "Shorten token_ms, or interval_ms and timeout_ms of {arbiter}: the lease must last until it can be renewed",
     "shorten-lease": "Shorten lease_ms of {arbiter}, on all nodes",
-    "cannot-take-over": "{node} could not take over {service}, as a check on {day} has found: {lack}",
-    "check-again": "Mend it, and check again",
-    "drill-old": "Nobody has tried a takeover of {service} since {day}",
-    "drill-again": "Try one when a short outage does no harm",
-    "zones-differ": "The nodes have different time zones ({zones}): rules with dates go by that of the DC, and turn at another time when "
-    "another node is DC",
-    "one-zone": "Give all nodes one time zone; a running node follows by itself",
+    "cannot-take-over": "{service} could not fail over to {node}, according to a check on {day}: {lack}",
+    "check-again": "Fix it, and check again",
+    "drill-old": "No failover of {service} has been tested since {day}",
+    "drill-again": "Test one when a short outage does no harm",
+    "zones-differ": (
+        "The nodes have different time zones ({zones}): rules with dates use the DC's time zone, and take effect "
+        "at a different time when another node is DC"
+    ),
+    "one-zone": "Set the same time zone on all nodes; a running node picks it up automatically",
     "services": "{names:several}",
-    "mend-service": "Mend the cause, then clean up the failure. The node's log has all that the agent has said",
+    "mend-service": "Fix the cause, then clean up the failure. The node's log has the agent's full output",
     "wait-for-start": "Wait a minute. If it has not started by then, see what the cluster plans",
-    "see-reasons": "See what keeps it from running",
-    "mend-blocked": "See what still runs there and end it by hand, then clean up the failure",
-    "starts-with-quorum": "It starts when this side has quorum again, which comes first",
-    "look-at-data": "`{command}` tells when that was and what led to it. Check the data. After that, end this message",
-    "mend-there": "`{command}` tells what fails there. Mend it, then clean up the failures; the service may then move at once",
-    "see-replicas": "See why the other instances are behind: their agent says who may be promoted",
-    "see-health": "See what is wrong there: `crm_mon -A` shows the attributes that begin with #health",
+    "see-reasons": "Check what keeps it from running",
+    "mend-blocked": "Check what still runs there and stop it by hand, then clean up the failure",
+    "starts-with-quorum": "It starts when this partition regains quorum, so restore quorum first",
+    "look-at-data": (
+        "`{command}` shows when that was and what led to it. Check the data. After that, clear this message"
+    ),
+    "mend-there": (
+        "`{command}` shows what fails there. Fix it, then clean up the failures; the service may then move at once"
+    ),
+    "see-replicas": "Check why the other instances are behind: their agent decides which may be promoted",
+    "see-health": "Check what is wrong there: `crm_mon -A` shows the attributes that begin with #health",
     "allow-another": "If another node could run it, change the constraints",
-    "bring-nodes-back": "If the work is over, let the nodes take services again",
-    "see-ticket": "See on the other site that it holds the ticket",
-    "after-fencing": "Wait until the fencing has ended. If the node then stays off, switch it on",
-    "manage-again": "If the work is over, let the cluster look after the services again",
-    "address-twice": "{names:listed} have the same address, {address}: they can run on two nodes, which then both answer for it. "
-    "When one stops, it takes the address from the other",
+    "bring-nodes-back": "If the maintenance is finished, let the nodes run services again",
+    "see-ticket": "Check on the other site that it holds the ticket",
+    "after-fencing": "Wait until the fencing has finished. If the node then stays off, power it on",
+    "manage-again": "If the maintenance is finished, let the cluster manage the services again",
+    "address-twice": (
+        "{names:listed} have the same address, {address}: they can run on two nodes, which then both answer for "
+        "it. When one stops, it removes the address from the other"
+    ),
     "remove-second-address": "Give one of them another address, or delete it",
-    "no-monitor-promoted": "{names:several} {names:has|have} no monitor for the promoted instance: when that dies and its node lives, "
-    "nobody notices",
-    "no-monitor": "{names:several} {names:has|have} no monitor: when the service dies and its node lives, nobody notices",
-    "add-monitor": "Have it looked at",
-    "lock-guards-nothing": "Nothing is ordered after the lock {lock}, so it keeps nobody from running twice",
-    "put-lock-first": "Put it first into the group of what may run once only, or order and colocate that after it",
+    "no-monitor-promoted": (
+        "{names:several} {names:has|have} no monitor for the promoted instance: if it fails while its node stays "
+        "up, the cluster does not notice"
+    ),
+    "no-monitor": (
+        "{names:several} {names:has|have} no monitor: if the service fails while its node stays up, the cluster "
+        "does not notice"
+    ),
+    "add-monitor": "Add a monitor operation",
+    "lock-guards-nothing": "Nothing is ordered after the lock {lock}, so it keeps nothing from running twice",
+    "put-lock-first": (
+        "Put it first in the group of the resources that must run only once, or order and colocate them after it"
+    ),
     "lock-easily-lost": "The lock {lock} is easily lost: {why}",
     "lock-refused": "The lock {lock} is refused, and nothing after it starts: {why}",
     "lock-outrun": "What is ordered after the lock {lock} may take {needed_ms:seconds} to stop (its stop timeouts), and the lock gives it "
     "{stop_ms:seconds} (stop_ms): it can still run when another node gets the lock",
-    "reboot-on-loss": "Let the node go down when it has not stopped by then; or shorten the stop timeouts, or raise stop_ms and lease_ms",
+    "reboot-on-loss": (
+        "Let the node reboot if it has not stopped by then; or shorten the stop timeouts, or raise stop_ms and lease_ms"
+    ),
     "a-node": "a node",
-    "move-left": "A former `crm resource move` of {resource} still holds: {constraint} takes it back to {node} whenever that is up",
-    "ban-left": "A former `crm resource ban` of {resource} still holds: {constraint} keeps it away from {node}, also when no other node is "
-    "left",
-    "take-out": "If nobody wants that any more, take it out. The service may then move at once",
+    "move-left": (
+        "An earlier `crm resource move` of {resource} is still in effect: {constraint} moves it back to {node} "
+        "whenever that node is up"
+    ),
+    "ban-left": (
+        "An earlier `crm resource ban` of {resource} is still in effect: {constraint} keeps it away from {node}, "
+        "even if no other node is left"
+    ),
+    "take-out": "If that is no longer wanted, remove it. The service may then move at once",
     "not-interleaved": "{names:listed} {names:is|are} ordered after another clone without interleave=true: a change of that clone on one "
     "node restarts the later one on all nodes",
-    "interleave": "Let each instance wait for its neighbour on the same node only",
+    "interleave": "Let each instance wait only for the instance on the same node",
     "no-stickiness": "{names:several} {names:has|have} no resource-stickiness: when a node comes back, they may move to it, and each move "
     "interrupts them",
     "let-stay": "Let services stay where they run",
@@ -173,84 +283,149 @@ SENTENCES: Mapping[str, str] = {
     "run-directory-full": "The file system of the run directory {directory} is full or nearly so: {kilobytes} KiB and {inodes} inodes are "
     "left. Services keep running, but agents that write there may fail",
     "free-room": "Free some space",
-    "see-arbiter-file": "Correct this file's place in quorate.toml, or its access rights; `quorate arbiters --try` asks the arbiter again",
+    "see-arbiter-file": (
+        "Correct this file's path in quorate.toml, or its permissions; `quorate arbiters --try` asks the arbiter again"
+    ),
     "with-risk": "{what}{risk}",
-    "see-arbiter": "See that it runs and can be reached from this node; `quorate arbiters --try` asks it again",
-    "wait": "Nothing has to be done, unless it lasts",
-    "look-again": "Wait until that has ended, and run `quorate doctor` again: it may fail",
+    "see-arbiter": "Check that it runs and can be reached from this node; `quorate arbiters --try` asks it again",
+    "wait": "No action is needed unless it persists",
+    "look-again": "Wait until that has finished, and run `quorate doctor` again: it may fail",
     "node-unhealthy": "{node} is not healthy ({names:row}), and its services stay there, because node-health-strategy is none",
     "node-unhealthy-left": "{node} is not healthy ({names:row})",
-    "mend-node": "Look into the log of the node for the reason, and mend it",
-    "mend-or-leave": "Look into the log of the node for the reason, and mend it. To let services leave such a node",
-    "timeout-short": "{names:several} {names:has|have} a short time-out: {operation} of {resource} took up to {took_ms:seconds}, and may "
-    "take {may_ms:seconds}. With a busy disk it would fail",
-    "timeout-never": "{names:several} {names:has|have} a time-out that is too short: {operation} of {resource} has never ended within "
-    "{may_ms:seconds}",
-    "timeout-long": "{names:several} {names:has|have} a very long time-out: {operation} of {resource} took {took_ms:seconds} at most, and "
-    "may take {may_ms:seconds}. If it hangs, the cluster waits for so long",
-    "fit-timeout": "Set a time-out that fits",
-    "make-room": "Add memory, let a service need less, or keep one that may wait from starting there: see what each needs",
-    "add-room": "Nothing, if that is meant. Else add a node, or allow them on one node (a negative score above -INFINITY)",
-    "clean-up-later": "Find the cause and mend it. Then clean up the failure, else it counts against the node",
-    "stop-part-later": "When the other nodes are back, let the part without quorum stop. Now this would stop the services here",
-    "switch-on-later": "`{command}` shows what has failed. Clean that up first, else the cluster fences the node at once. Then switch "
-    "fencing on",
-    "own-cables": "{node} cannot send on {links:listed}, and hears no other node. The others may be healthy and serving",
-    "mend-own-cables": "Look at the cables and the network cards of this node",
-    "cables-first": "Mend the cables of this node first. Until then nobody can say that another node is off",
-    "wait-to-join": "This node takes part when it holds the cluster's state, as a rule within seconds. If it lasts, its log says why",
-    "decide": "It waits for a person. Decide now",
-    "changes-lost": "The cluster went on without changes of the configuration that {node} had",
-    "look-at-changes": "If somebody needs them, `quorate history restore {fork}` brings them back; services may stop or move then. See "
-    "first what they are",
-    "node-absent": "{nodes:listed} {nodes:is|are} not in the cluster, so nobody can take over there",
+    "mend-node": "Check the node's log for the reason, and fix it",
+    "mend-or-leave": "Check the node's log for the reason, and fix it. To move services off such a node",
+    "timeout-short": (
+        "{names:several} {names:has|have} a short timeout: {operation} of {resource} took up to {took_ms:seconds}, "
+        "and the timeout is {may_ms:seconds}. With a busy disk it would fail"
+    ),
+    "timeout-never": (
+        "{names:several} {names:has|have} a timeout that is too short: {operation} of {resource} has never "
+        "completed within {may_ms:seconds}"
+    ),
+    "timeout-long": (
+        "{names:several} {names:has|have} a very long timeout: {operation} of {resource} took {took_ms:seconds} at "
+        "most, and the timeout is {may_ms:seconds}. If it hangs, the cluster waits that long"
+    ),
+    "fit-timeout": "Set a suitable timeout",
+    "make-room": (
+        "Add memory, reduce what a service needs, or keep a less important service from starting there: see what "
+        "each needs"
+    ),
+    "add-room": (
+        "Nothing, if that is intended. Otherwise add a node, or allow them on one node (a negative score above "
+        "-INFINITY)"
+    ),
+    "clean-up-later": "Find the cause and fix it. Then clean up the failure, or it counts against the node",
+    "stop-part-later": (
+        "When the other nodes are back, let the partition without quorum stop. Doing it now would stop the "
+        "services here"
+    ),
+    "switch-on-later": (
+        "`{command}` shows what has failed. Clean that up first, or the cluster fences the node at once. Then "
+        "enable fencing"
+    ),
+    "own-cables": (
+        "{node} cannot send on {links:listed}, and receives nothing from any other node. The others may be healthy "
+        "and running services"
+    ),
+    "mend-own-cables": "Check the cables and NICs of this node",
+    "cables-first": (
+        "Fix the cables of this node first. Until then it is impossible to tell whether another node is off"
+    ),
+    "wait-to-join": (
+        "This node joins when it has received the cluster state, usually within seconds. If it takes longer, its "
+        "log says why"
+    ),
+    "decide": "The cluster is waiting for an operator. Decide now",
+    "changes-lost": "The cluster continued without configuration changes that {node} had",
+    "look-at-changes": (
+        "If they are needed, `quorate history restore {fork}` brings them back; services may stop or move then. "
+        "Review them first"
+    ),
+    "node-absent": "{nodes:listed} {nodes:is|are} not in the cluster, so nothing can fail over there",
     "nodes-unseen": "{node} does not see {nodes:listed}{held}",
-    "perhaps-held": ". Nobody here knows whether {names:several} still {names:runs|run} there",
-    "look-there": "Look there first (`crm status`): perhaps it is {node} that is cut off, and the others serve. If so, mend the network of "
-    "{node}. Switch on what is off",
-    "network-first": "See first that the network of {node} works: a node that starts and does not see {node} may fence it. Then switch "
-    "{nodes:several} on. If quorate does not start there by itself, type on {nodes:it|each of them}",
-    "start-node": "If the work there is over, type on {nodes:that node|each of them}",
-    "power-node": "Switch {nodes:several} on if {nodes:it is|they are} off. If quorate does not start there by itself, its log says what "
-    "it misses. To start it, type on {nodes:that node|each of them}",
-    "power-nodes": "Switch {nodes:several} on if {nodes:it is|they are} off. If quorate does not start there by itself, start it; its "
-    "log says what it misses",
-    "look-at-path": "Look at cable, card, switch and addresses there",
+    "perhaps-held": ". It is unknown here whether {names:several} still {names:runs|run} there",
+    "look-there": (
+        "Check there first (`crm status`): perhaps it is {node} that is cut off, and the others run the services. "
+        "If so, fix the network of {node}. Power on any node that is off"
+    ),
+    "network-first": (
+        "First check that the network of {node} works: a node that starts and does not see {node} may fence it. "
+        "Then power on {nodes:several}. If quorate does not start there by itself, run this on {nodes:it|each of "
+        "them}"
+    ),
+    "start-node": "If the maintenance is finished, run this on {nodes:that node|each of them}",
+    "power-node": (
+        "Power on {nodes:several} if {nodes:it is|they are} off. If quorate does not start there by itself, its "
+        "log says what is missing. To start it, run this on {nodes:that node|each of them}"
+    ),
+    "power-nodes": (
+        "Power on {nodes:several} if {nodes:it is|they are} off. If quorate does not start there by itself, start "
+        "it; its log says what is missing"
+    ),
+    "look-at-path": "Check the cable, NIC, switch and addresses there",
     "last-exit": "The last start of quorate has not kept this node in the cluster: {reason}",
     "after-last-exit": "Remove the cause. Then start quorate again, unless it is waiting for a link",
-    "path-down": "{peer} is not heard on link {link}: with one path less, the next fault may part the nodes",
-    "look-at-cable": "Look at cable, card and switch; the log has the cause a few seconds after it has gone down",
-    "versions-differ": "The nodes run different releases ({versions}); they work together as the oldest of them",
-    "remotes-wait": (
-        "{node} runs an older release, which does not know the cluster's remote nodes or bundles: {remote} is not connected until then"
+    "path-down": "{peer} is unreachable on link {link}: with one link down, the next fault may split the cluster",
+    "look-at-cable": (
+        "Check the cable, NIC and switch; the log shows the cause a few seconds after the link has gone down"
     ),
-    "kept-out": "{node} runs an older release, which does not know the cluster's remote nodes or bundles: it is not let into the cluster",
-    "finish-upgrade": "Finish the upgrade, one node after the other",
-    "clock-ahead": "The clock of {peer} is {seconds:.0f} s ahead of" + _CLOCK,
-    "clock-behind": "The clock of {peer} is {seconds:.0f} s behind" + _CLOCK,
-    "set-clocks": "Let both follow the same time servers (chrony, systemd-timesyncd)",
-    "settings-differ": "{peer} has another quorate.toml than {node} in what must be equal on all nodes",
-    "compare-settings": "Compare the two files, and start the node with the wrong one anew",
-    "accepted-unknown": "{name!r} is accepted, and there is no such finding",
-    "correct-accepted": "Correct it under [doctor], or remove it; `quorate doctor --codes` names them",
-    "set-without-home": "The storage set {name} has no home, so nobody is told when it was taken over, and it cannot be given back",
-    "give-home": "Say where it belongs",
-    "no-claim": "No resource takes the disks from {node} when it is dead: if it wakes up, it may still write to those of sets that "
-    "have not started elsewhere yet",
+    "versions-differ": (
+        "The nodes run different releases ({versions}); they work together with the features of the oldest"
+    ),
+    "remotes-wait": (
+        "{node} runs an older release, which does not support the cluster's remote nodes or bundles: {remote} is "
+        "not connected until it is upgraded"
+    ),
+    "kept-out": (
+        "{node} runs an older release, which does not support the cluster's remote nodes or bundles: it is not "
+        "admitted to the cluster"
+    ),
+    "finish-upgrade": "Finish the upgrade, one node at a time",
+    "clock-ahead": (
+        "The clock of {peer} is {seconds:.0f} s ahead of that of {node}: log timestamps do not match, and rules "
+        "with dates and failure-timeout change with the DC"
+    ),
+    "clock-behind": (
+        "The clock of {peer} is {seconds:.0f} s behind that of {node}: log timestamps do not match, and rules with "
+        "dates and failure-timeout change with the DC"
+    ),
+    "set-clocks": "Synchronize both with the same time servers (chrony, systemd-timesyncd)",
+    "settings-differ": "The quorate.toml files of {peer} and {node} differ in settings that must be equal on all nodes",
+    "compare-settings": "Compare the two files, and restart the node with the wrong one",
+    "accepted-unknown": "{name!r} is accepted, but there is no such finding",
+    "correct-accepted": "Correct it under [doctor], or remove it; `quorate doctor --codes` lists the codes",
+    "set-without-home": (
+        "The storage set {name} has no home controller, so a takeover is not reported, and it cannot be given back"
+    ),
+    "give-home": "Set its home controller",
+    "no-claim": (
+        "No resource takes the disks away from {node} when it is dead: if it wakes up, it may still write to those "
+        "of sets that have not started elsewhere yet"
+    ),
     "add-claim": "Add one that belongs to it",
-    "claim-stays": "{claim} stays where it is (resource-stickiness {stays}) rather than go home to {node} (score {home}): it runs "
-    "already when {node} has come back and dies once more, so nothing starts that takes its disks",
-    "let-claim-go-home": "Let it go home by itself; that interrupts nothing",
-    "order-restarts-set": "{name} is Mandatory: {then} is restarted, and its clients wait, whenever {first} goes home",
+    "claim-stays": (
+        "{claim} stays where it is (resource-stickiness {stays}) rather than move back to {node} (score {home}): "
+        "it is already running if {node} comes back and fails again, so nothing starts that takes its disks"
+    ),
+    "let-claim-go-home": "Let it move back automatically; that interrupts nothing",
+    "order-restarts-set": "{name} is Mandatory: {then} is restarted, and its clients wait, whenever {first} moves back",
     "make-optional": "Make it Optional",
-    "front-without-notify": "{name} has no notify=true: its instances are not told of a takeover, and clients get errors",
-    "set-notify": "Let them be told",
-    "hold-long": "{name} holds what clients write for up to {limit_ms:seconds}, and a client gives a path up after {client_ms:seconds} "
-    "unless it was told to wait longer",
+    "front-without-notify": (
+        "{name} has no notify=true: its instances are not notified of a takeover, and clients get errors"
+    ),
+    "set-notify": "Enable notifications",
+    "hold-long": (
+        "{name} holds client writes for up to {limit_ms:seconds}, and a client fails a path after "
+        "{client_ms:seconds} unless it is configured to wait longer"
+    ),
     "shorten-hold": "Shorten hold_limit; or raise the time on every client (/sys/block/DISK/device/timeout) and accept this finding",
-    "port-slow": "{monitor} believes that {port} has failed only after {patience_ms:seconds}, and its storage sets stay "
-    "behind a dead port for so long",
-    "look-twice": "Let it look twice within a second",
+    "port-slow": (
+        "{monitor} detects that {port} has failed only after {patience_ms:seconds}, and its storage sets stay "
+        "behind a dead port that long"
+    ),
+    "look-twice": "Let it check twice within a second",
+    # What stopping, removing or reloading a node would cost.
     "cost": "{left}: {losses}",
     "members-left": "after this {members} of {nodes} nodes {members:is|are} left",
     "nobody-left": "after this no node is left",
@@ -258,11 +433,15 @@ SENTENCES: Mapping[str, str] = {
     "quorum-lost": "no quorum",
     "services-stop": "{services:listed} {services:stops|stop}",
     "more": "{count} more",
-    "just-coming": "{nodes:spaced} is just coming into the cluster",
-    "reload-costs-quorum": "without {node} the cluster has no quorum for a moment, and services may stop; start the nodes that are away",
+    "just-coming": "{nodes:spaced} is still joining the cluster",
+    "reload-costs-quorum": (
+        "without {node} the cluster has no quorum for a moment, and services may stop; start the nodes that are offline"
+    ),
     "self-fencing": "Without a fence device that answers, a failover takes about {seconds} s. The price: {promises:clauses}",
-    "mind-resets": "Nothing, if that suits you. Set a longer failover-time for databases that must stop cleanly, for crowded hosts, and if "
-    "a switch that reboots can take all heartbeat links",
+    "mind-resets": (
+        "Nothing, if that suits you. Set a longer failover-time for databases that must stop cleanly, for "
+        "overloaded hosts, and if a switch that reboots can take down all heartbeat links"
+    ),
     "failover-slow": "A failover without a fence device takes about {seconds} s, because a node that is cut off gets the time for a clean "
     "stop",
     "quicken-failover": "This command shortens it to {seconds} s. The price: a node that is cut off for {off_s} s and still runs a service "
@@ -275,8 +454,13 @@ SENTENCES: Mapping[str, str] = {
     "upgrade-nodes": "Upgrade and start {nodes:listed}",
     "renewal-late": "{node} has been without an answer from a majority of the votes for {gap_ms:seconds} while it ran services. It is "
     "reset after {off_ms:seconds}",
-    "find-gap": "Look for the cause: a crowded host, the network or a slow arbiter. If it can happen again, allow more time",
-    "watchdog-slow": "The watchdog of {node} cannot reset it as soon as the options ask, so a failover from it takes about {seconds} s",
+    "find-gap": (
+        "Look for the cause: an overloaded host, the network or a slow arbiter. If it can happen again, allow more time"
+    ),
+    "watchdog-slow": (
+        "The watchdog of {node} cannot reset it as soon as the options require, so a failover from it takes about "
+        "{seconds} s"
+    ),
     "accept-slow-watchdog": "Use another watchdog, or accept this time",
     "unarmed-software": "The watchdog of {node} cannot be armed. The node self-fences by software only, which fails if its kernel hangs",
     "unarmed-nothing": "The watchdog of {node} cannot be armed, so the node promises nothing. If it is lost and no fence device answers, "
@@ -284,8 +468,10 @@ SENTENCES: Mapping[str, str] = {
     "see-why-unarmed": "The log of {node} says why: the device may be missing, or in use by another program such as systemd",
     "is-virtual": "{nodes:listed} {nodes:is a virtual machine|are virtual machines}. A pause also stops the watchdog, so a node that is "
     "resumed after a failover runs its services for some seconds beside the new owner",
-    "has-softdog": "The watchdog of {nodes:listed} is softdog, a timer of the kernel. It resets neither a kernel that hangs nor a paused "
-    "virtual machine, whose services run beside the new owner when it resumes",
+    "has-softdog": (
+        "The watchdog of {nodes:listed} is softdog, a kernel timer. It resets neither a hung kernel nor a paused "
+        "virtual machine, whose services run beside the new owner when it resumes"
+    ),
     "add-hypervisor-device": "Fence a virtual machine through its hypervisor (fence_virsh, fence_vmware_rest, fence_pve or your cloud's "
     "agent). Give a physical machine a hardware watchdog",
 }

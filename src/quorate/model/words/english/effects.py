@@ -1,4 +1,7 @@
-"""What the console says of an act: what it would do, what it leaves behind, what came of it. Without a full stop at the end."""
+"""The console's preview of an action and the report of its result.
+
+The messages have no final full stop.
+"""
 
 from __future__ import annotations
 
@@ -17,20 +20,20 @@ SENTENCES: Mapping[str, str] = {
     "verb-re-promote": "Demote and promote {resource} again ({details})",
     "stops": "{names:several} {names:stops|stop}, and no node starts {names:it|them} again",
     "stops-until-back": "{names:several} {names:stops|stop} until {node} is back",
-    "cannot-fence": "No device can switch {node} off, so this would fail: {why}",
+    "cannot-fence": "No device can fence {node}, so this would fail: {why}",
     "no-device": "no fence device is configured",
-    "away": "{names:several} {names:is|are} away for about {longest_ms:seconds}",
+    "away": "{names:several} {names:is|are} unavailable for about {longest_ms:seconds}",
     "starts": "{names:several} {names:starts|start}",
-    "some": "The cluster carries out {count} {count:action|actions}. No service is interrupted",
+    "some": "The cluster executes {count} {count:action|actions}. No service is interrupted",
     "none": "No service is started, stopped or moved",
-    "some-seen": "The cluster carries out {count} {count:action|actions} that you may see. They interrupt no service",
-    "none-seen": "Nothing that you may see is started, stopped or moved",
-    "unseen": "Access lists hide a part of the cluster from you. Services that you do not see may be interrupted, too",
+    "some-seen": "The cluster executes {count} {count:action|actions} that you can see. They interrupt no service",
+    "none-seen": "Nothing that you can see is started, stopped or moved",
+    "unseen": "ACLs hide part of the cluster from you. Services that you do not see may be interrupted, too",
     "stays-maintained": "The whole cluster is in maintenance. This does not end it",
-    "left": "The constraint {name} stays until somebody clears it",
-    "left-for-a-while": "The constraint {name} has an effect for {minutes} {minutes:minute|minutes}",
+    "left": "The constraint {name} stays until it is cleared",
+    "left-for-a-while": "The constraint {name} stays in effect for {minutes} {minutes:minute|minutes}",
     "done": "Done",
-    "done-idle": "Done, and the cluster has carried it out",
-    "done-busy": "Done. The cluster is still carrying it out",
+    "done-idle": "Done, and the cluster has applied it",
+    "done-busy": "Done. The cluster is still applying it",
     "kept-by-arbiters": "{left}; quorum is kept with the vote of {arbiters:listed}",
 }

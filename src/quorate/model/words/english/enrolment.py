@@ -1,12 +1,12 @@
-"""What is wrong with the code of an invitation, or with the file that comes with it. Scripts read these texts, so they stay as they are."""
+"""Errors in an invitation code, or in the settings file that comes with it."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
-    "no-letter": "{letters:spaced} is in no code; type it as `quorate invite` shows it",
+    "no-letter": "{letters:spaced} cannot occur in a code; type it as `quorate invite` shows it",
     "code-length": "the code has {count} letters and digits instead of {wanted}; type all of it",
-    "no-line-of-node": "`node = ...` has no line of its own",
+    "no-line-of-node": "`node = ...` is not on a line of its own",
     "other-form": 'line {line} is not of the form `{key} = "..."`',
 }

@@ -1,4 +1,8 @@
-"""How a flaw is told: its place, what is wrong, and the remedy."""
+"""Templates that join a location, a problem and a remedy into one message.
+
+They are part of refusals in the replicated log, so they are stored and must never change
+(tests/golden/messages/stored.txt).
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Why a record of the configuration's history cannot be read: each the end of a sentence."""
+"""Reasons why a record of the configuration history cannot be read. Each follows the name of the record."""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""What is wrong with a key file, and what to do about it. Scripts read these texts, so they stay as they are."""
+"""Problems with a key file, each followed by its remedies.
+
+Those about the cluster key can become the exit reason of a remote node or a bundle, so they are stored and must never
+change (tests/golden/messages/stored.txt).
+"""
 
 from __future__ import annotations
 
@@ -7,9 +11,9 @@ from collections.abc import Mapping
 SENTENCES: Mapping[str, str] = {
     "no-file": "there is no key file",
     "make-or-fetch": "make the cluster's with `quorate keygen`, or fetch it with `quorate join`",
-    "make-this-remote": "on a cluster node, `quorate remote-key NAME` makes that of this machine",
+    "make-this-remote": "on a cluster node, `quorate remote-key NAME` creates this machine's key",
     "unread": "cannot be read ({error})",
-    "be-root": "run as root, correct its rights",
+    "be-root": "run as root, or correct its permissions",
     "ask-check": "`quorate check` says more",
     "unreadable": "cannot be read: {error}",
     "let-root-read": "it must be readable for root",
@@ -35,9 +39,9 @@ SENTENCES: Mapping[str, str] = {
     "too-many": "{count} keys are more than the {most} allowed",
     "remove-oldest": "remove the oldest",
     "of-cluster": "this is the key of a whole cluster",
-    "not-of-remote": "this is no key of a remote node, or it is damaged",
-    "make-remote-anew": "make the file anew with `quorate remote-key NAME` on a cluster node",
+    "not-of-remote": "this is not a remote node's key, or it is damaged",
+    "make-remote-anew": "recreate the file with `quorate remote-key NAME` on a cluster node",
     "make-remote": "make one with `quorate remote-key NAME` on a cluster node",
-    "several-remotes": "one machine has the key of one remote node",
-    "make-one-remote": "make the file anew with `quorate remote-key NAME`",
+    "several-remotes": "a machine can have the key of only one remote node",
+    "make-one-remote": "recreate the file with `quorate remote-key NAME`",
 }

@@ -1,4 +1,4 @@
-"""What does not add up in the times of a lease, and what to do."""
+"""Inconsistent times of a lease, and their remedies."""
 
 from __future__ import annotations
 
@@ -6,12 +6,12 @@ from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
     "above-zero": "lease, interval and timeout must be above 0 ms",
-    "drift": "a drift of {drift_ppm} ppm is none that a clock has: give 0 to {most}",
+    "drift": "a drift of {drift_ppm} ppm is not realistic for a clock: give 0 to {most}",
     "too-short": (
-        "the lease of {lease_ms} ms is too short: renewing ({interval_ms} ms and {timeout_ms} ms time-out), noticing ({notice_ms} ms) "
-        "and the slowest stop ({stop_ms} ms) take {needed_ms} ms"
+        "the lease of {lease_ms} ms is too short: renewing ({interval_ms} ms and {timeout_ms} ms timeout), "
+        "noticing ({notice_ms} ms) and the slowest stop ({stop_ms} ms) take {needed_ms} ms"
     ),
     "longer": "make the lease {lease_ms} ms or more, or the stop faster",
-    "one-renewal": "one lost renewal ends the service: only one fits into the lease of {lease_ms} ms",
-    "longer-or-faster": "make the lease longer, or interval and time-out shorter",
+    "one-renewal": "one lost renewal stops the service: only one fits into the lease of {lease_ms} ms",
+    "longer-or-faster": "make the lease longer, or interval and timeout shorter",
 }

@@ -1,33 +1,40 @@
-"""What `quorate check` finds on a machine, and what to do about it. Scripts read these texts, so they stay as they are."""
+"""Problems that `quorate check` finds on a machine, each followed by its remedy."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
 
-_ONE_PROCESS = ", so quorate knows only the first process of each service, and others may live on after a stop"
-
 SENTENCES: Mapping[str, str] = {
     "no-file": "there is no such file",
     "write-settings": "write one with `quorate init`, fetch it with `quorate join`, or name it by QUORATE_CONFIG",
     "unread": "cannot be read ({error})",
-    "correct-place": "correct its rights or its place",
+    "correct-place": "correct its permissions or its path",
     "be-root": "run as root",
+    # Inserted as {who} into the three messages after them.
     "of-user": "belongs to {user}",
-    "open-to-all": "can be written by everybody",
-    "open-to-group": "can be written by the group {group}",
+    "open-to-all": "is world-writable",
+    "open-to-group": "is writable by the group {group}",
     "names-commands": "{who}, and the file names commands that run as root",
     "state-open": "{path} {who}, who can change what this node relies on",
     "program-open": "{program} {who}, and runs as root",
-    "correct-rights": "correct its rights",
+    "correct-rights": "correct its permissions",
     "no-accounts": "these users or groups are missing: {names:row}",
-    "no-groups": "no control groups of version 2 are mounted here" + _ONE_PROCESS,
-    "groups-read-only": "control groups are mounted read-only here" + _ONE_PROCESS,
+    "no-groups": (
+        "cgroup v2 is not mounted here, so quorate knows only the main process of each service, and others may "
+        "survive a stop"
+    ),
+    "groups-read-only": (
+        "control groups are mounted read-only here, so quorate knows only the main process of each service, and "
+        "others may survive a stop"
+    ),
     "mount-groups": "mount cgroup2 writable (in Docker: --cgroupns=private and a writable /sys/fs/cgroup), and restart quorate",
-    "make-accounts": "make them: `quorate setup`",
-    "other-name": "this machine calls itself {here}, the file says {node}; agents that use the host's name may be confused",
+    "make-accounts": "create them: `quorate setup`",
+    "other-name": (
+        "this machine's host name is {here}, but the file says {node}; agents that use the host name may be confused"
+    ),
     "make-equal": "make them equal",
     "key-changes": "the key is being changed from epoch {older} to {newer}",
-    "finish-key": "`quorate key status` shows which nodes have it, `quorate keygen --finish` ends it",
+    "finish-key": "`quorate key status` shows which nodes have it, `quorate keygen --finish` completes the change",
     "needrestart-restarts": "it restarts the unit quorate after an update of a library, which moves all services of this node",
     "let-it-reload": "let it call `quorate reload`",
     "dnf-reboots": "it reboots this node without asking the cluster, perhaps together with the others",
@@ -35,7 +42,7 @@ SENTENCES: Mapping[str, str] = {
     "reboots-at-once": "it reboots all nodes at the same time, and systemd-logind lets a reboot wait for its turn for only {seconds} s",
     "no-updater": "it reboots all nodes at the same time, and the unit that lets a reboot wait for its turn does not run",
     "let-reboots-wait": "let the reboots wait",
-    "drops-addresses": "it removes floating addresses when it is started again, for example after an update ({name})",
+    "drops-addresses": "it removes virtual IPs when it is restarted, for example after an update ({name})",
     "keep-addresses": "let it keep them, with these commands",
     "strange-address": "{address} is not an address of this machine",
     "configure-address": "configure it on an interface or correct addresses",
@@ -44,11 +51,11 @@ SENTENCES: Mapping[str, str] = {
     "port-refused": "port {port} of {address} may not be used by this user",
     "choose-high-port": "run as root or choose a port above 1023",
     "port-unusable": "{address} port {port} cannot be used ({error})",
-    "no-broadcast": "{address} is no broadcast address here (`ip address` shows them as brd)",
+    "no-broadcast": "{address} is not a broadcast address here (`ip address` shows them as brd)",
     "correct-broadcast": "correct broadcast",
     "group-unreachable": "{group} cannot be reached by the interface of {address} ({error})",
-    "switch-multicast-on": 'switch multicast on there (`ip link set DEVICE multicast on`) or use kind = "udp"',
-    "write-any-address": "write 0.0.0.0 for all that it has",
+    "switch-multicast-on": 'enable multicast there (`ip link set DEVICE multicast on`) or use kind = "udp"',
+    "write-any-address": "write 0.0.0.0 to listen on all addresses",
     "console-port-in-use": "port {port} is in use by another program (`ss -tlnp 'sport = :{port}'` shows it)",
     "choose-another": "choose another",
     "certificate-unread": "{path} cannot be read",
@@ -56,37 +63,43 @@ SENTENCES: Mapping[str, str] = {
     "load-serial-driver": "correct devices or load the driver",
     "not-serial": "{device} is not a serial device",
     "correct-devices": "correct devices",
-    "device-refused": "{device} may not be read and written by this user",
+    "device-refused": "{device} is not readable and writable by this user",
     "no-directory": "{path} is not a directory",
-    "name-another": "name another place",
-    "make-or-name-another": "make it or name another place",
-    "directory-refused": "{path} may not be written by this user",
+    "name-another": "choose another path",
+    "make-or-name-another": "create it or choose another path",
+    "directory-refused": "{path} is not writable by this user",
     "path-long": "the path is too long for sockets (more than {most} bytes with their names)",
     "shorten-path": "shorten it",
     "same-directory": "is the same directory as state_dir",
-    "part-directories": "one must survive a boot and the other must not",
+    "part-directories": "one must survive a reboot and the other must not",
     "no-program": "{program} cannot be executed",
     "install-program": "install it or correct the path",
-    "no-watchdog": "{device}: {error}, so nothing ends this node when it hangs, and the others count on that",
-    "load-watchdog": "load the driver (`modprobe softdog` where there is no hardware watchdog) and see that it is loaded at boot",
-    "not-watchdog": "{device}: is no device",
+    "no-watchdog": "{device}: {error}, so nothing resets this node if it hangs, although the other nodes rely on that",
+    "load-watchdog": (
+        "load the driver (`modprobe softdog` if there is no hardware watchdog) and make sure that it is loaded at boot"
+    ),
+    "not-watchdog": "{device}: is not a device",
     "correct-watchdog": "correct it under [watchdog]",
-    "arbiter-untried": "could not be tried ({error})",
+    "arbiter-untried": "could not be tested ({error})",
     "try-arbiters": "see `quorate arbiters --try`",
     "no-corosync": "corosync is not installed",
     "write-conf": "`quorate init --engine corosync` writes one",
     "no-corosync-key": "there is no key file",
     "make-corosync-key": "corosync-keygen makes one, the same for all nodes",
     "write-into": "write into {file}",
-    "make-it": "make it",
-    "no-owner": "nobody sees in a volume group which controller has it, so a person may activate it on both",
-    "filter-narrow": "global_filter keeps LVM from the RAIDs of the storage sets",
-    "filter-wide": "LVM looks at every disk, and takes the volume groups that clients have on their volumes for its own",
+    "make-it": "create it",
+    # Problems of a storage controller.
+    "no-owner": "a volume group does not show which controller owns it, so an administrator may activate it on both",
+    "filter-narrow": "global_filter keeps LVM from scanning the RAIDs of the storage sets",
+    "filter-wide": "LVM scans every disk, and treats the volume groups on the clients' volumes as its own",
     "write-filter": "write into {file}, with the disks of this machine's own groups",
     "udev-reads": (
-        "no rule keeps udev from reading the fronts of volumes: one that waits during a takeover blocks udev, and all that waits for it"
+        "no rule keeps udev from reading the fronts of volumes: one that waits during a takeover blocks udev, and "
+        "everything that waits for it"
     ),
-    "assembles-all": "this controller assembles every RAID that it sees when it starts, also one that runs on the other controller",
+    "assembles-all": (
+        "this controller assembles every RAID that it sees at boot, even one that runs on the other controller"
+    ),
     "name-own-raids": "name the machine's own RAIDs in ARRAY lines, add this one, and run `update-initramfs -u`",
-    "no-reservations": "{path} is missing: LIO answers clients' reservations with an error, though it carries them out",
+    "no-reservations": "{path} is missing: LIO answers clients' reservations with an error, though it applies them",
 }

@@ -1,4 +1,4 @@
-"""What `quorate import` finds different here, and why a cluster cannot be taken over. Scripts read these texts: they stay as they are."""
+"""Differences that `quorate import` reports, and its reasons for refusing to import a Pacemaker cluster."""
 
 from __future__ import annotations
 
@@ -7,10 +7,10 @@ from collections.abc import Mapping
 SENTENCES: Mapping[str, str] = {
     "node": "node {node}",
     "ring": "ring {ring}",
-    "rests": "{problem}; it stays in the configuration and rests",
+    "rests": "{problem}; it stays in the configuration but is inactive",
     "bundle": (
-        "its containers are started anew, with `quorate remote` in place of pacemaker-remoted; put quorate into the image first "
-        "(docs/bundles.md)"
+        "its containers are restarted, with `quorate remote` in place of pacemaker-remoted; put quorate into the "
+        "image first (docs/bundles.md)"
     ),
     "remote-node": (
         "remote nodes are served by `quorate remote`, not by pacemaker_remote; it needs a key of its own there (docs/remote.md)"
@@ -20,53 +20,60 @@ SENTENCES: Mapping[str, str] = {
     "moved-default": "becomes {name} in {section}",
     "calls-program": "has crm_mon call a program, which it does not do here: configure an alert with this program (docs/alerts.md)",
     "sbd": (
-        "SBD has no part here: switch its service off, and name the watchdog under [watchdog] in quorate.toml; a disk that it used "
-        "becomes an arbiter of kind disk (docs/quorum-disk.md)"
+        "SBD is not used here: disable its service, and name the watchdog under [watchdog] in quorate.toml; a disk "
+        "that it used becomes an arbiter of kind disk (docs/quorum-disk.md)"
     ),
     "agent-missing": "is not installed on this node; {resources:row} cannot run here until it is",
-    "other-name": "{given!r} cannot be a name here; it becomes {name}",
+    "other-name": "{given!r} is not a valid name here; it becomes {name}",
     "ring-of-some": "{nodes:and} has no address on it, so it is left out; a link joins all nodes here",
-    "ring-lost": "is not taken over ({network:row}): which addresses the nodes have there is not known; add them as one more [[links]]",
+    "ring-lost": (
+        "is not imported ({network:row}): the nodes' addresses on it are unknown; add them as one more [[links]]"
+    ),
     "other-network": "{address} of {node} is perhaps not the address that Corosync uses ({network:row}); correct it under [[links]]",
     "token-default": "a lost node is noticed after {token_ms} ms; Corosync waits for its token (3000 ms), and for consensus",
     "token": "a lost node is noticed after {token_ms} ms (token_ms); no time for consensus is added",
     "no-encryption": "there was no encryption; here all messages are encrypted, which needs a key",
-    "no-group": 'nodes write to each other and not to a group; kind = "multicast" does the latter',
+    "no-group": 'nodes send by unicast and not by multicast; kind = "multicast" does the latter',
     "no-nozzle": "a network device over the links of the cluster has no counterpart",
-    "great-id": "its id {former} is greater than ids are here; it becomes {id}, in the configuration too",
-    "two-node-of-many": "there are {count} nodes, so it means nothing and is left out",
-    "waits-by-two-node": "is on: two_node also switches it on in Corosync, and there it stays on",
+    "great-id": "its id {former} is too large for quorate; it becomes {id}, in the configuration too",
+    "two-node-of-many": "there are {count} nodes, so it has no effect and is left out",
+    "waits-by-two-node": "is on: two_node also enables it in Corosync, and there it stays on",
     "last-man-of-two": "needs three nodes or more, and is left out",
-    "tie-of-two": "is left out: Corosync switches it off too when auto_tie_breaker is set",
+    "tie-of-two": "is left out: Corosync also disables it when auto_tie_breaker is set",
     "odd-tie": (
-        "is left out: Corosync switches it off too when the number of votes is odd and wait_for_all is off; to use it, set "
-        "auto_tie_breaker and wait_for_all under [quorum]"
+        "is left out: Corosync also disables it when the number of votes is odd and wait_for_all is off; to use "
+        "it, set auto_tie_breaker and wait_for_all under [quorum]"
     ),
     "not-with-device": "is left out: Corosync does not start with it and a quorum device, and here it excludes an arbiter that votes",
     "device": "the quorum device",
     "device-on": "the quorum device on {host}",
     "device-idle": (
-        "{device} does not vote here; in its place run a lock service there and take the [[arbiters]] at the end of quorate.toml into "
-        "use (docs/lock-service.md), {until}"
+        "{device} does not vote here; in its place run a lock service there and enable the [[arbiters]] at the end "
+        "of quorate.toml (docs/lock-service.md), {until}"
     ),
-    "until-fenced": "until then each node may go on once the other is fenced (two_node)",
-    "until-voted": "until then the nodes alone vote",
+    # Inserted into "device-idle" as {until}.
+    "until-fenced": "until then each node may continue once the other is fenced (two_node)",
+    "until-voted": "until then only the nodes vote",
     "with-heuristics": "{device}; its heuristics become an arbiter of kind command",
-    "no-provider": "there was none, so Pacemaker went on without a majority; here the nodes vote",
+    "no-provider": "there was none, so Pacemaker ran without a majority; here the nodes vote",
     "expected-votes": "is {expected}; here the votes of the listed nodes count, {votes}",
-    "no-downscale": "has no counterpart; last_man_standing = true lets nodes that stay away leave the count",
+    "no-downscale": "has no counterpart; last_man_standing = true removes the votes of nodes that stay offline",
+    # Reasons for refusing the import.
     "no-such-node": "{file} has no node {node}; say which one this is with --node {names}",
     "not-this-machine": "{file} has no node with an address of this machine; say which one this is with --node {names}",
-    "unfit": "{file} cannot be taken over: {key}: {problem}",
+    "unfit": "{file} cannot be imported: {key}: {problem}",
     "corosync-unfit": "Corosync cannot be kept as it is: {problem}",
     "no-nodes": "{file} lists no nodes, and no CIB names them: name the CIB with --cib, or write a nodelist into it",
-    "no-times": "totem.token and token_coefficient are numbers of milliseconds; correct them",
+    "no-times": "totem.token and token_coefficient must be numbers of milliseconds; correct them",
     "nameless-node": "the node {node} has no name; write `name: NAME` as `uname -n` prints it there",
     "no-id": "the node {node} has no nodeid; write the one that `crm_node -l` shows",
     "no-votes": "quorum_votes of node {node} is {value!r}; write a whole number",
     "no-address": "the node {node} has no address; write its ring0_addr",
-    "unknown-host": "the address of {host} (node {node}) cannot be found; write it in numbers",
-    "loopback": "{host} (node {node}) is {address} for this machine, which reaches no other; write the node's address in numbers",
+    "unknown-host": "the address of {host} (node {node}) cannot be resolved; write its IP address",
+    "loopback": (
+        "{host} (node {node}) resolves to {address} on this machine, which other nodes cannot reach; write the "
+        "node's IP address"
+    ),
     "name-twice": "{name} is the name of two nodes; correct it there",
     "id-twice": "{one} and {other} have the same nodeid; correct it there",
     "address-twice": "{one} and {other} have the same address {address}; correct it there",

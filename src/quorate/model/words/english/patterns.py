@@ -1,4 +1,4 @@
-"""Why a text is no regular expression, or none that may be used."""
+"""Reasons why a regular expression is invalid or not supported."""
 
 from __future__ import annotations
 
@@ -7,20 +7,20 @@ from collections.abc import Mapping
 SENTENCES: Mapping[str, str] = {
     "at": "character {place}: {problem}",
     "too-long": "it is longer than {most} characters",
-    "too-large": "it is too large: it stands for more than {most} characters",
-    "not-open": "there is no ( for this )",
+    "too-large": "it is too large: it expands to more than {most} characters",
+    "not-open": "this ) has no matching (",
     "group-open": "this ( is not closed",
-    "of-perl": "(? is of Perl's regular expressions; those of POSIX are understood here",
-    "too-deep": "more than {most} parentheses inside each other",
+    "of-perl": "(? is Perl syntax; only POSIX regular expressions are supported",
+    "too-deep": "more than {most} nested parentheses",
     "backslash-last": "there is nothing after the last backslash",
-    "group-again": "\\{number} (what a group found, once more) is not supported",
+    "group-again": "\\{number} (a back-reference) is not supported",
     "anchor-repeated": "there is nothing to repeat before this",
     "nothing-repeated": "there is nothing to repeat before this {mark}",
-    "repeated-often": "more than {most} repetitions of the same",
+    "repeated-often": "more than {most} repetitions",
     "times-turned": "{{{least},{most}}} ends before it begins",
     "bracket-open": "this [ is not closed",
-    "no-class": "[:{name}:] is no class; there are {classes:row}",
-    "no-character": "[{mark}{name}{mark}] is no single character",
-    "no-mark": "there is no {mark} for this",
+    "no-class": "[:{name}:] is not a character class; the classes are {classes:row}",
+    "no-character": "[{mark}{name}{mark}] is not a single character",
+    "no-mark": "this has no closing {mark}",
     "range-turned": "the range {first}-{last} ends before it begins",
 }

@@ -1,13 +1,15 @@
-"""Self-fencing promises: what a node promises and why, and what keeps it from doing so."""
+"""Self-fencing promises: what a node promises and why, and what prevents a promise."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
+    # Promises, inserted as {promise} after the name of a node.
     "by-watchdog": "is reset by its watchdog if it is cut off for {off_ms:seconds} and still runs a service ({why})",
     "by-feeder": "reboots itself, without a watchdog, if it is cut off for {off_ms:seconds} and still runs a service ({why})",
     "nothing": "does not self-fence ({why})",
+    # Inserted into a promise as {why}.
     "why-unknown": "it has not stated why",
     "why-auto": "failover-time=auto",
     "why-failover-time": "set by failover-time",
@@ -27,15 +29,15 @@ SENTENCES: Mapping[str, str] = {
     "why-demote": "no-quorum-policy=demote",
     "why-maintenance": "maintenance",
     "why-left-serving": "it left the cluster with running services",
-    # why a start is refused
+    # Reasons for refusing a start. They are stored as exit reasons and must never change.
     "no-feeder": "the feeder process does not run, so this node could not keep its promise to self-fence",
     "not-armed": "the feeder does not enforce this node's promise to self-fence yet",
     "view-over": "the membership has changed since the start was ordered",
     "not-renewed": "a majority of the votes has not answered this node lately",
-    # the status
+    # Banners of the status.
     "unproven": (
-        "{node} was lost, and waiting does not prove that its services have stopped: it {promise}. Nothing fails over until it is back. "
-        "\nIf its power is off for certain: {command}"
+        "{node} was lost, and waiting does not prove that its services have stopped: it {promise}. Nothing fails "
+        "over until it is back. \nIf it is definitely powered off: {command}"
     ),
     "too-short": (
         "{name} is too short for the token and a watchdog, so a failover without a fence device takes {failover_ms:seconds}. "
@@ -57,16 +59,16 @@ SENTENCES: Mapping[str, str] = {
         "become weaker. \nUpgrade {nodes}"
     ),
     "not-met": "{nodes} {nodes:has|have} not joined with this release yet, so failover-time has no effect. \nStart or upgrade {nodes}",
-    # answers to commands
+    # Replies to commands.
     "not-released": (
-        "The change is made, but {nodes} still {nodes:resets itself|reset themselves} if cut off: a majority of the votes has not recorded "
-        "it yet. \nSee crm status before you go on"
+        "The change is made, but {nodes} still {nodes:resets itself|reset themselves} if cut off: a majority of "
+        "the votes has not recorded it yet. \nCheck crm status before you continue"
     ),
     "refused-short": (
         "failover-time={value} is shorter than a token of {token_ms} ms and a watchdog allow. "
         "\nSet it to {least_ms:seconds} or more, or lower token_ms"
     ),
-    # the promises of all nodes
+    # The summary of the promises of all nodes.
     "by-watchdog-always": "is reset by its watchdog if it is cut off for {off_ms:seconds}, even without a service ({why})",
     "of-all": "each node {promise}",
     "of-nodes": "each of {nodes:listed} {promise}",

@@ -1,4 +1,7 @@
-"""What `quorate prove` plays, and how it ends for the services: on the command line and in the console. Without a full stop at the end."""
+"""The faults that `quorate prove` simulates and their outcomes, for the command line and the console.
+
+The messages have no final full stop.
+"""
 
 from __future__ import annotations
 
@@ -8,8 +11,14 @@ SENTENCES: Mapping[str, str] = {
     "no-fault": "without any fault",
     "nothing-fails": "nothing fails",
     "then": "{first}, then {second}",
-    "primary-moves": "a primary by the store, such as Patroni's: {seconds} s from {lost}; on {other} it survives",
-    "primary-waits": "a primary by the store, such as Patroni's: from {lost} when {lost} is surely off; on {other} it survives",
+    "primary-moves": (
+        "a primary elected through the store, such as Patroni's: {seconds} s from {lost}; on {other} it survives"
+    ),
+    "primary-waits": (
+        "a primary elected through the store, such as Patroni's: from {lost} when {lost} is known to be off; on "
+        "{other} it survives"
+    ),
+    # Faults.
     "loses-power": "{node} loses power",
     "lose-power": "{node} and {device} lose power",
     "power-and": "{node} loses power and {device} fails",
@@ -30,33 +39,34 @@ SENTENCES: Mapping[str, str] = {
     "both-fail": "{one} and {other} fail",
     "links-fail": "every heartbeat link fails",
     "networks-fail": "every network fails",
-    "cut": "{node} is cut from every network",
-    "halves": "{first} to {second} and {third} to {last} do not hear each other",
-    "deaf": "{other} does not hear {node}",
-    "deaf-both": "{node} and {other} do not hear each other",
+    "cut": "{node} is cut off from every network",
+    "halves": "{first} to {second} and {third} to {last} cannot reach each other",
+    "deaf": "{other} receives nothing from {node}",
+    "deaf-both": "{node} and {other} cannot reach each other",
     "silent": "{host} does not answer",
     "fails": "{device} fails",
     "dies": "{service} dies",
     "dies-fails": "{service} dies, its {operation} fails",
     "dies-late": "{service} dies, its {operation} times out",
+    # Outcomes.
     "names-more": "{names:spaced} and {count} more",
     "several": "{parts:clauses}",
     "because": "{whom}: {why}",
     "twice": "{name} on {nodes:and} at once",
     "fenced": "{nodes:and} {nodes:is|are} fenced",
     "self-fenced": "{nodes:and} {nodes:self-fences|self-fence}",
-    "shooters": "{nodes:and} switch each other off",
+    "shooters": "{nodes:and} fence each other",
     "nobody-left": "no node is left",
     "no-quorum": "no node has quorum",
     "awaited": "{whom}, until somebody confirms that {nodes:and} {nodes:is|are} off",
     "unfenced": "{nodes:and} cannot be fenced: whatever runs there would stay down",
     "refused": "{whom} would start before the lost node is off; quorate refuses that",
-    "astray": "{device} switches {node} off when another node is meant",
-    "late": "the {operation} of {resource} needs {needs} s and may take {may} s",
-    "again": "away {times} times",
-    "looks-seldom": "its monitor looks every {seconds} s",
+    "astray": "{device} powers off {node} when another node is the target",
+    "late": "the {operation} of {resource} needs {needs} s and its timeout is {may} s",
+    "again": "down {times} times",
+    "looks-seldom": "its monitor runs every {seconds} s",
     "for-promoted": " for the role Promoted",
-    "no-monitor": "no monitor{role}, so nobody notices",
-    "no-monitor-of": "{names} without a monitor{role}, so nobody notices",
-    "demote-fails": "its demote may fail where it has ended, and then on-fail={wish}",
+    "no-monitor": "no monitor{role}, so the failure goes unnoticed",
+    "no-monitor-of": "{names} without a monitor{role}, so the failure goes unnoticed",
+    "demote-fails": "its demote may fail where it has crashed, and then on-fail={wish}",
 }

@@ -1,11 +1,15 @@
-"""Why an action has failed, why a node is fenced or is not, and what the console refuses. Scripts read these texts in the log, and members
-of other releases store the same: they stay as they are. Without a full stop at the end."""
+"""Exit reasons of actions, causes and results of fencing, and the console's refusals.
+
+The messages have no final full stop. The replicated log and the CIB record all but the console's refusals, so these
+texts are stored and must never change (tests/golden/messages/stored.txt).
+"""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
+    # Pacemaker's names for exit codes and execution statuses.
     "error": "error",
     "arguments": "invalid parameter",
     "unimplemented": "unimplemented feature",
@@ -27,6 +31,7 @@ SENTENCES: Mapping[str, str] = {
     "not-now": "Cannot execute now",
     "no-device": "No fence device",
     "no-secrets": "CIB secrets unavailable",
+    # Causes of fencing. Those that begin with "peer-" are Pacemaker's texts.
     "asked": "asked for by {user}",
     "confirmed": "confirmed by the operator",
     "confirmed-by": "confirmed by {user}",
@@ -69,6 +74,7 @@ SENTENCES: Mapping[str, str] = {
     "detail": ": {text}",
     "fence": "Fence ({action}) {node}",
     "fence-why": "Fence ({action}) {node} '{reason}'",
+    # Exit reasons of actions.
     "no-such-agent": "{agent} is not installed here",
     "agent-not-found": "{agent} is not installed: no {file} in {folders:row}",
     "no-agents-name": "{agent} is not the name of an agent",
@@ -109,6 +115,7 @@ SENTENCES: Mapping[str, str] = {
     "link-stopped": "the connection was stopped",
     "link-anew": "the connection is made anew",
     "unanswered": "{node} gave no answer",
+    # Reasons why fencing failed or was not executed.
     "step-off": "{device} off: {why}",
     "step-on": "{device} on: {why}",
     "step-reboot": "{device} reboot: {why}",
@@ -141,39 +148,40 @@ SENTENCES: Mapping[str, str] = {
     "link": "the link of {incident}",
     "cluster": "the cluster",
     "other-node": "another node",
+    # The console's refusals, which are not stored.
     "no-resource": "There is no resource {resource}",
     "no-node": "There is no node {node}",
     "no-incident": "The cluster does not remember an incident {incident}",
-    "no-question": "There is no open question {question}: it may have been answered, or be over",
-    "no-change": "There is no staged change {change}: each is kept for a day, by the console that took it",
+    "no-question": "There is no open question {question}: it may have been answered, or have expired",
+    "no-change": "There is no staged change {change}: each is kept for a day, by the console that received it",
     "type-name": "Type the name of the node to confirm this: {node}",
     "needs-scope": "This needs the scope {scope}, and yours is {own}",
-    "sees-nothing": "{user} may read nothing of the cluster (access lists)",
+    "sees-nothing": "{user} may not read anything in the cluster (ACLs)",
     "sees-no-proof": "The proof names all nodes and services, and you may not see some of them",
-    "proof-busy": "Another proof is being computed. Wait for its end",
-    "busy": "Too many questions for reasons wait for their answers. Try again in a moment",
+    "proof-busy": "Another proof is being computed. Wait until it has finished",
+    "busy": "Too many explanations are being computed. Try again in a moment",
     "only-incident": "This link shows the incident {incident} and nothing else",
     "no-answer": "The cluster's manager on this node did not answer within {seconds} s",
     "not-here": "The cluster does not run on this node ({why})",
     "look": "See `systemctl status quorate` on this node, or open the console of another one",
     "refused": "The cluster refused this",
-    "no-sense": "The manager's answer makes no sense: restart the console after an upgrade",
-    "no-settings": "This console does not know quorate.toml, so it cannot prove anything",
+    "no-sense": "The manager's answer cannot be understood: restart the console after an upgrade",
+    "no-settings": "This console has no quorate.toml, so it cannot prove anything",
     "overtaken": "The cluster has changed since, and this would have other effects: nothing was done",
-    "look-again": "Look at the effects again (dry_run=true), and use their ETag",
-    "nobody-asks": "It is not known who asks",
+    "look-again": "Review the effects again (dry_run=true), and use their ETag",
+    "nobody-asks": "The requesting user is unknown",
     "take-scope": "Use a session or a token with the scope {scope}",
-    "questions": "Too many of your questions wait for their answers. Try again in a moment",
-    "too-heavy": "This takes more than {seconds} s to work out, or too much memory: nothing was done",
-    "change-less": "Change less at once, or type the command on a node",
+    "questions": "Too many of your requests are pending. Try again in a moment",
+    "too-heavy": "This takes more than {seconds} s to compute, or too much memory: nothing was done",
+    "change-less": "Change less at once, or run the command on a node",
     "not-known": "{why}: it is not known whether this was done",
-    "same-key": "Ask again with the same Idempotency-Key: it is not done twice",
+    "same-key": "Retry with the same Idempotency-Key: it is not done twice",
     "no-configuration": "The manager has no configuration yet",
-    "no-answer-to-this": "{word!r} is no answer to this; say {words:or}",
+    "no-answer-to-this": "{word!r} is not a valid answer; use {words:or}",
     "nothing-new": "Nothing would change: the cluster has this configuration already",
-    "proof-late": "It took longer than {minutes} minutes. Type `quorate prove` on a node",
-    "proof-failed": "It cannot be computed here ({why}). Type `quorate prove` on a node",
-    "no-sense-so": "The manager's answer makes no sense ({why}): restart the console after an upgrade",
+    "proof-late": "It took longer than {minutes} minutes. Run `quorate prove` on a node",
+    "proof-failed": "It cannot be computed here ({why}). Run `quorate prove` on a node",
+    "no-sense-so": "The manager's answer cannot be understood ({why}): restart the console after an upgrade",
     "manager-lost": "The connection to the cluster's manager was lost",
     "manager-lost-why": "The connection to the cluster's manager was lost ({why})",
     "rc": "rc={rc}",

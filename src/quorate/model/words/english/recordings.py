@@ -1,38 +1,38 @@
-"""Why a recording cannot be read, played or given away: each the end of a sentence."""
+"""Reasons why a recording cannot be read, replayed or exported. Each ends a sentence, and "it" is the recording."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
-    "no-recording": "it is no recording",
+    "no-recording": "it is not a recording",
     "other-format": "it has format {number}, and this release reads formats up to {known}: use the release that wrote it",
     "no-checkpoint": "it ends before its first checkpoint",
     "bad-checkpoint": "it does not begin with a checkpoint: {error}",
-    "cut-off": "it is cut off",
+    "cut-off": "it is truncated",
     "damaged": "it is damaged",
     "part-long": "a part of it has more than {most} bytes",
     "too-long": "it has more than {most} bytes",
-    "other-release": "it is damaged, or of another release, which can play it ({why})",
-    "no-end": "it has no end",
+    "other-release": "it is damaged, or from another release, which can replay it ({why})",
+    "no-end": "it is incomplete",
     "no-value": "a value is missing",
     "instruction": "it has the instruction {name}",
-    "pickle-version": "it has version {number} of pickles",
-    "wrong-object": "it makes an object in a wrong way",
-    "no-class": "something is called that is no class",
+    "pickle-version": "it uses pickle protocol {number}",
+    "wrong-object": "it constructs an object in an invalid way",
+    "no-class": "it calls something that is not a class",
     "changes-value": "it changes a value of {kind}",
     "sets": "it sets {name!r}",
     "nameless-class": "a class has no name",
-    "unknown-class": "it names {name}, which is no value of this release",
+    "unknown-class": "it names {name}, which is not a type of this release",
     "no-configuration": "it holds no configuration: {error}",
     "method": "it names the method {name!r}",
     "no-document": "it names a configuration that it does not hold",
     "no-manager": "it holds no manager but {kind}",
-    "not-whole": "its manager is not whole: {why}",
+    "not-whole": "its manager is incomplete: {why}",
     "no-events": "it holds no events: {error}",
     "unknown-event": "it has an event that this release does not know: {kind}",
     "bad-event": "a {kind} in it cannot be read: {error}",
     "packed-message": "a message in it cannot be unpacked: {error}",
     "message-long": "a message in it is too large",
-    "secret-left": "a secret stands in it where none is expected",
+    "secret-left": "it contains a secret in an unexpected place",
 }

@@ -1,6 +1,7 @@
-"""What the manager answers when it does not do what was asked for, or not yet. Without a full stop at the end.
+"""The manager's replies to requests that it refuses or cannot complete yet.
 
-Scripts read these texts, and the log keeps some of them, so they stay as they are.
+The messages have no final full stop. Those that the replicated log records are stored and must never change
+(tests/golden/messages/stored.txt).
 """
 
 from __future__ import annotations
@@ -8,75 +9,97 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
-    "character": "{field} holds the character {character}, which no configuration can",
+    "character": "{field} contains the character {character}, which is not allowed in a configuration",
     "long-id": "the id of a request can have {most} characters, not {count}",
-    "restricted": "{user} is restricted by acls and may not ask for this",
-    "remote-own": "{node} is a remote node and may only change its own attributes, and those of services that run on it; do it on a node "
-    "of the cluster. To let root of {node} change everything, set {option}=true there as a meta attribute of {resource}",
-    "remote-full": "this node has no room for another attribute: {most} KiB are the most",
-    "not-in-cluster": "this node is not in the cluster, so it does not know whom access lists restrict; ask again when it has joined",
+    "restricted": "{user} is restricted by ACLs and may not ask for this",
+    "remote-own": (
+        "{node} is a remote node and may only change its own attributes, and those of services that run on it; do "
+        "it on a cluster node. To let root of {node} change everything, set {option}=true there as a meta "
+        "attribute of {resource}"
+    ),
+    "remote-full": "this node has no room for another attribute: the limit is {most} KiB",
+    "not-in-cluster": (
+        "this node is not in the cluster, so it does not know whom ACLs restrict; try again when it has joined"
+    ),
     "not-joined": "this node has not joined the cluster yet",
-    "too-many-open": "too many requests are open; try again",
+    "too-many-open": "too many requests are pending; try again",
     "asked-again": "asked again with the same request id: answered there",
-    "not-confirmed": "not confirmed in time; ask again with the same request id",
+    "not-confirmed": "not confirmed in time; retry with the same request id",
     "not-idle": "the cluster is not idle yet",
     "no-node": "{node} is not a node of this cluster",
-    "no-alert": "{kind!r} is no kind of alert that may be raised; use one of {kinds:row}",
-    "reads-nothing": "{user} may read nothing of the CIB (acls)",
+    "no-alert": "{kind!r} is not a kind of alert that may be raised; use one of {kinds:row}",
+    "reads-nothing": "{user} may not read anything in the CIB (ACLs)",
     "no-section": "no such section or element in the CIB",
-    "slow-search": "{search!r} may take long, so the cluster's manager does not search for it: ask for the section and search in that",
+    "slow-search": (
+        "{search!r} may take long, so the cluster's manager does not evaluate it: query the section and search in that"
+    ),
     "no-quorum": "this partition may not change the configuration: no quorum",
-    "node-not-off": "this partition may not change the configuration until {node} is back or known to be off. If its power is off for "
-    "certain: stonith_admin --confirm {node}",
+    "node-not-off": (
+        "this partition may not change the configuration until {node} is back or known to be off. If it is "
+        "definitely powered off: stonith_admin --confirm {node}"
+    ),
     "no-right": "this partition may not change the configuration ({why}); {remedy}",
     "force-forks": "--force writes a named fork",
-    "force-is-no-help": "{user} is restricted by acls, so --force does not help",
-    "stored-by-force": "{problem}; --force stores it all the same",
-    "rests-by-force": "{problem}; --force stores it all the same, and it rests",
+    "force-is-no-help": "{user} is restricted by ACLs, so --force does not help",
+    "stored-by-force": "{problem}; --force stores it anyway",
+    "rests-by-force": "{problem}; --force stores it anyway, and it stays inactive",
     "denied": "Permission denied: {reason}",
-    "writes-nothing": "Permission denied: user {user!r} may write nothing of the CIB (acls)",
-    "clears-nothing": "Permission denied: user {user!r} may not write the history and fail counts of {resource}{where} (acls)",
+    "writes-nothing": "Permission denied: user {user!r} may not write anything in the CIB (ACLs)",
+    "clears-nothing": (
+        "Permission denied: user {user!r} may not write the history and fail counts of {resource}{where} (ACLs)"
+    ),
     "every-resource": "every resource",
     "history-by-hand": (
-        "users restricted by acls can only delete whole histories of resources; `crm_resource --cleanup --resource ID` deletes one and the "
-        "failures with it"
+        "users restricted by ACLs can only delete whole histories of resources; `crm_resource --cleanup --resource "
+        "ID` deletes one and the failures with it"
     ),
-    "node-state-by-hand": "users restricted by acls cannot add or delete the state of a node",
-    "attribute-by-hand": "users restricted by acls cannot write the attribute {name} of a node by hand",
+    "node-state-by-hand": "users restricted by ACLs cannot add or delete the state of a node",
+    "attribute-by-hand": "users restricted by ACLs cannot write the attribute {name} of a node by hand",
     "attribute-unnamed": (
         "a permission for all attributes of a node lets users delete failures, and no more; to allow {name}, give the permission to "
         "nvpair[@name='{name}']"
     ),
-    "failure-elsewhere": "users restricted by acls cannot write options and parameters that have # in their name",
+    "failure-elsewhere": "users restricted by ACLs cannot write options and parameters that have # in their name",
     "on-node": " on {node}",
     "too-many-elements": (
-        "{count} elements are more than the {most} that a user restricted by acls can change at once; make several changes of it"
+        "{count} elements are more than the {most} that a user restricted by ACLs can change at once; split it "
+        "into several changes"
     ),
-    "too-deep": "the configuration would have more than {most} elements inside each other; no rule needs so many parts",
+    "too-deep": "the configuration would have more than {most} levels of nested elements; no rule needs so many",
     "configuration-full": (
-        "the configuration has more than {most} MiB, and users restricted by acls cannot make it larger; delete what is not needed, or ask "
-        "an administrator without restrictions"
+        "the configuration has more than {most} MiB, and users restricted by ACLs cannot make it larger; delete "
+        "what is not needed, or ask an administrator without restrictions"
     ),
-    "too-many-found": "{count} elements match; a user restricted by acls can delete at most {most} at once",
+    "too-many-found": "{count} elements match; a user restricted by ACLs can delete at most {most} at once",
     "takes-no-xpath": "{kind!r} takes no XPath; {kinds:row} do",
-    "no-patch-path": "{path!r} is no path of a patch set; `crm_diff` writes them",
+    "no-patch-path": "{path!r} is not a path of a patch set; `crm_diff` writes them",
     "nothing-matches": "No such device or address: nothing matches {xpath}",
-    "no-expression": "{name!r} is no regular expression: {error}",
+    "no-expression": "{name!r} is not a regular expression: {error}",
     "is-remote": "{node} is a remote node; delete the resource that connects it first",
     "is-member": "{node} is a member; stop it first",
     "may-be-on": "{node} is not known to be off; fence it or confirm that it is off (stonith_admin --confirm {node}) first",
     "no-history": "{resource} has no history on {node}",
-    "just-fenced": "{node} was fenced a moment ago; not done twice",
+    "just-fenced": "{node} was fenced a moment ago; it is not fenced again",
     "no-node-no-device": "{node} is not a node of this cluster, and no device can fence it",
-    "fencing-dropped": "{node} is not fenced: the request was dropped as the members changed; ask again",
-    "booted-since": "{node} has booted since this was asked for",
-    "booted-unfenced": "{node} has booted since this was asked for, and is not fenced; ask again if it should be",
-    "fencing-goes-on": "no result of the fencing yet; it goes on (stonith_admin --history TARGET tells what comes of it)",
-    "ticket-without-quorum": "ticket {ticket} is not granted: this side has no quorum, so the grant could be lost; try again",
-    "ticket-taken-here": "ticket {ticket} is taken away on this side only, which has no quorum; the other nodes are told when there is one",
-    "fencing-not-begun": "{node} is not fenced: nobody could begin it in time, and nobody will; ask again if it should be",
+    "fencing-dropped": "{node} is not fenced: the request was dropped because the membership changed; try again",
+    "booted-since": "{node} has rebooted since this was requested",
+    "booted-unfenced": (
+        "{node} has rebooted since this was requested, and is not fenced; repeat the request if it should be"
+    ),
+    "fencing-goes-on": "fencing is still in progress (stonith_admin --history TARGET shows the result)",
+    "ticket-without-quorum": (
+        "ticket {ticket} is not granted: this partition has no quorum, so the grant could be lost; try again"
+    ),
+    "ticket-taken-here": (
+        "ticket {ticket} is revoked only in this partition, which has no quorum; the other nodes are updated when "
+        "it has quorum again"
+    ),
+    "fencing-not-begun": (
+        "{node} is not fenced: no node could start the fencing in time, and none will; repeat the request if it "
+        "should be"
+    ),
     "is-back": "{node} is a member again and alive; nothing was changed",
-    "no-word": "{word!r} is no word for a takeover; say now or no",
+    "no-word": "{word!r} is not a failover decision; use now or no",
     "answer-used": "this answer about {node} was used already; nothing more is done",
     "answer-used-so": "this answer about {node} was used already: {outcome}; nothing more is done",
     "is-alive": "{node} is a member and alive; there is nothing to take over",
@@ -90,7 +113,7 @@ SENTENCES: Mapping[str, str] = {
     "answered": (
         "an answer about {node} has been given already ({word}); nothing more is done. Who wants something else says `quorate takeover`"
     ),
-    "too-many-changes": "too many changes are open; try again",
+    "too-many-changes": "too many changes are pending; try again",
     "not-joined-wait": "this node has not joined the cluster yet; try again in a moment",
     "settings-no-quorum": "this partition may not change the settings: it has no quorum",
     "settings-none": "the nodes have not agreed on settings yet; try again in a moment",
@@ -98,12 +121,18 @@ SENTENCES: Mapping[str, str] = {
     "settings-foreign": "these are the settings of another cluster",
     "settings-old": "other settings were agreed meanwhile (epoch {epoch}); look at them and try again",
     "settings-under-way": "a change of the settings is not over yet; try again",
-    "settings-undone": "it was undone, since a node came back meanwhile, or another change followed; look at the settings",
-    "settings-unfinished": "the change is agreed and not over yet{problem}; until then the former settings count too",
+    "settings-undone": (
+        "it was undone, because a node came back meanwhile, or another change followed; check the settings"
+    ),
+    "settings-unfinished": (
+        "the change is agreed but not complete yet{problem}; until then the previous settings also apply"
+    ),
     "because": ": {problem}",
-    "old-release": "{nodes:spaced} runs a version that cannot keep the cluster's settings; upgrade it first",
-    "files-differ": "the quorate.toml of {nodes:spaced} differs from this node's; make them equal and start those nodes again",
-    "name-for-life": "the name of a cluster is for life, and this one is called {name}",
+    "old-release": "{nodes:spaced} runs a version that cannot store the cluster's settings; upgrade it first",
+    "files-differ": (
+        "the quorate.toml of {nodes:spaced} differs from this node's; make them equal and restart those nodes"
+    ),
+    "name-for-life": "the name of a cluster cannot be changed, and this one is called {name}",
     "costs-quorum": (
         "the nodes that are up would have {votes} of {total} votes, and {needed} are needed: everything would stop; start the others first"
     ),
@@ -115,40 +144,51 @@ SENTENCES: Mapping[str, str] = {
         "it is off (stonith_admin --confirm {node})"
     ),
     "still-in-ring": "Corosync still runs on {nodes:spaced}; stop it there first: systemctl stop corosync",
-    "engine-alone": "the engine is changed by itself: `quorate engine {engine}`; then the rest",
-    "engine-under-way": "the engine is being changed already; look at `quorate settings` in a moment",
+    "engine-alone": "the engine must be changed separately: run `quorate engine {engine}`, then change the rest",
+    "engine-under-way": "the engine is already being changed; check `quorate settings` in a moment",
     "engine-needs-all": (
-        "{nodes:spaced} is not in the cluster, and would start with the former engine and hear nobody; start it first, or take "
-        "it out: quorate node remove {first}"
+        "{nodes:spaced} is not in the cluster, and would start with the previous engine and reach no other node; "
+        "start it first, or remove it: quorate node remove {first}"
     ),
-    "engine-not-begun": "{nodes:spaced} left the cluster just before the engines would have changed; {former} goes on",
-    "engine-not-met": "the nodes did not meet on {engine} within {meet_ms:seconds}; {former} is back, and the logs say more",
+    "engine-not-begun": (
+        "{nodes:spaced} left the cluster just before the engines would have changed; {former} stays in use"
+    ),
+    "engine-not-met": (
+        "the nodes did not form a cluster on {engine} within {meet_ms:seconds}; {former} is back, and the logs say more"
+    ),
     "engine-missed": (
-        "{nodes:spaced} did not come into the cluster on {engine} within {meet_ms:seconds}; {former} is back, and the logs say more"
+        "{nodes:spaced} did not join the cluster on {engine} within {meet_ms:seconds}; {former} is back, and the "
+        "logs say more"
     ),
     "name-taken": "{node} is a member of the cluster; a remote node needs a name of its own",
     "knows-no-bundles": (
         "{resource} would run inside a bundle, and {nodes:spaced} runs an older release, which cannot do that; upgrade it first"
     ),
-    "knows-no-remote": "{node} would be a remote node, and {nodes:spaced} runs an older release, which knows none; upgrade it first",
+    "knows-no-remote": (
+        "{node} would be a remote node, and {nodes:spaced} runs an older release, which does not support remote "
+        "nodes; upgrade it first"
+    ),
     "no-settings": "these are no settings: {error}",
     "unset": "attribute {name!r} is not set",
     "unset-on": "attribute {name!r} is not set on {node}",
-    "or-not-readable": "{problem}, or {user} may not read it (acls)",
+    "or-not-readable": "{problem}, or {user} may not read it (ACLs)",
     "alive-not-off": (
         "{node} is alive: {sign}. If it were declared off, its services could run on two nodes, so nothing was done. {remedy}. "
         "Only if it is certain that {node} runs no service: stonith_admin --confirm {node} --force"
     ),
     "alive-no-takeover": (
-        "{node} is alive: {sign}. It may serve well, so nothing was done. {remedy}. "
-        "To take over from it all the same: quorate takeover now {node} --force"
+        "{node} is alive: {sign}. Its services may be healthy, so nothing was done. {remedy}. To fail over from it "
+        "anyway: quorate takeover now {node} --force"
     ),
-    "alive-fence-first": "{node} is alive: {sign}. It was not removed. {remedy}. Or switch it off first: stonith_admin --fence {node}",
+    "alive-fence-first": (
+        "{node} is alive: {sign}. It was not removed. {remedy}. Or fence it first: stonith_admin --fence {node}"
+    ),
     "alive-no-removal": "{node} is alive: {sign}. It was not removed; first stop it there (`quorate stop`), or use --force",
     "alive-fence-it": "{node} is a member and alive; fence it instead (stonith_admin --fence {node})",
     "remote-has-name": "{node} is a remote node of this cluster; a member needs a name of its own",
     "not-of-core": "the manager's core does not answer this",
     "fault": "the request cannot be carried out ({kind}: {error})",
+    # Outcomes of applying an entry of the replicated log.
     "epoch-young": "the epoch is not durable on a majority yet",
     "no-member": "{node} is not a member",
     "same-request": "the same request again",

@@ -1,4 +1,8 @@
-"""Reports in a node's log: what happened, and where it helps, what to do. A code may have several sentences."""
+"""Entries of a node's log: what happened and, where it helps, what to do.
+
+A code may have several templates. The first one whose fields are all present is used. Alert agents receive some of
+these texts in CRM_alert_desc, and those must never change (tests/golden/messages/stored.txt).
+"""
 
 from __future__ import annotations
 
@@ -8,36 +12,43 @@ _NETWORK = "check the interface, its address and the route"
 
 SENTENCES: Mapping[str, tuple[str, ...]] = {
     "started": ("{process} started (version {version})", "The engine started with token {token_ms} ms"),
-    "stopping": ("{process} stops: {cause}", "The engine says good-bye: {cause}"),
+    "stopping": (
+        "{process} is stopping: {cause}",
+        "The engine is leaving the cluster: {cause}",
+    ),
     "cannot-start": ("Cannot start: {error}",),
     "no-link-yet": ("No heartbeat link can be opened yet, so this node waits: {cause}",),
     "realtime-refused": ("{what}",),
     "unconfined": ("{what}",),
     "settings": (
         "Advice: {advice}",
-        "The engine works by the settings of epoch {epoch}: {nodes} nodes, token {token_ms} ms",
+        "The engine uses the settings of epoch {epoch}: {nodes} nodes, token {token_ms} ms",
     ),
     "silence-allowed": (
-        "A node is lost after {wait_ms} ms of silence, as the links are at present (token_ms is {token_ms})",
+        "A node is declared lost after {wait_ms} ms of silence, given the current state of the links (token_ms is "
+        "{token_ms})",
     ),
     "settings-late": (
-        "Nodes {nodes} have not got the settings of epoch {epoch} yet; until then the engine works by the former too",
+        "Nodes {nodes} have not received the settings of epoch {epoch} yet; until then the engine also uses the "
+        "previous ones",
     ),
     "corosync-missing": ("Corosync does not answer: {error}",),
     "corosync-found": ("Corosync answers",),
-    "corosync-unchanged": ("Corosync does not run by the present settings: {error}",),
+    "corosync-unchanged": ("Corosync is not using the current settings: {error}",),
     "not-safe-yet": ("Not safe yet: {what}. {remedy}; `quorate doctor` says more",),
-    "facts-unreadable": ("What the former manager of this node knew cannot be read ({text}): it is learned anew",),
+    "facts-unreadable": ("The state saved by this node's previous manager cannot be read ({text}): it is rebuilt",),
     "log-file": ("{file} cannot be written ({error}): the log goes to standard error",),
     "engine-gone": ("The engine is gone: {cause}",),
     "refusals-unheard": (
-        "A killed engine elsewhere cannot be told from a dead machine here ({cause}): its node is fenced at once",
+        "This node cannot distinguish a killed engine on another node from a dead machine ({cause}): such a node "
+        "is fenced at once",
     ),
     "found-twice": ("{resource} was found running on several nodes at once ({nodes}): its data may be damaged",),
     "engine-awaited": (
-        "The engine of {node} has ended, and its machine answers: it is given up to {grace_ms} ms to start again before the node counts as "
-        "off without fencing ({option})",
-        "The engine of {node} has ended, and its machine answers: it is given up to {grace_ms} ms to start again before its node is fenced",
+        "The engine of {node} has exited, but its machine answers: it is given up to {grace_ms} ms to restart "
+        "before the node is assumed to be off without fencing ({option})",
+        "The engine of {node} has exited, but its machine answers: it is given up to {grace_ms} ms to restart "
+        "before its node is fenced",
     ),
     "manager-joined": ("The manager has connected to the engine",),
     "manager-gone": (
@@ -45,37 +56,38 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
         "The manager is absent: {cause}",
     ),
     "manager-lapsed": ("The manager of {node} has been gone for {grace_ms} ms: the node counts as lost",),
-    "manager-killed": ("The manager showed no sign of life for {age_ms} ms and is killed; it is started again",),
+    "manager-killed": ("The manager showed no sign of life for {age_ms} ms and is killed; it is restarted",),
     "manager-fails": (
         "The manager failed {times} times in a minute: this node goes down, so that the others fence it",
     ),
-    "child-ended": ("{child} ended ({how}); it is started again in {delay_ms} ms",),
+    "child-ended": ("{child} exited ({how}); it is restarted in {delay_ms} ms",),
     "store": ("{what}",),
-    "reloaded": ("All processes of this node run as version {version}",),
+    "reloaded": ("All processes of this node run version {version}",),
     "reload-refused": ("This node is not reloaded, and nothing has changed: {cause}",),
-    "reload-incomplete": ("The reload is over, but not complete: {problems}. `quorate reload` tries again",),
-    "scheduler-client": ("A connection to the scheduler worker was cut: {error}",),
-    "scheduler-died": ("The scheduler worker ended: {cause}",),
-    "client-refused": ("A client of user {uid} was refused: only root and members of the group {group} may ask",),
-    "client-cut": ("A client was cut: {cause}",),
-    "orphan": ("An action of a former manager ({what}, process {pid}): {outcome}",),
+    "reload-incomplete": ("The reload has finished, but is incomplete: {problems}. `quorate reload` tries again",),
+    "scheduler-client": ("A connection to the scheduler worker was closed: {error}",),
+    "scheduler-died": ("The scheduler worker exited: {cause}",),
+    "client-refused": ("A client of user {uid} was refused: only root and members of the group {group} may connect",),
+    "client-cut": ("A client was disconnected: {cause}",),
+    "orphan": ("An action of a previous manager ({what}, process {pid}): {outcome}",),
     "part-disabled": ('The part "{part}" is disabled after an error in quorate: {error}. Services keep running',),
-    "internal-error": ("An error of the program itself: {at}",),
-    "self-fencing": ("This node ends itself ({how}): {cause}", "This node ends itself: {cause}"),
+    "internal-error": ("Internal error in quorate: {at}",),
+    "self-fencing": (
+        "This node self-fences ({how}): {cause}",
+        "This node self-fences: {cause}",
+    ),
     "self-fencing-failed": ("Self-fencing by {command} failed: {error}",),
     "remote-connected": ("The remote node {node} is connected",),
-    "remote-silent": (
-        "The connection to the remote node {node} has ended ({cause}); it is called again for {patience_s} s",
-    ),
-    "remote-answers": ("The remote node {node} answers again: what failed is forgotten, and it is connected",),
+    "remote-silent": ("The connection to the remote node {node} was lost ({cause}); reconnecting for {patience_s} s",),
+    "remote-answers": ("The remote node {node} answers again: its failures are cleared, and it is connected",),
     "remote-lost": ("The remote node {node} is lost: {cause}",),
     "remote-moved": ("The remote node {node} is served by another node",),
     "remote-session": ("{host} serves this remote node",),
-    "remote-session-ended": ("{host} does not serve this remote node any more: {cause}; what runs here runs on",),
-    "remote-caller": ("A caller from {peer} was sent away: {cause}",),
-    "remote-values": ("Secrets of resources cannot be kept here: {error}",),
+    "remote-session-ended": ("{host} does not serve this remote node any more: {cause}; services here keep running",),
+    "remote-caller": ("A connection from {peer} was rejected: {cause}",),
+    "remote-values": ("Resource secrets cannot be stored here: {error}",),
     "remote-not-renewed": (
-        "{file} cannot be written: {error}; on a cluster node, `quorate remote-key {node}` makes it anew",
+        "{file} cannot be written: {error}; on a cluster node, `quorate remote-key {node}` recreates it",
     ),
     "remote-renewed": ("{file} holds the cluster's new key for this node",),
     "disk-read-only": ("An error has made the file system {place} read-only",),
@@ -85,19 +97,19 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
     "disk-fails": ("Quorum disk {arbiter}: {error}",),
     "disk-works": ("Quorum disk {arbiter} can be read and written",),
     "disk-slot": ("Quorum disk {arbiter}: the slot of {node} {cause}",),
-    "disk-peer-lives": ("{node} writes to quorum disk {arbiter}: it lives",),
+    "disk-peer-lives": ("{node} writes to quorum disk {arbiter}: it is alive",),
     "disk-peer-silent": ("{node} does not write to quorum disk {arbiter} any more",),
     "disk-foreign": ("Quorum disk {arbiter}: {cause}",),
-    "disk-letter": ("This node is told to end itself ({how}) by {cause}",),
-    "watchdog-armed": ("{device} is armed: this node goes down when it is not fed for {timeout_ms} ms",),
+    "disk-letter": ("This node is told to self-fence ({how}) by {cause}",),
+    "watchdog-armed": ("{device} is armed: this node is reset if the watchdog is not fed for {timeout_ms} ms",),
     "watchdog-slower": (
         "{device} cannot wait as little as {wanted_ms} ms and waits {timeout_ms} ms, so a failover takes longer",
     ),
     "watchdog-stays": ("{device} {why}",),
-    "watchdog-strikes": ("{device} cannot be disarmed (nowayout): this node goes down within {timeout_ms} ms",),
+    "watchdog-strikes": ("{device} cannot be disarmed (nowayout): this node is reset within {timeout_ms} ms",),
     "watchdog-fed": ("{device} is fed again",),
     "watchdog-starves": (
-        "No sign of life of {names}: the watchdog is not fed any more and strikes within {timeout_ms} ms",
+        "No sign of life from {names}: the watchdog is no longer fed and resets the node within {timeout_ms} ms",
     ),
     "renewal-late": (
         "A majority of the votes has not answered for {age_ms} ms: this node self-fences in {left_ms} ms if it still runs a service",
@@ -106,8 +118,8 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
         "This node no longer has to self-fence: a majority of the votes has answered, or its services have stopped",
     ),
     "watchdog-missed": (
-        "{device} was not fed for more than {timeout_ms} ms and did not strike, as when the machine slept: the others count on "
-        "this node's end, so it ends itself",
+        "{device} was not fed for more than {timeout_ms} ms and did not reset the node, as happens when a machine "
+        "is suspended: the other nodes rely on that reset, so this node self-fences",
     ),
     "watchdog-fails": ("The watchdog: {error}",),
     "storage-failed": (
@@ -118,35 +130,40 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
     "run-directory-full": (
         "The run directory {directory} is full or cannot be written: {error}. Services keep running; free some space",
     ),
-    "run-directory-room": ("The run directory {directory} has room again",),
+    "run-directory-room": ("The run directory {directory} has free space again",),
     "storage-room": ("The disk has room again",),
-    "storage-hangs": ("The disk has not answered for {after_s} s: this manager ends, the others need not wait for it",),
+    "storage-hangs": (
+        "The disk has not answered for {after_s} s: this manager exits, so that the other nodes need not wait for it",
+    ),
     "stored-state": ("{text}",),
-    "journal-record": ("A change in the journal could not be applied and those behind it are not used: {text}",),
+    "journal-record": ("A change in the journal could not be applied and the later ones are ignored: {text}",),
     "fork-kept": ("A configuration that the cluster has not chosen is kept as {file}",),
-    "history-failed": ("The history of the configuration is not written ({error}); the configuration itself is safe",),
+    "history-failed": ("The configuration history is not written ({error}); the configuration itself is safe",),
     "recording-ended": (
         "Nothing is recorded for `quorate replay` any more ({error}); the cluster itself is not affected",
     ),
-    "recording-again": ("The disk has room again: what this node hears is recorded for `quorate replay`",),
-    "counter-damaged": ("{file} is damaged ({error}); the wall clock takes its place",),
+    "recording-again": ("The disk has free space again: this node's events are recorded for `quorate replay`",),
+    "counter-damaged": ("{file} is damaged ({error}); the wall clock is used instead",),
     "link-up": ("{peer} is heard on link {link} ({cause})",),
     "link-down": ("{peer} is not heard on link {link} any more: {cause}",),
     "link-open": ("Link {link} is open again",),
     "link-fault": ("Link {link}: {cause}; it is tried again until it works",),
     "view-changed": (
-        "The group is now {members}; up: {nodes}; lost: {lost}",
-        "The group is now {members}; up: {nodes}",
+        "The membership is now {members}; up: {nodes}; lost: {lost}",
+        "The membership is now {members}; up: {nodes}",
     ),
-    "paused": ("The engine stood still for {gap_ms} ms; it accuses nobody",),
-    "departure-late": ("The cluster did not let this node go within shutdown-escalation: it goes without its word",),
-    "no-view": ("No group for {after_s} s: this node stops what it runs",),
+    "paused": ("The engine was paused for {gap_ms} ms; it declares no node lost because of that",),
+    "departure-late": (
+        "The cluster did not approve this node's shutdown within shutdown-escalation: it shuts down anyway",
+    ),
+    "no-view": ("No membership for {after_s} s: this node stops its services",),
     "wire-wrong-key": (
         "A packet from {source} on link {link} was not made with this node's key; copy the key file (/etc/quorate/authkey) from the node "
         "that runs the services to the other one, then `quorate key reload` there",
     ),
     "corosync-unsafe": (
-        "The Corosync that runs here is not used: {error}; correct {file} on all nodes (`quorate check` helps) and start Corosync anew",
+        "The Corosync that runs here is not used: {error}; correct {file} on all nodes (`quorate check` helps) and "
+        "restart Corosync",
     ),
     "wire-other-engine": (
         "What comes from {peer} ({source}, link {link}) is no packet of this engine; if that node runs with another `engine`, "
@@ -160,22 +177,24 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
         "A packet from {source} on link {link} has the key of epoch {epoch}, and this node has {held} only; bring the newer "
         "key file to where it is missing (`quorate invite`, or copy it), then `quorate key reload`",
     ),
-    "keys-read": ("The key file has been read: epoch {accepts} is accepted, {sends} is sent with",),
+    "keys-read": ("The key file has been read: epoch {accepts} is accepted, {sends} is used for sending",),
     "keys-refused": ("The key file cannot be used, the running keys stay in use: {error}",),
     "key-sends": ("All nodes have the key of epoch {epoch}: this node sends with it from now on",),
-    "key-dropped": ("Nobody uses the key of epoch {epoch} any more: it is refused from now on",),
+    "key-dropped": ("No node uses the key of epoch {epoch} any more: it is refused from now on",),
     "key-waiting": (
         "The key of epoch {epoch} has not been seen on {nodes}; copy the key file there and `quorate key reload`",
     ),
     "key-old": (
         "{nodes} still uses the key of epoch {epoch}, which is to be dropped; copy the key file there and `quorate key reload`",
     ),
-    "program-ended": ("A program's membership of a group was ended: {cause}",),
+    "program-ended": ("A program's group membership was terminated: {cause}",),
     "wire-foreign-cluster": (
         "Another cluster sends to link {link} from {source}; give one of the two other ports or addresses",
     ),
     "wire-replay": ("Packets of {peer} on link {link} are repeated: by the network, or by somebody who recorded them",),
-    "wire-garbage": ("What comes from {source} on link {link} is no packet of ours; find out who uses this port",),
+    "wire-garbage": (
+        "{source} sends packets on link {link} that are not from quorate; find out what else uses this port",
+    ),
     "wire-duplicate-id": (
         "Another machine ({source}, link {link}) runs with this cluster's node id of {peer}; give each node its own id",
     ),
@@ -203,57 +222,63 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
     "mtu-restored": ("Large packets pass again between this node and {peer} on link {link}",),
     "wire-not-open": ("This node runs without link {link}, and tries every second to open it: {cause}",),
     "wire-proving": (
-        "{peer} is heard again on link {link}, which failed {times} times lately: it counts when it has been steady for another "
-        "{seconds} s; look at its cables and plugs",
+        "{peer} is reachable again on link {link}, which failed {times} times lately: it is used again when it has "
+        "been stable for another {seconds} s; check its cables and plugs",
     ),
     "wire-version": (
         "{peer} speaks protocol version {theirs}, this node {ours}: they share none and cannot be in one group; upgrade "
         "{behind}, through a release that speaks both",
     ),
     "wire-undecodable": (
-        "What {peer} sends on link {link} is authentic but cannot be read; install the same release on both nodes",
+        "Packets from {peer} on link {link} are authentic but cannot be read; instanyway release on both nodes",
     ),
-    "wire-paused": ("This node's engine stood still for {gap_ms} ms; look for an overloaded or suspended machine",),
+    "wire-paused": ("This node's engine was paused for {gap_ms} ms; look for an overloaded or suspended machine",),
     "wire-method-differs": (
         "{peer} sends on link {link} by {theirs}, this node by {ours}; make `kind` of that link equal in quorate.toml on all nodes",
     ),
     "cause-own-port": (
-        "Link {link}: this node's own card is switched off, has no carrier or has lost the address {own}; see `ip address`, the cable and "
-        "the switch's port",
+        "Link {link}: this node's own interface is down, has no carrier or has lost the address {own}; check `ip "
+        "address`, the cable and the switch port",
     ),
     "cause-own-address-twice": (
         "Another machine ({macs}) has this node's address {own} of link {link}; give each machine its own address",
     ),
-    "address-single": ("This node's address {own} of link {link} is no other machine's any more",),
+    "address-single": ("This node's address {own} of link {link} is no longer used by another machine",),
     "cause-peer-address-twice": (
         "Two machines ({macs}) have the address {address} of {peer} on link {link}; give each machine its own address",
     ),
     "cause-one-way-blocked": (
-        "{peer} answers an echo from {own}, but does not count the heartbeats of link {link}: something drops UDP port {port} in one "
-        "direction (look at the firewalls of both nodes, `nft list ruleset`), or it waits for a link that came and went to be steady",
+        "{peer} answers a ping from {own}, but does not count the heartbeats of link {link}: something drops UDP "
+        "port {port} in one direction (check the firewalls of both nodes, `nft list ruleset`), or it waits for a "
+        "flapping link to become stable",
     ),
     "cause-one-way-loss": (
-        "{peer} is heard on link {link} but nothing from {own} arrives there; look at cables, routes and firewalls in that direction",
+        "Heartbeats from {peer} arrive on link {link}, but nothing from {own} arrives there; check cables, routes "
+        "and firewalls in that direction",
     ),
     "cause-blocked": (
-        "The machine at {address} answers, but no heartbeat of {peer} arrives on link {link}; it lives (heard on {elsewhere}): look at the "
-        "firewalls (UDP port {port}), and compare `addresses`, `port` and `kind` of the link",
-        "The machine at {address} answers, but no heartbeat of {peer} arrives on link {link}: see whether quorate runs there, then "
-        "the firewalls (UDP port {port}), and compare `addresses`, `port` and `kind` of the link",
+        "The machine at {address} answers, but no heartbeat of {peer} arrives on link {link}; it is alive "
+        "(reachable on {elsewhere}): check the firewalls (UDP port {port}), and compare `addresses`, `port` and "
+        "`kind` of the link",
+        "The machine at {address} answers, but no heartbeat of {peer} arrives on link {link}: check whether "
+        "quorate runs there, then the firewalls (UDP port {port}), and compare `addresses`, `port` and `kind` of "
+        "the link",
     ),
     "cause-peer-missing": (
-        "Nothing answers at {address} on link {link}, while others do; {peer} lives (heard on {elsewhere}): look at its cable, card "
-        "and port, and compare its address there",
-        "Nothing answers at {address} on link {link}, while others do: {peer} is off, its cable, card or port is dead, or its address is "
-        "another one",
+        "Nothing answers at {address} on link {link}, while others do; {peer} is alive (reachable on {elsewhere}): "
+        "check its cable, NIC and port, and compare its address there",
+        "Nothing answers at {address} on link {link}, while others do: {peer} is off, its cable, NIC or port is "
+        "dead, or it has a different address",
     ),
     "cause-network-dead": (
-        "Nobody answers on link {link}, though this node's card has a carrier: look at the switch and at the network (VLAN) of this port",
+        "Nothing answers on link {link}, though this node's interface has a carrier: check the switch and the "
+        "network (VLAN) of this port",
     ),
     "cause-no-answer": (
-        "Nothing answers at {address} on link {link}; {peer} lives (heard on {elsewhere}): look at the switch, cables, cards, and its "
-        "address there",
-        "Nothing answers at {address} on link {link}: {peer} is off, or the switch or cable between is dead, or its address is another one",
+        "Nothing answers at {address} on link {link}; {peer} is alive (reachable on {elsewhere}): check the "
+        "switch, cables, NICs, and its address there",
+        "Nothing answers at {address} on link {link}: {peer} is off, or the switch or cable in between is dead, or "
+        "it has a different address",
     ),
     "wire-send-error": ("Link {link}: {cause}; " + _NETWORK,),
     "dc": ("{node} is the DC",),
@@ -266,10 +291,10 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
     "update-abandoned": ("{text}",),
     "updater-task": ("The updater begins to {task}",),
     "updater-failed": ("The updater could not {task}: {problem}",),
-    "updater-forgets": ("The updater cannot read {file}, and has forgotten its last order: {error}",),
+    "updater-forgets": ("The updater cannot read {file}, and has lost its last request: {error}",),
     "updater-no-lock": ("Reboots cannot wait for their turn, because systemd-logind gives no lock: {cause}",),
     "reboot-waits": ("The system wants to reboot after an update, and waits for its turn in the cluster",),
-    "reboot-goes-on": ("The reboot goes on",),
+    "reboot-goes-on": ("The reboot proceeds",),
     "waiting": ("{text}",),
     "waiting-for-one": ("{text}",),
     "waiting-ended": ("The cluster does not wait any more ({what})",),
@@ -278,41 +303,42 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
     "settings-differ": (
         "{node} has other settings for what must be equal on all nodes; compare the quorate.toml files",
     ),
-    "settings-agreed": ("The cluster's settings are those of epoch {epoch} from now on",),
+    "settings-agreed": ("The cluster now uses the settings of epoch {epoch}",),
     "engine-changes": ("All nodes change their engine from {former} to {engine} in a moment",),
     "engine-sought": (
-        "Nobody is found on {former}, so this node tries {engine}: the last change of the engine did not end on all nodes",
+        "No other node is found on {former}, so this node tries {engine}: the last change of the engine did not "
+        "complete on all nodes",
     ),
     "engine-back": ("The engine was not changed: {problem}",),
-    "settings-not-active": ("What the cluster agreed on is not active on this node yet: {problem}",),
+    "settings-not-active": ("The agreed settings are not active on this node yet: {problem}",),
     "settings-not-kept": ("The cluster's settings cannot be written to this node's files ({file}): {error}",),
     "file-edited": (
-        "{file} was edited and says something else than the cluster's settings, which count: `quorate settings adopt` makes them the "
-        "cluster's, `quorate settings discard` writes the file anew",
+        "{file} was edited and differs from the cluster's settings, which take precedence: `quorate settings "
+        "adopt` applies the file to the cluster, `quorate settings discard` rewrites the file",
     ),
     "foreign-state": (
         "{node} holds the state of another cluster of this name and takes no part; if it is to belong here, stop it, move its state_dir "
         "away and start it again",
     ),
     "release-too-old": (
-        "{node} runs an older version of quorate, which does not know the cluster's remote nodes or bundles, and takes no part; "
-        "install the new version there and start it again",
+        "{node} runs an older version of quorate, which does not support the cluster's remote nodes or bundles, "
+        "and is excluded from the cluster; install the new version there and restart it",
     ),
-    "resynchronise": ("This node starts anew from the others' state: {cause}",),
+    "resynchronise": ("This node resynchronizes its state from the other nodes: {cause}",),
     "configuration-behind": ("The configuration here was older ({had}) than the cluster's ({chosen}) and is replaced",),
     "configuration-lost": (
         "The cluster has chosen another configuration ({chosen}) than this node had ({had}); what was here is kept as {kept_as}",
     ),
     "entry-refused": (
-        "A request that this version cannot carry out was refused on every node ({entry}): {fault}; please report it",
+        "A request that this version cannot execute was refused on every node ({entry}): {fault}; please report it",
     ),
     "replica-differs": ("This node's state differs from that of {from}: it is taken anew",),
-    "attribute-lost": ("{name} of {node} could not be written: too much waits for the cluster; set it again",),
+    "attribute-lost": ("{name} of {node} could not be written: too many updates are queued; set it again",),
     "arbiter-says": ("Arbiter {arbiter}: {verdict}; {detail}", "Arbiter {arbiter}: {verdict}"),
     "arbiter-objects": ("Arbiter {arbiter} objects to {node}: {detail}",),
     "arbiter-silent": ("Arbiter {arbiter} gives no answer: {detail}",),
     "arbiter-answers": ("Arbiter {arbiter} answers again",),
-    "arbiter-word-unknown": ("A word of arbiter {arbiter} in the log is of a newer version and is passed over",),
+    "arbiter-word-unknown": ("A log entry about arbiter {arbiter} is from a newer version and is skipped",),
     "keep-lapsed": (
         "A majority of the votes has not answered for {age_ms} ms, and this node has promised to run no service after {off_ms} ms: it "
         "self-fences",
@@ -322,29 +348,31 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
         "The stored promises to self-fence cannot be read ({error}). This node keeps the shortest promise until it has stated a new one",
     ),
     "settled-no-more": ("{nodes} may have had the grant of {arbiter} in the meantime, and counts as lost again",),
-    "taken-for-off": ("The other nodes have taken this node for off, and {resources} still runs here: it self-fences",),
+    "taken-for-off": ("The other nodes assume that this node is off, and {resources} still runs here: it self-fences",),
     "return-awaited": (
-        "{node} left the cluster while services ran there, managed again: it has {patience_ms} ms to come back before it is fenced",
+        "{node} left the cluster while services ran there that are managed again: it has {patience_ms} ms to come "
+        "back before it is fenced",
     ),
     "right-lapsed": ("The promise of {node} to self-fence has expired: its services can fail over",),
-    "electorate-changes": ("The electorate becomes {voters}: {why}",),
+    "electorate-changes": ("The voting nodes are now {voters}: {why}",),
     "scheduler": ("The scheduler warns: {text}",),
     "scheduling-failed": ("Scheduling failed: {error}; its input is kept as {input}",),
     "transition-begun": ("Transition {number} begins, {actions} actions (input {input})",),
     "transition-ended": (
         "Transition {number} ended: {confirmed} actions done, {failed} failed, {left} left; {reason}",
     ),
-    "action-failed": ("{operation} of {resource} on {node} gave {rc} instead of {expected}: {reason}",),
-    "action-lost": ("The result of {operation} of {resource} on {node} did not come in time: it counts as failed",),
+    "action-failed": ("{operation} of {resource} on {node} returned {rc} instead of {expected}: {reason}",),
+    "action-lost": ("The result of {operation} of {resource} on {node} did not arrive in time: it counts as failed",),
     "action-repeats": (
-        "{operation} of {resource} on {node} comes again and again ({times} times): it is slowed down, and nothing else is",
+        "{operation} of {resource} on {node} keeps repeating ({times} times): it is throttled, and other actions "
+        "are not affected",
     ),
     "action-refused": ("{operation} of {resource} is not run: {why}",),
     "agent-says": ("{operation} of {resource} says: {text}", "{device} ({step} of {target}) says: {text}"),
-    "agent-survives": ("The agent of {resource} ({operation}) could not be ended; what it does is not known",),
-    "agent-slow": ("{operation} of {resource} takes long ({time} so far): {why}",),
+    "agent-survives": ("The agent of {resource} ({operation}) could not be killed; its state is unknown",),
+    "agent-slow": ("{operation} of {resource} is slow ({time} so far): {why}",),
     "agent-slow-unexplained": (
-        "{operation} of {resource} takes long ({time} so far), and no rule says why: {processes}",
+        "{operation} of {resource} is slow ({time} so far), and the cause is unknown: {processes}",
     ),
     "failure-held": ("{resource} is down, perhaps on purpose; this does not count as a failure yet",),
     "action-retried": ("{operation} of {resource} failed right after an event (code {rc}), and is tried again",),
@@ -353,13 +381,11 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
     ),
     "service-came-back": ("{resource} was started here outside the cluster, after its failure; it is probed again",),
     "no-service-groups": (
-        "Services have no control groups here ({why}): of each service only the first process is known",
+        "Services have no control groups here ({why}): only the main process of each service is known",
     ),
-    "stop-ended-more": (
-        "{resource} is stopped; its agent had left processes of it running, which were ended too: {processes}",
-    ),
+    "stop-ended-more": ("{resource} is stopped; its agent had left processes running, which were killed: {processes}",),
     "stop-left-others": (
-        "{resource} is stopped; processes that were started with it live on, and are left alone: {processes}",
+        "{resource} is stopped; processes that were started with it are still running, and are left alone: {processes}",
     ),
     "no-metadata": ("The metadata of {agent} cannot be used: {error}",),
     "stopping-all": ("Stopping everything here: {resources}",),
@@ -369,20 +395,20 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
     "fencing-requested": ("{target} is to be fenced ({action}) by {executor}: {cause}",),
     "fencing-begun": ("Fencing {target} ({action}) with {devices}: {cause}",),
     "fencing-queued": ("Device {device} is busy (pcmk_action_limit={limit}): the fencing of {target} waits its turn",),
-    "fencing-waits": (
-        "{target} counts as fenced in {wait_ms} ms ({device}): until then it has surely ended itself or stopped",
+    "fencing-waits": ("{target} counts as fenced in {wait_ms} ms ({device}): by then it has self-fenced or stopped",),
+    "fencing-postponed": (
+        "{target} is not fenced yet ({cause}): the failover is waiting for a timeout or an operator",
     ),
-    "fencing-postponed": ("{target} is not fenced yet ({cause}): its takeover waits for time or for a person's word",),
     "fencing-head-start": (
-        "{target} is fenced {delay_ms} ms from now: if it lives and should win, it has so much time to be first",
+        "{target} is fenced {delay_ms} ms from now: this fencing delay lets it win a fence race if it is alive",
     ),
-    "fencing-at-once": ("The power of {target} is off already: its fencing does not wait any longer",),
+    "fencing-at-once": ("{target} is already powered off: the rest of its fencing delay is skipped",),
     "fencing-void": ("The fencing of {target} ({action}, by {executor}) is void: {reason}",),
     "takeover": (
-        "Takeover from {node}: [1] {lost}; [2] reset sent {sent}; [3] {off}; [4] no access by {node} from here on; "
-        "[5] started: {started}; [6] neighbours told (ARP): {announced}",
+        "Failover from {node}: [1] {lost}; [2] reset sent {sent}; [3] {off}; [4] no access by {node} from here on; "
+        "[5] started: {started}; [6] neighbours notified (ARP): {announced}",
     ),
-    "fencing-step": ("Device {device} has done: {step} of {target}",),
+    "fencing-step": ("Device {device} has completed {step} of {target}",),
     "fencing-list-failed": (
         "Device {device} gave no list of the nodes that it can fence ({reason}); used instead: {instead}",
     ),
@@ -396,27 +422,27 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
         "location constraints",
     ),
     "fencing-disabled": (
-        "{node} is taken for off without fencing, because {option}: data may be damaged if it is not",
+        "{node} is assumed to be off without fencing, because {option}: data may be damaged if it is not",
     ),
     "fenced-and-alive": (
         "{device} (run by {executor}) confirmed that this node was fenced, but it is alive: {remedy}",
     ),
     "fencing-refuted": (
-        "Device {device} said that {target} is off, and {target} ran on: its word does not count for lost nodes until it has truly "
-        "fenced {target}",
+        "Device {device} reported {target} as off, but {target} kept running: it is not trusted for lost nodes "
+        "until it has really fenced {target}",
     ),
     "fenced": ("{target} is fenced ({action}, device {device}, by {executor}): {reason}",),
     "fencing-failed": ("Fencing {target} ({action}, device {device}, by {executor}) failed: {reason}",),
-    "alert-again": ("Alert {alert} to {recipient} could not be told and is tried again in {delay_s} s: {reason}",),
+    "alert-again": ("Alert {alert} to {recipient} could not be delivered and is retried in {delay_s} s: {reason}",),
     "alert-failed": ("Alert {alert} to {recipient} failed with code {rc}: {reason}",),
-    "alert-timeout": ("Alert {alert} to {recipient} was ended at its timeout: {reason}",),
+    "alert-timeout": ("Alert {alert} to {recipient} was killed at its timeout: {reason}",),
     "alert-variable": (
-        "The attribute {name} of alert {alert} is not given to its agent: such a variable decides which code runs; set it in the "
-        "agent itself",
+        "The attribute {name} of alert {alert} is not passed to its agent: such a variable decides which code "
+        "runs; set it in the agent itself",
     ),
-    "alerts-dropped": ("{number} alerts of {alert} to {recipient} are left out: too many, or too old",),
-    "alerts-journal": ("Alerts may be lost or told twice after a restart: {file}: {error}",),
-    "answer-taken": ("The answer {word} about {target} by {by} is taken to the log",),
+    "alerts-dropped": ("{number} alerts of {alert} to {recipient} were dropped: too many, or too old",),
+    "alerts-journal": ("Alerts may be lost or sent twice after a restart: {file}: {error}",),
+    "answer-taken": ("The answer {word} about {target} by {by} is submitted to the cluster's log",),
     "answer-refused": ("An answer was not acted upon ({code}): {error}",),
     "takeover-postponed": (
         "{target} is lost. What it served is not taken over yet ({arbiter}); by itself it will be at {until} (seconds of 1970)",

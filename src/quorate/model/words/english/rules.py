@@ -1,11 +1,11 @@
-"""What of a rule in the configuration cannot be understood."""
+"""Errors in a rule of the configuration."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
-    "no-condition": "<{element} id='{id}'> is not a rule's condition",
+    "no-condition": "<{element} id='{id}'> is not a rule condition",
     "incomplete": "expression '{id}' needs an attribute and an operation",
     "unknown-operation": "expression '{id}': unknown operation '{operation}'",
     "date": "date_expression '{id}': {problem}",

@@ -1,4 +1,7 @@
-"""Why a value that is kept out of the CIB cannot be read or kept on a node. Scripts read these texts, so they stay as they are."""
+"""Reasons why a secret parameter, which is kept outside the CIB, cannot be read or stored on a node.
+
+Those that become an action's exit reason are stored and must never change (tests/golden/messages/stored.txt).
+"""
 
 from __future__ import annotations
 
@@ -13,6 +16,6 @@ SENTENCES: Mapping[str, str] = {
     "superseded": "the change of {parameter} of {resource} did not take effect, because the node has a later one; run the command again",
     "too-many": "there are {most} secrets already",
     "delete-some": "delete some in {directory}",
-    "unkept": "the secret {parameter} of {resource} cannot be kept: {error}",
+    "unkept": "the secret {parameter} of {resource} cannot be stored: {error}",
     "no-place": "there is no place for secrets, and {parameter} of {resource} is one",
 }

@@ -1,4 +1,4 @@
-"""How two versions of the cluster's settings differ: a few words for each value."""
+"""Short descriptions of the differences between two versions of the cluster's settings."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from collections.abc import Mapping
 SENTENCES: Mapping[str, str] = {
     "missing": "{what} {name} is missing",
     "added": "{what} {name} is added",
-    "other": "{what} {name} has another {keys:row}",
+    "other": "{what} {name} differs in {keys:row}",
     "value": "{name} is {value} instead of {former}",
     "unknown": "something that this release does not know",
 }

@@ -1,4 +1,8 @@
-"""What the processes of a slow operation waited for. Each stands behind "did not complete within 20s:", so it is in the past."""
+"""What the processes of a slow operation were waiting for.
+
+A cause follows "did not complete within 20s:", so it is in the past tense. It becomes part of the exit reason, so these
+texts are stored and must never change (tests/golden/messages/stored.txt).
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Why a text is no value of an option, and what counts instead. Scripts read these texts, so they stay as they are."""
+"""Errors in the value of an option, and the value that is used instead."""
 
 from __future__ import annotations
 
@@ -14,10 +14,10 @@ SENTENCES: Mapping[str, str] = {
     "listed": "{name}={value!r}: must be one of {values:row}",
     "minimum": "{name}={value!r}: must be {minimum} or more",
     "correct-it": "correct or remove it",
-    "default-holds": "until then the default {default} holds",
+    "default-holds": "until then the default {default} applies",
     "of-resource": "resource {owner}: {problem}",
     "counts-as": "resource {owner}: {problem}; it counts as {instead}",
-    "half-read": "{name}={value!r} counts as {counts}: what stands behind the first digits is not read",
+    "half-read": "{name}={value!r} counts as {counts}: everything after the leading digits is ignored",
     "no-date": "'{text}' is not a date; write {instead}",
     "month-or-day": "{text} is {first} here, and for Pacemaker a day in the beginning of the year; write the whole date",
     "beyond-calendar": "a date beyond the year 9999",
@@ -30,7 +30,7 @@ SENTENCES: Mapping[str, str] = {
     "perhaps": "cluster option {name!r} is not known; did you mean {near!r}?",
     "misspelt": "{name!r} is not known; did you mean {near!r}?",
     "correct-name": "remove it, or correct its name",
-    "overruled": "{name}={value} has no effect: {winner}={counts} is set, and the newer name counts",
+    "overruled": "{name}={value} has no effect: {winner}={counts} is set, and the newer name takes precedence",
     "set-one": "set {winner}, and remove {name}",
     "without-effect": "cluster option {name} has no effect here: {answer}",
 }

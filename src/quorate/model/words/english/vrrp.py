@@ -1,4 +1,4 @@
-"""What `quorate detect` finds in the keepalived.conf files of nodes, and what to do about it."""
+"""Problems that `quorate detect` finds in the nodes' keepalived.conf files, and their remedies."""
 
 from __future__ import annotations
 
@@ -8,26 +8,28 @@ SENTENCES: Mapping[str, str] = {
     "file-of": "{file} of {node}",
     "correct-it": "correct it",
     "no-utf8": "this is UTF-16, which keepalived cannot read: save the file as UTF-8",
-    "unseen": "{characters:row} stands in this line, which keepalived takes for a letter: type the line again",
-    "no-sequence": "{text!r} is not read here: ~SEQ wants (NAME, START, STEP, END), ~LST (NAME, VALUE, ...)",
-    "marked": "a byte order mark stands before it, so keepalived does not know the line: save the file as UTF-8 without it",
+    "unseen": "this line contains {characters:row}, which keepalived treats as a letter: type the line again",
+    "no-sequence": "{text!r} cannot be parsed: ~SEQ needs (NAME, START, STEP, END), ~LST (NAME, VALUE, ...)",
+    "marked": (
+        "it begins with a byte order mark, so keepalived does not recognize the line: save the file as UTF-8 without it"
+    ),
     "too-long": "with its definitions and what it includes it is longer than {most} bytes: the rest is not read",
     "includes-itself": "{file} is nested too deeply: does a file include itself?",
-    "not-here": "{file} is not here: copy it, or put what it holds in the place of its include",
-    "lone-quote": 'a " without its partner',
+    "not-here": "{file} is missing: copy it, or replace the include with its content",
+    "lone-quote": 'an unmatched "',
     "lone-end": "a }} without its {{",
     "lone-begin": "a {{ without its }}",
     "nameless-block": "a block without a name",
     "too-deep": "blocks are nested too deeply: the rest is not read",
-    "many-instances": "more than {most} instances: the rest is not looked at",
+    "many-instances": "more than {most} instances: the rest is not checked",
     "instance-twice": "a second vrrp_instance {instance}",
     "nameless-instance": "vrrp_instance without a name or a block",
     "no-router-id": "vrrp_instance {instance} has no virtual_router_id",
-    "two-states": "state BACKUP does not count after state MASTER: remove one of them",
-    "no-state": "state {value}: it is MASTER or BACKUP, in capitals; keepalived takes BACKUP",
-    "out-of-range": "{name} {value}: it is a number from {least} to {most}",
-    "no-seconds": "{name} {value}: it is a number of seconds",
-    "no-address": "{value} is no address",
+    "two-states": "state BACKUP is ignored after state MASTER: remove one of them",
+    "no-state": "state {value}: it must be MASTER or BACKUP, in capitals; keepalived assumes BACKUP",
+    "out-of-range": "{name} {value}: it must be a number from {least} to {most}",
+    "no-seconds": "{name} {value}: it must be a number of seconds",
+    "no-address": "{value} is not an address",
     "no-instance": "there is no vrrp_instance in the keepalived.conf of {node}: it would never hold an address",
     "add-instance": "name the right file, or add the instance",
     "router-id-twice": "on {node} the instances {one} and {other} share virtual_router_id {id} on {interface}",
@@ -37,8 +39,8 @@ SENTENCES: Mapping[str, str] = {
     ),
     "other-router-id": "give one of them another id",
     "router-id-mismatch": (
-        "{instance}: virtual_router_id is {id} on {one} and {other_id} on {other}: neither hears the other, so both become master and "
-        "hold the address"
+        "{instance}: virtual_router_id is {id} on {one} and {other_id} on {other}: each ignores the other, so both "
+        "become master and hold the address"
     ),
     "not-given": "not given",
     "same-router-id": "give both the same virtual_router_id",
@@ -48,12 +50,13 @@ SENTENCES: Mapping[str, str] = {
     "same-authentication": "give both the same auth_type and auth_pass (the first eight characters count)",
     "interval-mismatch": "{instance}: advert_int is {seconds:g} s on {one} and {other_seconds:g} s on {other}",
     "same-interval": "give both the same advert_int",
-    "addresses-mismatch": "{instance}: {addresses:row} is configured on one of {one} and {other} only",
+    "addresses-mismatch": "{instance}: {addresses:row} is configured on only one of {one} and {other}",
     "same-addresses": "list the same virtual_ipaddress on both",
     "both-master": "{instance}: {one} and {other} are both MASTER with priority {priority}",
     "make-one-backup": "make one of them BACKUP with a lower priority",
     "method-mismatch": (
-        "{instance}: one of {one} and {other} sends by multicast, the other to its unicast_peer: they do not hear each other"
+        "{instance}: one of {one} and {other} sends by multicast, the other to its unicast_peer: they do not "
+        "receive each other's advertisements"
     ),
     "same-method": "use unicast_peer on both, or on none",
 }

@@ -1,6 +1,6 @@
-"""What the scheduler warns of: values that mean nothing, constraints that cannot be met, nodes that cannot be fenced.
+"""Scheduler warnings: invalid values, constraints that cannot be met, and nodes that cannot be fenced.
 
-`crm_verify`, the log and scripts show these texts, so they stay as they are.
+They appear in the log and in the output of `crm_verify`. The first four are Pacemaker's own texts.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ SENTENCES: Mapping[str, str] = {
     "node-incomplete": "a <node> needs an id and a uname",
     "node-ping": "node {node} is of type 'ping', which is no longer supported",
     "state-without-id": "a <node_state> without an id is ignored",
-    "state-unknown": "the status section knows node '{node}', the configuration does not",
+    "state-unknown": "node '{node}' is in the status section, but not in the configuration",
     "discovery-cluster": "resource-discovery-enabled is for remote and guest nodes; it is ignored on cluster node {node}",
     "discovery-remote": "resource-discovery-enabled is ignored on remote node {node}, since fencing is disabled",
     "shutdown-blocked": "cannot shut down {node} because {resource} cannot be stopped",
@@ -33,16 +33,17 @@ SENTENCES: Mapping[str, str] = {
     "rule": "{problem}; it counts as not met",
     "no-date": "'{value}' is not a date",
     "amount": "utilization {name} of {owner}: '{value}' is not a whole number; it counts as 0",
-    "expression": "expression '{name}': '{value}' is no {type}; it is compared as text",
+    "expression": "expression '{name}': '{value}' is not a valid {type}; it is compared as text",
     "span": "{name} of {owner}: '{value}' is not a duration (such as 10min); it counts as 0",
     "operation-time": "operation {operation} of {owner}: {name} '{value}' is not a duration (such as 30s); {effect}",
+    # Inserted into "operation-time" as {effect}.
     "interval-counts": "it counts as 0, so the operation is not repeated",
-    "timeout-counts": "the default of 20s counts",
+    "timeout-counts": "the default of 20s applies",
     "delay-counts": "it counts as 0",
     "op-twice": "operation {operation} with interval {interval_ms} ms of {resource} is configured twice",
     "op-recurring": "{operation} of {resource} cannot recur; it is ignored",
     "operation-role": "operation {name}: '{role}' is not a role",
-    "on-fail": "'{value}' is not a value of on-fail (resource {resource}, {operation})",
+    "on-fail": "'{value}' is not a valid value for on-fail (resource {resource}, {operation})",
     "on-fail-fence": "on-fail=fence of {resource} needs fencing; it stops instead",
     "on-fail-stop": "on-fail={value} makes no sense for the stop of {resource}",
     "on-fail-demote": "on-fail=demote is for promote and recurring monitors of promoted ones ({resource}, {operation})",
@@ -50,18 +51,18 @@ SENTENCES: Mapping[str, str] = {
     "without-id": "a <{element}> without an id",
     "resource-twice": "there is more than one resource '{resource}'; the later one is ignored",
     "no-template": "'{resource}' uses template '{template}', which does not exist",
-    "meta-value": "'{value}' is not a value of {name} (resource {resource})",
+    "meta-value": "'{value}' is not a valid value for {name} (resource {resource})",
     "meta-number": "'{value}' is not a number: {name} of {resource} counts as 0",
     "threshold": "migration-threshold of {resource} must not be negative",
-    "requires": "'{value}' is not a value of requires (resource {resource}); using {instead}",
+    "requires": "'{value}' is not a valid value for requires (resource {resource}); using {instead}",
     "requires-fencing": "{resource} requires fencing, but fencing is disabled",
-    "unfencing-of-device": "requires=unfencing of {resource}: a fencing device cannot have that; using quorum",
+    "unfencing-of-device": "requires=unfencing of {resource}: a fence device cannot have that; using quorum",
     "unfencing-disabled": "requires=unfencing of {resource}: fencing is disabled; using quorum",
     "clone-empty": "{clone} has nothing to clone",
     "clone-promotable": "{clone} is ignored: only OCF agents can be promoted",
     "clone-unique": "{clone} cannot be globally unique: only OCF agents tell instances apart",
     "instances-max": "{resource} has {most} instances, and not {wanted}: no cluster can run more",
-    "clone-node-max": "clone-node-max of the anonymous clone {clone} is taken for 1",
+    "clone-node-max": "clone-node-max of the anonymous clone {clone} is treated as 1",
     "bundle-container": "bundle {bundle} needs a container with an image",
     "bundle-network": "bundle {bundle}: the primitive inside needs ip-range-start or control-port",
     "bundle-address": "bundle {bundle}: '{address}' is not an address",
@@ -71,16 +72,16 @@ SENTENCES: Mapping[str, str] = {
     "constraint-role": "constraint '{name}': '{role}' is not a role",
     "constraint-score": "{kind} constraint '{name}': '{score}' is not a score",
     "constraint-side": "{kind} constraint '{name}' has no '{side}'",
-    "constraint-itself": "{kind} constraint '{name}' is between {resource} and itself and means nothing; remove it",
-    "discovery": "'{value}' is not a value of resource-discovery",
+    "constraint-itself": "{kind} constraint '{name}' is between {resource} and itself and has no effect; remove it",
+    "discovery": "'{value}' is not a valid value for resource-discovery",
     "location-pattern": "location constraint '{name}': '{pattern}' is not a pattern ({error})",
     "location-rule-met": "location constraint '{name}', rule '{rule}': {problems:clauses}; the rule counts as met",
     "location-rule-not-met": "location constraint '{name}', rule '{rule}': {problems:clauses}; the rule counts as not met",
     "colocation-collections": "colocation constraint '{name}' is ignored: both sides are templates or tags; use a colocation set",
     "colocation-symmetrical": "colocation constraint '{name}': symmetrical is ignored",
     "colocation-loop": (
-        "colocation constraints form a loop ({names:row}) between {resources:row}: the loop says the same twice; remove one of the "
-        "constraints"
+        "colocation constraints form a loop ({names:row}) between {resources:row}: the loop is redundant; remove "
+        "one of the constraints"
     ),
     "colocation-contradiction": (
         "colocation constraints '{one}' and '{other}' contradict each other: {dependent} and {primary} must and must not be on one node; "

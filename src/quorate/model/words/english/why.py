@@ -1,4 +1,7 @@
-"""Why a resource runs where it does, and what would change that: `quorate explain` and the console. Parts of lines, so most begin small."""
+"""Why a resource runs where it does, and what would change that, for `quorate explain` and the console.
+
+They are parts of a line, so most begin in lower case.
+"""
 
 from __future__ import annotations
 
@@ -9,7 +12,7 @@ SENTENCES: Mapping[str, str] = {
     "no-attribute": "no attribute of its own",
     "health": "the health of {node}: {value} (node-health-strategy={subject}){points}",
     "location": "location constraint {subject}{points}",
-    "together": "goes together with {resource}{points}",
+    "together": "colocated with {resource}{points}",
     "colocation": "colocation constraint {subject} with {resource}{points}",
     "stickiness": "it runs there, and {subject} of {resource} holds it{points}",
     "fail-count": "{subject} has reached the limit{detail}",
@@ -17,15 +20,16 @@ SENTENCES: Mapping[str, str] = {
     "best": "{node} has at least as good a score{points}",
     "fencing": "{detail}, and {subject} is on",
     "undefended": (
-        "without fencing and without an arbiter, two nodes would run it at once when they lose sight of each other ({subject}={detail})"
+        "without fencing and without an arbiter, two nodes would run it at once if they lose contact "
+        "({subject}={detail})"
     ),
     "quorum": "the cluster has no quorum ({subject}={detail})",
     "ticket": "ticket {resource} is {detail} (constraint {subject})",
     "option": "the cluster option {subject}",
     "asymmetric": "{subject} is off, and no location allows the node",
-    "utilization": "the node has no room left (utilization){detail}",
+    "utilization": "the node has no capacity left (utilization){detail}",
     "promotion": "chosen for promotion{points}",
-    "no-node": "no node may take it (see below)",
+    "no-node": "no node may run it (see below)",
     "connection": "the cluster connects to {resource}",
     "needs": "it needs {resource}, and that does not run: {cause}",
     "failed": "{resource} has failed on every node that is available: {cause}",
@@ -33,7 +37,7 @@ SENTENCES: Mapping[str, str] = {
     "on-fail": "{subject} keeps {resource} stopped after its failure",
     "reconnect": "the connection to {resource} has failed, and is tried again after its {subject}",
     "waiting": "the cluster waits, and starts it only afterwards (see the last lines)",
-    "unsupported": "resources inside bundles of rkt are not supported",
+    "unsupported": "resources inside rkt bundles are not supported",
     "node-offline": "node {node} is offline",
     "node-unclean": "node {node} is unclean and must be fenced first{detail}",
     "node-shutdown": "node {node} is shutting down",
@@ -51,23 +55,24 @@ SENTENCES: Mapping[str, str] = {
     "ordering": "order constraint {subject}: {resource} must come first and cannot",
     "clone-max": "{resource} has as many instances as clone-max allows ({count})",
     "clone-limit": "{resource} has its instances elsewhere, or one there already",
-    "not-promoted": "{detail} for {resource} (attribute {subject}); its agent gives it: see the log",
+    "not-promoted": "{detail} for {resource} (attribute {subject}); its agent sets it: see the log",
     "removed": "{resource} is no longer configured",
     "multiple-active": "{resource} is active on {detail} at once ({subject})",
     "other": "{text}",
-    "if-no-constraint": "if the constraint {subject} were not there",
+    # Conditions under which the resource would run on a node.
+    "if-no-constraint": "if the constraint {subject} were removed",
     "if-attribute": "if that were different: {subject} on {node}",
     "if-ticket": "if this site had the ticket {subject}",
-    "if-device": "if there were a fencing device",
+    "if-device": "if there were a fence device",
     "if-set": "if {subject} were set",
-    "if-cleaned-up": "if the cause of the failures of {subject} on {node} were mended, and then they were cleaned up",
-    "if-mended": "if this were mended: {cause}; and then the failures of {subject} on {node} were cleaned up",
+    "if-cleaned-up": "if the cause of the failures of {subject} on {node} were fixed, and then they were cleaned up",
+    "if-mended": "if this were fixed: {cause}; and then the failures of {subject} on {node} were cleaned up",
     "if-not-standby": "if {node} were not in standby",
     "if-standby": "if {node} were put in standby",
     "if-online": "if {node} were online",
     "if-preferred": "if the score of {resource} on {node} were higher by {score}",
     "if-quorum": "if the cluster had quorum",
-    "by-itself": "by itself, in {seconds} s",
-    "by-itself-later": "by itself, in {minutes} minutes",
+    "by-itself": "automatically, in {seconds} s",
+    "by-itself-later": "automatically, in {minutes} minutes",
     "if-both": "{first}, and {second}",
 }

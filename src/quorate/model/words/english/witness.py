@@ -1,4 +1,8 @@
-"""Why the witness has a node's power cut, or does not."""
+"""The witness's reasons for granting or refusing its vote, or a request to power off a node.
+
+Arbiter answers and fencing results go into the replicated log, so these texts are stored and must never change
+(tests/golden/messages/stored.txt).
+"""
 
 from __future__ import annotations
 
