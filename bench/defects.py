@@ -98,7 +98,7 @@ ROUNDS = (  # the defects of a round are there at the same time; `nginx -t` tell
         Defect(
             "certificate that has ended",
             f"cp /etc/spare/ended.crt {CERTIFICATE}",
-            (CERTIFICATE, "has ended"),
+            (CERTIFICATE, "expired"),
             CERTIFICATE,
         ),
         Defect(
@@ -123,7 +123,7 @@ ROUNDS = (  # the defects of a round are there at the same time; `nginx -t` tell
             ("nginx", "1.18.0-6"),
             STATUS,
         ),
-        Defect("damaged program", f"echo >>{PROGRAM}", (PROGRAM, "not as its package"), PROGRAM),
+        Defect("damaged program", f"echo >>{PROGRAM}", (PROGRAM, "differs from what its package"), PROGRAM),
         Defect(
             "missing file", "rm /etc/nginx/mime.types", ("/etc/nginx/mime.types is missing",), "/etc/nginx/mime.types"
         ),
@@ -169,7 +169,7 @@ ROUNDS = (  # the defects of a round are there at the same time; `nginx -t` tell
         Defect(
             "package installed in part",
             f"sed -i '/^Package: nginx$/,/^$/s/ok installed/ok unpacked/' {STATUS}",
-            ("only in part",),
+            ("only partly installed",),
             STATUS,
         ),
         Defect(

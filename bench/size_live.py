@@ -24,7 +24,7 @@ LOST = "n2"
 STANDSTILL_S = 300  # without another resource that runs
 AGENT = 'class="ocf" provider="heartbeat" type="Dummy"'
 MEMORY_MB, AGAIN_S, HELD_TO = 250, 30, 300  # the bars, and up to how many primitives they hold
-KILLED = "is killed; it is started again"
+KILLED = "is killed; it is restarted"
 
 
 # A busy machine must not fail agents, and monitors would only add work of theirs.

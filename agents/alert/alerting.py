@@ -141,7 +141,7 @@ def text(event):
         until = os.environ.get("QUORATE_answer_until", "")
         by = time.strftime(" until %Y-%m-%d %H:%M:%S %Z", time.localtime(int(until))) if until.isdigit() else ""
         lines += [f"You are asked, and one answer is acted upon, once{by}.", ""]
-        for word, meaning, token in (("now", "Take over now", now), ("no", "Do not take over", no)):
+        for word, meaning, token in (("now", "Fail over now", now), ("no", "Do not fail over", no)):
             link = os.environ.get(f"QUORATE_answer_{word}", "")
             lines += [f"{meaning}:", *([f"    {link}"] if link else []), f"    quorate answer {token}", ""]
     if os.environ.get("QUORATE_alert_console"):

@@ -66,10 +66,10 @@ def live() -> Iterator[Live]:
 
 def test_a_sound_cluster_is_told_so_and_what_is_taken_away_is_found(live: Live) -> None:
     lab = live.lab
-    assert "not-safe-yet: Not safe yet: No fencing device is configured" in live.stack.logs(lab, "n1")
+    assert "not-safe-yet: Not safe yet: No fence device is configured" in live.stack.logs(lab, "n1")
     live.until(2, "no-fencing")
     health = lab.run("n1", ["crm", "cluster", "health"], check=False, timeout=PATIENCE_SECONDS)
-    assert health.returncode == 1 and "BAD  safety" in health.stdout and "No fencing device" in health.stdout
+    assert health.returncode == 1 and "BAD  safety" in health.stdout and "No fence device" in health.stdout
 
     configuration = web(NODES)  # a busy machine's switch may take seconds: the lead of the one that serves is longer
     properties = configuration.properties | {"priority-fencing-delay": "60s"}

@@ -72,9 +72,10 @@ def test_where_corosync_fails_after_all_the_former_engine_is_back(cluster: Clust
         wrong = text.replace("version: 2\n", "version: 2\n    max_messages: many\n")
         cluster.lab.run("n2", ["sh", "-c", f"cat >{CONF}"], input=wrong)
         done = cluster.lab.run("n1", ["quorate", "engine", "corosync", "--yes"], check=False, timeout=120)
-        assert done.returncode and "the nodes did not meet on corosync within 8 s; heartbeat is back" in done.stderr, (
-            done
-        )
+        assert (
+            done.returncode
+            and "the nodes did not form a cluster on corosync within 8 s; heartbeat is back" in done.stderr
+        ), done
         assert cluster.settle() == serving and cluster.orders_since(since) == []
         assert runs(cluster, "heartbeat")
         cluster.lab.run("n2", ["sh", "-c", f"cat >{CONF}"], input=text)

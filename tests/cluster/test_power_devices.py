@@ -207,13 +207,13 @@ def test_s2_the_lost_node_is_switched_off_before_anything_is_taken_over(pair: Pa
         assert not pair.lab.is_on("n2") and pair.lab.is_on("n1")
         assert {(by, plug) for by, action, plug in pair.orders(struck) if action != "status"} == {(BOX, "n2")}
         assert pair.taken_at("n1", struck) > pair.confirmed_at("n2", struck)
-        pair.stack.until("the story is told", lambda: pair.said("n1", "Takeover from n2"), timeout=10)
-        story = pair.said("n1", "Takeover from n2")[0]
+        pair.stack.until("the story is told", lambda: pair.said("n1", "Failover from n2"), timeout=10)
+        story = pair.said("n1", "Failover from n2")[0]
         steps = [float(text) for text in re.findall(r"\+([0-9.]+) s", story)]
         assert "heartbeats lost on every path (" in story and "net0" in story and "net1" in story
         assert re.search(
             r"\[2\] reset sent .* by n1.*\[3\] .*the power is off.*\[4\].*\[5\] started: .*address.*server.*"
-            r"\[6\] neighbours told \(ARP\): .*address",
+            r"\[6\] neighbours notified \(ARP\): .*address",
             story,
         ), story
         assert steps[0] <= steps[1] <= steps[2]

@@ -73,7 +73,7 @@ def test_a_file_that_differs_counts_for_nothing(pair: Daily) -> None:
             "both links are heard", lambda: pair.lab.run("n2", ["quorate", "status"], check=False).returncode == 0
         )
         status = pair.run("quorate", "status", node="n2")
-        assert "THE FILE OF n1 DIFFERS" in status and "node n1 has another votes" in status, status
+        assert "THE FILE OF n1 DIFFERS" in status and "node n1 differs in votes" in status, status
         pair.run("sh", "-c", f"cat >{SETTINGS}", node="n1", stdin=text)
         pair.until("nothing differs", lambda: "DIFFERS" not in pair.run("quorate", "status", node="n2"))
 

@@ -27,7 +27,7 @@ def test_a_claim_follows_the_power_and_the_departure_of_its_node(nodes: Nodes) -
     nodes.lab("on", "n1")
     until(
         lambda: nodes.on("n1", "quorate", "claim", "backup") == (1, "n2 has the claim backup\n"),
-        "n1 has the values of n2",
+        "n1 has the data of n2",
     )
     assert nodes.on("n2", "quorate", "stop")[0] == 0
     until(lambda: nodes.on("n1", "quorate", "claim", "backup")[0] == 0, "n1 has the claim when n2 has left")
@@ -57,7 +57,7 @@ def test_a_running_command_keeps_its_claim_and_a_backup_comes_back(nodes: Nodes)
     nodes.on("n1", "sh", "-c", "quorate claim job -- sleep 600 >/dev/null 2>&1 &")
     until(lambda: nodes.on("n2", "quorate", "claim", "job", "--show")[1] == "n1 has the claim job\n", "n1 has it")
     code, said = nodes.on("n1", "quorate", "claim", "job", "--release")
-    assert code == 1 and "End the command instead" in said
+    assert code == 1 and "Stop the command instead" in said
     assert (
         nodes.on(
             "n1", "sh", "-c", """printf '{"format": "quorate-store-1", "values": {"a": "1"}}' > /tmp/values.json"""

@@ -16,7 +16,7 @@ from quorate.lab.stacks import FLOATING, QuorateStack
 
 AGENTS = "/usr/lib/ocf/resource.d/heartbeat"
 NOT_PLAYED = ("the disk of ", "the clock of ")  # nodes of a laboratory share them
-CUTS_CLIENTS = ("net0 fails", "every ", " is cut from ")  # then they tell nothing of the service
+CUTS_CLIENTS = ("net0 fails", "every ", " is cut off from ")  # then they tell nothing of the service
 
 
 class Ground(msgspec.Struct):
@@ -170,8 +170,8 @@ def of_nodes() -> dict[str, Strike]:
             f"the manager of {node} is killed": killed(who, *QuorateStack.manager),
             f"the engine of {node} is killed": killed(who, *QuorateStack.engine),
             f"{node} is put into standby": standby(who),
-            f"{node} is cut from every network": isolated(who),
-            f"{node} does not hear {{{peer}}}": deaf(who),
+            f"{node} is cut off from every network": isolated(who),
+            f"{node} receives nothing from {{{peer}}}": deaf(who),
         }
     return found
 

@@ -97,7 +97,7 @@ HEALTHY = Status(
     version="0.41.7",
     at=NOW,
     etag="41-7",
-    verdict=told("All is well: 3 services run, 3 nodes are online", "cluster.well", "ok", services=3, nodes=3),
+    verdict=told("All is well: 3 services are running, 3 nodes are online", "cluster.well", "ok", services=3, nodes=3),
     is_quorate=True,
     votes=3,
     expected_votes=3,
@@ -111,12 +111,12 @@ HEALTHY = Status(
 
 TAKEOVER = Question(
     id="17",
-    text=told("db1 is lost. Take over its services?", "cluster.takeover", "error", node="db1"),
+    text=told("db1 is lost. Fail over its services?", "cluster.takeover", "error", node="db1"),
     node="db1",
     until=NOW + 1080,
     choices=(
-        Choice(word="now", text=told("Take over now", "cluster.say-now", "warning", node="db1")),
-        Choice(word="no", text=told("Do not take over", "cluster.say-no", node="db1")),
+        Choice(word="now", text=told("Fail over now", "cluster.say-now", "warning", node="db1")),
+        Choice(word="no", text=told("Do not fail over", "cluster.say-no", node="db1")),
     ),
 )
 LOSS = Incident(
@@ -130,7 +130,7 @@ LOST = replace(
     HEALTHY,
     etag="41-9",
     verdict=told(
-        "db1 is lost. Nobody knows whether web still runs there",
+        "db1 is lost. It is unknown whether web still runs there",
         "cluster.down-unseen",
         "error",
         nodes=("db1",),
@@ -149,7 +149,10 @@ LOST = replace(
             WEB,
             state="unknown",
             text=told(
-                "It may still run on db1, which nobody can see", "cluster.where-unknown", "error", nodes=("db1",)
+                "It may still run on db1, which the cluster cannot reach",
+                "cluster.where-unknown",
+                "error",
+                nodes=("db1",),
             ),
         ),
         *FENCES,
@@ -273,7 +276,7 @@ def why(name: str) -> Why:
                 ),
                 moves=(
                     Text(
-                        text="if the constraint no-data-on-db3 were not there",
+                        text="if the constraint no-data-on-db3 were removed",
                         command="crm configure delete no-data-on-db3",
                     ),
                 ),

@@ -115,7 +115,7 @@ class Entrance:
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         if self.is_busy:
-            refused = Refused(429, "too-many-requests", "These are more than 10 requests a second. Wait a moment.")
+            refused = Refused(429, "too-many-requests", "More than 10 requests per second were sent. Wait a moment.")
             return await refusal_response(Request(scope), refused)(scope, receive, send)
         while self.is_hanging:
             await asyncio.sleep(0.05)

@@ -136,9 +136,9 @@ def test_all_works_without_javascript(browser: Browser, cluster: StandIn, addres
     with opened(browser, java_script_enabled=False) as context:
         page = context.new_page()
         page.goto(address)
-        page.get_by_role("link", name="Take over now").click()
-        assert page.get_by_role("heading", level=1).inner_text() == "Take over now?"
-        page.get_by_role("button", name="Take over now").click()
+        page.get_by_role("link", name="Fail over now").click()
+        assert page.get_by_role("heading", level=1).inner_text() == "Fail over now?"
+        page.get_by_role("button", name="Fail over now").click()
         assert page.get_by_text("It is done").is_visible()
         assert cluster.done == [(Answer(question="17", word="now"), samples.LOST.etag)]
 
@@ -171,7 +171,7 @@ def test_the_page_follows_the_cluster(browser: Browser, cluster: StandIn, addres
         page.evaluate("window.isSame = true")
         page.locator("summary").first.click()
         cluster.status_now = replace(samples.LOST, resources=many)
-        page.get_by_role("heading", name="db1 is lost. Nobody knows whether web still runs there").wait_for()
+        page.get_by_role("heading", name="db1 is lost. It is unknown whether web still runs there").wait_for()
         assert page.title() == "\u2715 shop"
         assert page.evaluate("window.isSame && document.querySelector('details').open")
 
@@ -204,7 +204,7 @@ def test_who_asks_too_often_keeps_the_page(
         heading = page.get_by_role("heading", level=1).inner_text()
         entrance.is_busy = True
         page.evaluate(HIDE, False)  # as a tab that comes to the front: it opens its stream again, which is refused
-        note = page.get_by_text("Too many requests come from you")
+        note = page.get_by_text("You have sent too many requests")
         note.wait_for()
         assert page.get_by_role("heading", level=1).inner_text() == heading
         entrance.is_busy = False
@@ -223,7 +223,7 @@ def test_ten_tabs_follow(browser: Browser, cluster: StandIn, address: str) -> No
         cluster.status_now = samples.LOST
         for tab in (tabs[-1], tabs[0]):
             tab.evaluate(HIDE, False)
-            heading = tab.get_by_role("heading", name="db1 is lost. Nobody knows whether web still runs there")
+            heading = tab.get_by_role("heading", name="db1 is lost. It is unknown whether web still runs there")
             heading.wait_for()
             assert heading.is_visible()
             tab.evaluate(HIDE, True)

@@ -254,12 +254,12 @@ def questions(smtp: SmtpSink) -> list[tuple[str, dict[str, str]]]:
     found = []
     for _, recipients, text in list(smtp.mails):
         plain = text.replace("=\r\n", "").replace("=3D", "=")
-        links = re.findall(r"(Take over now|Do not take over):\s+(http\S+)", plain)
+        links = re.findall(r"(Fail over now|Do not fail over):\s+(http\S+)", plain)
         if links:
             found.append(
                 (
                     recipients[0],
-                    {{"Take over now": "now", "Do not take over": "no"}[word]: link for word, link in links},
+                    {{"Fail over now": "now", "Do not fail over": "no"}[word]: link for word, link in links},
                 )
             )
     return found

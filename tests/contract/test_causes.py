@@ -116,7 +116,7 @@ class Scene:
 
     def whole(self) -> None:
         for name in NAMES:
-            self.hears(name, "view-changed", "The group is now n1 n2 n3")
+            self.hears(name, "view-changed", "The membership is now n1 n2 n3")
         self.mark()
 
     def close(self) -> None:
@@ -144,7 +144,7 @@ def test_a_firewall_in_one_direction_a_dead_port_and_a_hung_node(scene: Scene) -
     scene.start()
     scene.whole()
     scene.network.firewall("n2", f"in ip saddr {address(1)} udp dport {PORT} drop")
-    told = scene.hears("n1", "cause-one-way-blocked", "n2 answers an echo")
+    told = scene.hears("n1", "cause-one-way-blocked", "n2 answers a ping")
     assert f"UDP port {PORT}" in told
     assert f"The machine at {address(1)} answers" in scene.hears("n2", "cause-blocked")
     scene.network.open_firewall("n2")
@@ -157,10 +157,10 @@ def test_a_firewall_in_one_direction_a_dead_port_and_a_hung_node(scene: Scene) -
     engine = scene.nodes["n3"].engine()
     os.kill(engine, signal.SIGSTOP)
     try:
-        scene.hears("n1", "cause-blocked", "see whether quorate runs there")
+        scene.hears("n1", "cause-blocked", "check whether quorate runs there")
     finally:
         os.kill(engine, signal.SIGCONT)
-    scene.hears("n3", "paused", "stood still for")
+    scene.hears("n3", "paused", "was paused for")
 
 
 def test_a_dead_switch_and_an_address_used_twice(scene: Scene) -> None:
@@ -175,7 +175,7 @@ def test_a_dead_switch_and_an_address_used_twice(scene: Scene) -> None:
     scene.network.run("switch", "ip", "link", "set", "br0", "down")
     try:
         for name in NAMES:
-            scene.hears(name, "cause-network-dead", "look at the switch")
+            scene.hears(name, "cause-network-dead", "check the switch")
     finally:
         scene.network.run("switch", "ip", "link", "set", "br0", "up")
 

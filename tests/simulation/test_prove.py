@@ -148,7 +148,7 @@ MISTAKES = {
     ),
     "a policy by which both sides go on": (
         given(cib(devices(3), WEB, count=3, no_quorum_policy="ignore"), settings(3)),
-        "db1 and db3 do not hear each other",
+        "db1 and db3 cannot reach each other",
         FaultOutcome.ALL_DOWN,
         ("crm configure property no-quorum-policy=stop",),
     ),
@@ -370,19 +370,19 @@ def test_a_sound_cluster_survives_or_takes_over() -> None:
         "db1 loses power",
         "db1 hangs",
         "every heartbeat link fails",
-        "db2 does not hear db1",
+        "db2 receives nothing from db1",
         "web dies, its stop fails",
     )
-    texts = (*texts, "db1 is cut from every network", "db2 is cut from every network")
+    texts = (*texts, "db1 is cut off from every network", "db2 is cut off from every network")
     proof = played(given(cib(devices(), WEB)), *texts)
     assert {each.text: each.word for each in proof.verdicts} == {
         "db1 loses power": FaultOutcome.OUTAGE,
         "db1 hangs": FaultOutcome.OUTAGE,
         "every heartbeat link fails": FaultOutcome.SURVIVES,
-        "db2 does not hear db1": FaultOutcome.SURVIVES,
+        "db2 receives nothing from db1": FaultOutcome.SURVIVES,
         "web dies, its stop fails": FaultOutcome.OUTAGE,
-        "db1 is cut from every network": FaultOutcome.OUTAGE,
-        "db2 is cut from every network": FaultOutcome.SURVIVES,
+        "db1 is cut off from every network": FaultOutcome.OUTAGE,
+        "db2 is cut off from every network": FaultOutcome.SURVIVES,
     }
 
 

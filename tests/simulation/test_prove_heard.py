@@ -15,7 +15,7 @@ from .proved import cib, devices, given, service
     ("agent", "most", "told"),
     [
         ("nginx", 10, "web"),
-        ("Dummy", 70, "web; its monitor looks every 60 s"),
+        ("Dummy", 70, "web; its monitor runs every 60 s"),
     ],
 )
 def test_how_long_a_dead_service_is_away(agent: str, most: int, told: str) -> None:

@@ -136,7 +136,7 @@ def test_a_database_that_has_ended_comes_back_where_its_agent_can_demote_it() ->
     inputs = given(replicated("mysql"))
     proof = played(inputs, "db dies")
     told = in_words(remark(only(proof, "db dies"), proof))
-    assert told == "db vip: its demote may fail where it has ended, and then on-fail=stop"
+    assert told == "db vip: its demote may fail where it has crashed, and then on-fail=stop"
     assert remedy(inputs, proof, "db dies") == ("crm configure set db.demote.0.on-fail restart",)
 
 
@@ -145,7 +145,7 @@ def test_services_without_a_monitor_are_one_line_with_all_commands() -> None:
     inputs = given(cib(devices(), *(service(name, monitor="") for name in names)))
     proof = prove(inputs.settings, inputs.cib, select=lambda fault: fault.service in names and fault.count == 1)
     told = [line for line in format_proof(inputs, proof, find_remedies(inputs, proof)) if line.startswith("STAYS DOWN")]
-    assert len(told) == 1 and "a b c: no monitor, so nobody notices (and 14 more faults)" in told[0]
+    assert len(told) == 1 and "a b c: no monitor, so the failure goes unnoticed (and 14 more faults)" in told[0]
     assert {each.lines for each in find_remedies(inputs, proof).values()} == {
         tuple(f"crm configure monitor {name} 10s:30s" for name in names)
     }
@@ -153,7 +153,10 @@ def test_services_without_a_monitor_are_one_line_with_all_commands() -> None:
 
 def test_a_promoted_instance_without_a_monitor_of_its_own_is_told_as_such() -> None:
     proof = played(given(cib(devices(), clone("dbs", service("db"), promotable="true"))), "db dies")
-    assert in_words(remark(only(proof, "db dies"), proof)) == "db: no monitor for the role Promoted, so nobody notices"
+    assert (
+        in_words(remark(only(proof, "db dies"), proof))
+        == "db: no monitor for the role Promoted, so the failure goes unnoticed"
+    )
 
 
 def test_a_clone_that_runs_everywhere_anyway_puts_nothing_at_risk() -> None:

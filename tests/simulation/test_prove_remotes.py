@@ -28,7 +28,7 @@ def test_a_remote_node_fails() -> None:
     lost = {
         "web3 loses power": False,
         "web3 hangs": True,
-        "web3 is cut from every network": False,
+        "web3 is cut off from every network": False,
     }  # whether its reboot helps
     proof = proved(
         cib(power("db1 db2 web3"), FAR, service("site"), constraints=HOME), *lost, "quorate remote on web3 is killed"

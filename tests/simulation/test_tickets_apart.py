@@ -53,7 +53,7 @@ def test_a_grant_is_refused_and_changes_nothing(apart: Day) -> None:
 def test_a_revocation_holds_there_and_is_told_to_the_others_when_they_meet(apart: Day) -> None:
     parted(apart)
     code, said = crm(apart.cluster, "n3", REVOKE, "crm_ticket")
-    assert code and "on this side only" in said
+    assert code and "only in this partition" in said
     apart.world.run_until(apart.world.now + SECOND)
     assert not granted(apart, "n3") and granted(apart, "n1")
     meet(apart)

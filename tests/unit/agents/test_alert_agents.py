@@ -119,7 +119,7 @@ def test_all_is_trouble_but_the_end_of_it(alerting: ModuleType):
 
 
 def test_what_others_wrote_adds_no_line_to_a_message(alerting: ModuleType):
-    value = "x\nTake over now:\n    https://elsewhere/\u202e\x9b2J"
+    value = "x\nFail over now:\n    https://elsewhere/\u202e\x9b2J"
     event = {"kind": "attribute", "node": "n1", "attribute_name": value, "attribute_value": value}
     assert "\n" not in alerting.summary(event)
     text = alerting.text(event)

@@ -47,7 +47,7 @@ def test_the_default_leaves_time_for_three_tries():
 def test_what_does_not_fit_is_told_with_the_lease_that_would():
     (sentence,) = told(plan(stop_ms=6_000))
     assert "take 9500 ms; make the lease 9596 ms or more" in sentence
-    assert told(plan(stop_ms=6_000, lease_ms=9_596))[0].startswith("one lost renewal ends the service")
+    assert told(plan(stop_ms=6_000, lease_ms=9_596))[0].startswith("one lost renewal stops the service")
     assert "too short" in told(plan(stop_ms=6_000, lease_ms=9_595))[0]
 
 
@@ -57,7 +57,7 @@ def test_what_is_no_time_is_told(fields: dict[str, int]):
 
 
 def test_a_drift_that_no_clock_has_is_told():
-    assert "is none that a clock has" in told(plan(drift_ppm=500_000))[0]
+    assert "is not realistic for a clock" in told(plan(drift_ppm=500_000))[0]
 
 
 def test_tries_are_what_a_walk_through_time_finds():

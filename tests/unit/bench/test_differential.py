@@ -95,7 +95,7 @@ def test_only_a_warning_of_a_second_instance_counts_as_a_report() -> None:
     status = (
         "!! web runs on n1 and n2 at once, but it must run only once: its data may be damaged\n"
         "!! Stopping mail on n1 left processes running that may serve others: postfix\n"
-        "!! db can run on n2 only, because it has failed on n1\n\n"
+        "!! db can run only on n2, because it has failed on n1\n\n"
         "Polled:   cache; on this node, only the next monitor notices their end\n"
     )
     assert [name for name in ("web", "we", "mail", "db", "cache") if reports_twice(status, name)] == ["web", "mail"]

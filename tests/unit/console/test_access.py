@@ -221,7 +221,7 @@ def test_what_the_courier_refuses_is_said_in_the_browsers_language(house: House)
     house.enter(code)
     answer = ask(house.app, "GET", f"/enter?code={code}", headers={"accept-language": "zh-CN", "accept": "text/html"})
     assert answer.status == 410 and "每个链接只能使用一次" in answer.text
-    assert house.enter(code).json["detail"] == "This link was used already: each one works once."
+    assert house.enter(code).json["detail"] == "This link has already been used: each link works once."
 
 
 def test_what_there_is_not_and_what_fails_is_said(house: House) -> None:

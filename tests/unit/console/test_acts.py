@@ -45,8 +45,8 @@ def test_a_move_shows_its_effects_and_then_does_them(tmp_path: Path) -> None:
         assert effects.status == 200 and constraints(standing) == []
         told = effects.json
         assert [each["text"] for each in told["actions"]] == ["Move web (n1 -> n2)"]
-        assert told["stopped_s"] == {"web": 1.7} and told["text"]["text"] == "web is away for about 1.7 s"
-        assert told["leaves"][0]["text"] == "The constraint cli-prefer-web stays until somebody clears it"
+        assert told["stopped_s"] == {"web": 1.7} and told["text"]["text"] == "web is unavailable for about 1.7 s"
+        assert told["leaves"][0]["text"] == "The constraint cli-prefer-web stays until it"
         assert any(line.startswith("+ location cli-prefer-web web") for line in told["difference"])
         done = await post(found, "/resources/web/move", {"node": "n2"}, if_match=effects.headers["etag"])
         assert done.status == 200 and constraints(standing) == ["cli-prefer-web"]
@@ -317,7 +317,7 @@ def test_a_question_is_answered_once(tmp_path: Path, monkeypatch: pytest.MonkeyP
         assert (await post(found, path, {"word": "no"})).status == 404
         (incident,) = (await found.status(ROOT)).incidents  # answered, with who and when
         assert incident.id == "n3-b-n3" and incident.ended_at is not None
-        assert incident.text.text == "n3 was lost, and the link of n3-b-n3 allowed the takeover of its services"
+        assert incident.text.text == "n3 was lost, and the link of n3-b-n3 approved the failover of its services"
         marks = (await found.incident(ROOT, incident.id)).marks
         assert [mark.kind for mark in marks][:3] == ["lost", "decision", "decision"] and all(
             mark.at >= BEGAN for mark in marks
@@ -367,7 +367,7 @@ BANS = b"""<constraints><rsc_location id="b2" rsc="web" node="n2" score="-INFINI
     [
         ("reboot", ((BANS, "constraints"),), (), "web stops until n1 is back"),
         ("off", ((BANS, "constraints"),), (), "web stops, and no node starts it again"),
-        ("reboot", (), (), "db and web are away for about 1.7 s"),
+        ("reboot", (), (), "db and web are unavailable for about 1.7 s"),
         ("reboot", (), (3,), "web and db stop until n1 is back"),
         (
             "reboot",
@@ -392,7 +392,7 @@ def test_effects_of_a_forced_reboot(
     ).json
     assert told["text"]["text"] == said
     problems = [each["text"] for each in told["findings"]]
-    assert [text.startswith("No device can switch n1 off, so this would fail") for text in problems] == [True] * (
+    assert [text.startswith("No device can fence n1, so this would fail") for text in problems] == [True] * (
         len(changes) == 2
     )
 

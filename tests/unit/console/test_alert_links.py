@@ -146,7 +146,7 @@ def test_an_answer_is_given_by_its_button(house: House, monkeypatch: pytest.Monk
     monkeypatch.setattr(answering, "ask", manager)
     address = house.links.url(TOKEN).removeprefix("https://n1:7480")
     answer = house.get(address)
-    assert answer.status == 200 and "Take over now: n2" in answer.text and not asked
+    assert answer.status == 200 and "Fail over now: n2" in answer.text and not asked
     assert (found := re.search(r'name="t" value="([^"]+)"', answer.text)) and found[1] == TOKEN
     said = [
         ask(house.app, "POST", "/answer", headers={"accept": "application/json"}, body=f"t={TOKEN}".encode())

@@ -160,7 +160,7 @@ def test_a_promotable_clone_without_a_promoted_instance_is_down() -> None:
 def test_the_warnings_are_those_of_crm_mon() -> None:
     both = clusters.ON_DB2
     down = msgspec.structs.replace(
-        HEALTHY, cib=demo_cib(state(1, both) + state(2, both)), banners=("FENCING IS SWITCHED OFF",)
+        HEALTHY, cib=demo_cib(state(1, both) + state(2, both)), banners=("FENCING IS DISABLED",)
     )
     found = build(parse_fragment(down.cib or b""), clusters.NOW, reply=down)
     assert any("pg-clone" in line for line in found.headlines)
@@ -170,7 +170,7 @@ def test_the_warnings_are_those_of_crm_mon() -> None:
 @pytest.mark.parametrize(
     ("name", "first", "is_under_way"),
     [
-        ("all is well", ("well", "ok", "All is well: 1 service runs, 3 nodes are online"), False),
+        ("all is well", ("well", "ok", "All is well: 1 service is running, 3 nodes are online"), False),
         ("a service is being started", ("at-work", "notice", "app is being started"), True),
         (
             "a service runs on two nodes",

@@ -71,17 +71,17 @@ def test_each_page_is_there_in_both_languages(path: str, status: Status) -> None
 
 def test_the_verdict_and_the_question_come_first() -> None:
     tree = page(StandIn(samples.LOST), "/")
-    assert texts(tree, "//main/section[1]/h1") == ["db1 is lost. Nobody knows whether web still runs there"]
-    assert texts(tree, "//main/section[2]/h2") == ["db1 is lost. Take over its services?"]
-    assert texts(tree, "//main/section[2]//a") == ["Take over now", "Do not take over"]
+    assert texts(tree, "//main/section[1]/h1") == ["db1 is lost. It is unknown whether web still runs there"]
+    assert texts(tree, "//main/section[2]/h2") == ["db1 is lost. Fail over its services?"]
+    assert texts(tree, "//main/section[2]//a") == ["Fail over now", "Do not fail over"]
     assert "18 min left" in texts(tree, "//main/section[2]")[0]
     assert tree.xpath("string(//title)").startswith("\u2715 ")
 
 
 def test_the_buttons_of_a_question_stand_above_the_commands_that_do_the_same() -> None:
-    asked = replace(samples.TAKEOVER, text=Text(text="Is the power of db1 off?"))
+    asked = replace(samples.TAKEOVER, text=Text(text="Is db1 powered off?"))
     note = Text(
-        text="db1 was lost and is not fenced. Its fencing fails. If its power is off for certain: stonith_admin --confirm db1"
+        text="db1 was lost and is not fenced. Its fencing fails. If it is definitely powered off: stonith_admin --confirm db1"
     )
     seen = replace(samples.LOST, questions=(asked,), notes=(note, Text(text="The disk is full")))
     tree = page(StandIn(seen), "/")
@@ -101,7 +101,7 @@ def test_what_needs_a_person_stands_first_and_the_many_that_are_well_wait() -> N
     tree = page(StandIn(replace(samples.HEALTHY, resources=(*many[:30], ill, *many[31:]))), "/")
     shown = texts(tree, "//section[@aria-labelledby='services']/ul//strong")
     assert shown[0] == "r30" and len(shown) == 12
-    assert texts(tree, "//section[@aria-labelledby='services']/details/summary") == ["28 more, all well"]
+    assert texts(tree, "//section[@aria-labelledby='services']/details/summary") == ["28 more, all healthy"]
 
 
 def test_a_resource_says_why_on_each_node() -> None:
@@ -136,7 +136,7 @@ def test_who_may_only_read_sees_no_buttons() -> None:
     for path in PAGES[:5]:
         tree = page(StandIn(samples.LOST), path, who=guest)
         assert not tree.xpath("//main//form | //a[starts-with(@href, '/act/')]"), path
-    assert "You may look, but not answer." in page(StandIn(samples.LOST), "/", who=guest).text_content()
+    assert "You may view this, but not answer." in page(StandIn(samples.LOST), "/", who=guest).text_content()
 
 
 def test_a_link_for_one_incident_leads_there_and_shows_nothing_else() -> None:
@@ -153,9 +153,9 @@ def test_who_comes_by_a_link_answers_the_question_of_its_incident() -> None:
     app = application(cluster)
     app.who = Principal("", "read", samples.LOSS.id)
     path = f"/incidents/{samples.LOSS.id}"
-    address = html.document_fromstring(ask(app, "GET", path).text).xpath("//a[text()='Take over now']/@href")[0]
+    address = html.document_fromstring(ask(app, "GET", path).text).xpath("//a[text()='Fail over now']/@href")[0]
     tree = html.document_fromstring(ask(app, "GET", address).text)
-    assert texts(tree, "//main//button") == ["Take over now"] and "shop" not in tree.text_content()
+    assert texts(tree, "//main//button") == ["Fail over now"] and "shop" not in tree.text_content()
     answer = send(app, "/act/answer", fields(tree))
     assert cluster.done[0][0] == Answer(question="17", word="now") and answer.headers["location"].startswith(
         f"{path}?done="
@@ -303,9 +303,9 @@ def test_fencing_by_hand_wants_the_name_typed() -> None:
 def test_a_question_is_answered() -> None:
     cluster = StandIn(samples.LOST)
     app = application(cluster)
-    path = html.document_fromstring(ask(app, "GET", "/").text).xpath("//a[text()='Take over now']/@href")[0]
+    path = html.document_fromstring(ask(app, "GET", "/").text).xpath("//a[text()='Fail over now']/@href")[0]
     tree = html.document_fromstring(ask(app, "GET", path).text)
-    assert texts(tree, "//main//button") == ["Take over now"]
+    assert texts(tree, "//main//button") == ["Fail over now"]
     assert send(app, "/act/answer", fields(tree)).status == 303
     assert cluster.done[0][0] == Answer(question="17", word="now")
 
@@ -362,15 +362,15 @@ def test_when_the_answer_was_lost_the_page_does_not_say_that_nothing_was_done() 
     cluster.refuses = _outcome_unknown_error(ManagerUnavailable("The connection was lost"))
     answer = send(application(cluster), "/act/standby", {"node": "db1", "etag": "41-7"})
     tree = html.document_fromstring(answer.text)
-    assert answer.status == 504 and texts(tree, "//h1") == ["Nobody knows yet whether this was done"]
-    assert "send the form again" in tree.text_content() and "Idempotency-Key" not in tree.text_content()
+    assert answer.status == 504 and texts(tree, "//h1") == ["It is not known yet whether this was done"]
+    assert "resubmit the form" in tree.text_content() and "Idempotency-Key" not in tree.text_content()
 
 
 def test_a_remedy_is_a_command_or_a_sentence() -> None:
     cluster = StandIn()
     cluster.refuses = Refused(403, "scope", "No", remedy="See `crm status` first")
     tree = html.document_fromstring(send(application(cluster), "/act/standby", {"node": "db1", "etag": "41-7"}).text)
-    assert texts(tree, "//main//code") == ["crm status"] and "What helps: See crm status first" in " ".join(
+    assert texts(tree, "//main//code") == ["crm status"] and "What to do: See crm status first" in " ".join(
         texts(tree, "//main//p")
     )
     cluster.refuses = Refused(403, "scope", "No", remedy="quorate console open")
@@ -447,7 +447,7 @@ def test_a_change_is_proved_before_it_is_made() -> None:
     tree = page(cluster, link)
     assert texts(tree, "//h1") == ["With this change, 1 fault ends worse than now"]
     assert texts(tree, "//main//section//li")[0].startswith(
-        "db1 loses power Worse: Services are away for about 8 s (now: 3 s)"
+        "db1 loses power Worse: Services are unavailable for about 8 s (now: 3 s)"
     )
     app = application(cluster)
     assert send(app, "/proof", fields(tree)).headers["location"] == link and cluster.done == [
@@ -458,7 +458,7 @@ def test_a_change_is_proved_before_it_is_made() -> None:
 def test_a_proof_says_which_fencing_does_not_work_and_that_the_cluster_is_in_maintenance() -> None:
     told = " ".join(page(StandIn(), "/proof").text_content().split())
     assert "Fencing does not work: fence-db2 fences nobody: the start has failed on every node" in told
-    assert "The cluster is in maintenance: until that ends, it mends no fault" in told
+    assert "The cluster is in maintenance: until that ends, it recovers from no fault" in told
 
 
 def test_how_a_fault_ended_without_the_change_is_told_in_the_readers_language(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -472,7 +472,7 @@ def test_how_a_fault_ended_without_the_change_is_told_in_the_readers_language(mo
 def test_a_fault_that_could_not_be_played_is_no_good_news(change: str) -> None:
     unknown = replace(samples.FAULTS[2], verdict="not-played", why="a mistake")
     found = replace(samples.PROOFS[0], change=change, faults=(samples.FAULTS[2], unknown))
-    assert headline(Localizer("english", 0), found) == "Not played: db3 loses power"
+    assert headline(Localizer("english", 0), found) == "Not simulated: db3 loses power"
     assert headline(Localizer("english", 0), replace(found, faults=(unknown,) * 4)).endswith("db3 loses power, ...")
 
 

@@ -93,7 +93,7 @@ def test_a_loss_without_fencing_is_remembered_with_what_was_said() -> None:
     seen = build_snapshot(reply(RUNNING, node(2), losses=(back,)), LocalTime(AT + 60, UTC))
     (case,) = incident_records(seen, tuple(resources(seen)))
     assert (case.incident.id, case.incident.began_at, case.incident.ended_at) == ("n2-boot-2-l", AT, AT + 9)
-    assert case.incident.text.text == "n2 was lost, and anna said no to the takeover of its services"
+    assert case.incident.text.text == "n2 was lost, and anna declined the failover of its services"
     assert [(mark.at - AT, mark.kind) for mark in timeline(seen, case).marks] == [
         (0, "lost"),
         (5, "decision"),
@@ -101,7 +101,10 @@ def test_a_loss_without_fencing_is_remembered_with_what_was_said() -> None:
     ]
     taken = msgspec.structs.replace(loss, word="", lapsed_at=AT + 1)
     (found,) = read(reply(TAKEN_OVER, node(2, state=GONE), presences=("online", "lapsed"), losses=(taken,))).incidents
-    assert found.text.text == "n2 was lost, and counts as off without fencing" and found.resources == ("ip", "server")
+    assert found.text.text == "n2 was lost, and is assumed to be off without fencing" and found.resources == (
+        "ip",
+        "server",
+    )
 
 
 @pytest.mark.parametrize(
@@ -135,7 +138,9 @@ def test_what_may_still_run_on_a_lost_node_is_not_called_down() -> None:
     )
     found = read(reply(node(1), lost, presences=("online", "lost")))
     assert found.resources[0].state == "unknown"
-    assert found.verdict.text == "n2 is lost. Nobody knows whether web still runs there, so it is not started elsewhere"
+    assert (
+        found.verdict.text == "n2 is lost. It is unknown whether web still runs there, so it is not started elsewhere"
+    )
 
 
 def test_a_group_that_is_being_started_is_not_called_partly_running() -> None:
@@ -163,15 +168,18 @@ def test_a_failure_names_its_reason_and_hides_its_secrets() -> None:
 @pytest.mark.parametrize(
     "change, verdict",
     [
-        ({"configuration_synced": False}, "n1 has not joined the cluster: what it shows may be old. Ask another node"),
-        ({"quorate": False}, "This side of the cluster has no quorum and starts nothing"),
+        (
+            {"configuration_synced": False},
+            "n1 has not joined the cluster: what it shows may be out of date. Ask another node",
+        ),
+        ({"quorate": False}, "This partition has no quorum and starts nothing"),
         (
             {"links": (protocol.LinkState(peer="n2", link="a", kind="udp", address="", up=False),)},
-            "All services run. n2 is not heard on link a",
+            "All services are running. n2 is unreachable on link a",
         ),
         (
             {"arbiters": (protocol.ArbiterState(name="lock", kind="lock", granted=True, last="silent"),)},
-            "All services run. The arbiter lock does not answer",
+            "All services are running. The arbiter lock does not answer",
         ),
     ],
 )
@@ -192,7 +200,7 @@ def test_what_the_manager_warns_of_comes_with_its_code() -> None:
     said = say("manager.scheduler-fails", node="n1", error="passwd=hunter2")
     other = say("manager.vetoed")
     found = read(reply(TAKEN_OVER, banners=(in_words(said), in_words(other), "OLD WORDS"), sentences=(said, other)))
-    assert found.verdict.code == "cluster.warned" and "THE SCHEDULER FAILS on n1" in found.verdict.text
+    assert found.verdict.code == "cluster.warned" and "THE SCHEDULER is failing on n1" in found.verdict.text
     assert [(each.code, each.level) for each in found.notes] == [("manager.vetoed", "warning"), ("", "warning")]
     assert isinstance(found.notes[0].said, Sentence) and found.notes[1].text == "OLD WORDS"
     assert "hunter2" not in str(found)
@@ -236,7 +244,7 @@ def test_remote_nodes_are_nodes_without_a_vote() -> None:
         (
             "a node is lost with its services",
             "web",
-            "web was on n2, and nobody knows whether it still runs there. When that is settled, it starts on n1",
+            "web was on n2, and it is unknown whether it still runs there. When that is resolved, it starts on n1",
         ),
         ("all is well", "web", "web runs on n1 and stays there"),
     ],

@@ -35,7 +35,7 @@ def test_the_status_of_a_cluster_that_works(tmp_path: Path) -> None:
     assert answer.status == 200 and answer.headers["content-type"] == "application/json"
     found = answer.json
     assert found["verdict"] == {
-        "text": "All is well: 2 services run, 2 nodes are online",
+        "text": "All is well: 2 services are running, 2 nodes are online",
         "level": "ok",
         "code": "cluster.well",
         "command": "",
@@ -171,7 +171,7 @@ def test_the_link_of_an_alert_shows_its_incident_alone(tmp_path: Path) -> None:
     standing = cluster(3, PERSON)
     standing.nodes.views((1, 2), (3,))
     (question,) = get(standing, tmp_path, "/questions").json
-    assert question["text"]["text"] == "n3 is lost. Take over its services?"
+    assert question["text"]["text"] == "n3 is lost. Fail over its services?"
     assert [each["word"] for each in question["choices"]] == ["now", "no"]
     (incident,) = get(standing, tmp_path, "/incidents").json
     assert incident["id"] == "n3-b-n3" and incident["ended_at"] is None and incident["text"]["text"] == "n3 was lost"

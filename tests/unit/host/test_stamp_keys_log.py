@@ -106,7 +106,7 @@ def test_the_first_sentence_whose_fields_are_there_is_taken_and_empty_ends_are_c
     )
     assert format_report("manager-gone", {"cause": "x"}) == "The manager is absent: x"
     view = {"members": "a", "nodes": "a b", "lost": "", "view": "3.1.0"}
-    assert format_report("view-changed", view) == "The group is now a; up: a b (view=3.1.0)"
+    assert format_report("view-changed", view) == "The membership is now a; up: a b (view=3.1.0)"
 
 
 def test_every_sentence_can_be_filled() -> None:

@@ -80,7 +80,7 @@ def test_no_other_state_counts_as_off(reply: StatusReply) -> None:
         ("lost", False, "n2 was lost and is being fenced (power)"),
         ("lost", True, "maintenance mode, so it does not fence n2"),
         ("down", False, "not by a device that is known to cut its power"),
-        ("left", False, "its store has not said that it steps aside"),
+        ("left", False, "its store has not announced that it is leaving"),
     ],
 )
 def test_who_is_refused_hears_what_the_cluster_waits_for(presence: str, is_maintenance: bool, words: str) -> None:
@@ -93,7 +93,7 @@ def test_who_is_refused_hears_what_the_cluster_waits_for(presence: str, is_maint
         is_maintenance=is_maintenance,
     )
     said = in_words(unavailable_message(Unavailable("not-off", about="n2", because=because)))
-    assert said.startswith("the store waits until n2 is surely off") and words in said
+    assert said.startswith("the store waits until n2 is known to be off") and words in said
     assert words not in in_words(unavailable_message(Unavailable("disk", about="n2", because=because)))
 
 

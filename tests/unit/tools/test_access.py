@@ -79,7 +79,7 @@ def test_access_is_shown(file: File) -> None:
 def test_a_search_that_no_node_does_is_told_and_hides_all(file: File) -> None:
     file.path.write_text(CIB.replace("//acls", "//acls/.."))
     code, _, said = file.run("crm_verify", "-V", "-x", str(file.path))
-    assert code == 78 and "r3: '//acls/..' in an access list may take long on every node" in said
+    assert code == 78 and "r3: '//acls/..' in an ACL may be slow on every node" in said
     assert file.run("cibadmin", "-Q", CIB_user="ann")[0] == 4
 
 

@@ -79,9 +79,12 @@ MISTAKES = {
     ),
     "target-role": (
         two_nodes(a_with("target-role", "Sometimes")),
-        "error: 'Sometimes' is not a value of target-role (resource a)",
+        "error: 'Sometimes' is not a valid value for target-role (resource a)",
     ),
-    "requires": (two_nodes(a_with("requires", "magic")), "error: 'magic' is not a value of requires (resource a)"),
+    "requires": (
+        two_nodes(a_with("requires", "magic")),
+        "error: 'magic' is not a valid value for requires (resource a)",
+    ),
     "multiple-active": (
         two_nodes(a_with("multiple-active", "dance")),
         "warning: resource a: multiple-active='dance': must be one of block",
@@ -129,7 +132,7 @@ MISTAKES = {
     ),
     "stickiness": (
         two_nodes(a_with("resource-stickiness", "glue")),
-        "warning: 'glue' is not a value of resource-stickiness (resource a)",
+        "warning: 'glue' is not a valid value for resource-stickiness (resource a)",
     ),
     "number of instances": (
         two_nodes(
@@ -144,15 +147,15 @@ MISTAKES = {
     ),
     "a number to compare with": (
         two_nodes(A, rule("-INFINITY", '<expression id="e" attribute="x" operation="gt" value="abc" type="integer"/>')),
-        "error: expression 'e': 'abc' is no integer",
+        "error: expression 'e': 'abc' is not a valid integer",
     ),
     "a colocation with itself": (
         two_nodes(A, together("c", "a", "a")),
-        "warning: colocation constraint 'c' is between a and itself and means nothing; remove it",
+        "warning: colocation constraint 'c' is between a and itself and has no effect; remove it",
     ),
     "an order after itself": (
         two_nodes(A, order(1, "a", "a")),
-        "warning: order constraint 'd1' is between a and itself and means nothing; remove it",
+        "warning: order constraint 'd1' is between a and itself and has no effect; remove it",
     ),
     "operation twice": (
         two_nodes(

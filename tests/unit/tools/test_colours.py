@@ -43,7 +43,7 @@ def styled(line: str, rules: object = _COLOUR_RULES) -> tuple[str, str] | None:
 @pytest.mark.parametrize(
     ("line", "painted", "style"),
     [
-        ("!! FENCING IS SWITCHED OFF", "!! FENCING IS SWITCHED OFF", ALARM),
+        ("!! FENCING IS DISABLED", "!! FENCING IS DISABLED", ALARM),
         ("Node List:", "Node List:", BOLD),
         ("Failed Resource Actions:", "Failed Resource Actions:", ALARM),
         ("  * Current DC: n1 (version 3) - partition WITHOUT quorum", "WITHOUT quorum", ALARM),

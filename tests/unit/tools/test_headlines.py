@@ -34,7 +34,7 @@ from .fake_manager import CIB, FakeManager
         (
             "it has failed on the other nodes",
             (
-                "app can run on n1 only, because it has failed on n2 and n3. Mend the cause there and run `crm resource cleanup app`; "
+                "app can run only on n1, because it has failed on n2 and n3. Fix the cause there and run `crm resource cleanup app`; "
                 "the service may then move at once (`quorate explain app`)",
             ),
         ),
@@ -47,17 +47,17 @@ from .fake_manager import CIB, FakeManager
         ("it is configured for one node", ()),
         (
             "a node is lost with its services",
-            ("n2 is away. If one more node is lost, the cluster has no quorum and stops all services",),
+            ("n2 is offline. If one more node is lost, the cluster loses quorum and stops all services",),
         ),
         # the manager tells what is waited for
         (
-            "this side has no quorum",
-            ("n2 is lost. Nobody knows whether web still runs there. This began 1 minute ago",),
+            "this partition has no quorum",
+            ("n2 is lost. It is unknown whether web still runs there. This began 1 minute ago",),
         ),
         (
             "a link is down",
             (
-                "All services run. n2 is not heard on link a. If link b fails too, n1 loses n2, and services may stop "
+                "All services are running. n2 is unreachable on link a. If link b fails too, n1 loses n2, and services may stop "
                 "(`quorate links`)",
             ),
         ),
@@ -82,8 +82,8 @@ def test_monitoring_is_warned_of_what_is_down_and_not_of_a_node_in_standby() -> 
 def test_both_commands_begin_with_it(tmp_path: Path) -> None:
     with FakeManager(str(tmp_path)) as manager:
         manager.cib = Cib.parse(CIB.replace(b'operation="start"', b'operation="stop"'))
-        manager.banners = ("FENCING IS SWITCHED OFF",)
-        first = "!! web is down (`quorate explain web`)\n!! FENCING IS SWITCHED OFF\n"
+        manager.banners = ("FENCING IS DISABLED",)
+        first = "!! web is down (`quorate explain web`)\n!! FENCING IS DISABLED\n"
         assert run(tmp_path, "-1").startswith(first)
         assert CliRunner(env={"QUORATE_RUN": str(tmp_path)}).invoke(status_command).output.startswith(first)
         assert run(tmp_path, "--simple-status") == "CLUSTER WARN: web is down (`quorate explain web`)\n"
@@ -93,5 +93,5 @@ def test_what_is_waited_for_stands_above_what_the_next_loss_would_cost() -> None
     state, more, _ = MATRIX["a node is lost with its services"]
     first, second = build(state.cib.root, LocalTime(NOW, UTC), reply=state.reply(**more)).first_lines
     assert first.startswith("n2 was lost and is not fenced") and second.startswith(
-        "n2 is away. If one more node is lost"
+        "n2 is offline. If one more node is lost"
     )

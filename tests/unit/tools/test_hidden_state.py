@@ -15,7 +15,7 @@ from tests.unit.tools.monitor.monitor_helpers import run as crm_mon
 
 from .fake_manager import FakeManager
 
-TOLD = "You may not see the state of the nodes (access lists)"
+TOLD = "ACLs hide the state of the nodes from you"
 
 
 @pytest.fixture

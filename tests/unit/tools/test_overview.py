@@ -22,11 +22,11 @@ LINKS = (
 
 def test_status_and_links_show_what_the_manager_says(tmp_path: Path) -> None:
     with FakeManager(str(tmp_path)) as manager:
-        manager.banners = ("FENCING IS SWITCHED OFF",)
+        manager.banners = ("FENCING IS DISABLED",)
         manager.links = LINKS
         runner = CliRunner(env={"QUORATE_RUN": str(tmp_path)})
         shown = runner.invoke(status_command)
-        assert shown.output.startswith("!! FENCING IS SWITCHED OFF\n")
+        assert shown.output.startswith("!! FENCING IS DISABLED\n")
         assert "Quorum:   yes, 2 of 2 votes" in shown.output
         assert "Links:    1 of 2 up; see `quorate links`" in shown.output
         assert shown.exit_code == 1

@@ -113,7 +113,7 @@ def test_a_primary_by_the_store_is_a_cost_and_a_claim_is_none(
     assert stop.callback(config=None, node="node2", timeout_s=9, force=False) == 107
     assert "patronictl switchover" in capsys.readouterr().err
     code, _, said = run(manager, "crm", "cluster", "stop", "node2")
-    assert code == 1 and "the primary that node2 has by the store ends" in said
+    assert code == 1 and "the primary on node2, elected through the store, is demoted" in said
     assert run(manager, "crm", "cluster", "stop", "node1")[0] == 0 and manager.stopped() == ["node1"]
 
 

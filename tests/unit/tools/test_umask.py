@@ -159,18 +159,18 @@ def test_who_may_write_what_names_roots_commands(tmp_path: Path) -> None:
     for mode, said in (
         (0o644, ""),
         (0o600, ""),
-        (0o666, "can be written by everybody"),
-        (0o646, "can be written by everybody"),
+        (0o666, "is world-writable"),
+        (0o646, "is world-writable"),
     ):
         path.chmod(mode)
         assert in_words(check.other_writers(path)) == said
     tmp_path.chmod(0o777)
-    assert in_words(check.other_writers(tmp_path)) == "can be written by everybody"
+    assert in_words(check.other_writers(tmp_path)) == "is world-writable"
     tmp_path.chmod(0o1777)
     assert check.other_writers(tmp_path) == check.other_writers(tmp_path / "none") == ""
     if os.geteuid() == 0:
         os.chown(path, 0, 4321)
         path.chmod(0o664)
-        assert in_words(check.other_writers(path)) == "can be written by the group 4321"
+        assert in_words(check.other_writers(path)) == "is writable by the group 4321"
         os.chown(path, 4321, 0)
         assert in_words(check.other_writers(path)) == "belongs to 4321"

@@ -45,7 +45,7 @@ _STATUS = {
     "used": 409,
 }  # HTTP status, by the manager's error code for a token
 _SEND = "Send this answer"  # the button's label when the content of the token is unknown
-_BUTTONS = {"now": "Take over now", "no": "Do not take over"}
+_BUTTONS = {"now": "Fail over now", "no": "Do not fail over"}
 
 
 class Refused(Exception):

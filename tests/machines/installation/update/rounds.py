@@ -22,14 +22,14 @@ NEEDS_REBOOT = "touch /run/reboot-required"
 SLOW = "touch /run/shop-installs; sleep 10"
 OFF_SECONDS = 15  # unless the fence device switches it on before
 STEPS = {
-    "fetching": "nodes download",
+    "fetching": "nodes are downloading",
     "clearing": "can do without it",
-    "emptying": "services leave",
+    "emptying": "services are moving off",
     "installing": "begins to install",
     "checking": "could start the services",
-    "returning": "takes services again",
-    "watching": "are watched",
-    "finishing": "where the configuration wants",
+    "returning": "accepts services again",
+    "watching": "are being observed",
+    "finishing": "to their configured nodes",
 }
 Round = Callable[[Site], Iterator[str]]
 

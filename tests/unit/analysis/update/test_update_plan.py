@@ -90,9 +90,7 @@ def test_idle_nodes_come_first_and_try_one_service_of_each_kind() -> None:
 
 def test_a_service_without_a_second_node() -> None:
     cib = cluster(service("one"), {"n1": {"one": "start"}}, ban("one", "n2", "n3"))
-    assert "one can run on no other node than n1" in in_words(
-        objection_to_leaving(cib, STATUS, SETTINGS, "n1", NOW, ())
-    )
+    assert "one can run only on n1" in in_words(objection_to_leaving(cib, STATUS, SETTINGS, "n1", NOW, ()))
     assert not objection_to_leaving(cib, STATUS, SETTINGS, "n1", NOW, ("one",)) and not objection_to_leaving(
         cib, STATUS, SETTINGS, "n2", NOW, ()
     )

@@ -43,8 +43,8 @@ def test_the_example_is_right():
     [
         ("port = [", "is not TOML"),
         (GOOD + "ttl = 5\n", "line 6: clients[1].ttl: there is no such key"),
-        ('store = "paper"\n' + GOOD, "line 1: store: 'paper' is not one of its values; use one of etcd, sqlite"),
-        ('ttl_max_ms = "long"\n' + GOOD, "line 1: ttl_max_ms: is a text in quotes; write a whole number"),
+        ('store = "paper"\n' + GOOD, "line 1: store: 'paper' is not a valid value; use one of etcd, sqlite"),
+        ('ttl_max_ms = "long"\n' + GOOD, "line 1: ttl_max_ms: is a quoted string; write a whole number"),
         ("ttl_max_ms = 50\n" + GOOD, "line 1: ttl_max_ms: is out of range; use 100 or more"),
         ("ttl_min_ms = 5000\nttl_max_ms = 4000\n" + GOOD, "line 1: ttl_min_ms: is above ttl_max_ms = 4000"),
         ('state_dir = "here"\n' + GOOD, "'here' is not an absolute path"),

@@ -141,7 +141,7 @@ def test_what_a_side_does_is_a_code() -> None:
 
 def test_the_table_has_every_word_of_every_arbiter() -> None:
     text = format_table(electorate((LOCK, GATE, DELAY)), (LOCK, GATE, DELAY))
-    for word in ("granted", "refused", "silent", "clear", "objects", "fences, then takes over", "stops what it runs"):
+    for word in ("granted", "refused", "silent", "clear", "objects", "fences, then fails over", "stops its services"):
         assert word in text
     assert "Fencing and what follows wait for delay" in text
     assert len(text.splitlines()) == 2 + 14 + 1

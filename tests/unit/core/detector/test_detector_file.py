@@ -58,10 +58,10 @@ def test_the_example_can_be_used() -> None:
         ("port = 80", "", "line 9: nodes[1].services[1]", "has no port"),
         ("port = 80", "port = 80000", "line 11: nodes[1].services[1].port", "use 65535 or less"),
         ("port = 80", "prot = 80", "line 11: nodes[1].services[1].prot", "no such key"),
-        ('name = "n2"', 'name = "n1"', "line 14: nodes[2].name", "is there twice"),
-        ("port = 80", 'kind = "http"\nhost = " web"', "line 12: nodes[1].services[1].host", "no name of a host"),
-        ("192.0.2.2", "node2", "line 15: nodes[2].address", "no IP address"),
-        ("192.0.2.100", "192.0.2.100/24", "line 2: addresses[1].address", "no IP address"),
+        ('name = "n2"', 'name = "n1"', "line 14: nodes[2].name", "is listed twice"),
+        ("port = 80", 'kind = "http"\nhost = " web"', "line 12: nodes[1].services[1].host", "not a host"),
+        ("192.0.2.2", "node2", "line 15: nodes[2].address", "not an IP address"),
+        ("192.0.2.100", "192.0.2.100/24", "line 2: addresses[1].address", "not an IP address"),
         ('name = "n2"\n', "", "line 13: nodes[2]", "name is missing"),
         ("[[addresses]]", "[[addresses]", "", "is not TOML"),
         ("[[addresses]]", "[[adresses]]", "line 1: adresses", "did you mean addresses?"),
@@ -83,7 +83,7 @@ def test_a_file_as_editors_save_it(encoding: str) -> None:
 
 
 def test_a_file_with_nothing_to_look_at_is_refused() -> None:
-    with pytest.raises(SettingsError, match="there is nothing to look at"):
+    with pytest.raises(SettingsError, match="there is nothing to check"):
         detector_file.parse(b'[[nodes]]\nname = "n1"\naddress = "192.0.2.1"\n', "x")
 
 

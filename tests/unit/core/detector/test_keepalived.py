@@ -63,7 +63,7 @@ def test_an_instance_is_read_whole() -> None:
         ("vrrp_instance a {\n virtual_router_id 300\n}", 2, "a number from 1 to 255"),
         ("vrrp_instance a {\n priority high\n virtual_router_id 1\n}", 2, "a number from 1 to 255"),
         ("vrrp_instance a {\n state SLAVE\n virtual_router_id 1\n}", 2, "MASTER or BACKUP"),
-        ("vrrp_instance a {\n virtual_router_id 1\n virtual_ipaddress {\n  web.example\n }\n}", 4, "is no address"),
+        ("vrrp_instance a {\n virtual_router_id 1\n virtual_ipaddress {\n  web.example\n }\n}", 4, "is not an address"),
         ("vrrp_instance a {\n interface eth0\n}", 1, "has no virtual_router_id"),
         ("vrrp_instance a {\n virtual_router_id 1\n", 1, "a { without its }"),
         ("}\n", 1, "a } without its {"),
@@ -109,8 +109,8 @@ def test_an_include_that_cannot_be_followed_is_told() -> None:
         ]
 
     assert problems("include circle") == ["circle is nested too deeply"]
-    assert problems("include x.conf") == ["x.conf is not here"] and problems("include x/*.conf") == []
-    assert problems("include x/*.conf", None) == ["x/*.conf is not here"], "what a command has printed"
+    assert problems("include x.conf") == ["x.conf is missing"] and problems("include x/*.conf") == []
+    assert problems("include x/*.conf", None) == ["x/*.conf is missing"], "what a command has printed"
 
 
 def both(one: str, other: str) -> list[str]:
@@ -215,8 +215,8 @@ def test_comments_quotes_and_definitions_as_keepalived_reads_them(line: str, fie
     ("lines", "what", "state"),
     [
         (["state master"], "in capitals", "BACKUP"),
-        (["state MASTER", "state BACKUP"], "does not count after state MASTER", "MASTER"),
-        (['interface "eth0'], 'a " without its partner', "BACKUP"),
+        (["state MASTER", "state BACKUP"], "is ignored after state MASTER", "MASTER"),
+        (['interface "eth0'], 'an unmatched "', "BACKUP"),
     ],
 )
 def test_what_keepalived_takes_otherwise_than_it_was_meant(lines: list[str], what: str, state: str) -> None:

@@ -434,8 +434,8 @@ def test_one_cause_is_told_once_for_all_peers() -> None:
 @pytest.mark.parametrize(
     ("text", "remedy"),
     [
-        ("/etc/quorate/lock-token: No such file or directory", "Correct this file's place"),
-        ("192.0.2.9:7410: no answer in 1000 ms", "See that it runs"),
+        ("/etc/quorate/lock-token: No such file or directory", "Correct this file's path"),
+        ("192.0.2.9:7410: no answer in 1000 ms", "Check that it runs"),
     ],
 )
 def test_a_file_that_is_missing_is_no_service_that_does_not_run(text: str, remedy: str) -> None:
@@ -655,7 +655,7 @@ def test_two_nodes_without_any_defence_are_told_what_is_not_started() -> None:
         (
             say("manager.waiting-for-quorum", count="2 of 3", nodes=("n3",)),
             "WAITING FOR QUORUM: 2 of 3",
-            "n3 may be running and serving",
+            "n3 may be up and running services",
         ),
         (say("manager.of-tomorrow", count=2), "n9 IS AWAY", "Start it"),  # without words here
         (None, "n9 IS AWAY", "Start it"),

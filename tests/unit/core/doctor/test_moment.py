@@ -41,7 +41,7 @@ def test_the_others_of_a_pair_may_ask_an_arbiter() -> None:
 def test_a_node_that_is_coming_is_waited_for(name: str, value: bool) -> None:
     here = status()
     nodes = (*here.nodes[:3], msgspec.structs.replace(here.nodes[3], **{name: value}))
-    assert objection(msgspec.structs.replace(here, nodes=nodes)) == "n4 is just coming into the cluster"
+    assert objection(msgspec.structs.replace(here, nodes=nodes)) == "n4 is still joining the cluster"
 
 
 def test_a_node_that_is_not_let_in_is_not_waited_for() -> None:

@@ -53,35 +53,35 @@ def test_what_is_down_stands_first(name: str, code: str, severity: Severity) -> 
             "a service runs on two nodes",
             "service-twice",
             "The cluster now stops all copies and starts one. If the data matters, keep app stopped: "
-            "`crm resource stop app`. End by hand any "
-            "copy that still runs, check the data, then `crm resource start app`",
+            "`crm resource stop app`. Stop any remaining instance by hand"
+            ", check the data, then `crm resource start app`",
             ("crm resource stop app",),
         ),
         (
             "its agent has only failed on another node since that has booted",
             "service-twice",
-            "Log in to n2 and see whether app runs there. If so, stop it there, not on n1, and check the data. Mend what the monitor "
-            "lacks there, then `crm resource cleanup app`",
+            "Log in to n2 and check whether app runs there. If so, stop it there, not on n1, and check the data. Fix what makes the monitor fail "
+            "there, then `crm resource cleanup app`",
             ("crm resource cleanup app",),
         ),
         (
             "no quorum, and the policy is to go on",
             "node-absent",
-            "See first that the network of n1 works: a node that starts and does not see n1 may fence "
-            "it. Then switch n2 and n3 on. If quorate "
-            "does not start there by itself, type on each of them",
+            "First check that the network of n1 works: a node that starts and does not see n1 may fence "
+            "it. Then power on n2 and n3. If quorate "
+            "does not start there by itself, run this on each of them",
             ("systemctl enable --now quorate",),
         ),
         (
             "one of five nodes is off",
             "node-absent",
-            "If the work there is over, type on that node",
+            "If the maintenance is finished, run this on that node",
             ("systemctl enable --now quorate",),
         ),
         (
             "a node is lost with its services",
             "fencing-failed",
-            "Mend the device now, and test the fencing when all nodes are online again. To ask the device, which switches nothing",
+            "Fix the device now, and test the fencing when all nodes are online again. To query the device, which fences nothing",
             ("stonith_admin --query power",),
         ),
     ],
@@ -104,13 +104,13 @@ def test_a_command_stands_where_it_is_meant_and_when(name: str, code: str, remed
         (
             "it has failed on the other nodes",
             "no-other-node",
-            "`quorate explain app` tells what fails there. Mend it, then",
+            "`quorate explain app` shows what fails there. Fix it, then",
             "crm resource cleanup app",
         ),
         (
             "its stop has failed",
             "fencing-disabled",
-            "`crm_mon -1` shows what has failed. Clean that up first, else the cluster fences the node",
+            "`crm_mon -1` shows what has failed. Clean that up first, or the cluster fences the node",
             "crm configure property stonith-enabled=true",
         ),
     ],
@@ -130,7 +130,7 @@ def test_a_silent_arbiter_is_told_with_what_it_may_cost() -> None:
     found = examine(replace(of("the arbiter is silent"), machine=MachineFacts(problems=problems))).findings
     told = [in_words(each.what) for each in found if each.code == "arbiter-faulty"]
     assert told == [
-        "No answer. If a node is lost before it does, the cluster may have no quorum and stop all services",
+        "No answer. If a node is lost before it does, the cluster may lose quorum and stop all services",
         "No answer",
     ]
 
@@ -206,24 +206,24 @@ def test_a_ticket_at_the_other_site_is_told_and_calls_nobody() -> None:
     ("name", "code", "what", "remedy"),
     [
         (
-            "this side has no quorum",
+            "this partition has no quorum",
             "node-absent",
-            "n1 does not see n2 and n3. Nobody here knows whether web still runs there",
-            "Look there first",
+            "n1 does not see n2 and n3. It is unknown here whether web still runs there",
+            "Check there first",
         ),
         (
             "no quorum, and the policy is to go on",
             "node-absent",
             "n2 and n3 are not in",
-            "See first that the network of n1 works",
+            "First check that the network of n1 works",
         ),
-        ("a lost node is being fenced", "quorum-thin", "n2 is away", "Wait until the fencing has ended"),
-        ("a lost node is being fenced", "node-absent", "n2 is not in", "Wait until the fencing has ended"),
+        ("a lost node is being fenced", "quorum-thin", "n2 is unavailable", "Wait until the fencing has finished"),
+        ("a lost node is being fenced", "node-absent", "n2 is not in", "Wait until the fencing has finished"),
         (
             "the replicas are not ready",
             "no-monitor",
             "db has no monitor for the promoted instance",
-            "Have it looked at",
+            "Add a monitor operation",
         ),
     ],
 )

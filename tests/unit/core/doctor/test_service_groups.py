@@ -23,7 +23,7 @@ CONTAINER = "30 21 0:26 / /sys/fs/cgroup ro,nosuid - cgroup2 cgroup rw\n"
         (ROOT + HOST, ""),
         (ROOT + CONTAINER, "Control groups are mounted read-only here"),
         (ROOT + CONTAINER + HOST, ""),  # a second one, which can be written
-        (ROOT, "No control groups of version 2 are mounted here"),
+        (ROOT, "Cgroup v2 is not mounted here"),
     ],
 )
 def test_services_need_a_writable_mount(tmp_path: Path, mounts: str, told: str) -> None:

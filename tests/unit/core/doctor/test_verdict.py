@@ -56,20 +56,20 @@ def test_the_most_important_stands_first(name: str) -> None:
         ("its program is installed nowhere", "monitor failed on n1, n2 and n3: something is not installed"),
         (
             "no instance of the database is promoted",
-            "Its agent has given no node a promotion score; the log of the nodes says why",
+            "Its agent has given no node a promotion score; see the nodes' logs for the reason",
         ),
         (
             "the ticket is here, and nothing runs",
-            "Nothing keeps it away, and the cluster is to start it on n1. If that does not begin within a "
+            "Nothing prevents it from running, and the cluster is about to start it on n1. If that does not begin within a "
             "minute, the log of n1 says why",
         ),
         ("its stop has failed", "stop failed on n1: exit code 1"),
         (
             "constraints keep it from every node",
-            "These constraints keep it away from every node: no-n1, no-n2 and no-n3",
+            "These constraints ban it from every node: no-n1, no-n2 and no-n3",
         ),
-        ("all nodes are in standby", "No node can take services: all are in standby"),
-        ("the scheduler fails", "The scheduler fails on n1"),
+        ("all nodes are in standby", "No node can run services: all are in standby"),
+        ("the scheduler fails", "The scheduler is failing on n1"),
     ],
 )
 def test_the_reason_stands_with_it(name: str, why: str) -> None:
@@ -99,7 +99,7 @@ def test_a_node_in_maintenance_goes_on_serving() -> None:
     cib = Cib.parse(state.cib.serialize().replace(node + b"/>", node + b">" + rests + b"</node>"))
     assert [in_words(point.said) for point in verdict(cib, NOW, state.reply())] == [
         "app runs on n1 alone: n2 is in maintenance",
-        "other is not managed: nobody starts it again after a failure",
+        "other is not managed: the cluster does not restart it after a failure",
     ]
 
 
@@ -121,11 +121,11 @@ def test_nobody_is_told_to_manage_what_is_blocked() -> None:
     [
         (
             {},
-            "The cluster now stops all copies and starts one. If the data matters, keep app stopped: `crm resource stop app`. End",
+            "The cluster now stops all copies and starts one. If the data matters, keep app stopped: `crm resource stop app`. Stop any remaining instance",
         ),
-        ({"multiple_active": "stop_unexpected"}, "The cluster now stops all copies but one"),
-        ({"multiple_active": "block"}, "The cluster does nothing about it (multiple-active): end one by hand"),
-        ({"is_managed": "false"}, "The cluster does nothing about it, because app is not managed: end one by hand"),
+        ({"multiple_active": "stop_unexpected"}, "The cluster now stops all instances but one"),
+        ({"multiple_active": "block"}, "The cluster takes no action (multiple-active): stop one instance by hand"),
+        ({"is_managed": "false"}, "The cluster takes no action, because app is not managed: stop one instance by hand"),
     ],
 )
 def test_of_two_copies_it_is_said_who_ends_them(meta: dict[str, str], step: str) -> None:
@@ -135,16 +135,16 @@ def test_of_two_copies_it_is_said_who_ends_them(meta: dict[str, str], step: str)
 
 def test_what_may_run_a_second_time_is_not_known() -> None:
     first = points("its agent has only failed on another node since that has booted")[0]
-    assert in_words(first.said) == "Nobody knows whether app also runs on n2: its monitor fails there (exit code 1)"
+    assert in_words(first.said) == "It is unknown whether app also runs on n2: its monitor fails there (exit code 1)"
 
 
 @pytest.mark.parametrize(
     ("dead", "said"),
     [
-        (("n2 a",), "n2 is not heard on link a. If link b fails too, n1 loses n2, and services may stop"),
+        (("n2 a",), "n2 is unreachable on link a. If link b fails too, n1 loses n2, and services may stop"),
         (
             ("n2 a", "n3 a"),
-            "n2 and n3 are not heard on link a. If link b fails too, n1 loses n2 and n3, and services may stop",
+            "n2 and n3 are unreachable on link a. If link b fails too, n1 loses n2 and n3, and services may stop",
         ),
         (("n2 a", "n3 b"), "2 heartbeat links are down: n2 (a) and n3 (b)"),
         (("n2 a", "n2 b"), "2 heartbeat links are down: n2 (a) and n2 (b)"),
@@ -157,7 +157,7 @@ def test_who_is_not_heard_is_named(dead: tuple[str, ...], said: str) -> None:
         for peer in ("n2", "n3")
         for link in "ab"
     )
-    assert in_words(verdict(state.cib, NOW, state.reply(links=links))[0].said) == f"All services run. {said}"
+    assert in_words(verdict(state.cib, NOW, state.reply(links=links))[0].said) == f"All services are running. {said}"
 
 
 def test_after_a_cleanup_a_service_may_move_at_once() -> None:
@@ -182,7 +182,7 @@ def test_remote_nodes_count_as_nodes() -> None:
     far = resource("far", "ocf:pacemaker:remote")
     state = cluster(ONE_UP, resources=APP + far + POWER)  # nobody is connected to it
     assert [in_words(point.said) for point in verdict(state.cib, NOW, state.reply())] == [
-        "far is lost. All services run"
+        "far is lost. All services are running"
     ]
 
 
@@ -191,28 +191,28 @@ def test_remote_nodes_count_as_nodes() -> None:
     [
         (
             "a lost node served nothing",
-            "n2 is lost. All services run, but what fails now may not start again before that is settled",
+            "n2 is lost. All services are running, but none can fail over until that is resolved",
             "stonith_admin --query power",
         ),
         (
             "a person must decide about the takeover",
-            "web waits for your decision: n2 is lost, and nobody knows whether it still runs there",
+            "web waits for your decision: n2 is lost, and it is unknown whether it still runs there",
             "quorate takeover now n2, quorate takeover no n2",
         ),
         (
             "a node is lost with its services",
-            "n2 is lost, and the fencing fails. Nobody knows whether web still runs there, so it is not started elsewhere",
+            "n2 is lost, and the fencing fails. It is unknown whether web still runs there, so it is not started elsewhere",
             "stonith_admin --query power",
         ),
         (
             "the arbiter is silent",
-            "All services run. The arbiter lock does not answer. If a node is lost before it does, the cluster may have "
-            "no quorum and stop all services",
+            "All services are running. The arbiter lock does not answer. If a node is lost before it does, the cluster may lose "
+            "quorum and stop all services",
             "quorate arbiters",
         ),
         (
             "it runs with what has failed on the others",
-            "disk (which app needs) can run on n1 only, because it has failed on n2 and n3",
+            "disk (which app needs) can run only on n1, because it has failed on n2 and n3",
             "quorate explain disk",
         ),
         (
@@ -231,12 +231,12 @@ def test_what_helps_stands_with_what_is_said(name: str, said: str, commands: str
 @pytest.mark.parametrize(
     ("name", "step", "command"),
     [
-        ("somebody has stopped the only service", "If the work is over:", "crm resource start app"),
-        ("all nodes are in standby", "If the work is over:", "crm node online n1 n2 n3"),
-        ("the other nodes are in standby", "If the work is over:", "crm node online n2 n3"),
+        ("somebody has stopped the only service", "If the maintenance is finished:", "crm resource start app"),
+        ("all nodes are in standby", "If the maintenance is finished:", "crm node online n1 n2 n3"),
+        ("the other nodes are in standby", "If the maintenance is finished:", "crm node online n2 n3"),
         (
             "a former move keeps it on one node",
-            "If nobody wants that any more (the service may then move at once):",
+            "If that is no longer wanted (the service may then move at once):",
             "crm resource clear app",
         ),
         (
@@ -261,14 +261,14 @@ def test_when_a_command_is_right_stands_before_it(name: str, step: str, command:
     [
         (
             "one of five nodes is off",
-            "It has left the cluster and not joined again. If the work there is over, start it again. "
+            "It has left the cluster and not rejoined. If the maintenance is finished, start it again. "
             "If a start has failed, `quorate doctor` there says why",
         ),
-        ("one of two nodes is off", "Switch n2 on, or start quorate there"),
+        ("one of two nodes is off", "Power on n2, or start quorate there"),
         (
             "no quorum, and the policy is to go on",
-            "See first that the network of n1 works: a node that starts and does not see n1 may fence "
-            "it. Then switch n2 and n3 on, or start quorate there",
+            "First check that the network of n1 works: a node that starts and does not see n1 may fence "
+            "it. Then power on n2 and n3, or start quorate there",
         ),
         ("a lost node was fenced, and its service starts nowhere", "No failure is known on n2, which is off"),
     ],
@@ -287,9 +287,9 @@ def test_the_node_whose_loss_would_hurt_is_named() -> None:
 
 
 def test_who_has_lost_all_others_is_sent_to_look_there_first() -> None:
-    first = points("this side has no quorum")[0]
-    assert in_words(first.said) == "This side of the cluster has no quorum and starts nothing"
-    assert in_words(first.step).startswith("n2 and n3 may be running and serving: look there first")
+    first = points("this partition has no quorum")[0]
+    assert in_words(first.said) == "This partition has no quorum and starts nothing"
+    assert in_words(first.step).startswith("n2 and n3 may be up and running services: check there first")
 
 
 def test_of_nodes_that_failed_differently_the_last_gives_the_reason() -> None:
@@ -306,7 +306,7 @@ def test_a_silent_arbiter_costs_nothing_where_the_nodes_have_votes_to_spare() ->
     state = cluster(ALL_UP, size=5)
     assert (
         in_words(verdict(state.cib, NOW, state.reply(**SILENT))[0].said)
-        == "All services run. The arbiter lock does not answer"
+        == "All services are running. The arbiter lock does not answer"
     )
 
 
@@ -315,8 +315,8 @@ def test_a_silent_arbiter_that_may_object_costs_all_services_when_a_node_is_lost
     state = cluster(ALL_UP, size=5, no_quorum_policy=policy)
     first = verdict(state.cib, NOW, state.reply(arbiter=GATE, silent=True))[0]
     assert in_words(first.said) == (
-        "All services run. The arbiter gate does not answer. If a node is lost before it does, the cluster may "
-        "have no quorum and stop all services"
+        "All services are running. The arbiter gate does not answer. If a node is lost before it does, the cluster may lose "
+        "quorum and stop all services"
     )
     electorate = Electorate(votes=dict.fromkeys(("n1", "n2", "n3"), 1))
     here = {"n1": Presence.ONLINE, "n2": Presence.ONLINE, "n3": Presence.LOST}
@@ -367,7 +367,9 @@ def test_what_is_tried_again_and_again_has_no_known_beginning() -> None:
 
 def test_a_failure_that_keeps_it_from_a_node_says_so() -> None:
     (point,) = points("it has failed on one of the others")
-    assert in_words(point.said).endswith("app has failed before, on n2. Until that is cleaned up, n2 cannot take over")
+    assert in_words(point.said).endswith(
+        "app has failed before, on n2. Until that is cleaned up, no failover to n2 is possible"
+    )
 
 
 @pytest.mark.parametrize(("status", "is_advised"), [(2, True), (0, False)])
@@ -379,5 +381,5 @@ def test_a_start_that_ran_out_of_time_gets_the_advice_of_a_longer_timeout(status
 
 def test_a_service_that_is_only_probed_is_not_said_to_be_started() -> None:
     assert in_words(points("a new service, which is looked for first")[0].said).startswith(
-        "app is being looked for on the nodes"
+        "app is being probed on the nodes"
     )

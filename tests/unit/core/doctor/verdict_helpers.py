@@ -142,7 +142,7 @@ MATRIX: dict[str, Row] = {
         ASKS,
         "down-asked next-quorum",
     ),
-    "this side has no quorum": (
+    "this partition has no quorum": (
         cluster(up("power"), up("ip", "server"), away={2: "lost", 3: "lost"}),
         {},
         "no-quorum down-unseen lost",

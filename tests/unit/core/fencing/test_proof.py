@@ -51,7 +51,7 @@ def test_a_device_that_ends_nobody_is_not_run_and_its_node_stays_unclean(agent: 
     assert [each.node for each in unfenceable_nodes(cib, 0, has_watchdogs=False)] == ["n1", "n2", "n3"]
     assert not unfenceable_nodes(cib, 0, has_watchdogs=True)
     (banner,) = untrusted_device_banners(rig.state)
-    assert in_words(banner).startswith(f"sbd ({agent}) FENCES NOBODY")
+    assert in_words(banner).startswith(f"sbd ({agent}) CANNOT STOP A NODE")
     members = [
         Member(name=f"n{number}", id=number, former_id=str(number), votes=1, addresses={}) for number in (1, 2, 3)
     ]
@@ -72,7 +72,7 @@ def test_kdump_is_believed_and_is_no_way_to_end_a_node_that_hangs() -> None:
     kdump = device("kdump", agent="fence_kdump", **ALL)
     alone = cib_with(resources=kdump)
     assert [run.device for run in lost(ControllerRig(alone)).agents()] == ["kdump"]
-    assert "only hears that a kernel has crashed" in in_words(fencing_findings(alone, 0)[0])
+    assert "only detects that a kernel has crashed" in in_words(fencing_findings(alone, 0)[0])
     assert len(unfenceable_nodes(alone, 0, has_watchdogs=False)) == 3
     levels = LEVEL.format(1, "kdump") + LEVEL.format(2, "power")
     assert fencing_findings(cib_with(resources=kdump + device("power", **ALL), topology=levels), 0) == []

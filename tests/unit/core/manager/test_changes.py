@@ -181,7 +181,7 @@ def test_what_is_no_pattern_of_attributes_is_said(node: Watched) -> None:
     refused = node.ask(protocol.AttributeSet(serial=1, request="a", name="(a", value=None, pattern=True))
     assert (
         refused.rc == changes.RC_USAGE
-        and "is no regular expression: character 1: this ( is not closed" in refused.message
+        and "is not a regular expression: character 1: this ( is not closed" in refused.message
     )
 
 
@@ -194,7 +194,7 @@ def test_a_list_whose_search_no_node_would_do_is_refused() -> None:
     costly = role.format("//*[count(//*) &gt; 1]").encode()
     refused = node.ask(change(2, costly, section="acls"))
     assert refused.rc == 78 and refused.message.startswith(
-        "p: '//*[count(//*) > 1]' in an access list may take long on every node"
+        "p: '//*[count(//*) > 1]' in an ACL may be slow on every node"
     )
     path = "/cib/configuration/acls/acl_role[@id='r']/acl_permission[@id='p']"
     attribute = '<change-attr name="xpath" operation="set" value="//a/.."/>'

@@ -55,12 +55,11 @@ def test_only_a_wait_that_ends_by_itself_is_called_one() -> None:
         nodes.views((1, 2), (3,))
     both = "`quorate takeover now n3`, or `quorate takeover no n3`"
     assert takeover(asked) == (
-        "n3 was lost; its takeover waits for a person. See whether n3 still serves, and decide. `quorate takeover now n3` "
+        "n3 was lost; the failover is waiting for an operator. Check whether n3 still runs services, and decide. `quorate takeover now n3` "
         "makes sure that n3 is off and starts its services elsewhere. With `quorate takeover no n3` they wait until n3 is back"
     )
     assert (
-        takeover(timed)
-        == f"n3 was lost; its takeover begins in 20 s. Nothing has to be done. To decide earlier: {both}"
+        takeover(timed) == f"n3 was lost; the failover begins in 20 s. No action is needed. To decide earlier: {both}"
     )
     (question,) = status(asked).questions
     word = protocol.TakeoverAsked(
@@ -103,7 +102,7 @@ def test_arbiters_are_in_the_status() -> None:
     nodes.views((1,), (2,))
     lock, person = status(nodes).arbiters
     assert lock.granted and lock.last == "granted"
-    assert not person.granted and person.detail == "postpones the takeover of n2"
+    assert not person.granted and person.detail == "postpones the failover of n2"
 
 
 def test_who_follows_the_cluster_hears_of_what_no_version_counts() -> None:

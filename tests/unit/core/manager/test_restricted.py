@@ -57,7 +57,7 @@ def run(node: ManagerRig, who: str, *words: str) -> tuple[int, str, str]:
 @pytest.mark.parametrize("words", [("crm_mon", "-1"), ("crm_mon", "-1", "--output-as=xml"), ("crm", "status")])
 def test_the_status_is_shown_to_who_may_read_it(node: ManagerRig, words: tuple[str, ...]) -> None:
     code, text, said = run(node, "monitor", *words)
-    assert code == 0 and "web" in text and "db" in text and "n2" in text and "FENCING IS SWITCHED OFF" in text, said
+    assert code == 0 and "web" in text and "db" in text and "n2" in text and "FENCING IS DISABLED" in text, said
 
 
 @pytest.mark.parametrize(
@@ -72,7 +72,7 @@ def test_a_part_of_it_is_shown_as_well(node: ManagerRig, who: str, words: tuple[
 
 def test_who_may_read_nothing_is_told_so(node: ManagerRig) -> None:
     code, text, said = run(node, "mallory", "crm_mon", "-1")
-    assert code == 4 and not text and "mallory may read nothing of the CIB" in said
+    assert code == 4 and not text and "mallory may not read anything in the CIB" in said
 
 
 def test_resources_are_looked_at_as_far_as_they_may_be_read(node: ManagerRig) -> None:
@@ -91,7 +91,7 @@ def test_resources_are_looked_at_as_far_as_they_may_be_read(node: ManagerRig) ->
         "--why",
     ):  # of the state of the nodes he sees nothing, so nobody tells him that it is stopped
         code, text, said = run(node, "webmaster", "crm_resource", "-r", "web", question)
-        assert code == 4 and "You may not see the state of the nodes" in said and "NOT" not in text
+        assert code == 4 and "ACLs hide the state of the nodes" in said and "NOT" not in text
 
 
 def test_the_values_themselves_are_reduced(node: ManagerRig) -> None:

@@ -204,7 +204,9 @@ def test_where_one_cannot_start_the_new_engine_all_go_back(size: int) -> None:
     owner, stops = life.owners("vip"), stops_of(life)
     life.nodes["n2"].lacks_engines.add("corosync")
     told = life.tell("n1", on(life, "corosync"))
-    assert told.rc == 107 and "the nodes did not meet on corosync within 8 s; heartbeat is back" in told.message
+    assert (
+        told.rc == 107 and "the nodes did not form a cluster on corosync within 8 s; heartbeat is back" in told.message
+    )
     life.until(lambda: engines(life) == {"heartbeat"} and not idle.busy_reason(life) and not idle.missing_service(life))
     assert life.holds().engine == "heartbeat" and life.epoch("n1") == 1
     assert life.owners("vip") == owner and stops == []

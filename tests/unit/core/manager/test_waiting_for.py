@@ -100,10 +100,10 @@ def test_the_last_of_a_pair_needs_no_other_and_an_arbiter_takes_the_place_of_a_n
 @pytest.mark.parametrize(
     ("holder", "detail", "told"),
     [
-        ("", "the service has restarted", "grants its vote to nobody yet (the service has restarted)"),
-        ("n1", "the service has restarted", "grants its vote to nobody yet (the service has restarted)"),
+        ("", "the service has restarted", "has not granted its vote yet (the service has restarted)"),
+        ("n1", "the service has restarted", "has not granted its vote yet (the service has restarted)"),
         ("n2", "another holds it", "has decided for n2"),
-        ("", "", "has decided for the other side"),
+        ("", "", "has decided for the other partition"),
     ],
 )
 def test_an_arbiter_that_waits_itself_has_not_decided_for_the_other_side(holder: str, detail: str, told: str) -> None:
@@ -195,9 +195,9 @@ def test_of_a_lost_node_it_is_said_what_waits_why_and_what_to_do() -> None:
     (each,) = (each.for_client for each in manager.waiting_for.current_waits(nodes.now))
     assert each.text == (
         "n2 was lost and is not fenced, so these are not started elsewhere: db. "
-        "Its fencing fails (bmc reboot: login failed (exit code 1)). Ask the device now: `stonith_admin --query bmc`. "
-        "When the device works again, the cluster fences the node by itself. "
-        "Only if the machine n2 itself is certainly off: stonith_admin --confirm n2"
+        "Fencing is failing (bmc reboot: login failed (exit code 1)). Query the device now: `stonith_admin --query bmc`. "
+        "When the device works again, the cluster fences the node automatically. "
+        "Only if the machine n2 itself is definitely off: stonith_admin --confirm n2"
     )
 
 
@@ -219,7 +219,7 @@ def test_a_member_that_cannot_be_fenced_is_named_with_the_resource_until_somebod
     tried(manager, "db could not be stopped there (exit code 1; target is busy)")
     (each,) = (each.for_client for each in manager.waiting_for.current_waits(nodes.now))
     assert each.text.startswith(
-        "n2 must be fenced and is not, so db is not started elsewhere. The cause: db could not be stopped there"
+        "n2 needs fencing and is not fenced yet, so db is not started elsewhere. The cause: db could not be stopped there"
     )
     assert "login failed" in each.text and "`crm resource cleanup db n2`" in each.text
     assert waiting(nodes) == [("fencing", "stonith_admin --confirm n2")]
@@ -278,7 +278,7 @@ def test_a_node_whose_engine_has_ended_is_given_a_moment() -> None:
     assert nodes.managers["n1"].situation.postponed == ("n3",)
     assert waiting(nodes) == [("engine", "")]
     (found,) = nodes.ask("n1", protocol.StatusQuery(serial=99, cib=False)).waiting
-    assert re.search(r"is given up to [1-9]\d* s to start again", found.text)
+    assert re.search(r"is given up to [1-9]\d* s to restart", found.text)
     nodes.views((1, 2, 3))
     assert waiting(nodes) == [] and nodes.managers["n1"].situation.postponed == ()
     refuse(nodes, 3)

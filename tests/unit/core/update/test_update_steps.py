@@ -78,7 +78,7 @@ def wished(run: UpdateRun | None, verb: Any, **seen: Any) -> Any:
             "",
         ),
         (UpdateStep.EMPTYING, {"boots": WITHOUT_N3}, "n3 is not in the cluster", ""),
-        (UpdateStep.EMPTYING, {"active": {}}, "web did not start on another node than n2", ""),
+        (UpdateStep.EMPTYING, {"active": {}}, "web did not start on any node other than n2", ""),
         (UpdateStep.EMPTYING, {"is_maintained": True}, "maintenance mode", ""),
         (
             UpdateStep.INSTALLING,
@@ -89,7 +89,7 @@ def wished(run: UpdateRun | None, verb: Any, **seen: Any) -> Any:
         (UpdateStep.INSTALLING, {"waited_s": 1801}, "n2 is not back after 1800 s", "n2"),
         (UpdateStep.CHECKING, {"boots": {**BOOTS, "n2": "new"}}, "n2 was lost after its update", "n2"),
         (UpdateStep.RETURNING, {"failures": (("n2", "web"),)}, "web has failed on n2 after its update", "n2"),
-        (UpdateStep.WATCHING, {"boots": {**BOOTS, "n3": "new"}}, "n3 has booted unexpectedly", ""),
+        (UpdateStep.WATCHING, {"boots": {**BOOTS, "n3": "new"}}, "n3 has rebooted unexpectedly", ""),
     ],
 )
 def test_it_stops_at_the_first_doubt(step: UpdateStep, seen: dict[str, Any], cause: str, emptied: str) -> None:

@@ -219,7 +219,7 @@ def post(given: str) -> bytes:
 def test_looking_at_a_link_does_nothing_and_the_button_does_it_once(manager: Manager):
     given = token("now")
     [looked] = ask(manager, get(given))
-    assert looked[0] == 200 and "Nothing is done yet" in looked[1] and "Take over now: n2" in looked[1]
+    assert looked[0] == 200 and "Nothing has been done yet" in looked[1] and "Fail over now: n2" in looked[1]
     assert manager.words == []
     first, second = ask(manager, post(given), post(given))
     assert (first[0], second[0]) == (200, 409)

@@ -195,7 +195,7 @@ def test_one_of_two_has_the_lock_and_it_passes_on_when_it_lapses(house: House) -
     house.start("n1")
     house.start("n2")
     first = house.granted("n1")
-    house.until(lambda: "n1 writes to quorum disk qd: it lives" in house.log("n2"))
+    house.until(lambda: "n1 writes to quorum disk qd: it is alive" in house.log("n2"))
     assert house.asked("n1", Operation.RENEW).verdict is Verdict.GRANTED
     refused = house.asked("n2", Operation.ACQUIRE)
     assert (refused.verdict, refused.holder) == (Verdict.HELD, "n1")
@@ -432,7 +432,7 @@ def test_a_letter_ends_the_node_and_the_writer_learns_it(house: House) -> None:
     assert "n2 has answered and writes no more" in done.output
     ended = house.place / "ended-n2"
     assert ended.read_text() == "off\n"
-    assert "a letter on the quorum disk, written by node 1: a test" in house.log("n2")
+    assert "a poison pill on the quorum disk, written by node 1: a test" in house.log("n2")
     house.start("n2", boot="2")  # the letter was for the former boot
     house.until(lambda: house.asked("n2", Operation.LOOK).verdict is Verdict.FREE)
     assert ended.read_text() == "off\n"

@@ -32,7 +32,7 @@ def start(conf: Path, text: str, monkeypatch: pytest.MonkeyPatch) -> str:
     ("before", "after", "said"),
     [
         ("crypto_cipher: aes256", "crypto_cipher: none", "there is no encryption"),
-        ("token: 454", "token: 200", "is shorter than the manager can keep"),
+        ("token: 454", "token: 200", "is shorter than the manager can tolerate"),
         ("cluster_name: test", "cluster_name: other", "quorate.toml says 'test'"),
         ("nodeid: 2", "nodeid: 5", "node n2 has nodeid 5, and 2 in quorate.toml"),
     ],

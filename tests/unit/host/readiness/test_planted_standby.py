@@ -29,7 +29,7 @@ DEFECTS = (
     ("no-host", "backend.planted"),
     ("no-mount-point", "/run/planted-disk"),
     ("no-user", "no user other"),
-    ("user-number", "planted has the number 4002, and 4001 on n1"),
+    ("user-number", "planted has UID 4002, and 4001 on n1"),
     ("no-shell", "/usr/sbin/nologin"),
     ("not-in-group", "certs"),
     ("agent-refuses", "the word is refused"),

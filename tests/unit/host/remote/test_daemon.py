@@ -177,7 +177,7 @@ def test_a_command_there_asks_the_cluster_for_its_own_node(tmp_path: Path) -> No
         assert asked[0].request.node == "far" and asked[0].client >= remote.FIRST_CLIENT
         world.calls.answer(asked[0].client, protocol.AttributeReply(serial=1, message="seen"))
         found, refused = await command
-        assert found.message == "seen" and refused.rc == 4 and "on a node of the cluster" in refused.message
+        assert found.message == "seen" and refused.rc == 4 and "on a cluster node" in refused.message
         await world.until(lambda: [each for each in world.heard if isinstance(each, events.ClientGone)])
 
     played(tmp_path, case)

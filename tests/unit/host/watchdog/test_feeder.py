@@ -165,7 +165,7 @@ def test_the_watchdog_waits_for_the_disk_process_and_starves_without_it(node):
     disk.stamp(104 * SECOND)
     node.run(5)
     assert node.fed == [104, 105]
-    assert "No sign of life of the disk process" in node.log
+    assert "No sign of life from the disk process" in node.log
 
 
 def test_a_watchdog_that_cannot_be_disarmed_is_reported_at_the_start_and_at_the_end(node):
@@ -173,7 +173,7 @@ def test_a_watchdog_that_cannot_be_disarmed_is_reported_at_the_start_and_at_the_
     node.run(1)
     assert "so beware" in node.log
     node.feeder.close()
-    assert "this node goes down within 5000 ms" in node.log
+    assert "this node is reset within 5000 ms" in node.log
 
 
 @pytest.mark.parametrize("problem", ["", "missing"])

@@ -237,7 +237,7 @@ def test_where_the_former_feeder_has_ended_the_next_one_arms_the_watchdog(tmp_pa
         ({"min_timeout": "", "max_timeout": "much"}, 5_000, ""),
         ({"min_timeout": "10\n"}, 5_000, "waits 10 s at least, not 5 s; write timeout_ms = 10000"),
         ({"max_timeout": "4\n"}, 4_001, "waits 4 s at most, not 5 s; write timeout_ms = 4000"),
-        ({"nowayout": "1\n"}, 5_000, "goes down 5 s after quorate is stopped"),
+        ({"nowayout": "1\n"}, 5_000, "is reset 5 s after quorate is stopped"),
     ],
 )
 def test_what_a_driver_cannot_do_is_told_by_check(

@@ -95,11 +95,11 @@ def test_times_that_corosync_cannot_keep_are_named() -> None:
     text = corosync_conf.format_conf(parsed())
     shaky = text.replace("_timeout: 700", "_timeout: 250", 1).replace("_interval: 200", "_interval: 50", 1)
     assert found(shaky) == [] and found(shaky, "warning") == [
-        "c.conf: totem.interface 0: one lost packet is enough to take link net0 down: Corosync waits 250 ms for an answer, and asks every "
+        "c.conf: totem.interface 0: one lost packet is enough to take link net0 down: Corosync waits 250 ms for an answer, and pings every "
         "200 ms; write knet_ping_interval: 200, knet_ping_timeout: 700 and knet_pong_count: 2 on all nodes, then run `corosync-cfgtool -R`"
     ]
     assert found(corosync_conf.format_conf(parsed(500)), "warning", 500) == [
-        "c.conf: totem.token: if the interface of a link is switched off, a healthy node can be lost although another link works: Corosync "
+        "c.conf: totem.token: if the interface of a link is set down, a healthy node can be lost although another link works: Corosync "
         "needs up to 1000 ms to use the other one alone, and a peer is lost after 500 ms; set token_ms to 1000 or more (`quorate set "
         "token_ms=1000`)"
     ]
@@ -109,7 +109,7 @@ def test_times_that_corosync_cannot_keep_are_named() -> None:
         "    token_retransmits_before_loss_const: 2\n", ""
     )
     assert [str(each) for each in corosync_conf.check(refused, parsed(200, links=1), "c.conf")] == [
-        "c.conf: totem.token: Corosync does not start with a token of 90 ms: it would send it again after 21 ms, and takes 30 ms or more; "
+        "c.conf: totem.token: Corosync does not start with a token of 90 ms: it would retransmit it after 21 ms, and requires 30 ms or more; "
         "write token_retransmits_before_loss_const: 2"
     ]
 
@@ -117,7 +117,7 @@ def test_times_that_corosync_cannot_keep_are_named() -> None:
 def test_a_fault_is_told_with_its_place_and_remedy() -> None:
     text = corosync_conf.format_conf(parsed())
     short = (
-        "c.conf: totem.token: is shorter than the manager can keep: a peer is lost after 846 ms (token 300 and consensus 546), and "
+        "c.conf: totem.token: is shorter than the manager can tolerate: a peer is lost after 846 ms (token 300 and consensus 546), and "
         "quorate.toml says token_ms = 1000; write token: 454, token_coefficient: 0, consensus: 546, or change token_ms in quorate.toml on "
         "all nodes"
     )
@@ -132,7 +132,7 @@ def test_corosyncs_own_defaults_are_slow_not_wrong() -> None:
     for line in ("    token: 454\n", "    token_coefficient: 0\n", "    consensus: 546\n"):
         text = text.replace(line, "")
     assert found(text) == []
-    assert "a peer is lost after 8030 ms only" in found(text, "warning")[0]
+    assert "a peer is lost only after 8030 ms" in found(text, "warning")[0]
     for key in ("knet_ping_interval: 200", "knet_ping_timeout: 700", "knet_pong_count: 2"):
         text = text.replace(f"        {key}\n", "")
     assert codes(text) == ["conf.token-long", "conf.link-shaky", "conf.link-shaky"], (

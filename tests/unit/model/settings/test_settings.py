@@ -121,13 +121,13 @@ def test_a_misspelt_or_misplaced_name_gets_a_suggestion() -> None:
         ('node = "n1"', 'node = "n1"\nengine = "hartbeat"', "did you mean 'heartbeat'?"),
         ('node = "n1"', 'node = "n1"\nkey_file = "authkey"', "not an absolute path"),
         ('node = "n1"', 'node = "n1"\nlog_file = "log"', "not an absolute path"),
-        ('node = "n1"', 'node = "n1"\nself_fence_command = "reboot -f"', "not a list of texts"),
-        ('cluster = "demo"', 'cluster = "a b"', "is not a name"),
+        ('node = "n1"', 'node = "n1"\nself_fence_command = "reboot -f"', "not a list of strings"),
+        ('cluster = "demo"', 'cluster = "a b"', "is not a valid name"),
         ('cluster = "demo"\n', "", "is missing"),
         ('kind = "udp"', 'kind = "multi"', "use one of udp, multicast, broadcast, serial"),
         ("10.0.0.2", "n2.example", "not an IP address"),
         ("10.0.0.2", "fe80::2", "IPv4 and IPv6 addresses are mixed"),
-        ("10.0.0.2", "0.0.0.0", "not the address of one machine"),
+        ("10.0.0.2", "0.0.0.0", "not a unicast address"),
         (', n2 = "10.0.0.2"', "", "no address for n2"),
         ('n2 = "10.0.0.2"', 'n2 = "10.0.0.2", n3 = "10.0.0.3"', "'n3' is not in the list of nodes"),
         ('n2 = "/dev/ttyS1"', 'n2 = "ttyS1"', "not an absolute path"),
@@ -244,7 +244,7 @@ def test_risky_settings_give_warnings() -> None:
         return "\n".join(Settings.parse(text, "f").warnings())
 
     assert "two nodes without two_node" in warned(WHOLE)
-    assert "one heartbeat path only" in warned(HEAD + NODES + NET)
+    assert "one heartbeat link" in warned(HEAD + NODES + NET)
     assert "without wait_for_all" in warned(WHOLE + "[quorum]\ntwo_node = true\nwait_for_all = false\n")
     assert warned(WHOLE + "[quorum]\ntwo_node = true\n") == ""
 
@@ -317,7 +317,7 @@ def test_corosync_has_no_multicast_links() -> None:
 def test_two_shared_links_do_not_listen_to_the_same(first: str) -> None:
     second = first.replace("net0", "net1").replace("10.0.0.", "10.1.0.")
     text = HEAD + NODES + first + second
-    assert mistakes(text) and "would hear each other's packets; give one of them another port" in message(text)
+    assert mistakes(text) and "would receive each other's packets; give one of them another port" in message(text)
     assert len(Settings.parse(text + "port = 5406\n", "f").links) == 2
 
 

@@ -94,12 +94,12 @@ def test_what_somebody_has_chosen_stays():
             lambda: change.add_node(PAIR, "n3", ["cellar", "10.1.0.3"]),
             "link net0: 'cellar' of n3 is not an IP address",
         ),
-        (lambda: change.add_node(PAIR, "n 3", ["10.0.0.3", "10.1.0.3"]), "'n 3' is not a name"),
+        (lambda: change.add_node(PAIR, "n 3", ["10.0.0.3", "10.1.0.3"]), "'n 3' is not a valid name"),
         (lambda: change.remove_node(PAIR, "n3"), "there is no node n3; there are n1, n2"),
         (lambda: change.remove_node(change.remove_node(PAIR, "n2"), "n1"), "n1 is the last node"),
         (lambda: change.rename_node(PAIR, "n1", "n2"), "there is a node n2 already"),
         (lambda: change.options_set(PAIR, {"tokenms": "5"}), "there is no option tokenms; did you mean token_ms"),
-        (lambda: change.options_set(PAIR, {"state_dir": "/x"}), "state_dir belongs to each machine"),
+        (lambda: change.options_set(PAIR, {"state_dir": "/x"}), "state_dir is a per-node setting"),
         (lambda: change.options_set(PAIR, {"token_ms": "soon"}), "token_ms: 'soon' is not a whole number"),
         (lambda: change.options_set(PAIR, {"votes.n9": "1"}), "there is no node n9"),
         (
@@ -111,7 +111,7 @@ def test_what_somebody_has_chosen_stays():
         (lambda: change.change_engine(PAIR, "corosync"), "multicast is a link of the embedded engine"),
         (lambda: change.options_set(PAIR, {"engine": "corosync"}), "`quorate engine corosync` changes it"),
         (lambda: change.add_arbiter(PAIR, "x", "lock", {}), "arbiter x: url: is missing"),
-        (lambda: change.add_arbiter(PAIR, "x", "oracle", {}), "'oracle' is not one of its values"),
+        (lambda: change.add_arbiter(PAIR, "x", "oracle", {}), "'oracle' is not a valid value"),
     ],
 )
 def test_what_cannot_be_is_said_in_words_of_the_command(wrong, sentence):
@@ -135,12 +135,12 @@ def test_the_effect_in_words():
     heavy = change.options_set(PAIR, {"votes.n1": "9", "two_node": "false"})
     assert told(PAIR, heavy)[-1].endswith("votes: 10, of which 6 are needed (before: 2 of 2); only n2 may fail")
     renamed = change.rename_node(PAIR, "n2", "db2")
-    assert told(PAIR, renamed) == ("node n2 is called db2",)
+    assert told(PAIR, renamed) == ("node n2 is renamed to db2",)
     moved = change.change_link(PAIR, "net0", {"n1": "10.0.0.9"}, {"port": "5407"})
     assert told(PAIR, moved) == ("link net0, n1: 10.0.0.1 -> 10.0.0.9", "link net0, port: 5405 -> 5407")
     office = change.add_arbiter(
         PAIR, "office", "lock", {"url": "https://lock:5480", "token_file": "/etc/quorate/token"}
     )
-    assert told(PAIR, office)[-1].startswith("office grants nothing in the first moments after its own start")
+    assert told(PAIR, office)[-1].startswith("office grants nothing right after its own start")
     assert effect.no_quorum_reason(three, ["n1"]) == say("changes.quorum-lost", votes=1, total=3, needed=2)
     assert not effect.no_quorum_reason(three, ["n1", "n3"])

@@ -166,7 +166,7 @@ def test_fields_are_written_as_the_language_does() -> None:
     assert many.startswith("a, b, c, d, e, f and 2 more have no monitor")
     why = say("doctor.same-card", card="eth0")
     assert in_words(say("doctor.shared-path", one="a", other="b", why=why)).endswith(
-        "card eth0, so one cable carries both"
+        "interface eth0, so one cable carries both"
     )
     assert "may take 1.5 s to stop" in in_words(say("doctor.lock-outrun", lock="l", needed_ms=1500, stop_ms=1000))
     assert in_words("as it came {x}") == "as it came {x}"
@@ -229,4 +229,4 @@ def test_why_a_text_is_no_value_of_an_option_is_told_in_every_language() -> None
 
 
 def test_the_warning_of_a_full_run_directory_has_a_blank_before_its_remedy() -> None:
-    assert "room. Free" in in_words(say("manager.run-directory-full", node="n1", directory="/run/quorate"))
+    assert "space. Free" in in_words(say("manager.run-directory-full", node="n1", directory="/run/quorate"))

@@ -92,7 +92,7 @@ def test_a_closed_store_refuses_everything_also_its_version(tmp_path: Path) -> N
     with served(Alone(), tmp_path) as client:
         for path in ("/v3/cluster/member/list", "/v3/kv/range", "/v3/lease/grant", "/v3/auth/authenticate"):
             status, answer = client.ask(path, {"key": coded("/service/")} if path == "/v3/kv/range" else {})
-            assert (status, answer["code"]) == (503, 14) and "no values of the store yet" in answer["error"]
+            assert (status, answer["code"]) == (503, 14) and "no store data yet" in answer["error"]
         assert client.ask("/version", method="GET")[0] == 503
 
 
@@ -105,7 +105,7 @@ def test_a_store_that_waits_answers_reads_and_leases_and_refuses_changes_at_once
     assert client.read("/service/", "/service0", serializable=True) == {LEADER: "pg1"}
     assert client.ask("/v3/lease/grant", {"TTL": 20})[0] == 200
     status, answer = client.put(LEADER, "pg2")
-    assert (status, answer["code"]) == (503, 14) and "waits until n2 is surely off" in answer["error"]
+    assert (status, answer["code"]) == (503, 14) and "waits until n2 is known to be off" in answer["error"]
 
 
 def test_users_have_only_their_keys(store: Alone, tmp_path: Path) -> None:

@@ -98,7 +98,7 @@ def test_processes_with_one_reason_are_one_piece_of_advice() -> None:
 def test_it_says_when_somebody_has_switched_it_off(tmp_path: Path) -> None:
     (tmp_path / "unconfined").touch()
     (problem,) = check_processes(SELINUX, [process("engine", Unconfined("off"))], ())
-    assert "switched off" in in_words(problem.said)
+    assert "disabled" in in_words(problem.said)
 
 
 @pytest.mark.parametrize(

@@ -69,7 +69,7 @@ def test_ufw_gets_the_name_of_a_default_port_and_the_number_of_another() -> None
     )
     assert (link.lines, console.lines) == (("ufw allow quorate",), ("ufw allow 8443/tcp",))
     assert in_words(link.said).startswith(
-        "the firewall drops what others send to UDP port 5405, which is for the heartbeats of link net0"
+        "the firewall drops incoming traffic to UDP port 5405, which is for the heartbeats of link net0"
     )
 
 

@@ -115,7 +115,7 @@ def test_commands_are_printed_as_they_are_typed(home: Path, quorate: Run) -> Non
     (home / "quorate.toml").chmod(0o666)
     _, out, _ = quorate("doctor")
     assert (
-        f"To do: Let only root write there:\n    chown root {home}/quorate.toml\n    chmod go-w {home}/quorate.toml\n"
+        f"To do: Make it writable only by root:\n    chown root {home}/quorate.toml\n    chmod go-w {home}/quorate.toml\n"
         in out
     )
     _, out, _ = quorate("check")

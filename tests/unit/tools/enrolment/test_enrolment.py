@@ -70,7 +70,7 @@ def test_a_code_is_read_however_it_is_typed() -> None:
         (
             "0l" + plain,
             say("enrolment.no-letter", letters=("0", "l")),
-            "0 l is in no code; type it as `quorate invite` shows it",
+            "0 l cannot occur in a code; type it as `quorate invite` shows it",
         ),
     ):
         with pytest.raises(SaidError) as refused:

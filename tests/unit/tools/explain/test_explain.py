@@ -250,7 +250,7 @@ def test_the_capacity_that_is_short_is_named() -> None:
     option = '<nvpair id="p" name="placement-strategy" value="utilization"/>'
     said = told(scenario(primitive("a", needs), options=option, configured=has), "a")
     assert (
-        "no room left (utilization): memory: 4096 needed, 1024 left" in said
+        "no capacity left (utilization): memory: 4096 needed, 1024 left" in said
         and "memory: 4096 needed, 2024 left" in said
     )
 
@@ -294,7 +294,7 @@ def test_nobody_is_advised_to_delete_a_safeguard(constraint: str) -> None:
 def test_no_start_is_promised_of_what_cannot_be_started() -> None:
     inside = '<bundle id="b"><rkt image="x"/><network ip-range-start="10.0.0.9"/>' + primitive("far") + "</bundle>"
     said = told(scenario(inside), "far")
-    assert said.startswith("far:0: is and stays Stopped\n  does not run: resources inside bundles")
+    assert said.startswith("far:0: is and stays Stopped\n  does not run: resources inside rkt bundles")
 
 
 def test_a_service_inside_a_bundle_needs_its_container_and_no_other_node_is_named() -> None:

@@ -32,7 +32,7 @@ def said(name: str) -> list[str]:
     [
         (
             "all is well",
-            ["All is well: 1 service runs, 3 nodes are online", "", "web    runs on n1", "power  runs on n1"],
+            ["All is well: 1 service is running, 3 nodes are online", "", "web    runs on n1", "power  runs on n1"],
         ),
         (
             "the server of a group starts nowhere",
@@ -47,7 +47,7 @@ def said(name: str) -> list[str]:
         (
             "constraints keep it from every node",
             [
-                "app is down. These constraints keep it away from every node: no-n1, no-n2 and no-n3",
+                "app is down. These constraints ban it from every node: no-n1, no-n2 and no-n3",
                 "    quorate explain app",
                 "",
                 "app    does not run: constraints keep app from every node that is available: no-n1, no-n2, no-n3",
@@ -57,12 +57,12 @@ def said(name: str) -> list[str]:
         (
             "a node is lost with its services",
             [
-                "n2 is lost, and the fencing fails. Nobody knows whether web still runs there, so it is "
+                "n2 is lost, and the fencing fails. It is unknown whether web still runs there, so it is "
                 "not started elsewhere. This began 1 "
-                "minute ago. Its fencing fails (no answer). Ask the device now: `stonith_admin --query "
+                "minute ago. Fencing is failing (no answer). Query the device now: `stonith_admin --query "
                 "power`. When the device works again, the "
-                "cluster fences the node by itself. Only if the machine n2 itself is certainly off: stonith_admin --confirm n2",
-                "n2 is away. If one more node is lost, the cluster has no quorum and stops all services",
+                "cluster fences the node automatically. Only if the machine n2 itself is definitely off: stonith_admin --confirm n2",
+                "n2 is offline. If one more node is lost, the cluster loses quorum and stops all services",
                 "",
                 "web    was on n2, which is lost",
                 "power  runs on n1",
@@ -71,7 +71,7 @@ def said(name: str) -> list[str]:
         (
             "nothing is configured",
             [
-                "No services are configured yet. Configure a fence device first: without one, none would start",
+                "No services are configured yet. Configure a fence device first: without one, no service starts",
                 "    quorate doctor",
                 "",
                 "No resource is configured.",
@@ -97,7 +97,7 @@ def test_who_may_not_read_the_status_is_told_so_and_nothing_else() -> None:
     root = state.cib.root
     root.remove(next(root.iterchildren("status")))
     (line,) = format_overview(root, NOW, state.reply(), False).splitlines()
-    assert line.startswith("You may not see the state of the nodes")
+    assert line.startswith("ACLs hide the state of the nodes")
 
 
 @pytest.mark.parametrize("name", MATRIX)

@@ -102,7 +102,7 @@ def test_nobody_is_blamed_for_an_option_that_nobody_has_set() -> None:
     option.set("value", "true")
     said = told(root, "a")
     assert "does not run: no fencing device is configured" in said and "is-managed" not in said
-    assert "if there were a fencing device -> n1" in said
+    assert "if there were a fence device -> n1" in said
 
 
 def test_one_failure_that_counts_for_all_nodes_is_told_as_one() -> None:
@@ -122,9 +122,9 @@ def test_two_causes_have_two_remedies() -> None:
     [
         (
             2,
-            "if this were mended: a_start_0 failed on n1: rc=2 it says why; and then the failures of a on n1 were cleaned up",
+            "if this were fixed: a_start_0 failed on n1: rc=2 it says why; and then the failures of a on n1 were cleaned up",
         ),
-        (1, "if the cause of the failures of a on n1 were mended, and then they were cleaned up"),
+        (1, "if the cause of the failures of a on n1 were fixed, and then they were cleaned up"),
     ],
 )
 def test_a_failure_that_comes_again_names_its_cause_first(rc: int, first: str) -> None:
@@ -139,7 +139,7 @@ def test_what_the_cluster_tries_again_by_itself_says_when() -> None:
         attributes_of = root.find(f".//transient_attributes[@id='{node}']/instance_attributes")
         assert attributes_of is not None
         etree.SubElement(attributes_of, "nvpair", id=f"last-{node}", name="last-failure-a#start_0", value=str(at))
-    assert "What would change where a is:\n  * by itself, in 4 minutes -> n1\n" in told(root, "a")
+    assert "What would change where a is:\n  * automatically, in 4 minutes -> n1\n" in told(root, "a")
 
 
 def test_the_command_that_lifts_a_ban_is_named() -> None:
@@ -175,10 +175,10 @@ def test_a_connection_that_waits_before_it_is_tried_again_says_so() -> None:
         entry.set("last-rc-change", str(NOW - 5))
     said = told(root, "far")
     assert "does not run: the connection to far has failed, and is tried again after its reconnect_interval\n" in said
-    assert "  * by itself, in 55 s -> n1\n" in said
+    assert "  * automatically, in 55 s -> n1\n" in said
 
 
 def test_a_node_that_only_the_rest_of_its_group_keeps_it_from_is_not_called_impossible() -> None:
-    assert "n2: not possible by itself, score -INFINITY\n    - goes together with a" in told(
+    assert "n2: not possible by itself, score -INFINITY\n    - colocated with a" in told(
         scenario(f'<group id="g">{primitive("a")}{primitive("b")}</group>'), "b"
     )

@@ -161,13 +161,13 @@ def test_a_quorum_device_becomes_an_arbiter_to_be_set_up(text: str, two_node: bo
     found = take(text.replace("DEVICE", device))
     assert found.settings.quorum.two_node is two_node and not found.settings.arbiters
     until = (
-        "until then each node may go on once the other is fenced (two_node)"
+        "until then each node may continue once the other is fenced (two_node)"
         if two_node
-        else "until then the nodes alone vote"
+        else "until then only the nodes vote"
     )
     assert (
-        "quorum.device: the quorum device on q.example.net does not vote here; in its place run a lock service there and take the "
-        f"[[arbiters]] at the end of quorate.toml into use (docs/lock-service.md), {until}; its heuristics become an arbiter of "
+        "quorum.device: the quorum device on q.example.net does not vote here; in its place run a lock service there and enable the "
+        f"[[arbiters]] at the end of quorate.toml (docs/lock-service.md), {until}; its heuristics become an arbiter of "
         "kind command"
     ) in said(found)
     assert '# url = "https://q.example.net:5480"' in found.text
@@ -304,7 +304,7 @@ totem {
 def test_a_ring_whose_addresses_are_not_known_is_named() -> None:
     found = take(RINGS, {"1": "n1", "2": "n2"})
     assert addresses(found) == [{"n1": "10.0.0.1", "n2": "10.0.0.2"}]
-    assert "ring 1: is not taken over (10.1.0.0)" in said(found) and "migration.other-network" not in codes(found)
+    assert "ring 1: is not imported (10.1.0.0)" in said(found) and "migration.other-network" not in codes(found)
 
 
 @pytest.mark.parametrize(

@@ -226,11 +226,11 @@ def test_what_is_not_here_is_told() -> None:
     cib.configuration.append(cib.configuration.makeelement("acls"))
     cib.configuration[-1].append(parse_fragment(role.encode())[0])
     said = "\n".join(str(each) for each in differences(cib, MEMBERS, 0))
-    assert "all-but: '//nvpair/..' in an access list may take long" in said
+    assert "all-but: '//nvpair/..' in an ACL may be slow" in said
     for what in (
         "r2: remote nodes are served by `quorate remote`",
-        "r3: stonith:external/ipmi is not run here",
-        "have-watchdog: SBD has no part here",
+        "r3: stonith:external/ipmi is not supported",
+        "have-watchdog: SBD is not used here",
         "node n4: is in the configuration only",
     ):
         assert what in said

@@ -286,11 +286,11 @@ def fence(number: int, state: str, target: str = "node2") -> protocol.FenceRecor
 
 def test_banners_stand_on_top_and_fencing_at_the_end(tmp_path: Path) -> None:
     with FakeManager(str(tmp_path)) as manager:
-        manager.banners = ("FENCING IS SWITCHED OFF", "no arbiter")
+        manager.banners = ("FENCING IS DISABLED", "no arbiter")
         manager.fences = (fence(1, "success"), fence(2, "failed"), fence(3, "pending"), fence(4, "success"))
         out = run(tmp_path, "-1")
         assert out.startswith(
-            "!! FENCING IS SWITCHED OFF\n!! no arbiter\n\nCluster Summary:\n  * Stack: heartbeat (Pacemaker is running)\n"
+            "!! FENCING IS DISABLED\n!! no arbiter\n\nCluster Summary:\n  * Stack: heartbeat (Pacemaker is running)\n"
         )
         assert (
             f"Failed Fencing Actions:\n  * reboot of node2 by node1 for controller@node1 failed (no power) at "
@@ -302,9 +302,9 @@ def test_banners_stand_on_top_and_fencing_at_the_end(tmp_path: Path) -> None:
         assert run(tmp_path, "-1", "-m").count("reboot of node2 by node1 for controller@node1 successful") == 1
         assert run(tmp_path, "-1", "-m", "3").count("successful") == 2
         document = run(tmp_path, "--output-as=xml")
-        assert document.count("<fence_event ") == 4 and "<!-- FENCING IS SWITCHED OFF -->" in document
+        assert document.count("<fence_event ") == 4 and "<!-- FENCING IS DISABLED -->" in document
         facts = json.loads(run(tmp_path, "-1", "--output-as=json"))
-        assert facts["banners"][0] == "FENCING IS SWITCHED OFF" and facts["cluster"]["quorate"] is True
+        assert facts["banners"][0] == "FENCING IS DISABLED" and facts["cluster"]["quorate"] is True
 
 
 def test_the_later_of_two_fencings_within_one_second_is_first(tmp_path: Path) -> None:

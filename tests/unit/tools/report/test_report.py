@@ -204,14 +204,14 @@ def test_the_logs_of_all_nodes_are_merged_by_time() -> None:
 def test_differences_between_nodes_and_what_is_missing_stand_out() -> None:
     files = crm_report.assemble(
         {"n1": {"cib.xml": b"<a/>", "log.txt": LOG.encode()}, "n2": {"cib.xml": b"<b/>"}},
-        {"n3": "it is not up"},
+        {"n3": "it is offline"},
         since=0,
         until=NOON,
         made_on="n1",
         patterns=["stopping"],
     )
     analysis = files["analysis.txt"].decode()
-    assert "n3 sent nothing: it is not up" in analysis and "cib.xml differs: n1 | n2" in analysis
+    assert "n3 sent nothing: it is offline" in analysis and "cib.xml differs: n1 | n2" in analysis
     assert "agent-failed" in analysis and "stopping" in analysis and "started" not in analysis
     assert b"n3" in files["n3/MISSING.txt"]
 

@@ -171,7 +171,7 @@ def test_check_of_the_key(home: Path, capsys: pytest.CaptureFixture[str]) -> Non
     assert "others may read or write it (mode 0644)" in findings(home, capsys)
     (home / "authkey").chmod(0o600)
     (home / "authkey").write_text("garbage")
-    assert "line 1: this is not a key" in findings(home, capsys)
+    assert "line 1: this is not a quorate key" in findings(home, capsys)
     (home / "authkey").unlink()
     (home / "authkey").mkdir()
     assert "is not a regular file" in findings(home, capsys)
@@ -238,12 +238,9 @@ def test_check_of_who_may_write_the_file_and_what_it_names(home: Path, capsys: p
     capsys.readouterr()
     assert quorate("check") == 0
     out = capsys.readouterr().out
-    assert f"{state} can be written by everybody, who can change what this node relies on" in out
-    assert (
-        f"warning: {path}: can be written by everybody, and the file names commands that run as root: chown root {path}"
-        in out
-    )
-    assert f"{program} can be written by everybody, and runs as root" in out
+    assert f"{state} is world-writable, who can change what this node relies on" in out
+    assert f"warning: {path}: is world-writable, and the file names commands that run as root: chown root {path}" in out
+    assert f"{program} is world-writable, and runs as root" in out
     path.chmod(0o644)
     program.chmod(0o755)
     state.chmod(0o750)
@@ -251,10 +248,7 @@ def test_check_of_who_may_write_the_file_and_what_it_names(home: Path, capsys: p
     assert "as root" not in capsys.readouterr().out
     state.parent.chmod(0o777)
     assert quorate("check") == 0
-    assert (
-        f"{state.parent} can be written by everybody, who can change what this node relies on"
-        in capsys.readouterr().out
-    )
+    assert f"{state.parent} is world-writable, who can change what this node relies on" in capsys.readouterr().out
 
 
 def test_check_of_users_and_groups(
@@ -265,7 +259,7 @@ def test_check_of_users_and_groups(
     quorate("keygen")
     monkeypatch.setattr(accounts, "missing_accounts", lambda: list(accounts.ACCOUNTS))
     assert quorate("check") == 0
-    assert "missing: haclient, hacluster; make them: `quorate setup`" in capsys.readouterr().out
+    assert "missing: haclient, hacluster; create them: `quorate setup`" in capsys.readouterr().out
     with (home / "quorate.toml").open("a") as file:
         file.write('[alerts]\nanswer_listen = "127.0.0.1:5480"\n')
     assert quorate("check") == 0
@@ -278,7 +272,7 @@ def test_warnings_are_no_errors(home: Path, capsys: pytest.CaptureFixture[str]) 
     capsys.readouterr()
     assert quorate("check") == 0
     out = capsys.readouterr().out
-    assert "warning:" in out and "one heartbeat path only" in out and "usable, with" in out
+    assert "warning:" in out and "one heartbeat link" in out and "usable, with" in out
 
 
 def test_check_of_shared_links(home: Path, capsys: pytest.CaptureFixture[str]) -> None:

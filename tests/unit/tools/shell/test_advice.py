@@ -65,9 +65,7 @@ def test_an_address_that_would_not_start_is_said_at_the_commit(shell: Shell) -> 
 
 
 def test_a_service_that_nobody_monitors_is_told_once(shell: Shell) -> None:
-    told = (
-        "x has no monitor: when the service dies and its node lives, nobody notices (`crm configure monitor x 20s:30s`)"
-    )
+    told = "x has no monitor: if the service fails while its node stays up, the cluster does not notice (`crm configure monitor x 20s:30s`)"
     assert told in shell.run("configure", "primitive", "x", "Dummy").err
     assert "no monitor" not in shell.run("configure", "primitive", "y", "Dummy", "op", "monitor", "interval=10s").err
     assert "no monitor" not in shell.run("resource", "param", "x", "set", "fake", "b").err
@@ -75,7 +73,7 @@ def test_a_service_that_nobody_monitors_is_told_once(shell: Shell) -> None:
 
 
 def test_a_database_whose_data_stays_behind_is_told_at_the_commit(shell: Shell) -> None:
-    told, monitored = "db is a database, and nothing takes its data along", "op monitor interval=10s"
+    told, monitored = "db is a database, and its data does not move with it", "op monitor interval=10s"
     assert told in shell.run("configure", "primitive", "db", "pgsql", *monitored.split()).err
     done = shell.configure(f"primitive db pgsql {monitored}", "group dbs db")
     assert (done.out + done.err).count(told) == 1

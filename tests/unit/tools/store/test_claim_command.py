@@ -53,7 +53,7 @@ def test_another_node_has_it(store: Played) -> None:
 def test_it_cannot_be_decided_now(store: Played) -> None:
     store.answer = lambda request: rq.Unavailable("not-off", about="n2")
     code, said = run("backup")
-    assert code == 75 and said.startswith("error: the store waits until n2 is surely off")
+    assert code == 75 and said.startswith("error: the store waits until n2 is known to be off")
 
 
 def test_a_command_runs_and_the_claim_is_given_back(store: Played) -> None:
@@ -80,7 +80,7 @@ def test_a_program_has_the_claim_within_a_block(store: Played) -> None:
         assert held and isinstance(store.asked[-1], rq.Claim)
     assert isinstance(store.asked[-1], rq.Release)
     store.answer = lambda request: rq.Unavailable("not-off", about="n2")
-    with pytest.raises(claims.ClaimError, match="surely off"), claims.claim("backup"):
+    with pytest.raises(claims.ClaimError, match="known to be off"), claims.claim("backup"):
         pass
 
 
@@ -193,4 +193,4 @@ def test_a_time_that_is_no_number_is_refused(store: Played) -> None:
 def test_a_claim_is_not_given_back_under_a_running_command(store: Played) -> None:
     store.answer = lambda request: rq.Refused(code="held-by-command", about="backup")
     code, said = run("backup", "--release")
-    assert code == 1 and "End the command instead" in said
+    assert code == 1 and "Stop the command instead" in said

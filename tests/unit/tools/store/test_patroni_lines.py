@@ -77,7 +77,7 @@ def test_it_is_said_who_else_has_the_port(tmp_path: Path) -> None:
     assert "does not answer Patroni" in patroni.probe_endpoint(("127.0.0.1", port))
     closed, store = Alone(), Alone()
     store.open()
-    for each, words in ((closed, "no values of the store yet"), (store, "")):
+    for each, words in ((closed, "no store data yet"), (store, "")):
         directory = tmp_path / (words.split()[0] if words else "open")
         directory.mkdir()
         with served(each, directory) as client:
