@@ -64,7 +64,7 @@ def test_it_serves_and_its_commands_reach_the_cluster(cluster: RemoteCluster) ->
         assert f'host="{FAR}" value="red"' in run("n1", ["attrd_updater", "-n", "colour", "-Q", "-N", FAR]).stdout
         assert "RemoteOnline" in run(FAR, ["crm_mon", "-1"]).stdout
         refused = run(FAR, ["stonith_admin", "--reboot", "n1"], check=False)
-        assert refused.returncode and "on a cluster node" in refused.stderr
+        assert refused.returncode and "on a node of the cluster" in refused.stderr
 
     judged(cluster, case)
 

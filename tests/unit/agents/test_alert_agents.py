@@ -123,7 +123,7 @@ def test_what_others_wrote_adds_no_line_to_a_message(alerting: ModuleType):
     event = {"kind": "attribute", "node": "n1", "attribute_name": value, "attribute_value": value}
     assert "\n" not in alerting.summary(event)
     text = alerting.text(event)
-    assert not [line for line in text.splitlines() if line.startswith(("Take over", " "))]
+    assert not [line for line in text.splitlines() if line.startswith(("Fail over", " "))]
     assert not {"\u202e", "\x9b"} & set(text)
 
 

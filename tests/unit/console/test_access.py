@@ -206,7 +206,7 @@ def test_without_tls_a_session_ends_with_the_socket(tmp_path: Path) -> None:
     """While nobody had the port, anybody on the machine could have been sent the cookie."""
     courier = Courier(tmp_path, lambda: 1_000, is_plain=True)
     courier.say(Book(key="k" * 64))
-    with pytest.raises(Refused, match="does not listen"):
+    with pytest.raises(Refused, match="is not listening"):
         courier.judge.enter(courier.judge.invite("anna", "read", "root"))
     write_socket_id(tmp_path)
     proof = f"session {courier.judge.enter(courier.judge.invite('anna', 'read', 'root')).cookie}"

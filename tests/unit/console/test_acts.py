@@ -46,7 +46,7 @@ def test_a_move_shows_its_effects_and_then_does_them(tmp_path: Path) -> None:
         told = effects.json
         assert [each["text"] for each in told["actions"]] == ["Move web (n1 -> n2)"]
         assert told["stopped_s"] == {"web": 1.7} and told["text"]["text"] == "web is unavailable for about 1.7 s"
-        assert told["leaves"][0]["text"] == "The constraint cli-prefer-web stays until it"
+        assert told["leaves"][0]["text"] == "The constraint cli-prefer-web stays until it is cleared"
         assert any(line.startswith("+ location cli-prefer-web web") for line in told["difference"])
         done = await post(found, "/resources/web/move", {"node": "n2"}, if_match=effects.headers["etag"])
         assert done.status == 200 and constraints(standing) == ["cli-prefer-web"]

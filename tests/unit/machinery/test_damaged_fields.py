@@ -48,7 +48,7 @@ def test_a_netlink_error_with_an_impossible_number_is_a_probe_error() -> None:
 
 
 @pytest.mark.parametrize(
-    ("count", "last"), [(100, "is no MAC"), (101, "more than 100 mistakes"), (5_000, "more than 100 mistakes")]
+    ("count", "last"), [(100, "is not a MAC"), (101, "more than 100 mistakes"), (5_000, "more than 100 mistakes")]
 )
 def test_only_the_first_mistakes_of_a_file_are_listed(count: int, last: str) -> None:
     text = f'addresses = [{{ address = "127.0.0.2" }}]\nnodes = [{{ name = "n1", address = "127.0.0.1", macs = {["a"] * count} }}]'

@@ -102,7 +102,7 @@ def test_a_database_whose_replica_is_not_ready(scores: tuple[str, ...], is_refus
     clone = f'<clone id="ms">{meta}{service("db")}</clone>'
     cib = cluster(clone, {"n1": {"db": "promote"}, "n2": {"db": "start"}, "n3": {"db": "start"}}, scores=scores)
     assert (
-        "ms can be promoted on no other node" in in_words(objection_to_leaving(cib, STATUS, SETTINGS, "n1", NOW, ()))
+        "ms can be promoted only on" in in_words(objection_to_leaving(cib, STATUS, SETTINGS, "n1", NOW, ()))
     ) == is_refused
 
 

@@ -21,7 +21,9 @@ def record(*, checked_at: int = NOW, drilled_at: int = NOW, service: str = "web"
 def test_what_a_check_has_found_is_told_for_a_month() -> None:
     (finding,) = diagnosed(facts(drills=record())).findings
     assert finding.code == "cannot-take-over"
-    assert "n1 could not take over web" in in_words(finding.what) and "there is no user www" in in_words(finding.what)
+    assert "web could not fail over to n1" in in_words(finding.what) and "there is no user www" in in_words(
+        finding.what
+    )
     assert codes(facts(drills=record(checked_at=NOW - 31 * DAY))) == []
 
 

@@ -624,7 +624,7 @@ def test_a_machine_without_power_is_switched_on_before_quorate_is_started_there(
     for presence, is_off in (("left", False), ("down", True), ("lost", True)):
         away = replace(status().nodes[1], in_view=False, manager=False, presence=presence)
         ((remedy, lines),) = remedies("node-absent", facts(running=running(nodes=(status().nodes[0], away))))
-        assert remedy.startswith("Switch n2 on") == is_off and lines == ("systemctl enable --now quorate",)
+        assert remedy.startswith("Power on n2") == is_off and lines == ("systemctl enable --now quorate",)
 
 
 def test_a_missing_file_of_an_arbiter_is_no_silent_service() -> None:

@@ -50,7 +50,7 @@ def test_a_node_that_is_not_let_in_is_not_waited_for() -> None:
     here = msgspec.structs.replace(status(), node="n1")
     old = msgspec.structs.replace(here.nodes[3], synced=False, knows_remotes=False)
     here, cib = msgspec.structs.replace(here, nodes=(*here.nodes[:3], old)), running(count=4)
-    assert "n4 is just coming" in in_words(objection_to_reload(cib, here, Settings.parse(FOUR, "f"), NOW))
+    assert "n4 is still joining" in in_words(objection_to_reload(cib, here, Settings.parse(FOUR, "f"), NOW))
     etree.SubElement(cib.configuration.find("resources"), "primitive", far)
     assert "n4" not in in_words(objection_to_reload(Cib.parse(cib.serialize()), here, Settings.parse(FOUR, "f"), NOW))
 

@@ -52,7 +52,7 @@ def test_what_is_down_stands_first(name: str, code: str, severity: Severity) -> 
         (
             "a service runs on two nodes",
             "service-twice",
-            "The cluster now stops all copies and starts one. If the data matters, keep app stopped: "
+            "The cluster now stops all instances and starts one. If the data matters, keep app stopped: "
             "`crm resource stop app`. Stop any remaining instance by hand"
             ", check the data, then `crm resource start app`",
             ("crm resource stop app",),
@@ -60,7 +60,8 @@ def test_what_is_down_stands_first(name: str, code: str, severity: Severity) -> 
         (
             "its agent has only failed on another node since that has booted",
             "service-twice",
-            "Log in to n2 and check whether app runs there. If so, stop it there, not on n1, and check the data. Fix what makes the monitor fail "
+            "Log in to n2 and check whether app runs there. If so, stop it there, not on n1, and check the data. "
+            "Fix what makes the monitor fail "
             "there, then `crm resource cleanup app`",
             ("crm resource cleanup app",),
         ),
@@ -217,7 +218,7 @@ def test_a_ticket_at_the_other_site_is_told_and_calls_nobody() -> None:
             "n2 and n3 are not in",
             "First check that the network of n1 works",
         ),
-        ("a lost node is being fenced", "quorum-thin", "n2 is unavailable", "Wait until the fencing has finished"),
+        ("a lost node is being fenced", "quorum-thin", "n2 is offline", "Wait until the fencing has finished"),
         ("a lost node is being fenced", "node-absent", "n2 is not in", "Wait until the fencing has finished"),
         (
             "the replicas are not ready",

@@ -121,7 +121,8 @@ def test_nobody_is_told_to_manage_what_is_blocked() -> None:
     [
         (
             {},
-            "The cluster now stops all copies and starts one. If the data matters, keep app stopped: `crm resource stop app`. Stop any remaining instance",
+            "The cluster now stops all instances and starts one. If the data matters, keep app stopped: `crm "
+            "resource stop app`. Stop any remaining instance",
         ),
         ({"multiple_active": "stop_unexpected"}, "The cluster now stops all instances but one"),
         ({"multiple_active": "block"}, "The cluster takes no action (multiple-active): stop one instance by hand"),
@@ -201,7 +202,7 @@ def test_remote_nodes_count_as_nodes() -> None:
         ),
         (
             "a node is lost with its services",
-            "n2 is lost, and the fencing fails. It is unknown whether web still runs there, so it is not started elsewhere",
+            "n2 is lost, and fencing is failing. It is unknown whether web still runs there, so it is not started elsewhere",
             "stonith_admin --query power",
         ),
         (

@@ -34,7 +34,7 @@ def test_a_member_that_stays_after_its_power_is_off_proves_the_device_wrong() ->
     assert fence_records(rig.state)[0].state == "failed"
     assert "fencing-refuted" in rig.codes()
     assert [in_words(each).partition(":")[0] for each in untrusted_device_banners(rig.state)] == [
-        "f Reported n3 as OFF, but n3 kept running"
+        "f REPORTED n3 AS OFF, BUT n3 KEPT RUNNING"
     ]
 
 

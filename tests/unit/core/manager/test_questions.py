@@ -66,7 +66,7 @@ def test_only_a_wait_that_ends_by_itself_is_called_one() -> None:
         serial=1, request="no", node="n3", word="no", boot_id=question.boot_id, loss=question.loss
     )
     assert asked.ask("n1", word).rc == 0
-    assert "a person has said no" in takeover(asked) and "takeover now n3" in takeover(asked)
+    assert "an operator has declined" in takeover(asked) and "takeover now n3" in takeover(asked)
 
 
 def test_a_takeover_that_comes_by_itself_says_when_and_always_the_same() -> None:

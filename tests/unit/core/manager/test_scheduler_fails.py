@@ -57,7 +57,7 @@ def test_the_second_time_says_what_is_known(node: ManagerRig) -> None:
     (waiting,) = told(node)
     assert waiting.stops_all and waiting.command in waiting.text
     for part in (
-        "THE SCHEDULER is failing on n1",
+        "THE SCHEDULER IS FAILING on n1",
         ERROR,
         INPUT,
         "by alice with cibadmin on n1",
@@ -84,4 +84,4 @@ def test_explain_and_doctor_name_it(node: ManagerRig) -> None:
             cib, 0, "web", None, as_json, waiting
         )  # without running the scheduler itself
     (finding,) = live.waiting_findings(facts(running=Running(status=node.ask(protocol.StatusQuery(serial=9)))))
-    assert in_words(finding.what).startswith("THE SCHEDULER is failing on n1") and INPUT in in_words(finding.remedy)
+    assert in_words(finding.what).startswith("THE SCHEDULER IS FAILING on n1") and INPUT in in_words(finding.remedy)

@@ -74,7 +74,7 @@ def test_a_word_against_a_living_node_is_refused_with_the_cause_wherever_it_is_t
     sees(nodes, witness, KEY)
     refused = answer(nodes, "n1", word())
     assert refused.rc == 107
-    assert "n3 is alive" in refused.message and "another key" in refused.message and "--force" in refused.message
+    assert "n3 is alive" in refused.message and "a different key" in refused.message and "--force" in refused.message
     assert nodes.managers["n1"].state.presence("n3") is Presence.LOST
     assert answer(nodes, "n1", word(forced=True)).rc == 0
 
@@ -180,7 +180,9 @@ def test_a_node_that_cannot_join_is_told_with_the_cause() -> None:
     sees(nodes, "n2", KEY)
     later(nodes, "n1", 10 * SECOND)
     (each,) = status(nodes).waiting
-    assert each.text.startswith("The cluster software runs on n3, but it cannot join") and "another key" in each.text
+    assert (
+        each.text.startswith("The cluster software runs on n3, but it cannot join") and "a different key" in each.text
+    )
 
 
 def test_what_is_written_is_read_again_and_a_newer_release_may_say_more() -> None:

@@ -25,7 +25,7 @@ DEFECTS = (
     ("no-path", "/var/log/planted is missing"),
     ("no-path", "/var/www/planted is missing"),
     ("owner", "/var/lib/planted-spool belongs to planted:root"),
-    ("certificate-ended", "/etc/planted/site.pem has ended"),
+    ("certificate-ended", "/etc/planted/site.pem expired"),
     ("no-host", "backend.planted"),
     ("no-mount-point", "/run/planted-disk"),
     ("no-user", "no user other"),

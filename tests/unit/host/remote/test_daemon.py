@@ -177,7 +177,7 @@ def test_a_command_there_asks_the_cluster_for_its_own_node(tmp_path: Path) -> No
         assert asked[0].request.node == "far" and asked[0].client >= remote.FIRST_CLIENT
         world.calls.answer(asked[0].client, protocol.AttributeReply(serial=1, message="seen"))
         found, refused = await command
-        assert found.message == "seen" and refused.rc == 4 and "on a cluster node" in refused.message
+        assert found.message == "seen" and refused.rc == 4 and "on a node of the cluster" in refused.message
         await world.until(lambda: [each for each in world.heard if isinstance(each, events.ClientGone)])
 
     played(tmp_path, case)
@@ -207,7 +207,7 @@ def test_strangers_are_sent_away_unread(tmp_path: Path, said: bytes) -> None:
             writer.write_eof()
         assert await reader.read() == b""
         writer.close()
-        await world.until(lambda: "sent away" in (tmp_path / "log").read_text())
+        await world.until(lambda: "was rejected" in (tmp_path / "log").read_text())
         world.say(remote.Poke())
         assert not [each for each in world.heard if isinstance(each, events.RemoteLost)]
 

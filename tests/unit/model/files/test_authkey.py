@@ -38,7 +38,7 @@ def test_a_key_is_never_shown() -> None:
     ],
 )
 def test_a_damaged_file_is_refused_without_showing_it(text: str) -> None:
-    with pytest.raises(AuthKeyError, match=r"authkey, line \d+: this is not a quorate key") as caught:
+    with pytest.raises(AuthKeyError, match=r"authkey, line \d+: this is not a key") as caught:
         parse(text, "authkey")
     assert "AAEC" not in str(caught.value)
 

@@ -82,8 +82,8 @@ def test_differences_are_told_in_words():
     other = other.replace('node = "n1"', 'node = "n1"\ntoken_ms = 2000')
     told = tuple(in_words(each) for each in differences(agreed, Agreed.from_settings(Settings.parse(other, "x"))))
     assert told[:4] == (
-        "node n2 has a different votes",
-        "link net0 has a different addresses",
+        "node n2 differs in votes",
+        "link net0 differs in addresses",
         "arbiter lock is missing",
         "arbiter locks is added",
     )

@@ -109,7 +109,8 @@ def test_times_that_corosync_cannot_keep_are_named() -> None:
         "    token_retransmits_before_loss_const: 2\n", ""
     )
     assert [str(each) for each in corosync_conf.check(refused, parsed(200, links=1), "c.conf")] == [
-        "c.conf: totem.token: Corosync does not start with a token of 90 ms: it would retransmit it after 21 ms, and requires 30 ms or more; "
+        "c.conf: totem.token: Corosync does not start with a token of 90 ms: it would retransmit it after 21 ms, "
+        "and requires 30 ms or more; "
         "write token_retransmits_before_loss_const: 2"
     ]
 

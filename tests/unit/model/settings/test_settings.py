@@ -122,7 +122,7 @@ def test_a_misspelt_or_misplaced_name_gets_a_suggestion() -> None:
         ('node = "n1"', 'node = "n1"\nkey_file = "authkey"', "not an absolute path"),
         ('node = "n1"', 'node = "n1"\nlog_file = "log"', "not an absolute path"),
         ('node = "n1"', 'node = "n1"\nself_fence_command = "reboot -f"', "not a list of strings"),
-        ('cluster = "demo"', 'cluster = "a b"', "is not a valid name"),
+        ('cluster = "demo"', 'cluster = "a b"', "is not a name"),
         ('cluster = "demo"\n', "", "is missing"),
         ('kind = "udp"', 'kind = "multi"', "use one of udp, multicast, broadcast, serial"),
         ("10.0.0.2", "n2.example", "not an IP address"),

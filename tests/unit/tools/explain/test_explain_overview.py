@@ -57,7 +57,7 @@ def said(name: str) -> list[str]:
         (
             "a node is lost with its services",
             [
-                "n2 is lost, and the fencing fails. It is unknown whether web still runs there, so it is "
+                "n2 is lost, and fencing is failing. It is unknown whether web still runs there, so it is "
                 "not started elsewhere. This began 1 "
                 "minute ago. Fencing is failing (no answer). Query the device now: `stonith_admin --query "
                 "power`. When the device works again, the "

@@ -223,7 +223,7 @@ def test_corosync_1_with_members_in_the_interface() -> None:
     names = {"1084783175": "n1", "3232266824": "n2"}
     found = take(MULTICAST.replace("MEMBERS", members), names)
     assert addresses(found) == [{"n1": "192.168.122.71", "n2": "192.168.122.72"}]
-    assert found.settings.id_of("n2") == 3232266824 - (1 << 31) and "node n2: its id 3232266824 is greater" in said(
+    assert found.settings.id_of("n2") == 3232266824 - (1 << 31) and "node n2: its id 3232266824 is too large" in said(
         found
     )
 

@@ -171,7 +171,7 @@ def test_check_of_the_key(home: Path, capsys: pytest.CaptureFixture[str]) -> Non
     assert "others may read or write it (mode 0644)" in findings(home, capsys)
     (home / "authkey").chmod(0o600)
     (home / "authkey").write_text("garbage")
-    assert "line 1: this is not a quorate key" in findings(home, capsys)
+    assert "line 1: this is not a key of quorate" in findings(home, capsys)
     (home / "authkey").unlink()
     (home / "authkey").mkdir()
     assert "is not a regular file" in findings(home, capsys)
@@ -282,7 +282,7 @@ def test_check_of_shared_links(home: Path, capsys: pytest.CaptureFixture[str]) -
     plain = path.read_text()
     assert 'kind = "udp"' in plain
     path.write_text(plain.replace('kind = "udp"', 'kind = "broadcast"\nbroadcast = "198.51.100.255"'))
-    assert "198.51.100.255 is no broadcast address here" in findings(home, capsys)
+    assert "198.51.100.255 is not a broadcast address here" in findings(home, capsys)
     for kind in ('kind = "broadcast"', 'kind = "multicast"\ngroup = "239.192.7.1"'):
         path.write_text(plain.replace('kind = "udp"', kind))
         assert quorate("check") == 0

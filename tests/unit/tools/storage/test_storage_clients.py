@@ -97,7 +97,7 @@ def test_a_lost_controller_may_still_serve_files(
 
 def test_files_have_no_password(files: Site) -> None:  # noqa: F811
     done = call("password", "md11", "web", "--yes")
-    assert done.return_value == Exit.USAGE and "passwords are for iSCSI; md11 exports files over NFS" in done.stderr
+    assert done.return_value == Exit.USAGE and "passwords are for iSCSI; md11 exports files by NFS" in done.stderr
 
 
 def test_a_failed_step_takes_the_new_volume_back(files: Site) -> None:  # noqa: F811

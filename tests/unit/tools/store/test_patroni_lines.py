@@ -46,7 +46,7 @@ def test_the_lines_name_the_address_of_the_store() -> None:
 @pytest.mark.parametrize(
     ("line", "words"),
     [
-        ('listen = "10.0.0.1:2379"', "there nobody knows which user asks"),
+        ('listen = "10.0.0.1:2379"', "whose users cannot be identified"),
         ('listen = "2379"', "is not an address and a port"),
         ('allow = { postgres = "service" }', "the keys of postgres cannot begin with 'service'"),
         ("allow = { postgres = 7 }", "the keys of postgres cannot begin with 7"),
