@@ -72,7 +72,7 @@ def test_no_parameter_is_called_like_what_is_known_of_another(store: SecretStore
 
 def test_a_value_that_no_agent_can_be_given_is_refused(store: SecretStore) -> None:
     for value in ("a\0b", "x" * 20_000):
-        with pytest.raises(SecretError, match="zero byte|KiB"):
+        with pytest.raises(SecretError, match="NUL byte|KiB"):
             store.merge([secret(value, 1)])
 
 
