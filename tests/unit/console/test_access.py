@@ -210,7 +210,7 @@ def test_without_tls_a_session_ends_with_the_socket(tmp_path: Path) -> None:
     """While nobody had the port, anybody on the machine could have been sent the cookie."""
     courier = Courier(tmp_path, lambda: 1_000, is_plain=True)
     courier.say(Book(key="k" * 64))
-    with pytest.raises(Refused, match="does not listen"):
+    with pytest.raises(Refused, match="is not listening"):
         courier.judge.log_in(courier.judge.create_login_code("anna", "read", "root"))
     write_socket_id(tmp_path)
     proof = f"session {courier.judge.log_in(courier.judge.create_login_code('anna', 'read', 'root')).cookie}"
@@ -225,7 +225,7 @@ def test_what_the_courier_refuses_is_said_in_the_browsers_language(house: House)
     house.enter(code)
     answer = ask(house.app, "GET", f"/enter?code={code}", headers={"accept-language": "zh-CN", "accept": "text/html"})
     assert answer.status == 410 and "每个链接只能使用一次" in answer.text
-    assert house.enter(code).json["detail"] == "This link was used already: each one works once."
+    assert house.enter(code).json["detail"] == "This link has already been used: each link works once."
 
 
 def test_what_there_is_not_and_what_fails_is_said(house: House) -> None:

@@ -45,7 +45,7 @@ _HTTP_STATUS_BY_ERROR = {
     "used": 409,
 }  # HTTP status, by the manager's error code for a token
 _DEFAULT_BUTTON_LABEL = "Send this answer"  # the button's label when the content of the token is unknown
-_BUTTON_LABELS = {"now": "Take over now", "no": "Do not take over"}
+_BUTTON_LABELS = {"now": "Fail over now", "no": "Do not fail over"}
 
 
 class Refused(Exception):

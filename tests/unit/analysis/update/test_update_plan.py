@@ -94,9 +94,7 @@ def test_idle_nodes_come_first_and_try_one_service_of_each_kind() -> None:
 
 def test_a_service_without_a_second_node() -> None:
     cib = cluster(service("one"), {"n1": {"one": "start"}}, ban("one", "n2", "n3"))
-    assert "one can run on no other node than n1" in in_words(
-        objection_to_leaving(cib, STATUS, SETTINGS, "n1", NOW, ())
-    )
+    assert "one can run only on n1" in in_words(objection_to_leaving(cib, STATUS, SETTINGS, "n1", NOW, ()))
     assert not objection_to_leaving(cib, STATUS, SETTINGS, "n1", NOW, ("one",)) and not objection_to_leaving(
         cib, STATUS, SETTINGS, "n2", NOW, ()
     )
@@ -108,7 +106,7 @@ def test_a_database_whose_replica_is_not_ready(scores: tuple[str, ...], is_refus
     clone = f'<clone id="ms">{meta}{service("db")}</clone>'
     cib = cluster(clone, {"n1": {"db": "promote"}, "n2": {"db": "start"}, "n3": {"db": "start"}}, scores=scores)
     assert (
-        "ms can be promoted on no other node" in in_words(objection_to_leaving(cib, STATUS, SETTINGS, "n1", NOW, ()))
+        "ms can be promoted only on" in in_words(objection_to_leaving(cib, STATUS, SETTINGS, "n1", NOW, ()))
     ) == is_refused
 
 

@@ -207,7 +207,7 @@ def test_strangers_are_sent_away_unread(tmp_path: Path, said: bytes) -> None:
             writer.write_eof()
         assert await reader.read() == b""
         writer.close()
-        await world.until(lambda: "sent away" in (tmp_path / "log").read_text())
+        await world.until(lambda: "was rejected" in (tmp_path / "log").read_text())
         world.say(remote.Poke())
         assert not [each for each in world.heard if isinstance(each, events.RemoteLost)]
 

@@ -46,7 +46,7 @@ def test_the_lines_name_the_address_of_the_store() -> None:
 @pytest.mark.parametrize(
     ("line", "words"),
     [
-        ('listen = "10.0.0.1:2379"', "there nobody knows which user asks"),
+        ('listen = "10.0.0.1:2379"', "whose users cannot be identified"),
         ('listen = "2379"', "is not an address and a port"),
         ('allow = { postgres = "service" }', "the keys of postgres cannot begin with 'service'"),
         ("allow = { postgres = 7 }", "the keys of postgres cannot begin with 7"),
@@ -77,7 +77,7 @@ def test_it_is_said_who_else_has_the_port(tmp_path: Path) -> None:
     assert "does not answer Patroni" in patroni.probe_endpoint(("127.0.0.1", port))
     closed, store = Alone(), Alone()
     store.open()
-    for each, words in ((closed, "no values of the store yet"), (store, "")):
+    for each, words in ((closed, "no store data yet"), (store, "")):
         directory = tmp_path / (words.split()[0] if words else "open")
         directory.mkdir()
         with served(each, directory) as client:
