@@ -219,4 +219,7 @@ def _format_state(row: dict[str, Any], data: dict[str, Any]) -> str:
     if not last_answer:
         return row["word"] or ("not asked by this node" if data["dc"] != data["node"] else "not asked yet")
     holder = f" by {row['holder']}" if last_answer == "held" and row["holder"] else ""
-    return f"{last_answer.upper() if last_answer in ('silent', 'objects') else last_answer}{holder}, {max(0, row['last_ms']) / 1000:.0f} s ago"
+    return (
+        f"{last_answer.upper() if last_answer in ('silent', 'objects') else last_answer}{holder}, "
+        f"{max(0, row['last_ms']) / 1000:.0f} s ago"
+    )

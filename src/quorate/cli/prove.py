@@ -59,7 +59,8 @@ def exit_code(inputs: Inputs, proof: Proof) -> int:
 @click.command(
     context_settings={"help_option_names": ["-h", "--help"]},
     epilog="Exit codes, as of `quorate doctor`: 0 every fault is survived, perhaps after an outage; 1 two faults at once would stop "
-    "services for good; 2 one fault does, or a service would run twice; 3 nothing like that was found, but not everything could be simulated.",
+    "services for good; 2 one fault does, or a service would run twice; 3 nothing like that was found, but not "
+    "everything could be simulated.",
 )
 @click.option(
     "--config",

@@ -102,7 +102,10 @@ class ReloadLock:
         other_claimants = [name for name in names if name != self._settings.node]
         if not other_claimants:
             return "this node is not in the cluster"
-        return f"{' '.join(other_claimants)} is being reloaded. If that was interrupted, type: {'; '.join(map(_release_command, other_claimants))}"
+        return (
+            f"{' '.join(other_claimants)} is being reloaded. If that was interrupted, type: "
+            f"{'; '.join(map(_release_command, other_claimants))}"
+        )
 
     def _objection(self) -> str:
         """Return the reason why this node should not be reloaded now, or "" if there is none."""

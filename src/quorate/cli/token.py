@@ -85,7 +85,8 @@ def list_() -> int:
     for stored_token in _fetch_tokens():
         expiry_date = time.strftime("%Y-%m-%d", time.localtime(stored_token.expires_at))
         click.echo(
-            f"{stored_token.name:<24} {stored_token.user:<16} {stored_token.scope:<10} {expiry_date}{'  (expired)' if stored_token.expires_at <= now else ''}"
+            f"{stored_token.name:<24} {stored_token.user:<16} {stored_token.scope:<10} "
+            f"{expiry_date}{'  (expired)' if stored_token.expires_at <= now else ''}"
         )
     return 0
 

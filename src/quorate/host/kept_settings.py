@@ -131,7 +131,8 @@ def with_agreed(file_settings: Settings) -> Settings:
         raise PlaceError(
             f"{file_settings.source}: {file_settings.node} is not a node of {agreed.cluster} any more (there are "
             f"{', '.join(node.name for node in agreed.nodes)}); to join again: "
-            f"quorate node add {file_settings.node} {_format_addresses(file_settings)}, on one of them, and here mv {state_dir} {state_dir}.old"
+            f"quorate node add {file_settings.node} {_format_addresses(file_settings)}, on one of them, and here mv "
+            f"{state_dir} {state_dir}.old"
         )
     return msgspec.structs.replace(
         agreed.with_links_of(Agreed.from_settings(file_settings)).apply_to(file_settings),

@@ -22,7 +22,8 @@ def check_format(state_dir: Path) -> None:
     """Check the format of the state directory. Raises PathError if a newer release has written it."""
     if _stored_format(state_dir) > FORMAT:
         raise PlaceError(
-            f"{state_dir}: was written by a newer release of quorate; install that one again. Or start this node without it: the node gets everything "
+            f"{state_dir}: was written by a newer release of quorate; install that one again. Or start this node "
+            "without it: the node gets everything "
             f"from the other nodes: mv {state_dir} {state_dir}.newer"
         )
 

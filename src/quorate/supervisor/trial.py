@@ -40,7 +40,8 @@ def check_can_take_over(config: Path, format: int) -> settings.Settings:
         raise TrialError(f"quorate needs Python 3.11 or later, and {sys.executable} is {sys.version.split()[0]}")
     if format != reloading.FORMAT:
         raise TrialError(
-            f"The running quorate cannot be replaced by version {__version__} while it runs: their handover formats differ (format {format}, "
+            f"The running quorate cannot be replaced by version {__version__} while it runs: their handover formats "
+            f"differ (format {format}, "
             f"here {reloading.FORMAT}). Use maintenance (docs/upgrade.md)"
         )
     try:

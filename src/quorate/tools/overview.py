@@ -88,7 +88,8 @@ def format_status(reply: protocol.StatusReply) -> str:
         )
         lines += [
             "",
-            f"Polled:   {', '.join(reply.polled_services[:POLLED_MAX])}{overflow_text}; on this node, only the next monitor notices when they exit",
+            f"Polled:   {', '.join(reply.polled_services[:POLLED_MAX])}{overflow_text}; on this node, only the next "
+            "monitor notices when they exit",
         ]
     return "\n".join(map(escape_one_line, lines)) + "\n"
 

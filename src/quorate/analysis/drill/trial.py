@@ -227,7 +227,10 @@ class Trial:
             return f"Whether {name} still goes back to {home} is not known; `crm status` shows where it runs"
         if has_constraint:
             return f"The cluster brings {name} to {home} by itself as soon as that can run it, within a day"
-        return f"The constraint for the return was deleted, so {name} stays where the cluster wants it; `crm resource move {name} {home}` moves it"
+        return (
+            f"The constraint for the return was deleted, so {name} stays where the cluster wants it; `crm resource "
+            f"move {name} {home}` moves it"
+        )
 
     def _run_move(self, move: Callable[[], DrillStep], steps: list[DrillStep]) -> str:
         """Make one move and append it to `steps`, unless the service never left home. Return "done", or the reason for

@@ -126,7 +126,10 @@ def _format_risk(risk: Risk) -> Iterator[str]:
     if risk.critical_nodes:
         yield f"meanwhile ALL services stop if {' or '.join(risk.critical_nodes)} fails"
     elif risk.services_without_standby:
-        yield f"meanwhile {several(risk.services_without_standby)} {'has' if len(risk.services_without_standby) == 1 else 'have'} no second node"
+        yield (
+            f"meanwhile {several(risk.services_without_standby)} "
+            f"{'has' if len(risk.services_without_standby) == 1 else 'have'} no second node"
+        )
 
 
 def _format_remedy(plan: UpdatePlan) -> Iterator[str]:

@@ -101,7 +101,8 @@ class Failing(msgspec.Struct):
         if self.last_good_epoch < 0:
             return f"{last_change_text}Look for what is wrong in `quorate history`, and go back with `quorate history restore NUMBER`"
         return (
-            f"{last_change_text}Change {self.last_good_epoch} could still be planned: `quorate history diff {self.last_good_epoch}` tells what came since, "
+            f"{last_change_text}Change {self.last_good_epoch} could still be planned: `quorate history diff "
+            f"{self.last_good_epoch}` tells what came since, "
             f"`quorate history restore {self.last_good_epoch}` takes it back"
         )
 

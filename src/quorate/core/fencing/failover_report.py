@@ -202,7 +202,8 @@ def format_report(timeline: FailoverTimeline) -> dict[str, str]:
     if timeline.request is not None:
         attempt_note = f", attempt {timeline.attempts}" if timeline.attempts > 1 else ""
         fields["sent"] = (
-            f"{format_offset(timeline.requested_at)} {timeline.request.action} by {timeline.request.executor}{attempt_note}: {timeline.request.cause}"
+            f"{format_offset(timeline.requested_at)} {timeline.request.action} by "
+            f"{timeline.request.executor}{attempt_note}: {timeline.request.cause}"
         )
     if timeline.unstarted:
         fields["missing"] = " ".join(sorted(timeline.unstarted))

@@ -86,8 +86,9 @@ class StatePickler(pickle.Pickler):
 
 
 def reduce_struct(value: msgspec.Struct) -> tuple[object, ...]:
-    """Return how a struct is pickled: with the names of its fields, so that their order may change."""
-    return StructFields, (type(value), msgspec.structs.asdict(value))
+    """Return how a struct is pickled: with the encoded names of its fields, so that they can be reordered and renamed."""
+    fields = zip(value.__struct_encode_fields__, msgspec.structs.astuple(value), strict=True)
+    return StructFields, (type(value), dict(fields))
 
 
 def serialize_cib(cib: Cib, changes: int) -> CibText:

@@ -12,7 +12,8 @@ class, do the following:
 | add a field to a struct | give it a default |
 | reorder fields; add or remove a timer | nothing |
 | remove an attribute or a field | add it to `REMOVED` |
-| rename an attribute or a field | add it to `RENAMED` |
+| rename a field of a struct | keep its encoded name with `msgspec.field(name=...)` |
+| rename an attribute | add it to `RENAMED` |
 """
 
 from __future__ import annotations
@@ -114,7 +115,7 @@ RENAMED: dict[str, dict[str, str]] = {
         "_departure": "departure", "_losses": "losses", "_members": "members", "_memory": "restart_facts",
         "_no_view_at": "no_view._timer_at", "_out": "_outputs", "_requests": "requests", "_safety": "safety",
         "_situation_seen": "_last_situation_inputs", "_told_quorate": "_reported_quorate",
-        "_turn_at": "option_dates._turn_at", "_viewless_since": "no_view._since", "_wire": "link_facts",
+        "_turn_at": "option_dates._next_change_at", "_viewless_since": "no_view._no_view_since", "_wire": "link_facts",
         "judge": "arbitration_inputs", "patience": "effective_token", "standstill": "waiting_for",
     },
     "manager-grace": {"_out": "_effects", "_since": "_grace_started_at"},

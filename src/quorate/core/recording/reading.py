@@ -297,8 +297,11 @@ class PickleReader:
         if cls is LEFT_OUT:
             return LEFT_OUT
         fields = {name: value for name, value in recorded.items() if not self._is_left_out(value)}
+        struct = _require_struct_class(cls)
+        attribute_names = dict(zip(struct.__struct_encode_fields__, struct.__struct_fields__, strict=True))
+        values = migrate_names(CLASS_TAGS.get(cls, ""), fields)
         try:
-            return _require_struct_class(cls)(**migrate_names(CLASS_TAGS.get(cls, ""), fields))
+            return struct(**{attribute_names.get(name, name): value for name, value in values.items()})
         except TypeError:
             if (
                 len(fields) < len(recorded) or id(recorded) in self._incomplete
@@ -339,7 +342,7 @@ def _field_order(reference: _Class, count: int) -> tuple[str, ...]:
     return (
         format_1.EARLIER_FIELDS.get((tag, count))
         or format_1.FIELDS.get(tag)
-        or _require_struct_class(reference.target).__struct_fields__
+        or _require_struct_class(reference.target).__struct_encode_fields__
     )[:count]
 
 

@@ -63,7 +63,7 @@ class FenceState(msgspec.Struct, kw_only=True):
         return self.result is None
 
 
-_EntryWithReason = TypeVar("_Coded", entries.ActionResult, entries.FenceRequest, entries.FenceResult)
+_EntryWithReason = TypeVar("_EntryWithReason", entries.ActionResult, entries.FenceRequest, entries.FenceResult)
 
 
 def entry_for_rules(rules_version: int, entry: _EntryWithReason) -> _EntryWithReason:

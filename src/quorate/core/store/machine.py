@@ -53,7 +53,7 @@ from quorate.model.store.peer_messages import (
 )
 
 from . import claims
-from . import replica_set as crew
+from . import replica_set as replica_rules
 from .clients import PendingChange, StoreClients
 from .effects import BackUpValues, Changed, Effect, LogLine, Rejoin, Send, SetUnbrokenMark, StateReplaced
 from .events import (
@@ -210,7 +210,7 @@ class Store:
         if (
             self.is_readable
             or self.mode is Mode.SYNCING
-            or crew.can_continue_alone(self.disk, self.log.replica_set, is_unbroken=self.is_unbroken)
+            or replica_rules.can_continue_alone(self.disk, self.log.replica_set, is_unbroken=self.is_unbroken)
         ):
             return ""
         return "never-met" if not self.log.replica_set.disks else "may-be-old"
@@ -273,7 +273,7 @@ class Store:
                 return
             self._on_peer_stepped_aside(now)
             return
-        source = crew.choose_source(own_hello, peer_hello)
+        source = replica_rules.choose_source(own_hello, peer_hello)
         joiner = peer_hello if source is own_hello else own_hello
         reason = self._reason_to_stay_closed(own_hello, peer_hello, source, joiner)
         if reason:
@@ -303,7 +303,7 @@ class Store:
             if not has_same_state:
                 self._send_image()
             return
-        self._set_unbroken(crew.stays_unbroken(own_hello, source))
+        self._set_unbroken(replica_rules.stays_unbroken(own_hello, source))
         if has_same_state:
             self._confirm_joined()
 
@@ -317,7 +317,7 @@ class Store:
             return self.reason or "aside"
         if source.cluster != joiner.cluster and joiner.replica_set.disks:
             return "other-store"
-        if crew.has_all_changes(source, joiner):
+        if replica_rules.has_all_changes(source, joiner):
             return ""
         return "missing-disk" if source is own_hello else "new-disk"
 
@@ -341,7 +341,7 @@ class Store:
         self._effects.append(Send(JoinerReady(view=self._view, replica_set=self.log.replica_set)))
 
     def _disk_pair(self) -> tuple[str, ...]:
-        return crew.disk_pair(self._hellos[self.node], self._hellos[self.other])
+        return replica_rules.disk_pair(self._hellos[self.node], self._hellos[self.other])
 
     def _on_message(self, message: peer_messages.Message, is_own: bool, now: int) -> None:
         if (
@@ -372,7 +372,7 @@ class Store:
             case JoinerReady() if not is_own:
                 hellos = self._hellos[self.node], self._hellos[self.other]
                 self._effects.append(
-                    self.log.save_replica_set(crew.joint_replica_set(*hellos, self.log.replica_set), now)
+                    self.log.save_replica_set(replica_rules.joint_replica_set(*hellos, self.log.replica_set), now)
                 )
             case AdoptReplicaSet() if not is_own:
                 self._effects.append(self.log.save_replica_set(message.replica_set, now))
@@ -446,7 +446,9 @@ class Store:
         elif len(replica_set.disks) == 2:
             self._set_unbroken(True)
             if self.mode is Mode.SYNCING and len(self._hellos) == 2:
-                is_source = crew.choose_source(self._hellos[self.node], self._hellos[self.other]).node == self.node
+                is_source = (
+                    replica_rules.choose_source(self._hellos[self.node], self._hellos[self.other]).node == self.node
+                )
                 self._effects.append(
                     Send(
                         AdoptReplicaSet(view=self._view, replica_set=replica_set)
@@ -658,7 +660,9 @@ class Store:
             self._send_hello()
         if self.mode is Mode.WAITING and self._can_continue_alone():
             self.mode = Mode.GOING_ALONE
-            self._effects.append(self.log.save_replica_set(crew.solo_replica_set(self.disk, self.log.replica_set), now))
+            self._effects.append(
+                self.log.save_replica_set(replica_rules.solo_replica_set(self.disk, self.log.replica_set), now)
+            )
         if self.is_open and self._disk_failed_at is None:
             self._end_leases(now)
             self._propose(now)
@@ -668,7 +672,7 @@ class Store:
         )
 
     def _can_continue_alone(self) -> bool:
-        is_entitled = crew.can_continue_alone(self.disk, self.log.replica_set, is_unbroken=self.is_unbroken)
+        is_entitled = replica_rules.can_continue_alone(self.disk, self.log.replica_set, is_unbroken=self.is_unbroken)
         is_disk_ready = self._disk_failed_at is None and not self.log.is_saving_replica_set
         return (
             self._is_peer_gone

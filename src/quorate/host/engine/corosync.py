@@ -465,7 +465,8 @@ def _format_mismatch(cluster_settings: Agreed, current: settings.Settings) -> st
     """Explain why settings do not apply here: they name another cluster, or do not include this node."""
     if cluster_settings.cluster != current.cluster:
         return (
-            f"the cluster is {current.cluster} to this node's engine and {cluster_settings.cluster} in these settings; a cluster gets another "
+            f"the cluster is {current.cluster} to this node's engine and {cluster_settings.cluster} in these "
+            "settings; a cluster gets another "
             "name only while all its nodes are stopped"
         )
     return f"this node (id {current.node_id}) is not in these settings; it keeps its previous settings"

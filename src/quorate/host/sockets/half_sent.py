@@ -61,7 +61,7 @@ class Sender(Protocol):
         """Return the bytes held by its partly sent and unanswered requests."""
 
 
-_SenderT = TypeVar("_Holder", bound=Sender)
+_SenderT = TypeVar("_SenderT", bound=Sender)
 
 
 def user_with_most(senders: Iterable[_SenderT], newest: _SenderT, amount: Callable[[_SenderT], int]) -> int:

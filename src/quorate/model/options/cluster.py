@@ -40,7 +40,8 @@ CLUSTER_OPTIONS: tuple[Option, ...] = (
         kind=_BOOLEAN,
         default="false",
         summary="Whether every node has a watchdog",
-        description="Set it to true when quorate.toml names a watchdog on every node. If it is false, stonith-watchdog-timeout has no effect.",
+        description="Set it to true when quorate.toml names a watchdog on every node. If it is false, "
+        "stonith-watchdog-timeout has no effect.",
     ),
     # quorum and membership
     Option(
@@ -60,7 +61,8 @@ CLUSTER_OPTIONS: tuple[Option, ...] = (
         default="20s",
         older_names=("dc_deadtime",),
         summary="How long a starting cluster waits for the other nodes",
-        description="Nodes that are not seen within this time count as absent. The option has a second use: a node may leave while its resources "
+        description="Nodes that are not seen within this time count as absent. The option has a second use: a node "
+        "may leave while its resources "
         "are not managed. When they are managed again, the node has this time to come back before it is fenced.",
     ),
     Option(
@@ -184,7 +186,8 @@ CLUSTER_OPTIONS: tuple[Option, ...] = (
         older_names=("cluster_recheck_interval",),
         minimum=0,
         summary="After how long the scheduler runs again, even if nothing happens",
-        description="This is only for safety. For rules with dates and for failures that expire, the scheduler runs at the right time anyway. "
+        description="This is only for safety. For rules with dates and for failures that expire, the scheduler runs "
+        "at the right time anyway. "
         "0 switches it off.",
     ),
     # transitions
@@ -244,7 +247,8 @@ CLUSTER_OPTIONS: tuple[Option, ...] = (
         default=None,
         values=("refused", "accepted"),
         summary="Whether a cluster without protection against split brain starts resources that must not run twice",
-        description="The cluster itself sets refused if only fencing can keep both sides of a split cluster from running the same resources. It "
+        description="The cluster itself sets refused if only fencing can keep both sides of a split cluster from "
+        "running the same resources. It "
         "then starts no such resource while fencing is disabled. Set accepted if both sides may run everything. The option applies to "
         "clusters of any size.",
     ),
@@ -283,7 +287,8 @@ CLUSTER_OPTIONS: tuple[Option, ...] = (
         default="clean-stop",
         values=("auto", "clean-stop", "compatible"),
         summary="How soon the services of a lost node start elsewhere if no fence device confirms that it is off",
-        description="A time, such as 15s. A node that is cut off for almost this long, and still runs a service, resets itself. clean-stop leaves "
+        description="A time, such as 15s. A node that is cut off for almost this long, and still runs a service, "
+        "resets itself. clean-stop leaves "
         "a node the time to stop its services. auto, with which a new cluster begins, means about 10s without a fence device and "
         "clean-stop with one. compatible gives the longer time of releases without this option; set it before you go back to one. The "
         "option has an effect only with a watchdog or an arbiter.",
@@ -309,7 +314,8 @@ CLUSTER_OPTIONS: tuple[Option, ...] = (
         kind=_TIME,
         default=None,
         summary="How long the side with less important resources waits before it fences, if both sides may fence each other",
-        description="The sum of the priorities of the resources on each side decides. If no resource has a priority, the side that runs services "
+        description="The sum of the priorities of the resources on each side decides. If no resource has a priority, "
+        "the side that runs services "
         "fences first. If the option is not set, the cluster computes the time from earlier fencings. 0 means no wait. The time should be "
         "at least twice the largest pcmk_delay_base or pcmk_delay_max.",
     ),
@@ -325,7 +331,8 @@ CLUSTER_OPTIONS: tuple[Option, ...] = (
         kind=_INTEGER,
         default="400",
         summary="How many of the scheduler's inputs are kept on each node",
-        description="The inputs are in the directory pengine in the state directory. The oldest one is overwritten. 0 keeps none. -1, or more "
+        description="The inputs are in the directory pengine in the state directory. The oldest one is overwritten. 0 "
+        "keeps none. -1, or more "
         "than 4000, keeps 4000.",
     ),
 )

@@ -19,7 +19,8 @@ PRIMITIVE_OPTIONS: tuple[Option, ...] = (
         kind=_SCORE,
         default="0",
         summary="Which resources stay active if not all can run",
-        description="Resources with a lower priority are stopped first. If two nodes fence each other, the sum of the priorities on each node "
+        description="Resources with a lower priority are stopped first. If two nodes fence each other, the sum of the "
+        "priorities on each node "
         "also decides which node is first (priority-fencing-delay).",
     ),
     Option(
@@ -64,7 +65,8 @@ PRIMITIVE_OPTIONS: tuple[Option, ...] = (
         default=None,
         values=("nothing", "quorum", "fencing", "unfencing"),
         summary="What must be true before the resource may start",
-        description="quorum: the partition has quorum. fencing: as quorum, and every failed node is fenced. unfencing: as fencing, and this node "
+        description="quorum: the partition has quorum. fencing: as quorum, and every failed node is fenced. "
+        "unfencing: as fencing, and this node "
         "is unfenced. The default for fence devices is quorum. For other resources it is unfencing if a fence device needs that. Otherwise "
         "it is fencing if fencing is enabled, and quorum if not.",
     ),
@@ -80,7 +82,8 @@ PRIMITIVE_OPTIONS: tuple[Option, ...] = (
         kind=_BOOLEAN,
         default="true",
         summary="Whether the monitor runs at once when a process, an address or a mount of the resource is gone",
-        description="If false, only the monitor's interval decides when a failure is noticed. On a remote node, a change takes effect at the next "
+        description="If false, only the monitor's interval decides when a failure is noticed. On a remote node, a "
+        "change takes effect at the next "
         "start of the resource.",
     ),
     Option(
@@ -89,7 +92,8 @@ PRIMITIVE_OPTIONS: tuple[Option, ...] = (
         default="fail",
         values=("fail", "tell"),
         summary="What happens if a recurring monitor runs out of time, but the service still answers its clients",
-        description="fail: this counts as a failure. tell: the cluster shows the service as degraded, says what the monitor waited for, and "
+        description="fail: this counts as a failure. tell: the cluster shows the service as degraded, says what the "
+        "monitor waited for, and "
         "leaves the service alone for up to an hour. This does not apply on remote nodes, or if a disk of the service has stopped.",
     ),
     Option(
@@ -97,7 +101,8 @@ PRIMITIVE_OPTIONS: tuple[Option, ...] = (
         kind=_TIME,
         default="0",
         summary="After how long a failure is forgotten",
-        description="0 means never. If the option is not set, a failed start of a fence device or of one of quorate's own agents is tried again "
+        description="0 means never. If the option is not set, a failed start of a fence device or of one of quorate's "
+        "own agents is tried again "
         "after 30 s.",
     ),
     Option(
@@ -244,7 +249,8 @@ OPERATION_OPTIONS: tuple[Option, ...] = (
         values=("ignore", "block", "demote", "stop", "restart", "standby", "fence", "restart-container"),
         synonyms=(("nothing", "ignore"),),
         summary="What happens after a failure",
-        description="The default for stop is fence if fencing is enabled, and block if not. The default for demote is demote. The default for all "
+        description="The default for stop is fence if fencing is enabled, and block if not. The default for demote is "
+        "demote. The default for all "
         "other actions is restart.",
     ),
     Option(
@@ -343,7 +349,8 @@ FENCING_OPTIONS: tuple[Option, ...] = (
         default=None,
         values=("dynamic-list", "static-list", "status", "none"),
         summary="How the cluster finds out which nodes the device can fence",
-        description="dynamic-list: the agent's action list names them. static-list: pcmk_host_list or pcmk_host_map names them. status: the "
+        description="dynamic-list: the agent's action list names them. static-list: pcmk_host_list or pcmk_host_map "
+        "names them. status: the "
         "agent's action status is asked for each node. none: the device can fence all nodes. The default is static-list if pcmk_host_list "
         "or pcmk_host_map is set. Otherwise it depends on what the agent supports.",
     ),
@@ -360,7 +367,8 @@ FENCING_OPTIONS: tuple[Option, ...] = (
         kind=_STRING,
         default="0s",
         summary="How long the device waits before it fences",
-        description="If two nodes try to fence each other, different delays let one of them be first. The value is one time for all nodes, or a "
+        description="If two nodes try to fence each other, different delays let one of them be first. The value is "
+        "one time for all nodes, or a "
         "time for each node that is fenced: node1:1s;node2:5.",
     ),
     Option(

@@ -103,7 +103,8 @@ OPTIONS: tuple[SettingsKey, ...] = (
         default="heartbeat",
         values=ENGINES,
         shared=True,
-        description="The program that sends heartbeats and messages between the nodes: `heartbeat` is part of quorate, `corosync` is Corosync 3 "
+        description="The program that sends heartbeats and messages between the nodes: `heartbeat` is part of "
+        "quorate, `corosync` is Corosync 3 "
         "([corosync.md](corosync.md)).",
     ),
     SettingsKey(
@@ -114,7 +115,8 @@ OPTIONS: tuple[SettingsKey, ...] = (
         minimum=TOKEN_MS_MIN,
         maximum=30_000,
         shared=True,
-        description="Token time-out in milliseconds. A node counts as lost when no heartbeat from it has arrived on any link for this time. This "
+        description="Token time-out in milliseconds. A node counts as lost when no heartbeat from it has arrived on "
+        "any link for this time. This "
         "is the largest part of an outage.",
     ),
     *map(_declare_shared_key, SHARED_KEYS),
@@ -149,7 +151,8 @@ OPTIONS: tuple[SettingsKey, ...] = (
         default=10_000,
         minimum=0,
         maximum=600_000,
-        description="If only the manager of a node is absent, the cluster waits for it for this time and moves no services. After that, it fences "
+        description="If only the manager of a node is absent, the cluster waits for it for this time and moves no "
+        "services. After that, it fences "
         "the node.",
     ),
     SettingsKey(
@@ -157,7 +160,8 @@ OPTIONS: tuple[SettingsKey, ...] = (
         name="log_file",
         kind=SettingType.TEXT,
         default="",
-        description="File for log messages: an absolute path. Empty: standard error, which is the journal under systemd. To rotate the file, "
+        description="File for log messages: an absolute path. Empty: standard error, which is the journal under "
+        "systemd. To rotate the file, "
         "rename it, then send SIGHUP to `quorate run`.",
     ),
     SettingsKey(
@@ -165,7 +169,8 @@ OPTIONS: tuple[SettingsKey, ...] = (
         name="self_fence_command",
         kind=SettingType.TEXT_LIST,
         default=(),
-        description="Command that switches this node off or reboots it immediately, as a list: the program and its arguments. If there is none, "
+        description="Command that switches this node off or reboots it immediately, as a list: the program and its "
+        "arguments. If there is none, "
         "or if it fails, the kernel restarts the node immediately (sysrq), even if it should be switched off. `poweroff` is not "
         "suitable: it waits for slow disks.",
     ),
@@ -188,7 +193,8 @@ OPTIONS: tuple[SettingsKey, ...] = (
         name="last_man_standing",
         kind=SettingType.SWITCH,
         default=False,
-        description="Nodes that stay away no longer count for quorum, so the remaining nodes keep a majority. The remaining nodes agree on each "
+        description="Nodes that stay away no longer count for quorum, so the remaining nodes keep a majority. The "
+        "remaining nodes agree on each "
         "such node, one after the other. A node counts again when it is back. This needs at least three nodes, and no arbiter that votes.",
     ),
     SettingsKey(
@@ -205,7 +211,8 @@ OPTIONS: tuple[SettingsKey, ...] = (
         name="auto_tie_breaker",
         kind=SettingType.SWITCH,
         default=False,
-        description="If the cluster splits into two equal halves, the half with the tie-breaking node has quorum. You cannot use it with two_node "
+        description="If the cluster splits into two equal halves, the half with the tie-breaking node has quorum. You "
+        "cannot use it with two_node "
         "or with an arbiter that votes.",
     ),
     SettingsKey(
@@ -213,7 +220,8 @@ OPTIONS: tuple[SettingsKey, ...] = (
         name="auto_tie_breaker_node",
         kind=SettingType.TEXT,
         default="lowest",
-        description="For auto_tie_breaker: which node is the tie-breaking node. `lowest` or `highest` node id, or a list of node names separated "
+        description="For auto_tie_breaker: which node is the tie-breaking node. `lowest` or `highest` node id, or a "
+        "list of node names separated "
         "by spaces. In a list, it is the first node that counts for quorum.",
     ),
     SettingsKey(
@@ -221,7 +229,8 @@ OPTIONS: tuple[SettingsKey, ...] = (
         name="device",
         kind=SettingType.TEXT,
         default="",
-        description="The watchdog device, such as `/dev/watchdog`. Empty: none. The watchdog resets this node if it runs a service and a majority "
+        description="The watchdog device, such as `/dev/watchdog`. Empty: none. The watchdog resets this node if it "
+        "runs a service and a majority "
         "of the votes has not answered it in time ([split-brain.md](split-brain.md#failover-without-a-fence-device)).",
     ),
     SettingsKey(
@@ -231,7 +240,8 @@ OPTIONS: tuple[SettingsKey, ...] = (
         default=15_000,
         minimum=2_000,
         maximum=600_000,
-        description="The longest timeout of the watchdog: it resets the node if quorate has not fed it for this time. quorate sets a shorter one "
+        description="The longest timeout of the watchdog: it resets the node if quorate has not fed it for this time. "
+        "quorate sets a shorter one "
         "if the cluster option `failover-time` needs it.",
     ),
     SettingsKey(
@@ -266,7 +276,8 @@ OPTIONS: tuple[SettingsKey, ...] = (
         default=LEASE_MS_DEFAULT,
         minimum=1_000,
         maximum=600_000,
-        description="How long a grant is valid if it is not renewed. The same time applies to an answer without an objection. Must be more than "
+        description="How long a grant is valid if it is not renewed. The same time applies to an answer without an "
+        "objection. Must be more than "
         "interval_ms plus two times timeout_ms. With three nodes or more, token_ms must fit in, too: if it does not, quorate asks for a "
         "longer lease.",
     ),
@@ -277,7 +288,8 @@ OPTIONS: tuple[SettingsKey, ...] = (
         default=TIMEOUT_MS_DEFAULT,
         minimum=100,
         maximum=60_000,
-        description="An answer that takes longer does not count. If a node has lost another one and waits for the answer, it keeps its services "
+        description="An answer that takes longer does not count. If a node has lost another one and waits for the "
+        "answer, it keeps its services "
         "running for at most twice this time.",
     ),
     SettingsKey(
@@ -294,7 +306,8 @@ OPTIONS: tuple[SettingsKey, ...] = (
         name="hold",
         kind=SettingType.SWITCH,
         default=False,
-        description="Only for kinds that vote. `true`: the node that runs the services always holds the grant. `false` (`smart` in the status): a "
+        description="Only for kinds that vote. `true`: the node that runs the services always holds the grant. "
+        "`false` (`smart` in the status): a "
         "node asks for the grant only when another node is lost.",
     ),
     SettingsKey(
@@ -304,7 +317,8 @@ OPTIONS: tuple[SettingsKey, ...] = (
         default=DRIFT_PPM_DEFAULT,
         minimum=0,
         maximum=200_000,
-        description="How much faster or slower the clock of another machine may run, in millionths (ppm). quorate shortens every lease by this "
+        description="How much faster or slower the clock of another machine may run, in millionths (ppm). quorate "
+        "shortens every lease by this "
         "share.",
     ),
     SettingsKey(
@@ -335,7 +349,8 @@ OPTIONS: tuple[SettingsKey, ...] = (
         kind=SettingType.TEXT,
         default="",
         default_text="from answer_listen",
-        description="First part of the link in an alert: the address under which people reach this node's receiver, for example through a proxy.",
+        description="First part of the link in an alert: the address under which people reach this node's receiver, "
+        "for example through a proxy.",
     ),
     SettingsKey(
         table="alerts",
@@ -356,7 +371,8 @@ OPTIONS: tuple[SettingsKey, ...] = (
         name="listen",
         kind=SettingType.TEXT,
         default="",
-        description="Address and port of the console on this node, such as `0.0.0.0:7480`. Empty: no console. On a loopback address it speaks "
+        description="Address and port of the console on this node, such as `0.0.0.0:7480`. Empty: no console. On a "
+        "loopback address it speaks "
         "plain HTTP, else HTTPS. A change takes effect at once.",
     ),
     SettingsKey(
@@ -388,7 +404,8 @@ OPTIONS: tuple[SettingsKey, ...] = (
         name="metrics_listen",
         kind=SettingType.TEXT,
         default="",
-        description="Address and port for Prometheus, such as `0.0.0.0:9664`: plain HTTP, metrics only, for everybody who can reach the port. "
+        description="Address and port for Prometheus, such as `0.0.0.0:9664`: plain HTTP, metrics only, for everybody "
+        "who can reach the port. "
         "Empty: none.",
     ),
     SettingsKey(
@@ -405,7 +422,8 @@ OPTIONS: tuple[SettingsKey, ...] = (
         name="listen",
         kind=SettingType.TEXT,
         default="",
-        description="Loopback address and port where Patroni finds the store as its etcd, such as `127.0.0.1:2379` ([patroni.md](patroni.md)). "
+        description="Loopback address and port where Patroni finds the store as its etcd, such as `127.0.0.1:2379` "
+        "([patroni.md](patroni.md)). "
         "Empty: only `quorate claim NAME` uses the store. A change takes effect at once.",
     ),
     SettingsKey(
@@ -414,7 +432,8 @@ OPTIONS: tuple[SettingsKey, ...] = (
         kind=SettingType.BY_NAME,
         default=None,
         default_text='`{postgres = "/service/"}`',
-        description="Who may use the store at `listen`: users of this node, and how the names of their keys begin. root may use all these keys.",
+        description="Who may use the store at `listen`: users of this node, and how the names of their keys begin. "
+        "root may use all these keys.",
     ),
     SettingsKey(
         table="doctor",
@@ -460,7 +479,8 @@ OPTIONS: tuple[SettingsKey, ...] = (
         kind=SettingType.TEXT,
         required=True,
         values=("udp", "multicast", "broadcast", "serial"),
-        description="`udp`: one packet to each node over a network. `multicast`, `broadcast`: one packet to all nodes. `serial`: a null-modem "
+        description="`udp`: one packet to each node over a network. `multicast`, `broadcast`: one packet to all "
+        "nodes. `serial`: a null-modem "
         "cable between two nodes.",
     ),
     SettingsKey(
@@ -471,7 +491,8 @@ OPTIONS: tuple[SettingsKey, ...] = (
         default_text="its place in the file, from 0",
         minimum=0,
         maximum=255,
-        description="The link's number in packets. It must stay the same while the link exists. The commands that remove links write it here.",
+        description="The link's number in packets. It must stay the same while the link exists. The commands that "
+        "remove links write it here.",
     ),
     SettingsKey(
         table="links",
@@ -492,7 +513,8 @@ OPTIONS: tuple[SettingsKey, ...] = (
         table="links",
         name="group",
         kind=SettingType.TEXT,
-        description="For multicast: the address of the group, such as 239.192.7.1 or ff05::7:1. quorate uses the interface that has the node's "
+        description="For multicast: the address of the group, such as 239.192.7.1 or ff05::7:1. quorate uses the "
+        "interface that has the node's "
         "address from `addresses`.",
     ),
     SettingsKey(
@@ -509,7 +531,8 @@ OPTIONS: tuple[SettingsKey, ...] = (
         name="broadcast",
         kind=SettingType.TEXT,
         default="255.255.255.255",
-        description="For broadcast: the network's broadcast address. With the default, packets stay in the network of `addresses`. IPv4 only.",
+        description="For broadcast: the network's broadcast address. With the default, packets stay in the network of "
+        "`addresses`. IPv4 only.",
     ),
     SettingsKey(
         table="links",

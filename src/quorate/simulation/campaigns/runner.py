@@ -63,7 +63,7 @@ class ScenarioOutcome(Outcome, Protocol):
     trace: tuple[str, ...]
 
 
-OutcomeT = TypeVar("SomeOutcome", bound=Outcome)
+OutcomeT = TypeVar("OutcomeT", bound=Outcome)
 
 
 @contextlib.contextmanager

@@ -152,7 +152,7 @@ class CorosyncSimulatedNode(SimulatedNode):
         super()._wake(process, run)
 
     def _terminate_process(self, process: SimulatedProcess) -> None:
-        super()._end(process)
+        super()._terminate_process(process)
         if process is self.engine_process:
             self.group = None
             self._is_connected = False

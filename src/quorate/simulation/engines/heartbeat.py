@@ -160,7 +160,7 @@ class HeartbeatNode(SimulatedNode):
         self.engine, self._last_renewals = None, Renewals()
 
     def _terminate_process(self, process: SimulatedProcess) -> None:
-        super()._end(process)
+        super()._terminate_process(process)
         if process is self.engine_process:
             self.renewals()
             self.engine = None

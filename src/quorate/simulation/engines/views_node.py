@@ -76,7 +76,7 @@ class ViewsNode(SimulatedNode):
         super()._wake(process, run)
 
     def _terminate_process(self, process: SimulatedProcess) -> None:
-        super()._end(process)
+        super()._terminate_process(process)
         if process is self.engine_process:
             self._views.on_exited(self.id)
 

@@ -10,6 +10,8 @@ import random
 from collections.abc import Collection
 from typing import Self
 
+import msgspec
+
 from quorate.model.arbiters import Nature, Verdict
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.simulation.cluster import SimulatedCluster

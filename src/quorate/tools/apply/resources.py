@@ -325,7 +325,7 @@ _UNORDERED_TAGS = ("nvpair", "op")
 _SET_TAGS = ("meta_attributes", "instance_attributes", "utilization", "operations")
 
 # The canonical form of an element: its tag, its sorted attributes and its children.
-CanonicalForm = tuple[str, tuple[tuple[str, str], ...], tuple["Meaning", ...]]
+CanonicalForm = tuple[str, tuple[tuple[str, str], ...], tuple["CanonicalForm", ...]]
 
 
 def _restore_unchanged(cib: Cib, objects: Iterable[tuple[Element, Element]]) -> None:

@@ -88,7 +88,10 @@ def _watchdog_objections(current_ms: int, desired_ms: int) -> Iterator[str]:
     """
     if desired_ms != current_ms:
         current_text = f"{current_ms} ms" if current_ms else "none"
-        yield f"the document has a watchdog of {desired_ms} ms, and the cluster {current_text}; edit quorate.toml on all nodes, and restart them"
+        yield (
+            f"the document has a watchdog of {desired_ms} ms, and the cluster {current_text}; edit quorate.toml on "
+            "all nodes, and restart them"
+        )
 
 
 def _unsupported_changes(current: Agreed, agreed: Agreed) -> Iterator[str]:

@@ -138,7 +138,8 @@ def check_proposal(cluster: SettingsClient, agreed: Agreed, *, force: bool, igno
     ):
         raise CommandFailed(
             Exit.UNSAFE,
-            f"{' '.join(offline_nodes)} is offline and would start with {current.engine}, on which no other node would hear it; start it first",
+            f"{' '.join(offline_nodes)} is offline and would start with {current.engine}, on which no other node "
+            "would hear it; start it first",
         )
     _check_quorum(current, agreed, cluster.online_nodes, force)
     reports = cluster.query_fitness(agreed)

@@ -89,7 +89,8 @@ def false_confirmation_warning(backend: Backend, target: str) -> str:
     holdings = [won.parse_attribute(attribute.value) for attribute in values]
     if any(holding.keys for holding in holdings):
         return (
-            f"According to the store, a primary ran on {target}, such as that of a database. Another node may be primary now. If {target} only "
+            f"According to the store, a primary ran on {target}, such as that of a database. Another node may be "
+            f"primary now. If {target} only "
             "hangs or is paused, there are two primaries, and changes get lost: in that case cut its power at once"
         )
     if any(holding.claims for holding in holdings):

@@ -68,7 +68,10 @@ def format_headline(view: Explanation) -> str:
     planned = f"{view.next_role} on {view.node}" if view.node is not None and not view.not_running else "Stopped"
     planned = current if any(cause.kind == "waiting" for cause in view.not_running) else planned
     if node_state := lost_node_state(view):
-        return f"{view.resource}: was {current}, which is {node_state}{f'; will be {planned}' if planned not in (current, 'Stopped') else ''}"
+        return (
+            f"{view.resource}: was {current}, which is "
+            f"{node_state}{f'; will be {planned}' if planned not in (current, 'Stopped') else ''}"
+        )
     return (
         f"{view.resource}: is {current}, will be {planned}"
         if current != planned

@@ -120,7 +120,8 @@ def _write_summary(status: ClusterStatus, lines: ListWriter) -> None:
     if options.has_section("counts"):
         lines.add_item(f"{format_count(summary.node_count, 'node')} configured")
         lines.add_item(
-            f"{format_count(summary.instance_count, 'resource instance')} configured{_format_inactive_counts(summary.disabled_count, summary.blocked_count)}"
+            f"{format_count(summary.instance_count, 'resource instance')} "
+            f"configured{_format_inactive_counts(summary.disabled_count, summary.blocked_count)}"
         )
     if options.has_section("stack") and status.reply is not None:
         for sentence in summarize_promises(status.reply.promises):

@@ -72,7 +72,8 @@ def assemble_report(
         + "\nlog.txt       the logs of all nodes in one timeline\nanalysis.txt  what stands out in it, and differences between nodes\n"
         "NODE/         what each node knew: its log, CIB, crm_mon, settings, the scheduler's inputs (pengine/)\n"
         "              and its recording: `quorate replay REPORT --at TIME` shows what it knew at a moment\n\n"
-        f"{format_masked_summary(files_by_node)}\nValues whose names suggest a password, a pass phrase, a key or a token are replaced by ******. "
+        f"{format_masked_summary(files_by_node)}\nValues whose names suggest a password, a pass phrase, a key or a "
+        "token are replaced by ******. "
         "Still, review the report before you send it.\n"
     ).encode()
     return files

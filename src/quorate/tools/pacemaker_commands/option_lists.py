@@ -49,7 +49,8 @@ _LISTS = {
     "cluster": _OptionList(
         agent="cluster-options",
         title="Cluster options",
-        description="They apply to the whole cluster and are stored in crm_config, in a cluster_property_set. They are also called properties.",
+        description="They apply to the whole cluster and are stored in crm_config, in a cluster_property_set. They "
+        "are also called properties.",
         options=with_newer_names((*CLUSTER_OPTIONS, *no_effect_options())),
     ),
     "primitive": _OptionList(

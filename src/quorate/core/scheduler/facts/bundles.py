@@ -186,7 +186,10 @@ def _create_container_resource(
             options += f":{mount['options']}"
     node_name = _node_name(ws, bundle, offset)
     if info.has_quorate_daemon:  # With SELinux, `Z` lets only this container read the key.
-        options += f" -v {bundles.HOST_KEY_DIRECTORY}/{node_name}.key:{bundles.CONTAINER_KEY_PATH}:ro,Z -e {bundles.KEY_ENVIRONMENT_VARIABLE}={bundles.CONTAINER_KEY_PATH}"
+        options += (
+            f" -v {bundles.HOST_KEY_DIRECTORY}/{node_name}.key:{bundles.CONTAINER_KEY_PATH}:ro,Z -e "
+            f"{bundles.KEY_ENVIRONMENT_VARIABLE}={bundles.CONTAINER_KEY_PATH}"
+        )
     for port in info.ports:
         host_port, container_port = (
             port.get("port") or port.get("range", ""),

@@ -46,7 +46,10 @@ def run_seed(seed: int, kinds: tuple[str, ...] = (), bug: Bug | None = None) -> 
 
 
 def main(arguments: Sequence[str]) -> int:
-    description = "Simulate a cluster's lifecycle in virtual time: nodes are added, removed and replaced, settings and files change, and in each "
+    description = (
+        "Simulate a cluster's lifecycle in virtual time: nodes are added, removed and replaced, settings "
+        "and files change, and in each "
+    )
     options, kinds = parse_options(arguments, "--life", description + "change something fails.", SCENARIOS, BUGS)
     return run_campaign(options, kinds, BUGS, run_seed, _print_report)
 

@@ -83,7 +83,8 @@ def _parser() -> argparse.ArgumentParser:
     parser.add_argument(
         "--self-fencing",
         action="store_true",
-        help="test failover without a fence device: long network outages, pauses, slow stops, and options and arbiters that change meanwhile. "
+        help="test failover without a fence device: long network outages, pauses, slow stops, and options and "
+        "arbiters that change meanwhile. "
         f"It has more faults ({', '.join(self_fencing.SCRIPTS)}) and its own defences ({', '.join(SELF_FENCING_RECIPES)})",
     )
     parser.add_argument("--nodes", help="the possible numbers of nodes (default 2,3,5; with --self-fencing 2,3,4,5)")
@@ -328,7 +329,8 @@ def _run_campaign(run: Run, run_options: RunOptions) -> int:
         f"{len(seeds)} seeds of {', '.join(map(str, sorted(sizes)))} nodes ({per_engine}): {len(failed_outcomes)} violations"
     )
     print(
-        f"virtual time {virtual_s / 3600:.1f} h in {wall_s:.0f} s of real time ({virtual_s / max(wall_s, 0.001):.0f} times as fast), {steps} steps"
+        f"virtual time {virtual_s / 3600:.1f} h in {wall_s:.0f} s of real time ({virtual_s / max(wall_s, 0.001):.0f} "
+        f"times as fast), {steps} steps"
     )
     print(
         f"starts {starts}, fencings {fencings}, acknowledged changes {acknowledged}, digest of all traces {digest:08x}"

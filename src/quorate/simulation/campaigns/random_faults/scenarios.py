@@ -72,7 +72,10 @@ def upgrade(cluster: PlannedCluster, rng: random.Random) -> str:
     cluster.world.after(2 * SECOND, stop)
     cluster.world.after(5 * SECOND + downtime, start)
     cluster.world.after(5 * SECOND + (downtime // 2 if ends_early else downtime + 5 * SECOND), end_maintenance)
-    return f"the software of {name} is upgraded under its services, in {downtime // SECOND} s{', and managed too early' if ends_early else ''}"
+    return (
+        f"the software of {name} is upgraded under its services, in {downtime // SECOND} "
+        f"s{', and managed too early' if ends_early else ''}"
+    )
 
 
 def toggle_standby(cluster: PlannedCluster, rng: random.Random) -> str:
