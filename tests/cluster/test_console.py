@@ -134,7 +134,7 @@ def test_members_of_haclient_open_it_for_themselves(live: Live) -> None:
     code, link, said = asks(group)
     assert code == 0 and link.startswith("https://") and "for 12345" in said
     code, link, said = asks(group, "--user", "root")
-    assert (code, link) == (4, "") and "for himself only" in said
+    assert (code, link) == (4, "") and "only for their own account" in said
     code, link, said = asks("12345")
     assert (code, link) == (4, "") and "members of haclient" in said
 

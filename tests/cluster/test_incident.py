@@ -53,7 +53,7 @@ def test_a_stop_that_fails_is_told_with_the_words_of_the_agent(lab: Laboratory) 
         f"{where} is to be fenced",
         f"{where} IS FENCED",
         f"service started on {other}",
-        "Not served: service for",
+        "Unavailable: service for",
     ]
     places = [told.find(step) for step in steps]
     assert -1 not in places and places == sorted(places), told

@@ -58,9 +58,9 @@ def test_the_exit_of_a_process_is_the_first_line_on_every_node(lab: Laboratory) 
         active, ["sh", "-c", "sleep 5; kill -9 $(cat /run/sleeper.pid)"]
     )  # Events in the first seconds after a start are passed over.
     for node in NODES:
-        account = incident_with(lab, node, "Not served: service for")
+        account = incident_with(lab, node, "Unavailable: service for")
         assert account.splitlines()[2].endswith(f"+0.0 s  a process of service ended on {active}"), account
-        assert re.search(r"Not served: service for [\d.]+ s\n\n", account), account
+        assert re.search(r"Unavailable: service for [\d.]+ s\n\n", account), account
 
 
 def test_a_stop_action_that_signals_quorate_is_named(lab: Laboratory) -> None:

@@ -32,7 +32,7 @@ def test_laboratories_have_names_and_leave_each_other_alone(tmp_path: Path) -> N
     try:
         lab("up", names[0], f"--cib={tmp_path / 'web.xml'}")
         lab("up", names[1], "--nodes=n1")
-        assert "is up already" in lab("up", names[0], code=1)
+        assert "is already running" in lab("up", names[0], code=1)
         assert "there is no node n1" in lab("off", names[0], "n1", code=64)
         assert "west has no power" in lab("off", names[0], "west")
         lab(

@@ -30,11 +30,11 @@ from quorate.host.alerts.runner import AlertRunner
 from quorate.host.manager import own_attributes, recorder
 from quorate.host.services.watching import KernelWatch
 
-own_attributes.FIRST_S = own_attributes.EVERY_S = 0.5
+own_attributes.FIRST_MEASUREMENT_S = own_attributes.MEASUREMENT_INTERVAL_S = 0.5
 _inject("updates", Updating, "handle")
-_inject("usage", UsageLook, "measured")
-_inject("recording", recorder._Ring, "add")
-_inject("events", KernelWatch, "_hear")
+_inject("usage", UsageMonitor, "on_measurement")
+_inject("recording", recorder._FileRing, "add")
+_inject("events", KernelWatch, "_dispatch_events")
 _inject("alerts", AlertRunner, "perform")
 """
 ALERT_AGENT = '#!/bin/sh\necho "$CRM_alert_task $CRM_alert_node $CRM_alert_desc" >>/var/lib/alerts/seen\n'

@@ -218,7 +218,7 @@ def test_s2_the_lost_node_is_switched_off_before_anything_is_taken_over(pair: Pa
         ), story
         assert steps[0] <= steps[1] <= steps[2]
         told = pair.lab.run("n1", ["crm", "history", "takeovers", "n2"]).stdout
-        assert "off asked of n1" in told and "neighbours told of address (ARP)" in told
+        assert "off asked of n1" in told and "neighbours notified of address (ARP)" in told
 
 
 @pytest.fixture(scope="module")

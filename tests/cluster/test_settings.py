@@ -22,10 +22,10 @@ from pathlib import Path
 from quorate.host import manager_client
 from quorate.host import places
 from quorate.model.messages import protocol
-from quorate.model.settings.changes import options_set
+from quorate.model.settings.changes import set_options
 path = places.places(places.load_settings(Path("/etc/quorate/quorate.toml"))).manager_socket
 agreed = manager_client.ask(path, protocol.SettingsQuery(serial=1), 10).agreed
-following = options_set(agreed, dict([sys.argv[1].split("=")]))
+following = set_options(agreed, dict([sys.argv[1].split("=")]))
 told = manager_client.ask(path, protocol.SettingsChange(serial=2, request=sys.argv[1], next=following), 40)
 print(told.rc, told.message)
 """

@@ -28,7 +28,7 @@ def inject(owner, name):
         return original(*arguments)
     setattr(owner, name, faulty)
 
-inject(KeyTable, "apply"), inject(Store, "handle"), inject(StoreService, "_tell_manager")
+inject(KeyTable, "apply"), inject(Store, "handle"), inject(StoreService, "_report_holdings")
 runpy.run_module("quorate.command", run_name="__main__")
 """
 # Both jobs ignore SIGTERM, so they hold their lock until SIGKILL.
@@ -107,7 +107,7 @@ def test_an_exception_disables_the_store_and_nothing_else(nodes: Nodes) -> None:
     shell(nodes, "n1", f"rm /run/fail-*; kill $({STORE_PID})")
     wait_for(nodes, "n1", "quorate store status", "works on n1 and n2")
     wait_for(nodes, "n2", "crm_mon -1 | grep -c 'store of n1'", "0")
-    inject(nodes, "_tell_manager")
+    inject(nodes, "_report_holdings")
     shell(nodes, "n1", f"rm /run/fail-*; kill $({STORE_PID})")
     wait_for(nodes, "n1", "quorate store status", "works on n1 and n2")
     wait_for(nodes, "n2", "crm_mon -1 | grep -c 'store of n1'", "0")

@@ -18,7 +18,7 @@ from quorate.model.access.table import CONNECTIONS, STORE
 from quorate.tools.store.client import StoreConnection
 crowd = [StoreConnection(os.environ) for _ in range(STORE.limits[CONNECTIONS].root)]
 for each in crowd:
-    each.looks()
+    each.query_state()
 exit(subprocess.run(["quorate", "claim", "crowded"]).returncode)
 """
 

@@ -79,7 +79,7 @@ def test_an_incident_begins_when_the_process_has_exited(cluster: RemoteCluster) 
     cluster.until("a new process", lambda: output(cluster, "n1", "cat /run/sleeper.pid").strip() not in ("", former))
     for node in MEMBERS:
         incident = output(cluster, node, "crm_resource --wait; sleep 3; quorate explain --incident")
-        assert "Not served: sleeper" in incident and "nobody knows when" not in incident, incident
+        assert "Unavailable: sleeper" in incident and "at an unknown time" not in incident, incident
 
 
 @pytest.mark.parametrize(

@@ -22,7 +22,7 @@ from quorate.host import builds
 from quorate.model import python
 
 exec(sys.argv[1])
-print(builds.pin(), flush=True)
+print(builds.pin_to_copy(), flush=True)
 for line in sys.stdin:
     print(eval(line), flush=True)
 """

@@ -113,7 +113,7 @@ def test_three_members_agree_and_go_on_when_one_is_killed(trio: RealCluster) -> 
         for index, member in enumerate(members):
             assert [text for sender, text in heard[0] if sender == member.node] == texts[index]
         trio.nodes[2].kill()
-        with pytest.raises(groups.Ended, match="group orders: the engine of this node has ended"):
+        with pytest.raises(groups.Ended, match="group orders: the engine of this node has stopped"):
             while True:
                 await members[2].receive()
         views = [(await until_members(member, "n1", "n2"))[0] for member in members[:2]]
@@ -138,7 +138,7 @@ def test_the_largest_message_goes_whole_beside_the_managers(trio: RealCluster) -
         trio.nodes[0].submit(1, b"the manager's")
         await asyncio.gather(*(one.send(payload) for _ in range(20)))
         assert await messages(two, 20) == [("n1", payload)] * 20
-        with pytest.raises(groups.MessageLost, match="cut it"):
+        with pytest.raises(groups.MessageLost, match="split it"):
             await one.send(payload + b"x")
         while not all(node.delivered for node in trio.nodes):
             await asyncio.sleep(0.05)
@@ -184,7 +184,7 @@ def test_the_example_counts_alike_everywhere_though_a_node_is_killed(trio: RealC
     numbers = [int(number) for number, _ in first]
     assert numbers == list(range(numbers[0], numbers[0] + len(numbers))), "each adds one to what all know"
     assert sum(name == "n1" for _, name in first) >= 39 and "view n1 n2\n" in outputs[0].read_text()
-    assert "the engine of this node has ended" in outputs[2].read_text()
+    assert "the engine of this node has stopped" in outputs[2].read_text()
 
 
 Dial = Callable[[], socket.socket]
@@ -261,8 +261,8 @@ def test_a_program_that_does_not_read_is_cut_and_the_manager_goes_on(lone: RealC
     ("rude", "said"),
     [
         (b"\xff\xff\xff\xff", "a frame of"),
-        (frames.frame(b"\xc1garbage"), "what is no request"),
-        (frames.frame(group.encode(group.Submit(token=1, payload=b"as a manager"))), "what is no request"),
+        (frames.frame(b"\xc1garbage"), "an invalid request"),
+        (frames.frame(group.encode(group.Submit(token=1, payload=b"as a manager"))), "an invalid request"),
     ],
 )
 def test_a_rude_program_is_told_and_cut(lone: RealCluster, dial: Dial, rude: bytes, said: str) -> None:

@@ -126,7 +126,7 @@ def test_a_file_that_cannot_be_used_leaves_the_running_keys(trio: RealCluster) -
     assert code == 78 and "this is not a key of quorate or it is damaged" in said
     path.write_text(authkey.format_key_file([authkey.AuthKey(epoch=1, secret=os.urandom(32))]))
     code, said = key(trio, 1, "reload")
-    assert code == 78 and "the key of epoch 1 is another than the one in use" in said
+    assert code == 78 and "the key of epoch 1 differs from the one in use" in said
     path.unlink()
     trio.nodes[0].signal(signal.SIGHUP)
     trio.until(lambda: "keys-refused" in trio.nodes[0].said() and "there is no key file" in trio.nodes[0].said())

@@ -137,7 +137,7 @@ def test_an_etcd_from_a_backup_ends_the_service_and_counts_as_new(tmp_path: Path
     process.start()
     for number in range(9):  # another tenant of the same etcd
         contents(process.url, f"/other-{number}")
-    with pytest.raises(StoreError, match="an old state of /old/ was put back") as caught:
+    with pytest.raises(StoreError, match="an old state of /old/ was restored") as caught:
         store.write(batch(Lock(name="web", owner="n2", token=last, lease_ms=5), token=last))
     assert caught.value.is_final
     store.close()

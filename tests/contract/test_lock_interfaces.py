@@ -338,7 +338,7 @@ def test_a_bad_certificate_is_one_clear_sentence(tmp_path: Path):
         (answer,) = asked(driver(tmp_path, service.url, service.token_file("n1"), strange), question(Operation.LOOK))
         assert answer.verdict is Verdict.SILENT
         assert answer.detail.startswith(f"{service.url}: its certificate is not accepted: ")
-        assert answer.detail.endswith("; correct the certificate, or name who signed it by server_ca")
+        assert answer.detail.endswith("; correct the certificate, or specify its CA with server_ca")
         elsewhere = service.url.replace("127.0.0.1", "localhost")
         (answer,) = asked(
             driver(tmp_path, elsewhere, service.token_file("n1"), service.certificate), question(Operation.LOOK)
@@ -384,12 +384,12 @@ Answering = Callable[[asyncio.StreamReader, asyncio.StreamWriter], Awaitable[Non
     ("reply", "words"),
     [
         (b"", "closed the connection without an answer"),
-        (b"what?\r\n\r\n", "does not speak HTTP as it should"),
-        (b"HTTP/1.1 200 OK\r\nContent-Length: 10\r\n\r\n{}", "does not speak HTTP as it should"),
-        (b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}", "none of a lock service"),
-        (b"HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\n" + b"[" * 9, "none of a lock service"),
+        (b"what?\r\n\r\n", "HTTP protocol error"),
+        (b"HTTP/1.1 200 OK\r\nContent-Length: 10\r\n\r\n{}", "HTTP protocol error"),
+        (b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}", "not from a lock service"),
+        (b"HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\n" + b"[" * 9, "not from a lock service"),
         (b"HTTP/1.1 500 Oh\r\nContent-Length: 2\r\n\r\n{}", "500: no reason was given"),
-        (b"HTTP/1.1 200 OK\r\nContent-Length: 22\r\n\r\n" + b'{"outcome": "granted"}', "does not fit what was asked"),
+        (b"HTTP/1.1 200 OK\r\nContent-Length: 22\r\n\r\n" + b'{"outcome": "granted"}', "does not match the request"),
         (b"HTTP/1.1 200 OK\r\nContent-Length: 900000\r\n\r\n" + b"x" * 900_000, "longer than 65536 bytes"),
     ],
 )
@@ -422,7 +422,7 @@ def test_an_answer_that_is_none_is_silence(tmp_path: Path, running: LockServiceP
     [
         ({"url": ""}, "option url is missing"),
         ({"url": "ftp://x"}, "is not https"),
-        ({"url": "https://x:99999"}, "is no address"),
+        ({"url": "https://x:99999"}, "is not a valid URL"),
         ({"token_file": "/nonexistent"}, "token_file /nonexistent: cannot be read"),
         ({"server_ca": "/nonexistent"}, "authority /nonexistent: cannot be read"),
         ({"nmae": "x"}, "there is no option nmae"),
@@ -475,7 +475,7 @@ def test_check_names_what_is_wrong(tmp_path: Path):
     )
     done = _command("check", "-c", str(path))
     assert done.returncode == 78
-    assert "listen.address: 192.0.2.1 is no address of this machine" in done.stderr
+    assert "listen.address: 192.0.2.1 is not an address of this machine" in done.stderr
 
 
 def test_a_second_service_on_the_same_store_is_refused(tmp_path: Path):

@@ -188,7 +188,7 @@ def test_a_job_that_waits_says_nothing_of_a_unit_that_runs(rig: SystemdRig) -> N
         assert (await rig.run("monitor")).rc == 0
         rig.web.active = "inactive"  # its start is about to come
         done = await rig.run("monitor", timeout_ms=200)
-        assert done.timed_out and "a job of it has not ended" in done.reason
+        assert done.timed_out and "its job has not finished" in done.reason
 
     rig.play(story)
 

@@ -153,7 +153,7 @@ def test_a_second_start_of_one_node_is_refused(nodes: list[WholeNode]) -> None:
     command = [sys.executable, "-m", "quorate.command", "run", "--config", str(second.config)]
     done = subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE_SECONDS, check=False)
     assert done.returncode == 78
-    assert "runs here already" in done.stderr and "Traceback" not in done.stderr
+    assert "is already running here" in done.stderr and "Traceback" not in done.stderr
     assert first.process is not None and first.process.poll() is None
 
 

@@ -8,7 +8,7 @@ complete -c crm_report -s p -r -d 'regular expression for names whose values are
 complete -c crm_report -s L -r -d 'regular expression for lines of the logs that stand out, in addition'
 complete -c crm_report -s S -l single-node -d 'only this node'
 complete -c crm_report -s d -l as-directory -d 'leave the result as a directory instead of an archive'
-complete -c crm_report -l dest -r -d 'directory or file name of the result, without its ending'
+complete -c crm_report -l dest -r -d 'directory or file name of the result, without its extension'
 complete -c crm_report -s Q -l quiet -d 'print the name of the result only'
 complete -c crm_report -l version -d 'Display software version and exit'
 complete -c crm_report -s V -l verbose -d 'Increase debug output (may be specified multiple times)'

@@ -6,7 +6,7 @@ complete -c crm_standby -s N -l node -r -d 'Operate on the named node instead of
 complete -c crm_standby -s l -l lifetime -r -d 'Until when should the setting take effect (valid values reboot, forever)'
 complete -c crm_standby -s i -l id -r -d '(Advanced) XML ID used to identify standby attribute'
 complete -c crm_standby -s q -l quiet -d 'Print only the standby status (if querying)'
-complete -c crm_standby -l force -d 'Do not ask where this stops a service for good'
+complete -c crm_standby -l force -d 'Do not ask for confirmation if this leaves a service stopped'
 complete -c crm_standby -l version -d 'Display software version and exit'
 complete -c crm_standby -s V -l verbose -d 'Increase debug output (may be specified multiple times)'
 complete -c crm_standby -l help -d 'Show help options'

@@ -6,7 +6,7 @@ complete -c crm_verify -s x -l xml-file -r -d 'Check the configuration in the na
 complete -c crm_verify -s p -l xml-pipe -d 'Check the configuration piped in via stdin'
 complete -c crm_verify -s X -l xml-text -r -d 'Check the configuration in the supplied string'
 complete -c crm_verify -s S -l save-xml -r -d 'Save verified XML to named file (most useful with -L)'
-complete -c crm_verify -s Q -l quiet -d 'Print nothing, only the exit code tells'
+complete -c crm_verify -s Q -l quiet -d 'Print nothing; only set the exit code'
 complete -c crm_verify -l version -d 'Display software version and exit'
 complete -c crm_verify -s V -l verbose -d 'Increase debug output (may be specified multiple times)'
 complete -c crm_verify -l help -d 'Show help options'

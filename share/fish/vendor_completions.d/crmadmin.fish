@@ -5,7 +5,7 @@ complete -c crmadmin -s S -l status -r -d 'Display the status of the specified n
 complete -c crmadmin -s P -l pacemakerd -d 'Display the status of local pacemakerd'
 complete -c crmadmin -s D -l dc_lookup -d 'Display the uname of the node co-ordinating the cluster'
 complete -c crmadmin -s N -l nodes -d 'Display the uname of all member nodes [optionally filtered by type (comma-separated)] all (default), cluster, guest, remote'
-complete -c crmadmin -s K -l kill -r -d '(Advanced) Stop the cluster on the named node empty it and leave'
+complete -c crmadmin -s K -l kill -r -d '(Advanced) Stop the cluster on the named node move its resources away, then leave'
 complete -c crmadmin -s t -l timeout -r -d 'Time to wait before declaring the operation failed'
 complete -c crmadmin -s B -l bash-export -d 'Display nodes as shell commands of the form export uname=uuid (valid with -N/--nodes)'
 complete -c crmadmin -s q -l quiet -d 'Display only the essential query information'

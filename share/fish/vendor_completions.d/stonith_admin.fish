@@ -18,7 +18,7 @@ complete -c stonith_admin -s F -l fence -r -d 'Fence named host. Optional --time
 complete -c stonith_admin -s U -l unfence -r -d 'Unfence named host. Optional --timeout, --tolerance, --delay.'
 complete -c stonith_admin -s B -l reboot -r -d 'Reboot named host. Optional --timeout, --tolerance, --delay.'
 complete -c stonith_admin -s C -l confirm -r -d 'Tell cluster that named host is now safely down. Optional --force.'
-complete -c stonith_admin -l force -d 'With --confirm also if something shows that the host is alive.'
+complete -c stonith_admin -l force -d 'With --confirm even if something shows that the host is alive.'
 complete -c stonith_admin -s c -l cleanup -d 'Cleanup wherever appropriate. Requires --history.'
 complete -c stonith_admin -s b -l broadcast -d 'Broadcast wherever appropriate (the history is the same on all nodes).'
 complete -c stonith_admin -s a -l agent -r -d 'The agent to use (for example, fence_xvm; with --metadata, --validate).'

@@ -56,7 +56,7 @@ ENGINE_SWITCH_FILE = "engines"
 def load_agreed(state_dir: Path, name: str = AGREED_FILE) -> Agreed | None:
     """Return the agreed settings that this node has stored.
 
-    Return None if nothing was agreed yet or the copy is damaged (the manager then rewrites it). Raises PathError.
+    Return None if nothing was agreed yet or the copy is damaged (the manager then rewrites it). Raises PlaceError.
     """
     path = state_dir / name
     try:
@@ -78,7 +78,7 @@ def store_agreed(state_dir: Path, agreed: Agreed | None, name: str = AGREED_FILE
 
 def load_engine_switch(state_dir: Path) -> tuple[str, ...]:
     """Return the two engines between which this node is switching, or () if there is no switch or the file is damaged.
-    Raises PathError.
+    Raises PlaceError.
     """
     path = state_dir / ENGINE_SWITCH_FILE
     try:
@@ -106,7 +106,7 @@ def _write_or_delete(state_dir: Path, name: str, data: bytes | None) -> None:
 def node_settings(config: Path) -> Settings:
     """Return the settings that this node's processes use: its quorate.toml, overridden by the agreed settings.
 
-    Raises PathError, SettingsError.
+    Raises PlaceError, SettingsError.
     """
     return with_agreed(load_settings(config))
 
@@ -114,7 +114,7 @@ def node_settings(config: Path) -> Settings:
 def with_agreed(file_settings: Settings) -> Settings:
     """Return the file's settings, overridden by the agreed ones.
 
-    Raises PathError if the stored state belongs to another cluster, or this node is no longer a member.
+    Raises PlaceError if the stored state belongs to another cluster, or this node is no longer a member.
     """
     state_dir = places(file_settings).state
     agreed = load_agreed(state_dir)
@@ -151,7 +151,7 @@ def _format_addresses(file_settings: Settings) -> str:
 
 def matches_agreed(file_settings: Settings) -> bool:
     """Return whether the file still matches the stored agreed settings, from which it was last written. Raises
-    PathError.
+    PlaceError.
     """
     agreed = load_agreed(places(file_settings).state)
     return agreed is not None and Agreed.from_settings(file_settings).is_equivalent(agreed)

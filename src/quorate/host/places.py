@@ -106,7 +106,7 @@ def places(settings: Settings) -> Places:
 
 
 def load_settings(path: Path) -> Settings:
-    """Read quorate.toml. Raises model.settings.SettingsError for errors in the file, and PathError if it cannot be
+    """Read quorate.toml. Raises model.settings.SettingsError for errors in the file, and PlaceError if it cannot be
     read.
     """
     try:
@@ -129,7 +129,7 @@ def file_version(path: Path) -> tuple[int, int]:
 
 
 def make_places(paths: Places) -> None:
-    """Create the run directory and the state directory. Raises PathError.
+    """Create the run directory and the state directory. Raises PlaceError.
 
     The run directory is open to all, because its sockets check their clients. The state directory is private. The owner
     and mode of an existing directory are corrected, unless other software may use it too.

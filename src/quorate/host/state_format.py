@@ -19,7 +19,7 @@ _BYTES_MAX = 32
 
 
 def check_format(state_dir: Path) -> None:
-    """Check the format of the state directory. Raises PathError if a newer release has written it."""
+    """Check the format of the state directory. Raises PlaceError if a newer release has written it."""
     if _stored_format(state_dir) > FORMAT:
         raise PlaceError(
             f"{state_dir}: was written by a newer release of quorate; install that one again. Or start this node "
@@ -29,7 +29,7 @@ def check_format(state_dir: Path) -> None:
 
 
 def write_format(state_dir: Path) -> None:
-    """Record that this release writes the state directory from now on. Raises PathError."""
+    """Record that this release writes the state directory from now on. Raises PlaceError."""
     if _stored_format(state_dir) >= UNBOUND_FORMAT:
         return
     try:

@@ -47,7 +47,7 @@ def _warn_on_first_start(node_settings: settings.Settings, log: Log) -> None:
     doctor = importlib.import_module("quorate.core.doctor")
     for finding in doctor.examine(doctor.Facts(settings=node_settings)).findings:
         if finding.severity >= doctor.Severity.UNSAFE:
-            log.write("warning", "not-safe-yet", {"what": finding.what, "remedy": finding.remedy})
+            log.write("warning", "not-safe-yet", {"what": finding.problem, "remedy": finding.remedy})
 
 
 def _try_lock(descriptor: int) -> bool:

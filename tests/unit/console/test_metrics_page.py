@@ -319,7 +319,7 @@ def test_a_manager_that_is_down_is_a_value() -> None:
 
 
 def test_a_manager_that_hangs_is_told_in_time(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(sys.modules["quorate.console.metrics.routes"], "ANSWER_SECONDS", 0.01)
+    monkeypatch.setattr(sys.modules["quorate.console.metrics.routes"], "MANAGER_TIMEOUT_SECONDS", 0.01)
 
     class Hanging(FakeCluster):
         async def reply(self) -> StatusReply:
@@ -341,12 +341,12 @@ def test_only_reading_is_possible() -> None:
 
 def test_drbd_is_asked_where_it_is_installed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     module = sys.modules["quorate.console.metrics.routes"]
-    monkeypatch.setattr(module, "PROGRAM_PATH", str(tmp_path))
+    monkeypatch.setattr(module, "DRBDSETUP_PATH", str(tmp_path))
     assert asyncio.run(module.read_drbd()) is None
     program = tmp_path / "drbdsetup"
     program.write_text(f"#!/bin/sh\n[ \"$*\" = 'status --json' ] && cat <<'END'\n{clusters.DRBD.decode()}\nEND\n")
     program.chmod(0o755)
-    monkeypatch.setattr(module, "SPLIT_BRAINS", tmp_path)
+    monkeypatch.setattr(module, "SPLIT_BRAIN_DIRECTORY", tmp_path)
     (tmp_path / "drbd-split-brain-detected-my-data-0").touch()
     found = asyncio.run(module.read_drbd())
     assert (
@@ -357,7 +357,7 @@ def test_drbd_is_asked_where_it_is_installed(tmp_path: Path, monkeypatch: pytest
     )
     program.write_text("#!/bin/sh\nexit 10\n")
     assert asyncio.run(module.read_drbd()) == drbd.DrbdState(split_brains=(("my-data", "0"),))
-    monkeypatch.setattr(module, "PROGRAM_SECONDS", 0.05)
+    monkeypatch.setattr(module, "COMMAND_TIMEOUT_SECONDS", 0.05)
     program.write_text("#!/bin/sh\nexec sleep 60\n")
     assert asyncio.run(module.read_drbd()) == drbd.DrbdState(split_brains=(("my-data", "0"),))
 

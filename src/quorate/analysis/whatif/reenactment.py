@@ -127,11 +127,11 @@ class _FactRecorder(Observer):
             resource=effect.resource,
             operation=effect.operation,
             key=f"{node}/{effect.key}",
-            took=duration_ns,
+            duration_ns=duration_ns,
             rc=rc,
             is_device=effect.agent_class == "stonith",
             interval=interval,
-            well_at=self._cluster.world.now - duration_ns - interval if interval else 0,
+            last_healthy_at=self._cluster.world.now - duration_ns - interval if interval else 0,
         )
 
     def on_action_finished(self, node: str, effect: fx.RunAgent, rc: int) -> None:

@@ -57,9 +57,9 @@ class Losses(ManagerPart):
         if event.rc or event.message:
             return
         if isinstance(entry, entries.TakeoverWord):
-            self._record_loss(entry.node, now, word=entry.word, by=entry.user, said_at=entry.at)
+            self._record_loss(entry.node, now, decision=entry.word, decided_by=entry.user, decided_at=entry.at)
         elif isinstance(entry, entries.PeerLapsed):
-            self._record_loss(entry.node, now, lapsed_at=self._cluster.wall)
+            self._record_loss(entry.node, now, presumed_off_at=self._cluster.wall)
 
     def _on_situation_changed(self, now: int) -> None:
         """Record new losses, and the return of lost nodes."""

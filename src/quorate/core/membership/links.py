@@ -6,7 +6,7 @@ probation. The members of the view are chosen elsewhere (neighbourhood.py, messa
 A beat is a heartbeat packet, the token is the failure detection timeout, and a run is one incarnation of a peer's
 engine.
 
-* A link to a peer is up after three beats. After a loss, beats must arrive without interruption for `proving_ns`. That
+* A link to a peer is up after three beats. After a loss, beats must arrive without interruption for `probation_ns`. That
   time doubles (up to 32 s) with each loss of a link that was up for less than sixty tokens.
 * A loss is blamed on the link if the same run is heard again. A new run shows that the peer caused the silence. That
   loss is not counted, and the new run is accepted after three beats on every link, however often the peer restarts. All

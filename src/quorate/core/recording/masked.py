@@ -166,7 +166,7 @@ def _masked_checkpoint(manager: Manager, masker: _Masker) -> bytes:
 def _reduce_masked(value: object, masker: _Masker) -> Any:
     """Return the pickle reduction of an object with its secrets masked, or None to pickle it unchanged."""
     if isinstance(value, RestartFacts):
-        return _reduce_with(value, _kept=masker.mask_encoded(value._saved_facts) if value._saved_facts else b"")
+        return _reduce_with(value, _saved_facts=masker.mask_encoded(value._saved_facts) if value._saved_facts else b"")
     if isinstance(value, Envelopes) and value._parts:
         return _reduce_with(value, _parts={})  # drop partly received messages
     if not isinstance(value, msgspec.Struct):

@@ -72,7 +72,7 @@ def _begin_run(run: UpdateRun, request: UpdateChange, facts: UpdateFacts) -> Upd
     if cause := cluster_problem(facts):
         return say("update.not-well", cause=cause)
     turns = tuple(replace(turn_by_node[turn.node], trials=turn.trials) for turn in request.turns)
-    return enter_step(run, UpdateStep.FETCHING, facts.wall, turns=turns, is_agreed=True)
+    return enter_step(run, UpdateStep.FETCHING, facts.wall, turns=turns, is_approved=True)
 
 
 def _resume_run(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | Said:

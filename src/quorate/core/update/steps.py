@@ -7,7 +7,7 @@ problems stop the run, and which node may reboot next. A step is written to the 
 every step can be repeated, so a new DC continues from the replicated state alone.
 
 A problem with the node being updated stops the run at once, and that node stays drained. After any other problem
-(`run.doubt`), no further node is drained. A node that is already drained is brought back first, because the cluster
+(`run.pending_stop_reason`), no further node is drained. A node that is already drained is brought back first, because the cluster
 needs it.
 """
 
@@ -88,14 +88,14 @@ def _stop_run(run: UpdateRun, facts: UpdateFacts, cause: Said, *, keep_drained: 
     """
     stops = (*run.stop_reasons, cause)[-STOPS_MAX:]
     if run.is_ending and not keep_drained:
-        return enter_step(run, UpdateStep.ABANDONED, facts.wall, stops=stops)
+        return enter_step(run, UpdateStep.ABANDONED, facts.wall, stop_reasons=stops)
     return enter_step(
         run,
         UpdateStep.STOPPED,
         facts.wall,
-        stops=stops,
-        emptied=run.node if keep_drained else "",
-        doubt="",
+        stop_reasons=stops,
+        drained_node=run.node if keep_drained else "",
+        pending_stop_reason="",
         is_ending=False,
     )
 
@@ -245,9 +245,9 @@ def _on_waiting(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | None:
             facts.wall,
             turns=turns,
             node="",
-            emptied="",
-            serving=facts.active_primitives,
-            boots=facts.boot_ids,
+            drained_node="",
+            running_primitives=facts.active_primitives,
+            boot_ids=facts.boot_ids,
         )
     keep_drained = bool(run.drained_node)
     if run.options.window is not None and minutes_left(run.options.window, facts.minute) < _minutes_needed(run):
@@ -272,8 +272,8 @@ def _on_waiting(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | None:
         UpdateStep.CLEARING,
         facts.wall,
         node=turn.node,
-        boots=facts.boot_ids,
-        serving=facts.active_primitives,
+        boot_ids=facts.boot_ids,
+        running_primitives=facts.active_primitives,
         has_begun=True,
     )
     return _with_turn(next_run, began_at=facts.wall, is_tried=False, interruptions=0)
@@ -290,7 +290,7 @@ def _on_clearing(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | None:
     if cause := cluster_problem(facts, run.boot_ids) or _order_problem(run, facts, run.node, result):
         return _stop_run(run, facts, cause, keep_drained=bool(run.drained_node))
     return (
-        enter_step(run, UpdateStep.DRAINING, facts.wall, emptied=run.node)
+        enter_step(run, UpdateStep.DRAINING, facts.wall, drained_node=run.node)
         if result is not None and result.outcome == "done"
         else None
     )
@@ -318,7 +318,7 @@ def _on_installing(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | None:
     node, result = run.node, _order_result(run, facts, run.node)
     outcome = result.outcome if result is not None else ""
     if result is not None and outcome == "done" and is_back(run, result):
-        next_run = enter_step(run, UpdateStep.CHECKING, facts.wall, boots={**run.boot_ids, node: result.boot_id})
+        next_run = enter_step(run, UpdateStep.CHECKING, facts.wall, boot_ids={**run.boot_ids, node: result.boot_id})
         notes = tuple(note[:TEXT_MAX] for note in result.notes[:NOTES_MAX])
         return _with_turn(next_run, is_installed=True, has_rebooted=result.has_rebooted, notes=notes)
     if result is not None and outcome == "failed":
@@ -354,7 +354,7 @@ def _retry_install(run: UpdateRun, facts: UpdateFacts, result: OrderResult) -> U
     if not facts.is_idle and not _is_late(run, facts):
         return _with_first_problem(run, facts)
     return _with_turn(
-        enter_step(run, UpdateStep.INSTALLING, facts.wall, boots={**run.boot_ids, run.node: result.boot_id}),
+        enter_step(run, UpdateStep.INSTALLING, facts.wall, boot_ids={**run.boot_ids, run.node: result.boot_id}),
         interruptions=1,
     )
 
@@ -367,7 +367,7 @@ def _on_checking(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | None:
     if result is None or result.outcome != "done":
         return _with_first_problem(run, facts)
     return _with_turn(
-        enter_step(run, UpdateStep.RETURNING, facts.wall, emptied=""),
+        enter_step(run, UpdateStep.RETURNING, facts.wall, drained_node=""),
         is_tried=not run.pending_stop_reason and not run.is_ending,
     )
 

@@ -406,7 +406,7 @@ class DiskService:
 def arbiter_of(local_settings: settings.Settings, name: str) -> Arbiter:
     """Return the quorum disk with this name, or the first one if `name` is empty.
 
-    Raises PathError if no such disk is configured or being added.
+    Raises PlaceError if no such disk is configured or being added.
     """
     pending_disks = coming.noted(places.places(local_settings).run) if name.endswith(COMING) else ()
     for arbiter in (*local_settings.arbiters, *pending_disks):

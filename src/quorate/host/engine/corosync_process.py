@@ -30,7 +30,7 @@ _STEP_PAUSE_SECONDS = 1.0  # pause between reload steps, so that a removed link 
 
 
 def check_configuration(node_settings: settings.Settings) -> None:
-    """Check corosync.conf and the key file. Raises PathError, with one sentence per fault, if this node must not run
+    """Check corosync.conf and the key file. Raises PlaceError, with one sentence per fault, if this node must not run
     with them.
     """
     path = locations.corosync_conf_path()

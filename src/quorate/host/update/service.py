@@ -349,7 +349,7 @@ class UpdaterService:
 
 
 def _find_local_node(config: str | None, key_file: str) -> LocalNode:
-    """Find this machine's name, unit and directories, as a cluster node or as a remote node. Raises PathError,
+    """Find this machine's name, unit and directories, as a cluster node or as a remote node. Raises PlaceError,
     SettingsError, AuthKeyError.
     """
     source = places.config_path(config)

@@ -40,7 +40,7 @@ class NotText(SaidError):
 
 
 def decode_configuration(data: bytes) -> str:
-    """Decode a TOML configuration. Raises NotTextError."""
+    """Decode a TOML configuration. Raises NotText."""
     text = decode_text(data)
     return (
         text
@@ -53,7 +53,7 @@ def secret_in(data: bytes) -> str:
     """Return the secret in a file that holds nothing else, without the byte order mark and line breaks that editors
     add.
 
-    Raises NotTextError.
+    Raises NotText.
     """
     return decode_text(data).strip(SECRET_EDGES)
 
@@ -61,7 +61,7 @@ def secret_in(data: bytes) -> str:
 def decode_text(data: bytes, *, errors: str = "strict") -> str:
     """Decode any text without altering it. `errors` handles bytes that are not UTF-8, as in `bytes.decode`.
 
-    Raises NotTextError.
+    Raises NotText.
     """
     encoding = next((name for mark, name in _BYTE_ORDER_MARKS if data.startswith(mark)), "utf-8")
     if encoding == "utf-8" and b"\0" in data[:2]:

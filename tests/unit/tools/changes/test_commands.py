@@ -105,7 +105,7 @@ class Standing:
 def cluster(tmp_path, monkeypatch) -> Standing:
     made = Standing(tmp_path)
     for module in (proposal, tables):
-        monkeypatch.setattr(module, "ChangedCluster", lambda config: made)
+        monkeypatch.setattr(module, "SettingsClient", lambda config: made)
     monkeypatch.setattr("quorate.cli.settings.SettingsClient", lambda config: made)
     return made
 

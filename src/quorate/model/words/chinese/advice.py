@@ -1,5 +1,4 @@
-"""What quorate.toml or the configuration allows and is unwise all the same, and what to write instead. Scripts read those of
-quorate.toml, so they stay as they are."""
+"""What quorate.toml or the configuration allows and is unwise all the same, and what to write instead."""
 
 from __future__ import annotations
 

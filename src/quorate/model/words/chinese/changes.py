@@ -1,4 +1,4 @@
-"""What a change of the cluster's settings comes to, and why one cannot be. Scripts read these texts, so they stay as they are."""
+"""What a change of the cluster's settings comes to, and why one cannot be."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Why a change of the configuration is refused, and what is wrong with a document. Scripts read these texts, so they stay as they are."""
+"""Why a change of the configuration is refused, and what is wrong with a document."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What is wrong with the fence devices and fencing levels of a configuration. Scripts read these texts, so they stay as they are."""
+"""What is wrong with the fence devices and fencing levels of a configuration."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What is wrong in quorate.toml, and what to do: parts of one sentence. Scripts read these texts, so they stay as they are."""
+"""What is wrong in quorate.toml, and what to do: parts of one sentence."""
 
 from __future__ import annotations
 

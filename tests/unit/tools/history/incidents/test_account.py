@@ -120,7 +120,7 @@ def _attempts(*seconds: int) -> list[Fact]:
 
 def test_an_outage_is_not_over_and_further_attempts_belong_to_it() -> None:
     known = runs(("goods", "n2"))
-    (one,) = incidents([known, fact(0, FactKind.LOST, node="n2", well_at=-SECOND), *_attempts(1, 31, 61, 91, 121)])
+    (one,) = incidents([known, fact(0, FactKind.LOST, node="n2", last_healthy_at=-SECOND), *_attempts(1, 31, 61, 91, 121)])
     assert one.ended_at is None and away(one) == [("goods", -1, None)]
     said = told(one)
     assert "NOT OVER: goods is down since" in said and "n2 is lost and not fenced" in said and "over after" not in said
@@ -218,7 +218,7 @@ def test_in_short_has_something_behind_it() -> None:
 
 
 def test_a_node_that_was_off_names_those_that_know_more() -> None:
-    off = fact(21, FactKind.UNRECORDED, node="n2", took=20 * SECOND, by="n1, n3", well_at=SECOND)
+    off = fact(21, FactKind.UNRECORDED, node="n2", duration_ns=20 * SECOND, by="n1, n3", last_healthy_at=SECOND)
     (one,) = incidents([runs(("web", "n2")), off, runs(("web", "n1"))])
     assert (
         "n2 has booted. It has no record of the last 20.0 s. To see what happened, run this command on n1, n3"

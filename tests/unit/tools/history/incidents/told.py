@@ -24,7 +24,7 @@ def done(at_s: float, operation: str, node: str, resource: str = "web", took_s: 
     took = int(took_s * SECOND)
     return [
         first,
-        fact(at_s + took_s, FactKind.DONE, operation=operation, node=node, resource=resource, key=first.key, took=took),
+        fact(at_s + took_s, FactKind.DONE, operation=operation, node=node, resource=resource, key=first.key, duration_ns=took),
     ]
 
 
@@ -40,7 +40,7 @@ def dies(at_s: float, node: str, resource: str = "web", interval_s: int = 10) ->
         interval=interval,
         rc=7,
         why="not running",
-        well_at=int(at_s * SECOND) - interval,
+        last_healthy_at=int(at_s * SECOND) - interval,
     )
 
 
