@@ -34,6 +34,7 @@ LOCKS = "locks"  # the machine of the lock service
 FILE = "/etc/quorate/quorate.toml"
 OWN = "/etc/laboratory"  # what the laboratory adds to a node
 DISKS = "/dev/disk/by-id"
+EXAMPLE_ENTRY = re.compile(r"^(quorate history (?:diff|restore) )12\b")
 
 SYSTEMCTL = """\
 #!/bin/sh
@@ -107,6 +108,7 @@ SECTIONS = sections(PAGE.read_text())
 class Site:
     def __init__(self) -> None:
         self.stack = QuorateStack()
+        self.history_entry = ""  # the number that the reader types instead of the page's example
         if problem := self.stack.missing():
             pytest.skip(problem)
         plan = self.stack.plan(NODES[:2], two_node=True, observe=[FLOATING])
@@ -186,11 +188,12 @@ class Site:
         """At a terminal, with `y` for every question. While it does not say what is awaited, it may end as it likes."""
         if copied := re.match(r"scp -p (\S+) (\w+):(\S+)", line):
             return self.copy(node, copied[1], copied[2], copied[3])
+        typed = EXAMPLE_ENTRY.sub(rf"\g<1>{self.history_entry}", line)
         person, terminal = os.openpty()
         try:
             os.write(person, b"y\n")
             process = self.lab.popen(
-                node, ["sh", "-c", line], stdin=terminal, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
+                node, ["sh", "-c", typed], stdin=terminal, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
             )
             assert process.stdout is not None
             said = ""
@@ -295,10 +298,16 @@ def disk_gone(site: Site) -> None:
     site.type_on("n1", "quorate arbiter remove disk")
 
 
-def many_changes(site: Site) -> None:
-    """So many that there is a twelfth."""
-    for number in range(12):
-        site.sh("n1", f"crm_attribute --type crm_config --name batch-limit --update {20 + number}")
+def regretted_change(site: Site) -> None:
+    """Change an option, and note the entry before that. Numbers have gaps, so the page's example may not exist."""
+    change = "crm_attribute --type crm_config --name batch-limit --update"
+    site.sh("n1", f"{change} 21; {change} 20")
+    site.history_entry = re.findall(r' epoch="(\d+)"', site.sh("n1", "cibadmin --query"))[0]
+    site.sh("n1", f"{change} 21")
+    site.stack.until(
+        "the history has the change",
+        lambda: re.search(rf"^ *{int(site.history_entry) + 1} ", site.sh("n1", "quorate history"), re.MULTILINE),
+    )
 
 
 def two_lost(site: Site) -> None:
@@ -364,13 +373,13 @@ BEFORE: dict[str, Callable[[Site], None]] = {  # a section, or a command in it
     "Two nodes and an arbiter": tokens,
     "When somebody has edited quorate.toml": edited,
     "Move a quorum disk": disk_in_use,
-    "Restore": many_changes,
+    "Restore": regretted_change,
     "Most nodes are gone for good": two_lost,
     "Split one cluster into two": with_goods,
     "Merge two clusters": another_cluster,
     "The monthly evening": with_updaters,
     "The yearly proof": served_by_n2,
-    "The scheduler fails": many_changes,
+    "The scheduler fails": regretted_change,
     "A wrong clock": wrong_clock,
 }
 AFTER: dict[str, Callable[[Site], None]] = {
