@@ -209,8 +209,8 @@ class Requests(ManagerPart):
         request = event.request
         if event.remote and rights.is_trusted(self._cluster.state.cib, event.remote):
             event = msgspec.structs.replace(event, remote="")
-        for name in request.__struct_fields__:
-            text = getattr(request, name)
+        for attribute, name in zip(request.__struct_fields__, request.__struct_encode_fields__, strict=True):
+            text = getattr(request, attribute)
             if isinstance(text, str) and (bad_character := _NOT_XML.search(text)):
                 message = say("refusals.character", field=name, character=f"{bad_character[0]!a}")
                 return [reply(event, rc=RC_USAGE, message=message)]

@@ -178,7 +178,7 @@ def mark_adopted(ws: WorkingSet, graph: Graph) -> Graph:
         synapses=tuple(
             replace(
                 synapse,
-                actions=tuple(replace(action, under_way=adopted.get(action.id, "")) for action in synapse.actions),
+                actions=tuple(replace(action, in_flight_key=adopted.get(action.id, "")) for action in synapse.actions),
             )
             if any(action.id in adopted for action in synapse.actions)
             else synapse
