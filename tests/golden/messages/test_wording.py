@@ -16,7 +16,7 @@ import pkgutil
 from collections import defaultdict
 from pathlib import Path
 
-from quorate.core.alerts.content import REPORTS
+from quorate.core.alerts.content import RULES_BY_CODE
 from quorate.model.words import english, table
 
 ENGLISH = Path(__file__).with_name("english.txt")
@@ -66,5 +66,5 @@ def test_stored_texts_never_change() -> None:
 
 
 def test_every_report_that_becomes_an_alert_is_listed_as_stored() -> None:
-    codes = {f"reports.{code}" for code in REPORTS} & current_templates().keys()
+    codes = {f"reports.{code}" for code in RULES_BY_CODE} & current_templates().keys()
     assert codes <= stored_templates().keys()

@@ -73,7 +73,7 @@ def test_what_does_not_end_is_ended_with_its_children_and_is_silence(tmp_path: P
         ):
             break
         assert (
-            "does not end" in answer.detail or "did not end" in answer.detail
+            "does not exit" in answer.detail or "did not exit" in answer.detail
         )  # a busy machine had no time to begin, or to end it
     child = Path(f"/proc/{mark.read_text().strip()}")
     until(lambda: not child.exists() or "\nState:\tZ" in (child / "status").read_text())
@@ -101,7 +101,7 @@ def test_a_program_that_is_not_there_is_silence_with_the_remedy(tmp_path: Path) 
     [
         ({}, "there is no command"),
         ({"command": "check"}, "absolute path"),
-        ({"command": "/bin/sh 'open"}, "close what is quoted"),
+        ({"command": "/bin/sh 'open"}, "close the quotation"),
         ({"command": "/bin/true", "clear": "256"}, "exit codes from 0 to 255"),
         ({"command": "/bin/true", "clear": ""}, "exit codes from 0 to 255"),
         ({"command": "/bin/true", "timeout": "3"}, "unknown option timeout"),

@@ -208,7 +208,7 @@ def test_without_the_settings_rings_have_no_address() -> None:
 @pytest.mark.parametrize(
     "more",
     [
-        {"missing": frozenset({"/dev/shared"})},
+        {"missing_devices": frozenset({"/dev/shared"})},
         {"reply": msgspec.structs.replace(HEALTHY, arbiters=(clusters.arbiter("silent"),))},
     ],
 )

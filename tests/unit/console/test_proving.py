@@ -95,7 +95,7 @@ def test_each_person_has_a_turn(monkeypatch: pytest.MonkeyPatch, tmp_path: Path)
 
 
 @pytest.mark.parametrize(
-    "program, problem", [("import time; time.sleep(999)", "It took longer"), ("raise SystemExit(3)", "ended with 3")]
+    "program, problem", [("import time; time.sleep(999)", "It took longer"), ("raise SystemExit(3)", "exited with 3")]
 )
 def test_what_does_not_end_well_is_told(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path, program: str, problem: str

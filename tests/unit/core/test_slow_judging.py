@@ -45,7 +45,7 @@ def look(*processes: ProcessSample, **device: object) -> WaitSample:
             "cat (PID 2) waited for the disk /dev/mapper/data (/srv/x), which was suspended",
         ),
         (
-            look(changed(CAT, file="/mnt/x", place=NFS, functions=("rpc_wait_bit_killable",))),
+            look(changed(CAT, file="/mnt/x", file_system=NFS, functions=("rpc_wait_bit_killable",))),
             "cat (PID 2) waited for the file server 10.0.0.1:/srv/n, which is mounted on /mnt",
         ),
         (
@@ -123,7 +123,7 @@ def test_a_process_of_which_not_all_moments_are_known() -> None:
         look(changed(CAT, states="DSDR")),  # it works
         look(changed(CAT, functions=("rwsem_down_write_slowpath",))),  # another process has the file
         look(changed(CAT, functions=("fuse_simple_request",))),  # the path led elsewhere
-        look(changed(CAT, place=None)),
+        look(changed(CAT, file_system=None)),
         look(changed(CURL, call="futex", sockets=())),
         look(changed(CURL, sockets=(Socket(kind="tcp", state="closing", peer="10.0.0.9:80"),))),
         look(changed(PSQL, sockets=(Socket(kind="unix", state="open", peer="", peer_pids=(2,)),))),  # with itself

@@ -84,7 +84,7 @@ def test_a_member_gets_one_for_himself_and_a_stranger_none(node: Path, monkeypat
     be(monkeypatch, 4242, member=True)
     assert "for anna" in opened(node).stderr
     done = opened(node, "--user", "root")
-    assert (done.return_value, done.stdout) == (4, "") and "for himself only" in done.stderr
+    assert (done.return_value, done.stdout) == (4, "") and "only for their own account" in done.stderr
     be(monkeypatch, 4242, member=False)
     assert opened(node).return_value == 4
 
@@ -167,9 +167,9 @@ def test_a_directory_that_hangs_holds_up_no_work_of_the_courier(node: Path, monk
 PROGRAM = """
 import asyncio, time
 from quorate.console import process
-process.HANG_SECONDS = 1
+process.HANG_TIMEOUT_SECONDS = 1
 async def hang():
-    asyncio.create_task(process.live())
+    asyncio.create_task(process.keep_alive())
     await asyncio.sleep(2)  # longer than that while it lives
     print("lives", flush=True)
     time.sleep(600)

@@ -78,7 +78,7 @@ def test_unknown_nodes_and_too_many_requests_are_refused(desk: OpenPeerRequests)
         desk.begin("k", ("n1", "n9"))
     for number in range(REQUESTS_MAX):
         desk.begin(str(number), ("n1",))
-    with pytest.raises(ValueError, match="under way"):
+    with pytest.raises(ValueError, match="in progress"):
         desk.begin("one more", ("n1",))
     desk.close("0")
     assert desk.begin("now", ()) == () and desk.is_complete("now")

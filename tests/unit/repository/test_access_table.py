@@ -25,7 +25,7 @@ from tests import REPO_ROOT
 SOURCE = REPO_ROOT / "src/quorate"
 LEFT_OUT = ("core", "model", "simulation", "lab")  # the first three touch no socket; the last makes machines for tests
 OPENING = re.compile(
-    r"\b(listen|listen_for_group|start_server|start_unix_server|create_server|create_unix_server|let_in|UserEntrance|bind|\w*(HTTP|TCP)Server)\("
+    r"\b(listen|listen_for_group|start_server|start_unix_server|create_server|create_unix_server|let_in|PerUserListener|bind|\w*(HTTP|TCP)Server)\("
 )
 NOT_SERVED = {
     "host/sockets/__init__.py": (2, "the functions that open Unix sockets"),
@@ -113,7 +113,7 @@ def test_every_socket_is_documented_and_its_server_consults_the_table() -> None:
     servers = "".join(text for text in sources().values() if "quorate.model.access" in text)
     consulted = {
         "".join(found)
-        for found in re.findall(r"(\w+)\.allows\(|(?:is_allowed|listed_routes)\(\s*(?:access\.)?(\w+)", servers)
+        for found in re.findall(r"(\w+)\.allows\(|(?:is_allowed|allowed_routes)\(\s*(?:access\.)?(\w+)", servers)
     }
     assert set(listeners) - consulted == {"INVITATION", "HEARTBEATS"}  # nothing can be decoded there without the key
 

@@ -88,7 +88,7 @@ def test_idle_nodes_come_first_and_try_one_service_of_each_kind() -> None:
     assert (
         not plan.objections
         and "   meanwhile ALL services stop if n1 or n2 fails" in lines
-        and "cannot bear a failure" in lines[-1]
+        and "cannot tolerate a failure" in lines[-1]
     )
 
 

@@ -97,7 +97,7 @@ def test_who_may_not_compact_is_told_what_to_do_and_goes_on(etcd: EtcdMock):
         ({"dbSize": str(2_100 << 20), "dbSizeQuota": str(8 << 30)}, ""),
         ({"dbSize": str(1_640 << 20)}, "reached 80 % of its quota (2048 MiB)"),  # before 3.6 the quota is not told
         ({"dbSize": str(97 << 20), "dbSizeQuota": str(100 << 20)}, "reached 95 % of its quota (100 MiB)"),
-        ({"dbSize": "much"}, "does not tell its size"),
+        ({"dbSize": "much"}, "does not report its size"),
     ],
 )
 def test_a_full_store_is_told_before_it_is_full(etcd: EtcdMock, status: dict[str, str], words: str):

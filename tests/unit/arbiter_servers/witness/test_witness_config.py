@@ -35,12 +35,17 @@ def test_the_example_can_be_used() -> None:
 @pytest.mark.parametrize(
     ("old", "new", "place", "what"),
     [
-        ('"fence_ipmilan"\naction', '"ipmilan"\naction', "line 18: clusters[1].nodes[1].power[1]", "is no fence agent"),
-        ('action = "reboot"', 'action = "on"', "clusters[1].nodes[1].power[1].action", "takes no power away"),
+        (
+            '"fence_ipmilan"\naction',
+            '"ipmilan"\naction',
+            "line 18: clusters[1].nodes[1].power[1]",
+            "is not a fence agent",
+        ),
+        ('action = "reboot"', 'action = "on"', "clusters[1].nodes[1].power[1].action", "does not cut the power"),
         ('name = "n2"', 'name = "n1"', "clusters[1].nodes[2].name", "is there twice"),
         ("0" * 63 + "2", "0" * 63 + "1", "clusters[1].nodes[2].token_sha256", "another node has the same token"),
-        ("0" * 63 + "2", "xyz", "clusters[1].nodes[2].token_sha256", "is no SHA-256"),
-        ('username = "admin"', 'action = "off"', "parameters.action", "is no parameter"),
+        ("0" * 63 + "2", "xyz", "clusters[1].nodes[2].token_sha256", "is not a SHA-256"),
+        ('username = "admin"', 'action = "off"', "parameters.action", "is not a parameter"),
         ('certificate = "/etc/quorate/witness.crt"\n', "", "listen", "certificate and key belong together"),
         ("cut = true", "cuts = true", "line 12: clusters[1].cuts", "no such key"),
     ],

@@ -364,7 +364,7 @@ def test_the_event_is_kept_before_its_result_may_be_given_to_the_log():
     node = AlertsRig(PLAIN)
     effects = node.result("start")
     names = [type(effect).__name__ for effect in effects]
-    assert names.index("KeepAlert") < names.index("RunAlert")
+    assert names.index("JournalAlert") < names.index("RunAlert")
 
 
 def test_a_killed_manager_loses_nothing_and_repeats_only_what_it_does_not_know_to_be_told():

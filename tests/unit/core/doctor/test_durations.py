@@ -78,7 +78,7 @@ def test_a_time_out_of_a_template_is_changed_there() -> None:
     took |= {action_key(name, "start"): ActionStats(runs=9, longest_ms=19_000) for name in ("one", "two")}
     took |= {action_key("one", "monitor", 60_000): ActionStats(runs=900, longest_ms=900)}
     (finding,) = (
-        each for each in examine(facts(configuration=cib, took=took)).findings if each.code == "timeout-short"
+        each for each in examine(facts(configuration=cib, durations=took)).findings if each.code == "timeout-short"
     )
     assert finding.lines == (
         "crm configure set one.start.timeout 60s",
@@ -97,7 +97,7 @@ def test_the_doctor_says_it_with_the_commands() -> None:
         action_key("db", "stop"): ActionStats(runs=1, longest_ms=15_000),
         action_key("db", "monitor", 60_000): ActionStats(runs=99, longest_ms=10),
     }
-    found = examine(facts(configuration=Cib.parse(DOCUMENT.encode()), took=took)).findings
+    found = examine(facts(configuration=Cib.parse(DOCUMENT.encode()), durations=took)).findings
     assert {each.code: each.lines for each in found if each.code.startswith("timeout-")} == {
         "timeout-short": ("crm configure set db.stop.timeout 60s",),
         "timeout-long": ("crm configure set db.monitor.60s.timeout 60s",),

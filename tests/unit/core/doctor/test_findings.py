@@ -133,7 +133,7 @@ BITES: list[tuple[str, Severity, Facts]] = [
     ("watchdog-missing", U, facts(machine=machine("watchdog-missing"))),
     ("watchdog-unfit", U, facts(machine=machine("watchdog-unfit"))),
     ("no-fencing", U, facts(configuration=pair_cib(WEB))),
-    ("no-fencing", U, facts(cib=None, running=None, tried=None)),
+    ("no-fencing", U, facts(cib=None, running=None, fencing_attempts=None)),
     ("fencing-disabled", U, facts(configuration=pair_cib(WEB, **UNFENCED))),
     ("fencing-disabled", U, facts(three(), pair_cib(POWER, WEB, **UNFENCED), running=None)),
     ("no-watchdog", W, facts(ARBITRATED, pair_cib(WEB, **UNFENCED))),
@@ -162,21 +162,29 @@ BITES: list[tuple[str, Severity, Facts]] = [
         W,
         facts(configuration=pair_cib(device("p", "fence_apc", pcmk_host_list="n1 n2 n9"), status=started("p"))),
     ),
-    ("fencing-failed", U, facts(tried=tried(n2=FencingAttempts(succeeded_at=NOW - 2 * DAY, failed_at=NOW - DAY)))),
-    ("fencing-untested", W, facts(tried=tried(n2=FencingAttempts()))),
-    ("fencing-untested", W, facts(tried={})),
+    (
+        "fencing-failed",
+        U,
+        facts(fencing_attempts=tried(n2=FencingAttempts(succeeded_at=NOW - 2 * DAY, failed_at=NOW - DAY))),
+    ),
+    ("fencing-untested", W, facts(fencing_attempts=tried(n2=FencingAttempts()))),
+    ("fencing-untested", W, facts(fencing_attempts={})),
     ("address-twice", U, facts(configuration=pair_cib(POWER, *ADDRESSES, status=started("power")))),
     ("needs-dlm", U, facts(configuration=pair_cib(POWER, WEB.replace("IPaddr2", "controld"), status=started("power")))),
     ("needs-dlm", W, facts(configuration=pair_cib(POWER, WEB.replace("IPaddr2", "lvmlockd"), status=started("power")))),
-    ("fencing-test-old", A, facts(tried=tried(n1=FencingAttempts(succeeded_at=NOW - 200 * DAY)))),
+    ("fencing-test-old", A, facts(fencing_attempts=tried(n1=FencingAttempts(succeeded_at=NOW - 200 * DAY)))),
     (
         "head-start-short",
         W,
-        facts(tried=tried(n2=FencingAttempts(succeeded_at=NOW - DAY, took_s=9))),
+        facts(fencing_attempts=tried(n2=FencingAttempts(succeeded_at=NOW - DAY, took_s=9))),
     ),  # and nobody remembers it
-    ("head-start-short", W, facts(configuration=delayed("5s"), tried={})),  # each waits as long as the other
-    ("head-start-short", W, facts(configuration=delayed("n1:5s;n2:1s"), tried=TOOK_4_S)),
-    ("head-start-short", W, facts(configuration=delayed("n1:9s;n2:0s", pcmk_delay_max="5s"), tried=TOOK_4_S)),
+    ("head-start-short", W, facts(configuration=delayed("5s"), fencing_attempts={})),  # each waits as long as the other
+    ("head-start-short", W, facts(configuration=delayed("n1:5s;n2:1s"), fencing_attempts=TOOK_4_S)),
+    (
+        "head-start-short",
+        W,
+        facts(configuration=delayed("n1:9s;n2:0s", pcmk_delay_max="5s"), fencing_attempts=TOOK_4_S),
+    ),
     (
         "head-start-short",
         W,
@@ -269,7 +277,7 @@ BITES: list[tuple[str, Severity, Facts]] = [
     (
         "left-running",
         W,
-        facts(running=running(sentences=tuple(left_running.status_messages("n2", '{"web": ["12 (perl)"]}')))),
+        facts(running=running(banner_messages=tuple(left_running.status_messages("n2", '{"web": ["12 (perl)"]}')))),
     ),
     ("changes-lost", W, facts(configuration=pair_cib(POWER, WEB, status=started("power") + LOSS), running=running())),
     (
@@ -345,11 +353,13 @@ SOUND = {
         ARBITRATED + WATCHDOG, pair_cib(WEB, have_watchdog="true", stonith_watchdog_timeout="30s")
     ),
     "a slow device with a long lead": facts(
-        configuration=pair_cib(POWER, WEB, priority_fencing_delay="10s", status=started("power")), tried=TOOK_4_S
+        configuration=pair_cib(POWER, WEB, priority_fencing_delay="10s", status=started("power")),
+        fencing_attempts=TOOK_4_S,
     ),
-    "a slow device with a delay of its own": facts(configuration=delayed("n1:6s;n2:0s"), tried=TOOK_4_S),
+    "a slow device with a delay of its own": facts(configuration=delayed("n1:6s;n2:0s"), fencing_attempts=TOOK_4_S),
     "a random delay below that for priorities": facts(
-        configuration=delayed("0s", MATTERS, pcmk_delay_max="15s", priority_fencing_delay="30s"), tried=TOOK_4_S
+        configuration=delayed("0s", MATTERS, pcmk_delay_max="15s", priority_fencing_delay="30s"),
+        fencing_attempts=TOOK_4_S,
     ),
     "controllers with a second way": facts(configuration=pair_cib(*CONTROLLERS, POWER), running=None),
     "one device for all controllers": facts(
@@ -366,7 +376,7 @@ SOUND = {
     "a quorum disk": facts(NO_ARBITER + DISK + WATCHDOG, pair_cib(POWER, WEB, status=started("power"))),
     "a clock that may be right": facts(running=of_peer(ahead_ms=2500, within_ms=600)),
     "a failure that was mended": facts(
-        tried=tried(n2=FencingAttempts(succeeded_at=NOW - DAY, failed_at=NOW - 2 * DAY))
+        fencing_attempts=tried(n2=FencingAttempts(succeeded_at=NOW - DAY, failed_at=NOW - 2 * DAY))
     ),
     "clones that wait for their neighbours": placed('<rsc_order id="o" first="c1" then="c2"/>', INTERLEAVED),
     "clones that wait for nobody": placed(
@@ -397,7 +407,7 @@ def test_the_worst_stands_first() -> None:
 
 def test_an_accepted_finding_is_set_aside_with_its_reason_and_a_broken_node_is_not() -> None:
     text = SETTINGS + '[doctor.accepted]\nfencing-untested = "done by hand in May"\ncannot-run = "so what"\n'
-    diagnosis = diagnosed(facts(text, tried={}, machine=machine("machine", fatal=True)))
+    diagnosis = diagnosed(facts(text, fencing_attempts={}, machine=machine("machine", fatal=True)))
     assert [(finding.code, reason) for finding, reason in diagnosis.accepted] == [
         ("fencing-untested", "done by hand in May")
     ]
@@ -424,7 +434,7 @@ def test_a_device_that_fences_nobody_is_neither_switched_on_nor_tried() -> None:
     found = diagnosed(facts(configuration=pair_cib(useless, WEB, **UNFENCED))).findings
     (disabled,) = [each for each in found if each.code == "fencing-disabled"]
     assert "crm configure primitive fence-n1 " in disabled.lines[0]
-    names = codes(facts(configuration=pair_cib(useless, WEB, status=started("sbd")), tried={}))
+    names = codes(facts(configuration=pair_cib(useless, WEB, status=started("sbd")), fencing_attempts={}))
     assert "node-without-device" in names and "fencing-untested" not in names
 
 
@@ -553,14 +563,17 @@ def test_the_remedy_for_a_node_without_device_follows_from_the_reason(configurat
 
 
 def test_delays_that_are_in_the_way_of_the_head_start_are_taken_out() -> None:
-    (found,) = diagnosed(facts(configuration=delayed("5s"), tried=TOOK_4_S)).findings
+    (found,) = diagnosed(facts(configuration=delayed("5s"), fencing_attempts=TOOK_4_S)).findings
     assert found.lines == (
         "crm_resource --resource power --delete-parameter pcmk_delay_base",
         "crm configure property priority-fencing-delay=6s",
     )
     assert (
         codes(
-            facts(configuration=pair_cib(POWER, priority_fencing_delay="6s", status=started("power")), tried=TOOK_4_S)
+            facts(
+                configuration=pair_cib(POWER, priority_fencing_delay="6s", status=started("power")),
+                fencing_attempts=TOOK_4_S,
+            )
         )
         == []
     )

@@ -63,7 +63,7 @@ CASES = [
     ("failover-slow", A, fenced(*BMCS, failover_time="auto")),
     ("failover-time-short", W, unfenced(failover_time="3s")),
     ("failover-time-database", A, unfenced(primitive("db", "", "ocf:heartbeat:pgsql"), failover_time="auto")),
-    ("failover-time-unused", A, stated(sentences=(say("promise.older-release", nodes=("n2",)),))),
+    ("failover-time-unused", A, stated(banner_messages=(say("promise.older-release", nodes=("n2",)),))),
     ("renewal-late", W, stated(renewal_gap_ms=4_000)),
     ("renewal-late", W, stated(peer=Peer(version="1", renewal_gap_ms=3_500))),
     ("watchdog-slow", A, stated(Promise(off_ms=12_000, has_watchdog=True, reason="slow-watchdog"))),

@@ -34,7 +34,7 @@ def with_n2(*, away: bool = False, **more: object) -> Facts:
     nodes = tuple(
         replace(node, in_view=False, manager=False) if away and node.name == "n1" else node for node in reply.nodes
     )
-    return facts(tried={}, running=Running(status=replace(reply, nodes=nodes)))
+    return facts(fencing_attempts={}, running=Running(status=replace(reply, nodes=nodes)))
 
 
 def lines(seen: Facts) -> dict[str, tuple[str, ...]]:

@@ -50,7 +50,7 @@ FAILS = {1: {"#scheduler-fails": "KeyError: 'app'. The input is /var/lib/quorate
 NOT_JOINED = {
     "configuration_synced": False,
     "banners": (in_words(say("manager.not-synced")),),
-    "sentences": (say("manager.not-synced"),),
+    "banner_messages": (say("manager.not-synced"),),
 }
 LOST = {2: {"#configuration-lost": "4711"}}
 LINK_DOWN = {

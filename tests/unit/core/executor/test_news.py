@@ -80,7 +80,7 @@ def test_what_no_supervisor_starts_again_has_failed_after_three_answers() -> Non
 
 def test_a_machine_that_stops_ends_services_in_its_own_order() -> None:
     rig = Served()
-    effects = rig.exit(rig.next_run(rig.give(ENDED)), 7, system_stops=True)
+    effects = rig.exit(rig.next_run(rig.give(ENDED)), 7, is_system_shutdown=True)
     assert not all_of(effects, fx.Log)
     assert rig.executor.active_services() == ("r",)
 

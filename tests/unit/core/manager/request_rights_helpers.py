@@ -19,7 +19,7 @@ GIVEN: dict[str, Any] = {
     "action": "reboot",
     "resource": "web",
     "node": "n1",
-    "word": "no",
+    "decision": "no",
     "token": "t",
     "timeout_ms": 1,
     "agent": "ocf:pacemaker:Dummy",

@@ -88,7 +88,7 @@ def test_a_fencing_whose_target_boots_meanwhile_is_answered(action: str, rc: int
     nodes.boot("n2", "b-n2-again")
     nodes.views((1, 2))
     (answer,) = nodes.answers["n1"]
-    assert answer.rc == rc and "n2 has booted since" in answer.message
+    assert answer.rc == rc and "n2 has rebooted since" in answer.message
 
 
 def test_a_fencing_that_is_given_up_is_not_told_as_a_boot():

@@ -91,7 +91,13 @@ def test_a_fencing_of_8512d10f_keeps_its_fields() -> None:
     words = (b"quorate.core.fencing.execution", b"Job")
     named = b"".join(b"\x8c" + bytes([len(word)]) + word for word in words) + b"\x93"
     job = PickleReader(named + b"(" + b"".join(b"K" + bytes([place]) for place in range(26)) + b"tR.", {}).read()
-    assert (job.was_absent, job.acted, job.told, job.reasons, job.looks) == (21, 22, 23, 24, 25)
+    assert (job.was_absent, job.has_acted, job.is_result_submitted, job.reasons, job.status_probes) == (
+        21,
+        22,
+        23,
+        24,
+        25,
+    )
 
 
 def test_an_old_checkpoint_can_be_written_again() -> None:
@@ -126,7 +132,7 @@ def test_replay_fails_only_if_no_recording_can_be_played(tmp_path: Path) -> None
     damaged = msgspec.structs.replace(decode_recording(LOCK)[0], node="n9", checkpoint=b"damaged")
     (tmp_path / "00000001.rec").write_bytes(FrameEncoder().begin(damaged))
     result = CliRunner().invoke(replay.replay, [str(tmp_path)])
-    assert result.exit_code == Exit.DATAERR and "cannot be played" in result.output
+    assert result.exit_code == Exit.DATAERR and "cannot be replayed" in result.output
     (tmp_path / "00000002.rec").write_bytes(LOCK)
     result = CliRunner().invoke(replay.replay, [str(tmp_path)])
-    assert result.exit_code == 0 and "cannot be played" in result.output
+    assert result.exit_code == 0 and "cannot be replayed" in result.output

@@ -64,7 +64,7 @@ def test_every_released_tag_is_in_use_or_retired() -> None:
 def test_every_released_field_exists_or_is_migrated() -> None:
     for tag in format_1.FIELDS.keys() - migrations.RETIRED:
         fields = migrations.migrate_names(tag, dict.fromkeys(format_1.FIELDS[tag]))
-        assert fields.keys() <= set(tags.CLASSES[tag].__struct_fields__), tag
+        assert fields.keys() <= set(tags.CLASSES[tag].__struct_encode_fields__), tag
 
 
 def test_migrations_name_classes_that_exist() -> None:

@@ -34,7 +34,7 @@ ACTIONS = st.builds(
     attributes=st.dictionaries(
         TEXT | st.sampled_from(("state", "1st", "CRM_meta_timeout", "a b", "x:y")), TEXT, max_size=4
     ),
-    downed=st.lists(TEXT, max_size=2).map(tuple),
+    downed_nodes=st.lists(TEXT, max_size=2).map(tuple),
 )
 SYNAPSES = st.builds(
     Synapse,

@@ -140,7 +140,7 @@ def service(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> StoreService:
     return service
 
 
-@pytest.mark.parametrize(("owner", "method"), [(Store, "handle"), (StoreService, "_tell_manager")])
+@pytest.mark.parametrize(("owner", "method"), [(Store, "handle"), (StoreService, "_report_holdings")])
 def test_an_exception_is_recorded_for_one_process_without_its_text(
     owner: type, method: str, service: StoreService, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

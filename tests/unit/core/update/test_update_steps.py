@@ -73,23 +73,23 @@ def wished(run: UpdateRun | None, verb: Any, **seen: Any) -> Any:
         (UpdateStep.WAITING, {"failures": (("n1", "web"),)}, "web has failed on n1", ""),
         (
             UpdateStep.CLEARING,
-            {"words": told("failed", problem="web has no other node")},
+            {"updater_results": told("failed", problem="web has no other node")},
             "n2: web has no other node",
             "",
         ),
-        (UpdateStep.DRAINING, {"boots": WITHOUT_N3}, "n3 is not in the cluster", ""),
+        (UpdateStep.DRAINING, {"boot_ids": WITHOUT_N3}, "n3 is not in the cluster", ""),
         (UpdateStep.DRAINING, {"active": {}}, "web did not start on any node other than n2", ""),
-        (UpdateStep.DRAINING, {"is_maintained": True}, "maintenance mode", ""),
+        (UpdateStep.DRAINING, {"is_in_maintenance": True}, "maintenance mode", ""),
         (
             UpdateStep.INSTALLING,
-            {"words": told("failed", problem="a script")},
+            {"updater_results": told("failed", problem="a script")},
             "the update of n2 has failed: a script",
             "n2",
         ),
         (UpdateStep.INSTALLING, {"waited_s": 1801}, "n2 is not back after 1800 s", "n2"),
-        (UpdateStep.CHECKING, {"boots": {**BOOTS, "n2": "new"}}, "n2 was lost after its update", "n2"),
+        (UpdateStep.CHECKING, {"boot_ids": {**BOOTS, "n2": "new"}}, "n2 was lost after its update", "n2"),
         (UpdateStep.RETURNING, {"failures": (("n2", "web"),)}, "web has failed on n2 after its update", "n2"),
-        (UpdateStep.WATCHING, {"boots": {**BOOTS, "n3": "new"}}, "n3 has rebooted unexpectedly", ""),
+        (UpdateStep.WATCHING, {"boot_ids": {**BOOTS, "n3": "new"}}, "n3 has rebooted unexpectedly", ""),
     ],
 )
 def test_it_stops_at_the_first_doubt(step: UpdateStep, seen: dict[str, Any], cause: str, emptied: str) -> None:
@@ -99,7 +99,7 @@ def test_it_stops_at_the_first_doubt(step: UpdateStep, seen: dict[str, Any], cau
 
 
 def test_a_node_that_is_out_comes_back_before_the_run_stops_for_another() -> None:
-    run = after(at(UpdateStep.INSTALLING), boots={"n1": "a"})
+    run = after(at(UpdateStep.INSTALLING), boot_ids={"n1": "a"})
     assert run is not None and run.step is UpdateStep.INSTALLING and run.key == "r/7"
     for step, seen in (
         (UpdateStep.CHECKING, told("done")),
@@ -107,7 +107,7 @@ def test_a_node_that_is_out_comes_back_before_the_run_stops_for_another() -> Non
         (UpdateStep.WATCHING, {}),
         (UpdateStep.STOPPED, {}),
     ):
-        run = after(run, words=seen)
+        run = after(run, updater_results=seen)
         assert run is not None and run.step is step
     assert (
         not run.drained_node and not run.trial_placements and "n3 is not in the cluster" in in_words(format_status(run))
@@ -115,14 +115,14 @@ def test_a_node_that_is_out_comes_back_before_the_run_stops_for_another() -> Non
 
 
 def test_a_word_of_another_order_or_of_the_old_boot_is_not_back() -> None:
-    assert after(at(UpdateStep.INSTALLING), words=told("done", key="r/6")) is None
-    assert after(at(UpdateStep.INSTALLING), words=told("done", has_rebooted=True)) is None
+    assert after(at(UpdateStep.INSTALLING), updater_results=told("done", key="r/6")) is None
+    assert after(at(UpdateStep.INSTALLING), updater_results=told("done", has_rebooted=True)) is None
 
 
 def test_an_interrupted_installation_is_ordered_once_more() -> None:
-    again = after(at(UpdateStep.INSTALLING), words=told("interrupted", "new"))
+    again = after(at(UpdateStep.INSTALLING), updater_results=told("interrupted", "new"))
     assert again is not None and (again.step, again.key, again.boot_ids["n2"]) == (UpdateStep.INSTALLING, "r/8", "new")
-    last = after(again, words=told("interrupted", "newer", "r/8"))
+    last = after(again, updater_results=told("interrupted", "newer", "r/8"))
     assert last is not None and (last.step, last.drained_node) == (UpdateStep.STOPPED, "n2")
 
 
@@ -150,7 +150,7 @@ def test_it_is_held_when_the_services_were_watched() -> None:
 
 
 def test_a_complete_node_is_better_than_none() -> None:
-    run = at(UpdateStep.STOPPED, emptied="n2")
+    run = at(UpdateStep.STOPPED, drained_node="n2")
     assert after(run, active={}) is None  # its packages may be half installed
     freed = after(replace(run, turns=(Turn(node="n2", is_installed=True, is_suspect=True),)), active={})
     assert freed is not None and (freed.step, freed.drained_node) == (UpdateStep.STOPPED, "")
@@ -161,10 +161,10 @@ def test_a_wish_is_taken_or_refused_by_the_step_of_the_update() -> None:
     assert "no node n9" in in_words(wished(None, "plan"))
     assert "has not stopped" in in_words(wished(at(UpdateStep.DRAINING), "resume"))
     assert "crm resource cleanup web" in in_words(wished(at(UpdateStep.STOPPED), "resume", failures=(("n2", "web"),)))
-    assert wished(at(UpdateStep.STOPPED, emptied="n2"), "resume").run.step is UpdateStep.SURVEYING
+    assert wished(at(UpdateStep.STOPPED, drained_node="n2"), "resume").run.step is UpdateStep.SURVEYING
     assert wished(at(UpdateStep.INSTALLING), "abandon").run.drained_node == "n2"
     assert wished(at(UpdateStep.DRAINING), "abandon").run is None
-    assert wished(at(UpdateStep.PLANNED, is_agreed=False), "abandon") == Updates()
+    assert wished(at(UpdateStep.PLANNED, is_approved=False), "abandon") == Updates()
 
 
 def test_reboots_take_turns() -> None:
@@ -178,7 +178,9 @@ def test_reboots_take_turns() -> None:
 
 @pytest.mark.parametrize("language", LANGUAGES)
 def test_every_step_has_its_words(language: str) -> None:
-    assert len({in_words(format_status(at(step, stops=("why",))), language) for step in UpdateStep}) == len(UpdateStep)
+    assert len({in_words(format_status(at(step, stop_reasons=("why",))), language) for step in UpdateStep}) == len(
+        UpdateStep
+    )
 
 
 SURVEYED = UpdateJob(key="r/1", run="r", boot_id="b", survey=Survey(manager="apt"))
@@ -214,7 +216,9 @@ def test_the_updater_repeats_no_installation_by_itself(boot_id: str) -> None:
     assert updater.next_task(seen) is None and updater.job.outcome == "interrupted"
 
 
-@pytest.mark.parametrize("changes", [{"boots": {"n2": "former"}}, {"doubt": "n3 is lost"}, {"is_ending": True}])
+@pytest.mark.parametrize(
+    "changes", [{"boot_ids": {"n2": "former"}}, {"pending_stop_reason": "n3 is lost"}, {"is_ending": True}]
+)
 def test_the_updater_skips_a_void_order(changes: dict[str, Any]) -> None:
     updater = Updater("n2", "b", SURVEYED)
     assert updater.next_task(seen_at(at(UpdateStep.INSTALLING, **changes))) is None and updater.job.outcome == "skipped"
@@ -241,7 +245,9 @@ def place(document: bytes) -> str:
     return ws.resources[0].assigned.name
 
 
-@pytest.mark.parametrize("changes", [{"emptied": "n1"}, {"turns": (Turn(node="n2", trials=("web",), is_tried=True),)}])
+@pytest.mark.parametrize(
+    "changes", [{"drained_node": "n1"}, {"turns": (Turn(node="n2", trials=("web",), is_tried=True),)}]
+)
 def test_readers_decide_as_the_cluster_does(changes: dict[str, Any]) -> None:
     cib = Cib.parse(CIB)
     assert place(cib.serialize()) == "n1"

@@ -38,7 +38,7 @@ class Driven:
         )
 
     def look(self, **seen: object) -> None:
-        self.tell(interface.PollResult(**{"flows": self.front.facts.is_flowing, **seen}))  # type: ignore[arg-type]
+        self.tell(interface.PollResult(**{"is_flowing": self.front.facts.is_flowing, **seen}))  # type: ignore[arg-type]
 
     def wait(self, seconds: int) -> None:
         for _ in range(seconds):
@@ -80,21 +80,25 @@ def _after(step: interface.Step, facts: KernelState) -> KernelState:
         case interface.Remove():
             return KernelState()
         case interface.LoadTable(table=table):
-            changes = {"table": table, "flows": True, "is_sized": facts.is_sized or table in (Table.REAL, Table.REMOTE)}
+            changes = {
+                "table": table,
+                "is_flowing": True,
+                "is_sized": facts.is_sized or table in (Table.REAL, Table.REMOTE),
+            }
         case interface.OpenSessions():
             changes = {"is_open": True}
         case interface.CloseSessions():
             changes = {"is_open": False}
         case interface.Lend():
-            changes = {"lends": True}
+            changes = {"is_lending": True}
         case interface.StopLending():
-            changes = {"lends": False}
+            changes = {"is_lending": False}
         case interface.LogIn(owner=owner):
-            changes = {"session": owner, "session_works": True}
+            changes = {"session_node": owner, "session_works": True}
         case interface.LogOut():
-            changes = {"session": "", "session_works": False}
+            changes = {"session_node": "", "session_works": False}
         case interface.PreferPath(node=node):
-            changes = {"best": node}
+            changes = {"preferred_node": node}
         case interface.SetWriteBack(on=on):
             changes = {"write_back": on}
     return msgspec.structs.replace(facts, **changes)

@@ -12,18 +12,24 @@ from .driver import REAL, REMOTE, Driven
 
 def test_the_first_promotion_opens_the_volume_before_the_clients_come() -> None:
     front = Driven()
-    front.fails["Find"] = "n2 does not lend"
+    front.fails["FindLender"] = "n2 does not lend"
     assert front.ask("start") == 0
     assert front.front.state is State.CLOSED
     assert front.ask("promote") == 0
-    assert [step for step in front.steps if step != "Find"] == ["Create", "Put real", "Prefer", "OpenSessions", "Lend"]
+    assert [step for step in front.steps if step != "FindLender"] == [
+        "Create",
+        "LoadTable real",
+        "PreferPath",
+        "OpenSessions",
+        "Lend",
+    ]
     assert front.ask("monitor") == 8
 
 
 def test_a_controller_that_returns_is_the_remote_side() -> None:
     front = Driven()
     assert front.ask("start", owner="n2") == 0
-    assert front.steps == ["Create", "Find", "LogIn", "Put remote", "Prefer", "OpenSessions"]
+    assert front.steps == ["Create", "FindLender", "LogIn", "LoadTable remote", "PreferPath", "OpenSessions"]
     assert front.ask("monitor") == 0
 
 
@@ -31,37 +37,42 @@ def test_giving_up_the_set_takes_the_lending_back_before_it_holds() -> None:
     front = Driven(REAL)
     assert front.notify("pre", "demote", "n1") == 0 and front.steps == []
     assert front.ask("demote") == 0
-    assert front.steps == ["TakeBack", "Put wait"]
+    assert front.steps == ["StopLending", "LoadTable wait"]
     assert front.notify("post", "promote", "n2") == 0
-    assert front.steps[2:] == ["Find", "LogIn", "Put remote", "Prefer"]
+    assert front.steps[2:] == ["FindLender", "LogIn", "LoadTable remote", "PreferPath"]
 
 
 def test_while_both_hold_the_former_owner_logs_in_at_the_next_one() -> None:
     """So clients wait for the set alone."""
     former, following = Driven(REAL), Driven(REMOTE)
-    assert following.notify("pre", "demote", "n2", successor="n1") == 0 and following.steps == ["Put wait", "Lend"]
-    former.fails["Find"] = "n2 does not lend yet"
+    assert following.notify("pre", "demote", "n2", successor="n1") == 0 and following.steps == [
+        "LoadTable wait",
+        "Lend",
+    ]
+    former.fails["FindLender"] = "n2 does not lend yet"
     assert former.ask("demote", successor="n2") == 0
     former.fails.clear()
     former.now += 300_000_000
     former.look()
-    assert former.steps == ["TakeBack", "Put wait", "Find", "Find", "LogIn"] and former.reports == []
-    assert following.ask("promote") == 0 and following.steps[2:] == ["Put real", "Prefer", "LogOut"]
-    assert former.notify("post", "promote", "n2") == 0 and former.steps[5:] == ["Put remote", "Prefer"]
+    assert (
+        former.steps == ["StopLending", "LoadTable wait", "FindLender", "FindLender", "LogIn"] and former.reports == []
+    )
+    assert following.ask("promote") == 0 and following.steps[2:] == ["LoadTable real", "PreferPath", "LogOut"]
+    assert former.notify("post", "promote", "n2") == 0 and former.steps[5:] == ["LoadTable remote", "PreferPath"]
 
 
 def test_a_front_that_never_had_its_volume_is_not_lent() -> None:
     """The borrower would keep a disk of 1 MiB."""
     front = Driven(msgspec.structs.replace(REMOTE, is_sized=False))
-    assert front.notify("pre", "demote", "n2", successor="n1") == 0 and front.steps == ["Put wait"]
-    assert front.ask("promote") == 0 and front.steps[1:] == ["Put real", "Prefer", "Lend", "LogOut"]
+    assert front.notify("pre", "demote", "n2", successor="n1") == 0 and front.steps == ["LoadTable wait"]
+    assert front.ask("promote") == 0 and front.steps[1:] == ["LoadTable real", "PreferPath", "Lend", "LogOut"]
 
 
 def test_a_successor_that_does_not_get_the_set_takes_its_lending_back() -> None:
     front = Driven(REMOTE)
     front.notify("pre", "demote", "n2", successor="n1")
     assert front.notify("post", "promote", "n2") == 0
-    assert front.steps == ["Put wait", "Lend", "TakeBack", "Put remote"]
+    assert front.steps == ["LoadTable wait", "Lend", "StopLending", "LoadTable remote"]
 
 
 def test_the_remote_side_holds_first_and_takes_over_without_closing_a_session() -> None:
@@ -69,16 +80,16 @@ def test_the_remote_side_holds_first_and_takes_over_without_closing_a_session() 
     assert front.notify("pre", "demote", "n2") == 0
     assert front.front.state is State.HELD
     assert front.ask("promote") == 0
-    assert front.steps == ["Put wait", "Put real", "Prefer", "Lend", "LogOut"]
+    assert front.steps == ["LoadTable wait", "LoadTable real", "PreferPath", "Lend", "LogOut"]
 
 
 def test_the_owner_dies_and_what_waits_is_sent_to_the_volume_here() -> None:
     front = Driven(REMOTE)
-    front.fails["Find"] = "n2 does not answer"
-    front.look(flows=False)
+    front.fails["FindLender"] = "n2 does not answer"
+    front.look(is_flowing=False)
     assert front.front.state is State.HELD
     assert front.ask("promote") == 0
-    assert front.steps == ["Find", "Put real", "Prefer", "Lend", "LogOut"]
+    assert front.steps == ["FindLender", "LoadTable real", "PreferPath", "Lend", "LogOut"]
 
 
 def test_a_hold_of_the_remote_side_that_comes_to_nothing_goes_back() -> None:
@@ -93,11 +104,11 @@ def test_a_hold_of_the_remote_side_that_comes_to_nothing_goes_back() -> None:
 def test_a_hold_goes_on_while_the_owner_is_silent() -> None:
     """It is lost, and this one takes over; or it is heard again."""
     front = Driven(REMOTE)
-    front.fails["Find"] = "n2 does not answer"
+    front.fails["FindLender"] = "n2 does not answer"
     front.notify("pre", "demote", "n2")
     front.wait(12)
     assert front.front.state is State.HELD
-    del front.fails["Find"]
+    del front.fails["FindLender"]
     front.wait(2)
     assert front.front.state is State.REMOTE
 
@@ -108,9 +119,9 @@ def test_a_front_that_was_demoted_leaves_the_volume_alone() -> None:
     front.ask("promote")
     front.ask("demote")
     front.steps.clear()
-    front.fails["Find"] = "n2 does not lend"
+    front.fails["FindLender"] = "n2 does not lend"
     front.wait(30)
-    assert front.front.state is State.CLOSED and "Put real" not in front.steps
+    assert front.front.state is State.CLOSED and "LoadTable real" not in front.steps
     assert front.ask("promote") == 0 and front.front.state is State.REAL
 
 
@@ -119,12 +130,12 @@ def test_a_hold_ends_at_its_limit_where_the_volume_is_gone() -> None:
     front.ask("start")
     front.ask("promote")
     front.ask("demote")
-    front.fails = {"Put real": "there is no such volume", "Find": "n2 does not lend"}
+    front.fails = {"LoadTable real": "there is no such volume", "FindLender": "n2 does not lend"}
     front.wait(19)
     assert front.front.state is State.HELD
     front.wait(1)
     assert front.front.state is State.CLOSED
-    assert front.steps[-3:] == ["CloseSessions", "Put fail", "Find"]
+    assert front.steps[-3:] == ["CloseSessions", "LoadTable fail", "FindLender"]
 
 
 def test_what_a_lost_client_has_left_is_never_sent_on() -> None:
@@ -132,7 +143,14 @@ def test_what_a_lost_client_has_left_is_never_sent_on() -> None:
     front.notify("pre", "demote", "n2")
     front.client_lost = True
     assert front.ask("promote") == 0
-    assert front.steps[1:7] == ["Put real", "CloseSessions", "Put fail", "Put real", "Prefer", "OpenSessions"]
+    assert front.steps[1:7] == [
+        "LoadTable real",
+        "CloseSessions",
+        "LoadTable fail",
+        "LoadTable real",
+        "PreferPath",
+        "OpenSessions",
+    ]
 
 
 def test_a_node_that_stood_still_in_a_hold_does_not_go_back_to_the_volume() -> None:
@@ -140,12 +158,12 @@ def test_a_node_that_stood_still_in_a_hold_does_not_go_back_to_the_volume() -> N
     front.ask("start")
     front.ask("promote")
     front.ask("demote")
-    front.fails["Find"] = "n2 does not lend"
+    front.fails["FindLender"] = "n2 does not lend"
     front.now += 17 * 10**9
     front.look()
     assert front.front.state is State.CLOSED
     front.wait(30)
-    assert front.steps.count("Put real") == 1
+    assert front.steps.count("LoadTable real") == 1
 
 
 def test_what_came_while_the_remote_side_stood_still_is_not_sent_on() -> None:
@@ -154,8 +172,8 @@ def test_what_came_while_the_remote_side_stood_still_is_not_sent_on() -> None:
     front.look()
     assert front.steps == []
     front.now += 10**9
-    front.look(flows=False)
-    assert front.steps[:2] == ["CloseSessions", "Put fail"]
+    front.look(is_flowing=False)
+    assert front.steps[:2] == ["CloseSessions", "LoadTable fail"]
 
 
 def test_a_new_keeper_does_not_vouch_for_what_waits() -> None:
@@ -163,7 +181,7 @@ def test_a_new_keeper_does_not_vouch_for_what_waits() -> None:
     held.notify("pre", "demote", "n2")
     front = Driven(held.front.facts)
     front.look()
-    assert front.steps[:2] == ["CloseSessions", "Put fail"]
+    assert front.steps[:2] == ["CloseSessions", "LoadTable fail"]
 
 
 def test_a_new_keeper_fails_what_waits_if_the_sessions_were_closed_already() -> None:
@@ -171,32 +189,32 @@ def test_a_new_keeper_fails_what_waits_if_the_sessions_were_closed_already() -> 
     held.notify("pre", "demote", "n2")
     front = Driven(msgspec.structs.replace(held.front.facts, is_open=False))
     assert front.ask("promote") == 0
-    assert front.steps[:2] == ["Put fail", "Put real"]
+    assert front.steps[:2] == ["LoadTable fail", "LoadTable real"]
 
 
 def test_a_volume_with_errors_is_a_failed_promotion() -> None:
     front = Driven(REAL)
-    front.look(flows=False)
-    assert front.steps == ["CloseSessions", "Put fail", "TakeBack"]
+    front.look(is_flowing=False)
+    assert front.steps == ["CloseSessions", "LoadTable fail", "StopLending"]
     assert front.ask("monitor") == 9 and "errors" in front.reasons[1]
 
 
 def test_a_silent_borrower_loses_the_lending_and_gets_a_new_one() -> None:
     front = Driven(REAL)
     front.look(borrower_silent=True)
-    assert front.steps == ["TakeBack", "Lend"]
+    assert front.steps == ["StopLending", "Lend"]
 
 
 def test_the_journal_writes_back_with_two_copies_only() -> None:
     front = Driven(REAL)
     for copies, expected in ((2, True), (1, False), (2, True), (0, False)):
-        front.look(copies=copies)
+        front.look(journal_copies=copies)
         assert front.front.facts.write_back is expected
 
 
 def test_a_failed_step_is_told_and_a_lost_way_is_only_a_warning() -> None:
     front = Driven()
-    front.fails = {"Put real": "no volume lun in vmd11", "Find": "n2 does not answer"}
+    front.fails = {"LoadTable real": "no volume lun in vmd11", "FindLender": "n2 does not answer"}
     front.ask("start")
     assert front.ask("promote") == 1 and front.reasons[2] == "no volume lun in vmd11"
     assert front.notify("post", "promote", "n2") == 0
@@ -239,7 +257,7 @@ def test_what_notifications_say() -> None:
 
 
 def test_a_volume_that_was_extended_is_put_anew_on_both_controllers() -> None:
-    for facts, name in ((REAL, "Put real"), (REMOTE, "Put remote")):
+    for facts, name in ((REAL, "LoadTable real"), (REMOTE, "LoadTable remote")):
         front = Driven(facts)
         front.tell(interface.Resized())
         assert front.steps == [name] and front.front.facts.is_sized
@@ -249,8 +267,8 @@ def test_a_volume_that_was_extended_is_put_anew_on_both_controllers() -> None:
 
 def test_a_session_in_which_no_disk_appears_is_made_anew() -> None:
     front = Driven()
-    front.fails["Put remote"] = "no disk of it appears here"
+    front.fails["LoadTable remote"] = "no disk of it appears here"
     assert front.ask("start", owner="n2") == 0
     front.fails.clear()
     front.wait(2)
-    assert front.steps[3:8] == ["Put remote", "Find", "LogOut", "LogIn", "Put remote"]
+    assert front.steps[3:8] == ["LoadTable remote", "FindLender", "LogOut", "LogIn", "LoadTable remote"]

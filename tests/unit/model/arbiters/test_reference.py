@@ -19,9 +19,9 @@ from tests.unit.host.arbiters.surroundings import arbiter, look, surroundings
     [
         ({}, "0 addresses; name 1 to 16"),
         ({"addresses": " ".join(f"10.0.0.{n}" for n in range(1, 18))}, "17 addresses"),
-        ({"addresses": "router"}, "no IP address; write addresses, not names"),
-        ({"addresses": "127.0.0.1"}, "says nothing of the network"),
-        ({"addresses": "224.0.0.1"}, "says nothing of the network"),
+        ({"addresses": "router"}, "not an IP address; write addresses, not names"),
+        ({"addresses": "127.0.0.1"}, "does not test the network"),
+        ({"addresses": "224.0.0.1"}, "does not test the network"),
         ({"addresses": "10.0.0.1", "need": "2"}, "use 1 to 1"),
         ({"addresses": "10.0.0.1", "need": "x"}, "use 1 to 1"),
         ({"addresses": "10.0.0.1", "method": "tcp"}, "use one of icmp, arp, either"),

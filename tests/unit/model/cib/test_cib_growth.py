@@ -146,7 +146,7 @@ def test_complaints_about_one_element_end() -> None:
     for number in range(1000):
         first.set(f"a{number}", "1")
     assert len(validate(cib)) == 200
-    assert calls(lambda: validate(cib), "_report") < 300
+    assert calls(lambda: validate(cib), "_schema_error") < 300
 
 
 @pytest.mark.parametrize("places", [(1, 0), (0, 0, 0), (5, 2)])
