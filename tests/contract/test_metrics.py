@@ -58,7 +58,7 @@ def troubles() -> Iterator[bytes]:
         questions=(question,),
     )
     drbd = DrbdState(resources=parse_resources(DRBD), split_brains=(("data", "0"),))
-    yield format_metrics(facts(ill, missing=frozenset({"/dev/shared"}), drbd=drbd))
+    yield format_metrics(facts(ill, missing_devices=frozenset({"/dev/shared"}), drbd=drbd))
     states = clusters.state(1, clusters.ON_DB1) + clusters.state(2, clusters.ON_DB2)
     maintained = clusters.demo_cib(states, options=clusters.pair("maintenance-mode", "true"))
     upgraded = msgspec.structs.replace(STOPPED, cluster="upgraded", cib=maintained, fences=(clusters.fence("success"),))

@@ -45,7 +45,8 @@ class TomlTooDeepError(TomlSyntaxError):
     """The text nests lists or tables more deeply than the parser can follow."""
 
 
-def decode_file(data: bytes, source: str, too_long_remedy: Said = WRONG_FILE_REMEDY) -> str:
+# This name must stay: after an upgrade, a running volume export keeper of an earlier release loads this file and calls it.
+def text_of(data: bytes, source: str, too_long_remedy: Said = WRONG_FILE_REMEDY) -> str:
     """Decode the content of a file, of which the caller has read up to FILE_BYTES_MAX + 1 bytes. Raises SettingsError."""
     if len(data) > FILE_BYTES_MAX:
         raise SettingsError([_file_error(source, say("mistakes.too-long", most=FILE_BYTES_MAX), too_long_remedy)])
@@ -80,7 +81,7 @@ def read(
 
     `remedy` is the advice for a value of the wrong type.
     """
-    text = decode_file(data, source)
+    text = text_of(data, source)
     lines = key_line_numbers(text)
 
     def make_error(path: Path, problem: Said, advice: Said) -> Mistake:

@@ -54,7 +54,7 @@ def decode_file(data: bytes, source: str) -> str:
     """
     from quorate.model.files import toml  # imported late, as in `Settings.parse`
 
-    return toml.decode_file(data, source, say("mistakes.no-configuration"))
+    return toml.text_of(data, source, say("mistakes.no-configuration"))
 
 
 class Settings(SharedSettings, frozen=True):
