@@ -20,7 +20,7 @@ import msgspec
 
 from quorate.base import frames
 from quorate.base.locations import config_file
-from quorate.model.files.saved_text import decode_configuration
+from quorate.model.files.saved_text import text_of
 from quorate.model.messages import protocol
 
 from .failure import CommandFailed, Exit
@@ -56,7 +56,7 @@ def run_dir(environ: Mapping[str, str]) -> str:
 def raw_settings(path: str) -> dict[str, object]:
     """Return the content of a quorate.toml without validating it. Raises OSError, ValueError."""
     with open(path, "rb") as file:
-        return tomllib.loads(decode_configuration(file.read(CONFIG_BYTES_MAX)))
+        return tomllib.loads(text_of(file.read(CONFIG_BYTES_MAX)))
 
 
 def request_id() -> str:

@@ -2,7 +2,7 @@
 with one.
 
 A file whose encoding is uncertain is refused, with the cause. Line endings are left unchanged. In a configuration
-(`decode_configuration`), an invisible character is treated as the space that was meant, unless it is in a string or a
+(`text_of`), an invisible character is treated as the space that was meant, unless it is in a string or a
 comment.
 """
 
@@ -39,7 +39,9 @@ class NotText(SaidError):
     """
 
 
-def decode_configuration(data: bytes) -> str:
+# This name must stay: after an upgrade, a running volume export keeper of an earlier release has its own copy of this
+# module, and the new `toml.py` calls it.
+def text_of(data: bytes) -> str:
     """Decode a TOML configuration. Raises NotText."""
     text = decode_text(data)
     return (

@@ -51,7 +51,7 @@ def text_of(data: bytes, source: str, too_long_remedy: Said = WRONG_FILE_REMEDY)
     if len(data) > FILE_BYTES_MAX:
         raise SettingsError([_file_error(source, say("mistakes.too-long", most=FILE_BYTES_MAX), too_long_remedy)])
     try:
-        return saved_text.decode_configuration(data)
+        return saved_text.text_of(data)
     except saved_text.NotText as error:
         raise SettingsError([_file_error(source, error.said, saved_text.REMEDY)]) from None
 

@@ -25,7 +25,7 @@ import msgspec
 
 from quorate import __version__
 from quorate.model import python
-from quorate.model.files.saved_text import decode_configuration
+from quorate.model.files.saved_text import text_of
 from quorate.model.files.toml import values_of
 from quorate.model.messages import peer_requests
 from quorate.model.patterns import lazy_pattern
@@ -97,7 +97,7 @@ class _LocalNode:
         settings: dict[str, object] = {}
         try:
             with open(config_path, "rb") as file:
-                self.config_text = decode_configuration(file.read(CONFIG_BYTES_MAX))
+                self.config_text = text_of(file.read(CONFIG_BYTES_MAX))
             settings = values_of(self.config_text)
         except (OSError, ValueError) as error:  # a report must also work on a broken node
             self.config_text = f"{config_path}: {error}\n"

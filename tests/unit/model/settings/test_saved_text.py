@@ -18,7 +18,7 @@ from quorate.arbiter_servers.witness.config import FenceDeviceConfig
 from quorate.arbiter_servers.witness.power import resolve_parameters
 from quorate.host.arbiters.lock import read_token
 from quorate.model.escaping import invisible_names, replace_invisible
-from quorate.model.files.saved_text import decode_configuration, secret_in
+from quorate.model.files.saved_text import secret_in, text_of
 from tests import REPO_ROOT
 
 
@@ -46,7 +46,7 @@ def test_invisible_characters_have_names():
 
 def test_a_configuration_keeps_what_stands_in_its_quotation_marks():
     written = 'a =\u00a01  # über\u00a0alles\nb = "x\u00a0y"\nc = \'x\u00a0y\'\u00a0\nd = """\n"x\u00a0y"\n"""\n'
-    assert decode_configuration(written.encode()) == written.replace("=\u00a01", "= 1").replace("'\u00a0\n", "' \n")
+    assert text_of(written.encode()) == written.replace("=\u00a01", "= 1").replace("'\u00a0\n", "' \n")
 
 
 def agent(path: str) -> ModuleType:
