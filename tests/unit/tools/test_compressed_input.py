@@ -62,6 +62,6 @@ def test_it_is_not_changed(saved: Path, words: tuple[str, ...]) -> None:
 def test_one_that_is_cut_short(saved: Path) -> None:
     saved.write_bytes(saved.read_bytes()[:90])
     code, _, err = run(saved, "cibadmin", "-Q")
-    assert code != 0 and "damaged, or cut short" in err and len(err.splitlines()) == 1
+    assert code != 0 and "damaged or truncated" in err and len(err.splitlines()) == 1
     code, _, err = run(saved, "crm_verify", "-x", str(saved))
     assert code != 0 and "Traceback" not in err

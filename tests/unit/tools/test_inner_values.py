@@ -104,7 +104,7 @@ def test_a_value_that_does_not_count_is_no_success(cib: Path) -> None:
     old = f'<meta_attributes id="web-old">{rule}<nvpair id="web-old-v" name="target-role" value="Started"/></meta_attributes>'
     cib.write_text(cib.read_text().replace('<group id="web">', f'<group id="web">{old}'))
     code, _, err = run(cib, "crm_resource", "-r", "web", "-m", "-p", "target-role", "-v", "Stopped")
-    assert code == 1 and "bare still goes by another value" in err
+    assert code == 1 and "bare still uses another value" in err
 
 
 def test_groups_that_go_with_it_are_changed_whole(cib: Path) -> None:

@@ -55,7 +55,7 @@ def test_xml_with_invisible_characters_is_named(tmp_path: Path):
 
 
 def test_quorate_writes_utf8_and_names_what_nobody_can_see():
-    program = "import click; from quorate.cli.wrapper import carry_out; carry_out(click.command()(lambda: click.echo('für 主库')))"
+    program = "import click; from quorate.cli.wrapper import run_and_exit; run_and_exit(click.command()(lambda: click.echo('für 主库')))"
     environment = {"PYTHONIOENCODING": "latin-1", "PATH": "/usr/bin:/bin"}
     done = subprocess.run([sys.executable, "-Pc", program], env=environment, capture_output=True, check=False)
     assert (done.returncode, done.stdout.decode(), done.stderr) == (0, "für 主库\n", b"")

@@ -77,7 +77,7 @@ def test_crm_mon_says_it_on_top(tmp_path: Path) -> None:
     shown = [
         line for line in out.getvalue().splitlines() if "NOT A VALID VALUE" in line
     ]  # what is down stands above it
-    assert shown[0].startswith("!! NOT A VALID VALUE: no-quorum-policy='frezee'") and "default stop holds" in shown[0]
+    assert shown[0].startswith("!! NOT A VALID VALUE: no-quorum-policy='frezee'") and "default stop applies" in shown[0]
     assert shown[1] == "!! NOT A VALID VALUE: resource a: is-managed='ture': must be true or false; it counts as false"
 
 

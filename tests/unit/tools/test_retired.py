@@ -41,11 +41,11 @@ def option(name: str, value: str) -> str:
         (one_node(inside=operations(op("a", start_delay="5", interval_origin="2020-01-01"))), "exclude each other"),
         (one_node(inside=meta("a", isolation="true")), "use a bundle"),
         (one_node(inside=meta("a", target_role="Promoted")), "promotable clone only"),
-        (one_node(options=option("remove-after-stop", "true")), "old and dangerous"),
-        (one_node(options=option("stonith-action", "poweroff")), "old word for off"),
-        (one_node(inside=meta("a", restart_type="restart")), "restart-type=restart is old"),
-        (one_node(constraints='<rsc_order id="d" first="a" then="b" score="0"/>'), "say kind=Optional"),
-        (one_node(constraints='<rsc_order id="d" first="a" then="b" score="INFINITY"/>'), "say kind=Mandatory"),
+        (one_node(options=option("remove-after-stop", "true")), "deprecated and dangerous"),
+        (one_node(options=option("stonith-action", "poweroff")), "deprecated alias of off"),
+        (one_node(inside=meta("a", restart_type="restart")), "restart-type=restart is deprecated"),
+        (one_node(constraints='<rsc_order id="d" first="a" then="b" score="0"/>'), "use kind=Optional"),
+        (one_node(constraints='<rsc_order id="d" first="a" then="b" score="INFINITY"/>'), "use kind=Mandatory"),
     ],
 )
 def test_it_is_told_with_the_peers_code(text: str, said: str) -> None:

@@ -76,7 +76,7 @@ def test_one_that_only_the_configuration_knows_is_forgotten(manager: FakeManager
 
 def test_who_removes_a_node_from_the_configuration_only_hears_that_it_has_a_vote(manager: FakeManager) -> None:
     """As Pacemaker's command, which leaves the node list alone."""
-    said = "node2 still has its vote; to take it out for good: quorate node remove node2\n"
+    said = "node2 still has its vote; to remove it permanently: quorate node remove node2\n"
     assert crm(manager, "--remove node2", command="crm_node") == (0, "", said)
     assert crm(manager, "--remove remote1", command="crm_node") == (0, "", "")
 

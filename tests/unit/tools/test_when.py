@@ -60,5 +60,5 @@ def test_a_moment_is_read_in_each_spelling(text: str, back: int) -> None:
 
 @pytest.mark.parametrize("bad", ["2026-13-01", "25:00", "", "yesterday 25:00", "someday", "99999999999h"])
 def test_what_is_no_time_is_told_with_the_forms_that_are(bad: str) -> None:
-    with pytest.raises(ValueError, match="is no time: write .* yesterday 18:00"):
+    with pytest.raises(ValueError, match="is not a valid time: write .* yesterday 18:00"):
         parse_time(bad, NOON)

@@ -98,7 +98,7 @@ def _engine_problems(current: Settings, agreed: Agreed) -> Iterator[str]:
             yield "its Corosync is not run by quorate (perhaps by systemd) and would keep the ports; stop all nodes to change the engine"
         return
     if locations.is_corosync_running():
-        yield "Corosync is already running here for another cluster; stop it first (systemctl disable --now corosync)"
+        yield "Corosync is already running here, but not for this cluster; stop it first (systemctl disable --now corosync)"
     proposed = agreed.apply_to(current)
     fatal_problems = [problem for problem in corosync.examine(proposed) if problem.fatal]
     if fatal_problems:

@@ -89,9 +89,9 @@ def _network_problems(state: SetState, home: Node) -> Iterator[str]:
     for volume, paths in state.paths.items():
         home_path = next((path for path in paths if path.node == home.name), None)
         if home_path is None:
-            yield f"{home.name} does not serve the volume {volume} yet, so its clients would lose their path; see `crm_mon` for its front"
+            yield f"{home.name} does not export the volume {volume} yet, so its clients would lose their path; see `crm_mon` for its front"
         elif home_path.degraded_reason:
-            yield f"{home.name} does not serve the volume {volume}: {home_path.degraded_reason}"
+            yield f"{home.name} does not export the volume {volume}: {home_path.degraded_reason}"
 
 
 def _disk_problems(state: SetState) -> Iterator[str]:

@@ -170,7 +170,7 @@ def test_half_a_cluster_does_not_even_say_that_all_is_well(desk: Desk, manager: 
 
 def test_without_a_manager_it_says_to_start_quorate(desk: Desk, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delenv("CIB_file")
-    assert "quorate does not run on this machine; start it" in desk.refused(document(), code=102)
+    assert "quorate is not running on this machine; start it" in desk.refused(document(), code=102)
 
 
 def test_a_standby_between_plan_and_change_is_not_lost(desk: Desk, manager: Manager) -> None:

@@ -43,7 +43,7 @@ WHOLE = document(settings=SETTINGS)
             "stickyness",
             "line 22: rsc-options: unknown attribute 'resource-stickyness'; did you mean resource-stickiness?",
         ),
-        ("group web", "gruop web", "line 27: 'gruop' begins no object of a configuration; did you mean group?"),
+        ("group web", "gruop web", "line 27: 'gruop' does not begin a configuration object; did you mean group?"),
         ("address server", "address sever", "line 27: web: there is no resource sever; did you mean server?"),
         ("50: node1", "50: nod1", "line 28: home: referenced node nod1 does not exist"),
         (
@@ -69,7 +69,7 @@ def test_a_mistake_is_one_sentence(desk: Desk, right: str, wrong: str, sentence:
         ("token_ms = 2000\n", "token_ms: a document has all settings or none"),
         ("[resources]\nprune = true\n", "it would remove everything"),
         ('{"resources": {"crm": "",\n}}', "line 2: it is not valid JSON"),
-        ('{"cluster": "a", "cluster": "b"}', "the key cluster stands twice"),
+        ('{"cluster": "a", "cluster": "b"}', "the key cluster appears twice"),
         ('{"resources": {"crm": "\\n\\nprimitve a Dummy"}}', "resources.crm, line 3:"),
         (WHOLE[:-30], "TOML"),
         (b"# caf\xe9\n" + WHOLE.encode(), "UTF-8"),

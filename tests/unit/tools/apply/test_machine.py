@@ -58,7 +58,7 @@ def test_what_would_damage_a_member_is_refused(desk: Desk, settings: str) -> Non
 
 
 def test_a_new_machine_must_fit(desk: Desk, settings: str) -> None:
-    assert "say which one it is with --node" in desk.refused(document(settings=settings), "--local")
+    assert "name its node with --node" in desk.refused(document(settings=settings), "--local")
     assert "there is no node node3" in desk.refused(document(settings=settings), "--local", "--node", "node3")
     assert "no such agent; did you mean Dummy?" in desk.refused(
         document(WEB.replace("Dummy", "Dumy"), settings=settings), *LOCAL

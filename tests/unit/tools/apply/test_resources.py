@@ -42,7 +42,7 @@ def test_the_outage_is_made_of_the_times_that_agents_needed(web: Desk) -> None:
     assert web.told(document(OTHER_STATE), "--check")["outage"]["away_s"] == {
         "server": 5.0
     }  # no stop was measured yet: 1 s
-    assert "server would be away for about 5 s, and the limit is 2 s" in web.refused(
+    assert "server would be down for about 5 s, and the limit is 2 s" in web.refused(
         document(OTHER_STATE), "--max-outage", "2", code=107
     )
     web.applied(document(OTHER_STATE), "--max-outage", "5")

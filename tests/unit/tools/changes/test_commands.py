@@ -138,7 +138,7 @@ def test_a_node_is_added_and_what_follows_is_said(cluster):
 
 def test_nothing_happens_without_a_yes(cluster):
     assert quorate("set token_ms=2000 --dry-run").return_value == 0
-    assert "--yes confirms it" in refused("set token_ms=2000")
+    assert "nothing was changed; use --yes" in refused("set token_ms=2000")
     assert cluster.did == []
     assert quorate("set token_ms=1000 --yes").stdout == "Nothing to change: the cluster has these settings.\n"
 
@@ -152,7 +152,7 @@ def test_one_objection_ends_it_for_all(cluster):
         keys=("other",), file=cluster.agreed.without_bookkeeping, wall_ms=int(time.time() * 1000) - 5 * 31_556_952_000
     )
     told = refused("set token_ms=2000 --yes")
-    assert "n2: its clock is 5 years off" in told and "n2: it has another key than n1" in told
+    assert "n2: its clock is 5 years off" in told and "n2: its key differs from that of n1" in told
     cluster.says, cluster.silent = {}, {"n2": "it did not answer in time"}
     assert "n2: it did not answer in time" in refused("set token_ms=2000 --yes")
     assert cluster.did == []
@@ -168,9 +168,9 @@ def test_an_arbiter_that_a_node_cannot_ask_is_not_counted_on(cluster):
     )
     cluster.says = {"n1": silent, "n2": silent}
     line = "arbiter add office lock url=https://lock:5480 token_file=/etc/quorate/token --yes"
-    assert "arbiter office is of use to no node: nobody answers" in refused(line)
+    assert "arbiter office cannot be used by any node: nobody answers" in refused(line)
     del cluster.says["n1"]
-    assert "arbiter office is of no use to n2, which could not go on with its vote: nobody answers" in refused(line)
+    assert "arbiter office cannot be used by n2, which could not rely on its vote: nobody answers" in refused(line)
     assert "warning: n2: arbiter office: nobody answers" in quorate(f"{line} --force").stderr
     assert cluster.agreed.arbiters and not cluster.agreed.quorum.two_node
 
@@ -200,7 +200,7 @@ def test_the_engine_changes_where_all_nodes_can(cluster):
     assert refused("engine corosync --yes").splitlines() == [f"error: n2: {missing}", "error: nothing was changed"]
     del cluster.says["n2"]
     cluster.up.remove("n2")
-    assert "n2 is away and would start with heartbeat" in refused("engine corosync --yes --force")
+    assert "n2 is offline and would start with heartbeat" in refused("engine corosync --yes --force")
     cluster.up.append("n2")
     assert cluster.did == []
     assert quorate("engine corosync --yes").stdout.endswith("Active on n1 and n2.\n")
@@ -282,7 +282,7 @@ def test_a_wrong_argument_is_named(cluster):
 def test_this_node_leaves_for_good(cluster, monkeypatch):
     asked = []
 
-    def ask_peers(environ, work, nodes, *, seconds):
+    def ask_peers(environ, work, nodes, *, timeout_seconds):
         asked.append((work, nodes))
         raise CommandFailed(Exit.DISCONNECT, "it went away with this node")
 

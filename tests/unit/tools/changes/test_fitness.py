@@ -136,4 +136,4 @@ def test_another_engine_needs_its_program_file_and_key(home, monkeypatch):
     assert (found.objections, len(found.keys)) == ((), 1)
     assert found.keys != check_fitness(config, present(home)).keys
     monkeypatch.setattr(locations, "is_corosync_running", lambda: True)
-    assert "a Corosync runs here already" in check_fitness(config, wanted).objections[0]
+    assert "Corosync is already running here, but not for this cluster" in check_fitness(config, wanted).objections[0]

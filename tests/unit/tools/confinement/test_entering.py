@@ -37,15 +37,15 @@ def opened(path, *more, **named):
         os._exit(1)
     return real_open(path, *more, **named)
 
-host._change, os.open, host._THREADS_NS = change, opened, 1
+host._change_label, os.open, host._THREAD_EXIT_TIMEOUT_NS = change, opened, 1
 host.TRIAL_SECONDS = 0.2 if case == "hangs" else 600
-model.active = lambda read: "" if case == "no-module" else model.APPARMOR
+model.active = lambda read_file: "" if case == "no-module" else model.APPARMOR
 model.OFF_FILE = str(folder / "unconfined")
 clock.in_own_pid_namespace = lambda: case == "container"
 if case == "threads":
     threading.Thread(target=time.sleep, args=(600,), daemon=True).start()
 told = host.enter("engine", [model.Need(*each.split(":")) for each in sys.argv[3:]])
-sys.stdout.buffer.write(msgspec.json.encode((bool(entered), told, problems._note(Path("/proc/self/fd")))))
+sys.stdout.buffer.write(msgspec.json.encode((bool(entered), told, problems._read_unconfined_reason(Path("/proc/self/fd")))))
 """
 
 
@@ -76,7 +76,7 @@ def test_what_fails_without_the_policy_too_is_no_reason(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    ("case", "error"), [("hangs", "has not ended"), ("dies", "has failed"), ("threads", "several threads")]
+    ("case", "error"), [("hangs", "did not finish"), ("dies", "has failed"), ("threads", "several threads")]
 )
 def test_it_stays_outside_when_nothing_can_be_tried(tmp_path: Path, case: str, error: str) -> None:
     has_entered, told, note = enter(tmp_path, case)

@@ -27,28 +27,29 @@ import asyncio, os, signal, sys
 from pathlib import Path
 import msgspec
 from quorate.arbiter_servers.witness import config, power
-from quorate.arbiter_servers.witness.power import Switchboard
+from quorate.arbiter_servers.witness.power import ForkedAgentRunner
 
 folder = Path(sys.argv[1])
-power.SETTINGS = msgspec.structs.replace(power.SETTINGS, fence_directories=(folder,))
+power.DEFAULT_AGENT_SETTINGS = msgspec.structs.replace(power.DEFAULT_AGENT_SETTINGS, fence_directories=(folder,))
 configuration = config.parse(sys.stdin.buffer.read(), "witness.toml")
 n1, n2 = configuration.clusters[0].nodes
-board = Switchboard(configuration)
+board = ForkedAgentRunner(configuration)
 
 async def main():
     running = asyncio.create_task(board.run())
-    off, status = await asyncio.gather(board.act("pair", n1, "off"), board.act("pair", n1, "status"))
+    off, status = await asyncio.gather(board.run_action("pair", n1, "off"), board.run_action("pair", n1, "status"))
     assert off.is_done and status.state == "on", (off, status)
-    assert int((folder / "parent").read_text()) == board.process
-    assert await board.problems("pair", n1) == "" and "fence_missing" in await board.problems("pair", n2)
-    assert not (await board.act("pair", n1, "format")).is_done and not (await board.act("other", n1, "off")).is_done
-    assert not (await board.act("pair", msgspec.structs.replace(n2, power=n1.power), "off")).is_done  # it goes by its own file
-    os.kill(board.process, signal.SIGSTOP)
-    asked = asyncio.create_task(board.act("pair", n1, "status"))
+    assert int((folder / "parent").read_text()) == board.pid
+    assert await board.device_problems("pair", n1) == "" and "fence_missing" in await board.device_problems("pair", n2)
+    assert not (await board.run_action("pair", n1, "format")).is_done and not (await board.run_action("other", n1, "off")).is_done
+    # It goes by its own file.
+    assert not (await board.run_action("pair", msgspec.structs.replace(n2, power=n1.power), "off")).is_done
+    os.kill(board.pid, signal.SIGSTOP)
+    asked = asyncio.create_task(board.run_action("pair", n1, "status"))
     await asyncio.sleep(0)
-    os.kill(board.process, signal.SIGKILL)
+    os.kill(board.pid, signal.SIGKILL)
     assert (await asked).state == "unknown" and "has ended" in await running
-    assert not (await board.act("pair", n1, "off")).is_done
+    assert not (await board.run_action("pair", n1, "off")).is_done
 
 asyncio.run(main())
 """

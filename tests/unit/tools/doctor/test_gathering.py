@@ -102,7 +102,7 @@ def test_a_damaged_generation_is_passed_over(tmp_path: Path) -> None:
 def test_a_newcomer_is_led_from_step_to_step(home: Path, quorate: Run) -> None:
     code, out, _ = quorate("doctor")
     assert code == 2 and "CANNOT RUN  cannot-run" in out and "quorate keygen" in out
-    assert "Next: mend what keeps this node from running" in out
+    assert "Next: fix what keeps this node from running" in out
     assert quorate("keygen")[0] == 0
     code, out, _ = quorate("doctor")
     assert code == 2 and "UNSAFE  no-fencing" in out and "Next: start every node" in out

@@ -97,7 +97,7 @@ def test_who_is_not_up_is_invited(tmp_path: Path) -> None:
     assert invite.nodes_to_invite(settings, (), {"n1", "n2"}) == ["n3"]
     assert invite.nodes_to_invite(settings, ("n2", "n2"), {"n1", "n2"}) == ["n2"]
     for named, up, words in (
-        (("n9",), {"n1"}, "n9 is no node"),
+        (("n9",), {"n1"}, "n9 is not a node"),
         (("n1",), {"n1"}, "is this node"),
         ((), {"n2", "n3"}, "every other"),
     ):
@@ -136,7 +136,7 @@ def test_a_machine_is_the_node_whose_address_it_has(tmp_path: Path) -> None:
     for problem, words in (
         (lambda: node("127.0.0.2", "127.0.0.3"), r"addresses of n2 and n3; say which node it is with --node n2\|n3"),
         (lambda: node("127.0.0.1"), "has no address of n2 or n3"),
-        (lambda: node(wish="n7"), "n7 is no node of cluster web"),
+        (lambda: node(wish="n7"), "n7 is not a node of cluster web"),
     ):
         with pytest.raises(CommandFailed, match=words):
             problem()
@@ -150,7 +150,7 @@ def test_files_of_another_cluster_are_kept(tmp_path: Path) -> None:
     join.write_files(plan(), authkey.format_key_file(KEYS), target)
     assert [stat.S_IMODE(path.stat().st_mode) for path in (target, key)] == [0o644, 0o600]
     plan()  # the same cluster's may be fetched again
-    with pytest.raises(CommandFailed, match="quorate.toml is of cluster web: --force") as caught:
+    with pytest.raises(CommandFailed, match="quorate.toml belongs to cluster web: --force") as caught:
         plan(cluster="shop")
     assert caught.value.code == Exit.EXISTS
     before = target.read_text()
@@ -164,7 +164,7 @@ def test_files_of_another_cluster_are_kept(tmp_path: Path) -> None:
     with pytest.raises(CommandFailed, match="authkey holds another key"):
         plan()
     target.write_text("nonsense")
-    with pytest.raises(CommandFailed, match="is no usable configuration; .*another key"):
+    with pytest.raises(CommandFailed, match="is not a usable configuration; .*another key"):
         plan()
 
 
@@ -185,7 +185,7 @@ def test_corosyncs_key_and_file_come_along(tmp_path: Path, monkeypatch: pytest.M
     ) == taken.fingerprints
     assert stat.S_IMODE((both[1] / "authkey").stat().st_mode) == 0o400
     assert corosync_conf.check((both[1] / "corosync.conf").read_text(), settings) == []
-    with pytest.raises(ValueError, match="no key of Corosync"):
+    with pytest.raises(ValueError, match="not a Corosync key"):
         keys.engine_files(settings, "%")
 
 
@@ -384,7 +384,7 @@ def test_what_is_no_conversation_ends_and_gives_nothing(tmp_path: Path) -> None:
         return both
 
     both = asyncio.run(run())
-    assert "does not speak as an invitation" in both.said[0] and "a frame of 1025 bytes" in both.said[1]
+    assert "does not use this version's invitation protocol" in both.said[0] and "a frame of 1025 bytes" in both.said[1]
     assert both.invitation.wrong_code_count == 0
 
 
@@ -489,7 +489,7 @@ def test_an_older_version_gets_no_key_and_both_sides_say_why(tmp_path: Path) -> 
     both, answer = asyncio.run(run())
     assert len(answer) == 48 and not answer.startswith(
         b"quorate-enrol-1\n"
-    )  # "it does not speak as an invitation of this version does"
+    )  # "it does not use this version's invitation protocol of this version does"
     assert (
         "its quorate is older" in both.said[0]
         and "Install this version there" in both.said[0]
@@ -523,7 +523,7 @@ def test_what_the_new_node_has_against_it_is_said_on_both_sides(tmp_path: Path) 
 
         async def visits() -> None:
             for wrong in ("n9", "ü" * 2000):
-                with pytest.raises(CommandFailed, match=f"{wrong} is no node"):
+                with pytest.raises(CommandFailed, match=f"{wrong} is not a node"):
                     await both.fetch(wrong, CODES["n2"])
             await both.fetch("n2")  # the code is as good as before
 
@@ -532,7 +532,7 @@ def test_what_the_new_node_has_against_it_is_said_on_both_sides(tmp_path: Path) 
 
     said = asyncio.run(run()).said
     said = [line for line in said if "but is not" not in line]
-    assert "has not taken the files: n9 is no node" in said[0] and "has not taken the files: üü" in said[1]
+    assert "has not taken the files: n9 is not a node" in said[0] and "has not taken the files: üü" in said[1]
 
 
 def test_files_that_could_not_be_written_are_said_on_both_sides(tmp_path: Path) -> None:

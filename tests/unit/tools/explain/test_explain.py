@@ -181,14 +181,14 @@ def test_the_connection_to_a_remote_node_comes_before_a_start_there() -> None:
     root = scenario(far + primitive("a"), '<rsc_location id="there" rsc="a" node="far" score="INFINITY"/>')
     view, _ = asked(root, "a")
     assert view.node == "far" and [(each.kind, each.resource) for each in view.prerequisites] == [("connection", "far")]
-    assert "  first the cluster connects to far; where that fails, the start does not come\n" in told(root, "a")
+    assert "  first the cluster connects to far; if that fails, it does not start\n" in told(root, "a")
 
 
 def test_what_runs_and_loses_quorum_does_not_stay() -> None:
     root = scenario(primitive("a"), quorum=0, status={1: history("a", 1)})
     said = command.format_explanation(root, NOW, "a", None, False)
     assert (
-        said.startswith("a: is Started on n1, will be Stopped\n  does not go on: ")
+        said.startswith("a: is Started on n1, will be Stopped\n  does not keep running: ")
         and "bring back enough nodes" in said
     )
 

@@ -123,7 +123,7 @@ def test_the_overview_of_a_file_says_where_each_resource_runs_and_why_not(tmp_pa
         "b  is blocked on n1: b_stop_0 failed on n1: rc=1 it says why",
         "a  runs on n1; it has failed on n2",
         "d  is stopped on purpose",
-        "`quorate explain NAME` says more of one, and what would change it.",
+        "`quorate explain NAME` explains one resource, and what would move it.",
     ]
     values = json.loads(CliRunner().invoke(explain_resource.explain, ["--json", "-x", str(file)]).output)
     assert values["points"] == [] and [each["resource"] for each in values["resources"]] == ["c", "b", "a", "d"]

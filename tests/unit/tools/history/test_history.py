@@ -169,7 +169,7 @@ def test_a_time_means_what_was_in_force_then(node: Node) -> None:
         "show", "2020-01-01"
     )
     assert "There is no entry 77" in failed("show", "77")
-    assert "is no time" in failed("show", "some", "day")
+    assert "is not a valid time" in failed("show", "some", "day")
 
 
 def failed(*words: str) -> str:

@@ -39,6 +39,6 @@ def test_its_daemon_is_refused_unless_it_is_forced_or_there_already() -> None:
     node = ManagerRig()
     node.form()
     answer = node.ask(change(1, resource("controld"), section="resources"))
-    assert answer.rc == 78 and "cannot have a lost node fenced" in answer.message and "rests" not in answer.message
+    assert answer.rc == 78 and "cannot have a lost node fenced" in answer.message and "inactive" not in answer.message
     assert node.ask(change(2, resource("controld"), section="resources", forced=True)).rc == 0
     assert node.ask(change(3, resource("controld", args="-q0"), section="resources")).rc == 0

@@ -176,7 +176,7 @@ def test_a_compressed_scheduler_input_is_a_cib(place: Place) -> None:
     [
         (("--corosync-conf", "/nowhere/corosync.conf"), "there is no file /nowhere/corosync.conf"),
         (("--cib", "/nowhere/cib.xml"), "there is no file /nowhere/cib.xml"),
-        (("--cib", __file__), "is no usable CIB"),
+        (("--cib", __file__), "is not a usable CIB"),
         (("--corosync-conf", __file__), "is neither KEY: VALUE nor a section"),
         (("switch",), "`quorate import` writes this node's files first"),
         (("hold",), "Pacemaker does not run on this node"),

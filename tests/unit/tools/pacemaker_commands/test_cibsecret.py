@@ -66,9 +66,9 @@ def test_a_node_that_cannot_keep_it_leaves_the_cib_as_it_was(nodes: Nodes) -> No
 @pytest.mark.parametrize(
     ("words", "code", "said"),
     [
-        ((), 64, "none of set, get"),
-        (("frob", "f", "key"), 64, "frob is none of"),
-        (("get", "f"), 64, "get takes 2 words"),
+        ((), 64, "not one of set, get"),
+        (("frob", "f", "key"), 64, "frob is not one of"),
+        (("get", "f"), 64, "get takes 2 arguments"),
         (("-C", "stash", "f", "key"), 64, "cannot be done with -C"),
         (("set", "f", "../x", "v"), 64, "cannot be the name of a parameter"),
         (("set", "nosuch", "key", "v"), 105, "Resource 'nosuch' not found"),

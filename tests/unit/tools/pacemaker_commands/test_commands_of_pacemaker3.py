@@ -38,7 +38,7 @@ def test_a_configuration_from_standard_input_is_read_and_not_changed() -> None:
     assert run("crmadmin", "-N")[1] == "cluster node: n1 (1)\nremote node: far (far)\n"
     assert run("crmadmin", "-N", "-q")[1] == "n1\nfar\n"
     code, _, err = run("crm_attribute", "-n", "cluster-name", "-v", "x")
-    assert code == 78 and "only read" in err
+    assert code == 78 and "read-only" in err
 
 
 def test_the_last_rule_that_is_not_in_effect_gives_the_exit_code() -> None:

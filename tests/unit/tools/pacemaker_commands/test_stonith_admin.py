@@ -194,11 +194,11 @@ def test_a_takeover_is_told_step_by_step() -> None:
     ]
     told = [line.split("  ", 1)[1].split(None, 1)[1] for line in format_failover(record(0, "success"), starts)]
     assert told == [
-        "lost or condemned: the node is gone without a word",
+        "lost or marked for fencing: the node is gone without a word",
         "+  0 s  reboot asked of node1",
         "+ 10 s  the power is off (device fd); no access from here on",
         "+ 11 s  address started",
-        "+ 11 s  neighbours told of address (ARP)",
+        "+ 11 s  neighbours notified of address (ARP)",
         "+ 12 s  web started",
     ]
 

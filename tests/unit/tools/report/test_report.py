@@ -224,7 +224,7 @@ def test_what_was_masked_is_told_by_name_and_number() -> None:
     nodes = {"n1": {"masked.txt": b"passwd 3\npass phrase 1\n"}, "n2": {"masked.txt": b"passwd 2\n"}}
     assert crm_report.format_masked_summary(nodes) == "Masked values: pass phrase (1), passwd (5)"
     assert (
-        crm_report.format_masked_summary({"n1": {"masked.txt": b""}, "n2": {}}) == "Masked values: none; unknown of n2"
+        crm_report.format_masked_summary({"n1": {"masked.txt": b""}, "n2": {}}) == "Masked values: none; unknown for n2"
     )
     many = b"".join(b"key%d 1\n" % number for number in range(100))
     assert crm_report.format_masked_summary({"n1": {"masked.txt": many}}).endswith(
@@ -243,7 +243,7 @@ def test_without_a_cluster_it_is_what_this_node_has(tmp_path: Path) -> None:
     node(tmp_path)
     code, out, err = report(tmp_path, "-f", "2h", "trouble")
     assert code == 0 and "trouble.tar.bz2" in out
-    assert "The cluster is not running on this node" in err and "by itself" in err
+    assert "The cluster is not running on this node" in err and "from this node only" in err
     assert "crm_report: Masked values: passwd (2), snmp_secret_key (1)\n" in err
     path = tmp_path / "trouble.tar.bz2"
     assert stat.S_IMODE(path.stat().st_mode) == 0o600
@@ -270,7 +270,7 @@ def test_what_a_node_sends_lies_in_the_report(tmp_path: Path, monkeypatch: pytes
         crm_report, "ask_peers", lambda *given, **more: peer_requests.PeerAnswers(node="n1", answers=answers)
     )
     code, _, err = report(tmp_path, "-f", "2h", "-d", "--dest", "tree")
-    assert code == 0 and f"n2 is missing: it sent {name!r}, which would not lie in the report" in err
+    assert code == 0 and f"n2 is missing: it sent {name!r}, which is a path outside the report" in err
     assert (tmp_path / "tree/n1/pengine/pe-input-1.bz2").is_file() and not list(tmp_path.rglob("evil"))
     assert [each.name for each in (tmp_path / "tree/n2").iterdir()] == ["MISSING.txt"]
 
@@ -285,12 +285,12 @@ def test_a_report_is_written_as_a_directory_on_request(tmp_path: Path) -> None:
     ("words", "code", "said"),
     [
         ((), 64, "--from"),
-        (("-f", "soon"), 64, "is no time"),
-        (("-f", "1h", "-t", "2h"), 64, "before the beginning"),
-        (("-f", "1h", "-S", "-p", "("), 64, "no regular expression"),
-        (("-f", "1h", "-S", "-L", "("), 64, "no regular expression"),
+        (("-f", "soon"), 64, "is not a valid time"),
+        (("-f", "1h", "-t", "2h"), 64, "before the start time"),
+        (("-f", "1h", "-S", "-p", "("), 64, "not a regular expression"),
+        (("-f", "1h", "-S", "-L", "("), 64, "not a regular expression"),
         (("-f", "1h", "quorate.toml", "-d"), 73, "exists already"),
-        (("-f", "1h", "none/there"), 73, "no directory"),
+        (("-f", "1h", "none/there"), 73, "not a directory"),
         (("-f", "1h", "-n", "n2"), 102, "not running"),
     ],
 )

@@ -145,7 +145,7 @@ def test_corosync_finds_the_directories_that_only_its_unit_makes(
     assert all(each.is_dir() for each in wanted)
     (tmp_path / "file").touch()
     monkeypatch.setattr(corosync_process, "DIRECTORIES", (tmp_path / "file/corosync",))
-    with pytest.raises(PlaceError, match="cannot be made"):
+    with pytest.raises(PlaceError, match="cannot be created"):
         corosync_process.child_commands()
 
 

@@ -10,7 +10,7 @@ from .shells import CIB, Shell
 @pytest.mark.parametrize(
     ("line", "note"),
     [
-        ("ms m a", "today: clone m a meta promotable=true"),
+        ("ms m a", "now write: clone m a meta promotable=true"),
         ("master m a meta master-max=1", "promotable=true"),
         ("primitive x ocf::heartbeat:Dummy", "ocf:heartbeat:Dummy today"),
         ("primitive x ocf:pacemaker:Stateful op monitor interval=10s role=Slave", "Promoted and Unpromoted"),
@@ -19,7 +19,7 @@ from .shells import CIB, Shell
         ("property stonith-enabled=false", "data can be lost"),
         ("colocation c inf: a", "names one resource only"),
         ("get_property stonith-enabled", ""),
-        ("collocation c inf: a b", "old word for colocation"),
+        ("collocation c inf: a b", "old name for colocation"),
     ],
 )
 def test_a_doubtful_line_is_accepted_with_a_note(shell: Shell, line: str, note: str) -> None:
@@ -53,7 +53,7 @@ def test_a_risk_is_told_when_it_is_taken_and_not_with_each_later_option(shell: S
 
 
 def test_a_note_of_the_whole_configuration_is_told_by_the_commit_that_makes_it_true(shell: Shell) -> None:
-    old = "restart-type=restart is old"
+    old = "restart-type=restart is deprecated"
     assert old in shell.run("configure", "primitive", "x", "Dummy", "meta", "restart-type=restart").err
     assert old not in shell.run("configure", "primitive", "y", "Dummy").err
     assert old in shell.run("configure", "verify").err

@@ -77,12 +77,12 @@ def test_a_commit_that_was_overtaken_is_refused(shell: Shell) -> None:
         ("group h a m1", "m1 is in the group g already"),
         ("clone c nosuch", "there is no resource nosuch"),
         ("location l nosuch 1: node1", "refers to nothing"),
-        ("location l /b[/ 1: node1", "no regular expression"),
-        ("property is-managed-default=false", "no cluster option any more"),
+        ("location l /b[/ 1: node1", "not a regular expression"),
+        ("property is-managed-default=false", "no longer a cluster option"),
         ("property no-quorum-policy=frob", "no-quorum-policy"),
         ("primitive x Dummy meta target-role=Promoted", "promotable clone only"),
-        ("primitive x Dummy meta target-role=frob", "is no role"),
-        ("rsc_defaults target-role=frob", "is no role"),
+        ("primitive x Dummy meta target-role=frob", "is not a valid value for target-role"),
+        ("rsc_defaults target-role=frob", "is not a valid value for target-role"),
         ("delete nosuch", "there is no object nosuch"),
         ("delete a nosuch", "there is no object nosuch"),
         ("rename a b", "in use already"),
@@ -91,7 +91,7 @@ def test_a_commit_that_was_overtaken_is_refused(shell: Shell) -> None:
         ("set a.nosuch 1", "has no attribute nosuch"),
         ("propertry x=1", "did you mean property?"),
         ("load update /nonexistent", "cannot read"),
-        ("load frob x", "no way to load"),
+        ("load frob x", "not a load method"),
         ("acl_target u nosuch", "refers to nothing"),
         ("schema pacemaker-99", "there is no schema"),
         ("monitor g 10s", "is a group"),
@@ -173,10 +173,11 @@ def test_the_old_name_of_what_was_renamed_is_free_again(shell: Shell) -> None:
 
 def test_an_old_option_is_blamed_at_its_own_line(shell: Shell) -> None:
     lines = ("property default-resource-stickiness=1", "primitive x Dummy", "property maintenance-mode=true")
-    assert "line 1: default-resource-stickiness is no cluster option any more" in shell.configure(*lines).err
+    assert "line 1: default-resource-stickiness is no longer a cluster option" in shell.configure(*lines).err
     (shell.directory / "f").write_text("\n\n".join(lines))
     assert (
-        "line 1: default-resource-stickiness is no cluster option" in shell.run("configure", "load", "update", "f").err
+        "line 1: default-resource-stickiness is no longer a cluster option"
+        in shell.run("configure", "load", "update", "f").err
     )
 
 
@@ -439,7 +440,7 @@ def test_a_clone_goes_with_its_group(shell: Shell) -> None:
 
 def test_a_time_that_is_none_is_told(shell: Shell) -> None:
     done = shell.run("configure", "primitive", "x", "Dummy", "op", "monitor", "interval=banana")
-    assert done.code == 0 and "interval=banana of monitor is no time" in done.out
+    assert done.code == 0 and "interval=banana of monitor is not a valid time" in done.out
 
 
 def test_the_words_of_operations_are_no_attributes(shell: Shell) -> None:
@@ -522,7 +523,7 @@ def test_xml_as_editors_save_it(shell: Shell) -> None:
 def test_what_is_no_text_is_refused_with_the_cause(shell: Shell) -> None:
     for data, cause in (
         ("primitive x Dummy\n".encode("utf-16-le"), "f: is UTF-16 without a byte order mark; save the file as UTF-8"),
-        ("primitive x Dummy fake=ö\n".encode("latin-1"), "line 1: primitive: a letter is not UTF-8"),
+        ("primitive x Dummy fake=ö\n".encode("latin-1"), "line 1: primitive: a character is not UTF-8"),
     ):
         (shell.directory / "f").write_bytes(data)
         done = shell.run("configure", "load", "update", "f")

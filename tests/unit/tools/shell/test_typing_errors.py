@@ -96,7 +96,7 @@ def test_who_types_what_is_no_command_is_told_the_command(shell: Shell, words: t
 
 
 def test_the_new_spelling_of_a_clone_has_the_word_that_was_missing(shell: Shell) -> None:
-    assert "today: clone c a meta clone-max=1 promotable=true" in shell.configure("ms c a clone-max=1").err
+    assert "now write: clone c a meta clone-max=1 promotable=true" in shell.configure("ms c a clone-max=1").err
 
 
 def test_a_no_break_space_parts_words(shell: Shell) -> None:

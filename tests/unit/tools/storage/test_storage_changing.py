@@ -48,7 +48,7 @@ def test_the_way_back_takes_the_disk_that_was_replaced(site: Site) -> None:  # n
 def test_what_was_done_is_taken_back(site: Site) -> None:  # noqa: F811
     site.broken = "mdadm /dev/md11 --replace"
     done = call("replace", "md11", OLD, NEW, "--yes")
-    assert done.return_value == Exit.ERROR and "what was done before was taken back" in done.stderr
+    assert done.return_value == Exit.ERROR and "the earlier steps were rolled back" in done.stderr
     assert site.done[-1] == f"mdadm /dev/md11 --remove {NEW}"
 
 
@@ -166,12 +166,12 @@ def test_a_volume_that_cannot_be_extended_leaves_nothing_to_do(site: Site) -> No
 @pytest.mark.parametrize(
     ("words", "sentence"),
     [
-        (("replace", "md11", "/dev/disk/by-id/x", NEW), "is no disk of md11"),
+        (("replace", "md11", "/dev/disk/by-id/x", NEW), "is not a disk of md11"),
         (("replace", "md11", OLD, NAMES[0]), "is in md11 already"),
         (("replace", "md11", OLD, "/dev/disk/by-id/gone"), "both controllers must see every disk"),
         (("spare", "md11", "/dev/sdd"), "may be another disk on the other controller"),
         (("extend", "md11", "lun", "-5G"), "No such option"),
-        (("extend", "md11", "lun", "5"), "'5' is no size"),
+        (("extend", "md11", "lun", "5"), "'5' is not a size"),
         (("extend", "md11", "home", "5G"), "has no volume home"),
         (("extend", "md11", "", "5G"), "md11 has no volume"),
         (("extend", "md11", "../vmd11/lun", "5G"), "has no volume ../vmd11/lun"),

@@ -26,7 +26,7 @@ def test_a_list_of_clients_is_made_shown_and_taken_back(site: Site) -> None:  # 
     assert (done.return_value, done.stderr) == (
         0,
         "",
-    ) and "To take it back: quorate storage clients md11 --all" in done.output
+    ) and "To undo this: quorate storage clients md11 --all" in done.output
     assert given(site, "front-md11", "clients") == f"{ONE} {OTHER}"
     assert f"lun: {ONE}, {OTHER}" in call("clients", "md11").output
     assert f"quorate storage clients md11 {ONE} {OTHER}" in call("clients", "md11", "--all", "--yes").output
@@ -102,20 +102,20 @@ def test_files_have_no_password(files: Site) -> None:  # noqa: F811
 
 def test_a_failed_step_takes_the_new_volume_back(files: Site) -> None:  # noqa: F811
     files.broken = "mkfs"
-    assert "what was done before was taken back" in call("add-volume", "md11", "mail:5G", "--yes").stderr
+    assert "the earlier steps were rolled back" in call("add-volume", "md11", "mail:5G", "--yes").stderr
     assert files.done[-1] == "lvremove --yes vmd11/mail"
 
 
 def test_files_are_for_one_network(files: Site) -> None:  # noqa: F811
     done = call("clients", "md11", "10.0.1.0/24", "--yes")
-    assert done.return_value == 0 and "To take it back: quorate storage clients md11 10.0.0.0/24" in done.output
+    assert done.return_value == 0 and "To undo this: quorate storage clients md11 10.0.0.0/24" in done.output
     assert given(files, "export-md11-home", "clientspec") == "10.0.1.0/24"
 
 
 @pytest.mark.parametrize(
     ("words", "sentence"),
     [
-        (("clients", "md11", "10.0.0.5"), "is no iSCSI name"),
+        (("clients", "md11", "10.0.0.5"), "is not an iSCSI name"),
         (("password", "md11"), "give the user's name"),
         (("password", "md11", ""), "give the user's name"),  # of a variable that is not set
         (("password", "md11", "a b"), "cannot be the name for CHAP"),

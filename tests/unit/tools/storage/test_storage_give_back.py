@@ -250,7 +250,7 @@ def gone(cib: Cib) -> None:
         (port_down, f"the port san1 of {A} has no link"),
         (standby, f"{A} is in standby"),
         (degraded, "the copies of the journal are UpToDate/Inconsistent"),
-        (unattached, f"{A} does not pass on the volume lun: there is no way to the volume on {B}"),
+        (unattached, f"{A} does not export the volume lun: there is no way to the volume on {B}"),
         (homeless, "md11 has no home"),
         (gone, f"{A} is not in the cluster"),
     ],

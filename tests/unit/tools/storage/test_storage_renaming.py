@@ -26,7 +26,7 @@ def test_a_set_is_renamed_and_clients_know_it_as_before(site: Site) -> None:  # 
     assert (done.return_value, done.stderr) == (
         0,
         "",
-    ) and "To take it back: quorate storage rename md12 md11" in done.output
+    ) and "To undo this: quorate storage rename md12 md11" in done.output
     assert site.sets() == {"md12": ["lun"]} and "target-role" not in configuration(site)
     assert (given(site, "md12", "set"), given(site, "md12", "former")) == ("md12", "md11")
     assert (given(site, "front-md12", "set"), given(site, "front-md12", "known_as")) == ("md12", "md11-lun")
@@ -46,7 +46,7 @@ def test_clients_of_files_go_on_with_the_same_directory(files: Site) -> None:  #
     assert (
         given(files, "fs-md21-home", "directory") == given(files, "export-md21-home", "directory") == "/srv/md11/home"
     )
-    assert given(files, "VIP-21", "ip") == "10.0.0.11" and "To take it back" in done.output
+    assert given(files, "VIP-21", "ip") == "10.0.0.11" and "To undo this" in done.output
 
 
 def test_a_set_that_does_not_start_gets_its_old_name_back(site: Site) -> None:  # noqa: F811

@@ -38,7 +38,7 @@ class Store:
         assert isinstance(request, rq.Read)
         return rq.ReadResult(revision=self.table.revision, rows=self.table.read_range(request.key, request.end))
 
-    def looks(self) -> rq.StoreState:
+    def query_state(self) -> rq.StoreState:
         return rq.StoreState(
             node="n1", other="n2", mode="both", why="", generation=1, revision=1, keys=0, leases=0, claims=0
         )
@@ -97,11 +97,11 @@ def test_a_file_that_cannot_be_written_is_named(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("data", "why"),
     [
-        (b"", "no backup"),
-        (b"[1]", "no backup"),
+        (b"", "not a backup"),
+        (b"[1]", "not a backup"),
         (b'{"format": "quorate-store-1", "values": {"quorate/claims/backup": "n1"}}', "delete quorate/claims/backup"),
         (b'{"format": "other"}', "'other'"),
-        (b'{"format": "quorate-store-1", "binary": {"?": ""}}', "no backup"),
+        (b'{"format": "quorate-store-1", "binary": {"?": ""}}', "not a backup"),
     ],
 )
 def test_another_file_is_no_backup(tmp_path: Path, data: bytes, why: str) -> None:

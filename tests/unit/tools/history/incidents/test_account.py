@@ -27,13 +27,13 @@ def test_each_interruption_counts_and_not_the_time_between_them() -> None:
         [runs(("web", "n1")), typed(0, "crm node standby n1"), *moves, typed(8, "crm node online n1"), *home]
     )
     assert len(one.interruptions) == 2 and one.cause is IncidentCause.USER_REQUEST
-    assert "Not served: web for 0.4 s in 2 parts" in told(one)
+    assert "Unavailable: web for 0.4 s in 2 parts" in told(one)
 
 
 def test_a_clone_serves_as_long_as_one_instance_runs() -> None:
     known = runs(("c", "n1"), ("c", "n2"), ("c", "n3"), clones=("c",))
     (one,) = incidents([known, fact(0, FactKind.LOST, node="n1"), fact(1, FactKind.FENCED, node="n1")])
-    assert one.interruptions == () and "Not served" not in told(one)
+    assert one.interruptions == () and "Unavailable" not in told(one)
 
 
 def test_what_ran_on_a_node_that_is_fenced_before_it_is_missed_was_away() -> None:
@@ -90,7 +90,7 @@ def test_the_last_answer_of_a_service_is_that_of_its_monitor() -> None:
     (one,) = incidents([runs(("web", "n1")), dies(0, "n1"), *done(0, "stop", "n1"), *done(1, "start", "n1", took_s=2)])
     (gone,) = one.interruptions
     assert (gone.since, gone.noticed, gone.until) == (-10 * SECOND, 0, 3 * SECOND)
-    assert "Not served: web for 3.0 to 13.0 s" in told(one)
+    assert "Unavailable: web for 3.0 to 13.0 s" in told(one)
 
 
 def test_a_service_that_somebody_stops_is_not_missed() -> None:
@@ -120,7 +120,9 @@ def _attempts(*seconds: int) -> list[Fact]:
 
 def test_an_outage_is_not_over_and_further_attempts_belong_to_it() -> None:
     known = runs(("goods", "n2"))
-    (one,) = incidents([known, fact(0, FactKind.LOST, node="n2", last_healthy_at=-SECOND), *_attempts(1, 31, 61, 91, 121)])
+    (one,) = incidents(
+        [known, fact(0, FactKind.LOST, node="n2", last_healthy_at=-SECOND), *_attempts(1, 31, 61, 91, 121)]
+    )
     assert one.ended_at is None and away(one) == [("goods", -1, None)]
     said = told(one)
     assert "NOT OVER: goods is down since" in said and "n2 is lost and not fenced" in said and "over after" not in said
@@ -145,7 +147,7 @@ def test_the_wait_for_a_persons_word_belongs_to_the_incident() -> None:
     (one,) = incidents(
         [runs(("goods", "n2")), fact(0, FactKind.LOST, node="n2"), word, lapsed, *done(69.2, "start", "n1", "goods")]
     )
-    assert away(one) == [("goods", 0, 70.2)] and "anna allowed the takeover of n2" in told(one)
+    assert away(one) == [("goods", 0, 70.2)] and "anna allowed the failover from n2" in told(one)
 
 
 def test_without_a_time_the_outage_comes_before_what_is_newer_and_over() -> None:

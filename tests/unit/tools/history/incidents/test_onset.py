@@ -56,19 +56,19 @@ def test_the_event_is_the_first_line_and_the_beginning_of_the_outage(kind: str, 
         and lines[2].endswith(f"+0.0 s  {line}")
         and "+15.0 s  monitor of web on n1 FAILED" in lines[3]
     )
-    assert lines[-3:-1] == ["Not served: web for 17.0 s", ""] and lines[-1].startswith(
+    assert lines[-3:-1] == ["Unavailable: web for 17.0 s", ""] and lines[-1].startswith(
         f"In short: {line}, then monitor"
     )
 
 
 def test_without_an_event_there_are_two_times() -> None:
     lines = restarted(failed(115, None))
-    assert "Not served: web for 2.0 to 62.0 s" in lines and "nobody knows when" in lines[-3]
+    assert "Unavailable: web for 2.0 to 62.0 s" in lines and "at an unknown time" in lines[-3]
 
 
 def test_an_unconfirmed_event_is_only_the_earliest_beginning() -> None:
     lines = restarted(failed(115, 40, is_confirmed=False))
-    assert "no monitor ran at once" in lines[2] and "Not served: web for 2.0 to 42.0 s" in lines
+    assert "no monitor ran at once" in lines[2] and "Unavailable: web for 2.0 to 42.0 s" in lines
     assert "counts from the event" in lines[-3] and lines[-1].startswith("In short: monitor")
 
 
@@ -84,6 +84,6 @@ def test_events_stand_in_their_own_order_and_not_in_that_of_the_results() -> Non
 
 def test_a_clone_is_down_from_the_event_of_its_last_instance() -> None:
     running = runs(("web", "n1"), ("web", "n2"), clones=("web",))
-    assert "Not served: web for 12.0 s" in account(
+    assert "Unavailable: web for 12.0 s" in account(
         running, failed(105, 0, node="n2"), failed(115, 15), *done(116, "start", "n1")
     )
