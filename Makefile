@@ -169,6 +169,7 @@ demo-confinement: deb
 	@$(PYTHON) -m tests.machines.confinement
 
 test: CHOSEN := -m "not soak and not long"
+test: PARALLEL = $(shell expr $$(nproc) + 2)  # few live clusters, and each process must import the tests
 test-long: CHOSEN := -m "long and not soak"
 test test-long test-all: .venv/.ready .venv/.compiled
 	@sh tests/machines/packages.sh --optional

@@ -6,6 +6,7 @@ import gc
 import os
 import signal
 from collections.abc import Generator, Iterator
+from pathlib import Path
 from typing import Any
 
 import hypothesis
@@ -14,7 +15,7 @@ import pytest
 from quorate.lab import needs
 from quorate.tools.monitor import output_schema
 from tests import REPO_ROOT
-from tests.long import is_long
+from tests.long import has_quick_tests, is_long
 from tests.sharing import Sharing
 
 OF_THE_PRODUCT = (
@@ -72,6 +73,13 @@ def pytest_collection() -> Generator[None, object, object]:
     finally:
         gc.freeze()
         gc.enable()
+
+
+def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
+    """Spare every process of `make test` the import of files whose tests are all long."""
+    if "not long" not in config.getoption("markexpr") or not collection_path.match("test_*.py"):
+        return None
+    return None if has_quick_tests(str(collection_path.relative_to(REPO_ROOT / "tests"))) else True
 
 
 @pytest.hookimpl(tryfirst=True)  # before markers choose
