@@ -1,6 +1,6 @@
 """How often a fault strikes, and what the rounds have shown.
 
-`make test` strikes a few times. `make soak` (ROUNDS=20) sets QUORATE_SOAK_ROUNDS: each fault so often, and the heartbeats of S2, S5
+`make test-all` strikes a few times. `make soak` (ROUNDS=20) sets QUORATE_SOAK_ROUNDS: each fault so often, and the heartbeats of S2, S5
 and S7 are cut QUORATE_CUTS times (100), on one standing cluster each: cut, judged, healed.
 """
 

@@ -1,6 +1,6 @@
 """Faults on a real cluster in namespaces, on both engines: what must move does, what must not does not, and never two holders.
 
-QUORATE_SOAK_ROUNDS says how often each fault strikes on each engine (twice in `make test`, 20 times in `make soak`).
+QUORATE_SOAK_ROUNDS says how often each fault strikes on each engine (twice in `make test-all`, 20 times in `make soak`).
 """
 
 from __future__ import annotations
