@@ -65,7 +65,7 @@ def test_a_command_that_hangs_is_left_behind(
     monkeypatch.setattr(self_fencing, "COMMAND_MS", 50)
     self_fencing.end_node("off", ("/bin/sh", "-c", f"read word < {gate}"), Log("n1", "manager", str(tmp_path / "log")))
     assert ended == [True]
-    assert "has not ended within" in (tmp_path / "log").read_text()
+    assert "did not exit within" in (tmp_path / "log").read_text()
     assert os.waitpid(begun[0], os.WNOHANG) == (0, 0)
     gate.write_text("go on\n")
     os.waitpid(begun[0], 0)

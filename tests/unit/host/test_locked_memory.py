@@ -13,8 +13,8 @@ PROGRAM = """
 import json, sys
 from quorate.host import realtime
 from quorate.host.engine import seal
-refused = realtime._lock_memory(seal.rehearse if "rehearse" in sys.argv else None)
-seal.rehearse()
+refused = realtime._lock_memory(seal.warm_up_crypto if "rehearse" in sys.argv else None)
+seal.warm_up_crypto()
 code, locked = {}, 0
 for line in open("/proc/self/smaps"):
     fields = line.split()
@@ -40,7 +40,7 @@ for begin, size, rights, path in list(realtime._mapped_files()):
 USE = """
 from quorate.model.engine import wire
 from quorate.model.files.authkey import AuthKey
-one = seal.Seal((AuthKey(epoch=1, secret=bytes(32)),), "", 1, 1)
+one = seal.PacketCipher((AuthKey(epoch=1, secret=bytes(32)),), "", 1, 1)
 for size in range(wire.PACKET_BYTES_MAX):
     packet = one.seal(0, bytes(size))
     one.open(wire.unpack_header(packet), packet, 0)
@@ -79,7 +79,7 @@ def test_gaps_inside_of_libraries_do_not_matter() -> None:
 
 @pytest.mark.skipif(os.sysconf("SC_PAGE_SIZE") != 4096, reason="the test cuts pages of 4096 bytes apart")
 def test_a_packet_of_any_size_needs_no_other_code_of_them() -> None:
-    before, after = PROGRAM.split("seal.rehearse()\n")
+    before, after = PROGRAM.split("seal.warm_up_crypto()\n")
     prepared = before.replace("refused =", PRECISE + "refused =")
     _, rehearsed = locked("rehearse", program=prepared + after)
     _, used = locked("rehearse", program=prepared + USE + after)

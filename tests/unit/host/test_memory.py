@@ -34,9 +34,9 @@ from tests.unit.host.memory_helpers import resident
 from tests.waiting import until
 from quorate.host import memory
 
-looks, give_back = [], memory.give_back
-memory.give_back = lambda: (give_back(), looks.append(1))
-memory.LOOK_SECONDS = 0.05
+looks, trim_heap = [], memory.trim_heap
+memory.trim_heap = lambda: (trim_heap(), looks.append(1))
+memory.CHECK_INTERVAL_SECONDS = 0.05
 blocks = [b"x" * 2_000 + str(number).encode() for number in range(20_000)]
 last, most = blocks[-1], resident()
 memory.keep_small()

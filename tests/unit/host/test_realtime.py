@@ -10,7 +10,7 @@ import pytest
 PROGRAM = """
 import os, subprocess
 from quorate.host import realtime
-refused = realtime.go_first()
+refused = realtime.raise_priority()
 print(len(refused), os.getpriority(os.PRIO_PROCESS, 0), subprocess.run(["nice"], capture_output=True, text=True, check=True).stdout.strip())
 """
 

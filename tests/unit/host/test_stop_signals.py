@@ -17,9 +17,9 @@ from tests.waiting import PATIENCE_SECONDS
 
 RECEIVER = """
 import msgspec, select, signal, sys
-from quorate.host.stop_signals import STOPS, StopSignals
-signal.pthread_sigmask(signal.SIG_BLOCK, STOPS)
-signals = StopSignals(supervisor=int(sys.argv[1]))
+from quorate.host.stop_signals import STOP_SIGNALS, StopSignals
+signal.pthread_sigmask(signal.SIG_BLOCK, STOP_SIGNALS)
+signals = StopSignals(supervisor_pid=int(sys.argv[1]))
 print(len(signals.read()), flush=True)
 select.select([signals], [], [], 60)
 print(msgspec.json.encode(signals.read()).decode())

@@ -26,9 +26,9 @@ from quorate.supervisor.listeners import Handed, Listeners
 place = Path(sys.argv[1])
 handed = msgspec.json.decode(sys.argv[2], type=tuple[Handed, ...])
 listeners = Listeners(place, Log("n1", "supervisor", str(place / "log")), handed)
-(each,) = listeners.of({"pages": handed[0].address}).values()
+(each,) = listeners.sockets_for({"pages": handed[0].address}).values()
 assert not os.get_inheritable(each.fileno())
-print(listeners.keep({"pages": handed[0].address}), each.accept()[0].recv(9))
+print(listeners.bind_missing({"pages": handed[0].address}), each.accept()[0].recv(9))
 """
 
 

@@ -33,7 +33,7 @@ def test_a_node_is_ready_when_it_has_a_view(systemd: socket.socket, monkeypatch:
     monkeypatch.setenv("NOTIFY_SOCKET", systemd.getsockname())
     notifier = Notifier.from_environment(["n1", "n2", "n3"])
     notifier.report_members(0)
-    assert heard(systemd) == ["STATUS=Looks for the other nodes"]
+    assert heard(systemd) == ["STATUS=Looking for the other nodes"]
     notifier.report_members(0b101)
     notifier.report_members(0b101)
     assert heard(systemd) == ["READY=1\nSTATUS=In the cluster: n1 n3 (2 of 3 nodes)"]

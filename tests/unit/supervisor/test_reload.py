@@ -91,7 +91,7 @@ def test_a_part_of_the_installation_that_is_missing_is_named(config: Path, monke
 def test_a_supervisor_that_hands_over_something_else_is_not_replaced(config: Path) -> None:
     reloads = reloading.Reloads(config.parent / "run")
     reloads.update_status(reloading.SupervisorStatus(os.getpid(), format=99))
-    assert "what they hand over differs (format 99, here 1). Use maintenance" in said(config)
+    assert "their handover formats differ (format 99, here 1). Use maintenance" in said(config)
 
 
 def test_a_node_that_is_too_old_and_one_that_does_not_run(config: Path) -> None:
@@ -147,7 +147,7 @@ place = Path(sys.argv[1])
 os.environ["PYTHONPATH"] = str(place / "installed")
 lock = os.open(place / "lock", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC)
 config = str(place / "none.toml")
-handover.hand_over(place, sys.executable, handover.Handover(config=config, lock=lock, notify="", request="r", children=()))
+handover.hand_over(place, sys.executable, handover.Handover(config=config, lock_fd=lock, notify_socket="", request_id="r", children=()))
 """
 
 
@@ -162,7 +162,7 @@ def test_while_the_files_are_gone_the_children_live_on_and_it_is_tried_again(tmp
     try:
         assert process.stdout is not None
         child = int(process.stdout.readline())
-        until(lambda: (tmp_path / "said").read_text().count("quorate cannot go on from the installed files") == 2)
+        until(lambda: (tmp_path / "said").read_text().count("quorate cannot continue from the installed files") == 2)
         os.kill(child, 0)
         assert process.poll() is None
         package.rename(tmp_path / "away")
@@ -221,7 +221,7 @@ def test_an_engine_that_does_not_start_leaves_the_former_one_alone(tmp_path: Pat
             return house.replacement.step == "manager"
 
         until(is_past)
-        assert house.replacement.problems == ["the new engine process does not start, and the former one goes on"]
+        assert house.replacement.problems == ["the new engine process does not start, so the old one keeps running"]
         assert house.children["engine"].pid == former and "next engine" not in house.children
         os.kill(former, 0)
     finally:
@@ -229,7 +229,7 @@ def test_an_engine_that_does_not_start_leaves_the_former_one_alone(tmp_path: Pat
 
 
 def test_an_engine_ends_only_when_the_next_one_is_ready(tmp_path: Path) -> None:
-    program = "import signal, sys, time\nfrom quorate.host import spare\nsignal.pthread_sigmask(signal.SIG_BLOCK, {spare.GO})\n"
+    program = "import signal, sys, time\nfrom quorate.host import spare\nsignal.pthread_sigmask(signal.SIG_BLOCK, {spare.START_SIGNAL})\n"
     program += "if '--wait' in sys.argv: spare.wait_for_go()\ntime.sleep(600)"
     house = House(tmp_path, [sys.executable, "-c", program])
     try:

@@ -40,7 +40,7 @@ directory, manager_does = Path(sys.argv[1]), sys.argv[2]
 chosen = Settings.parse((directory / "quorate.toml").read_text(), "test")
 where = places.places(chosen)
 places.make_places(where)
-supervisor._CHECK_NS = 50_000_000
+supervisor._CHECK_INTERVAL_NS = 50_000_000
 
 def note(text):
     with open(directory / "notes", "a") as file:
@@ -63,14 +63,14 @@ def manager():
         return int(manager_does.split()[1])
     dies = manager_does == "dies" and (directory / "notes").read_text().count("manager started") == 1
     signal.signal(signal.SIGTERM, lambda *_: (note("manager told"), os._exit(1 if dies else 0)))
-    signal.pthread_sigmask(signal.SIG_UNBLOCK, supervisor.STOPS)
+    signal.pthread_sigmask(signal.SIG_UNBLOCK, supervisor.STOP_SIGNALS)
     time.sleep(600)
     return 1
 
 if manager_does == "returns once":
-    supervisor._PAUSES_NS = (supervisor._PAUSES_NS[0], 3600 * 10**9)
+    supervisor._RESTART_DELAYS_NS = (supervisor._RESTART_DELAYS_NS[0], 3600 * 10**9)
 if manager_does == "pauses":
-    supervisor._PAUSES_NS = (500_000_000,)
+    supervisor._RESTART_DELAYS_NS = (500_000_000,)
 children = [
     supervisor.Child("engine", child("engine")),
     supervisor.Child("manager", manager),
@@ -101,7 +101,7 @@ time.sleep(600)
         notes = (directory / "notes").read_text() if (directory / "notes").exists() else ""
         self.next_engine = "next" if self.engine == "former" and "manager started" in notes else ""
         return bool(self.next_engine) and "spare started" in notes
-    def next_at(self, now):
+    def next_poll_at(self, now):
         return now + 20_000_000
     def on_manager_exited(self, now):
         pass
@@ -201,7 +201,7 @@ def test_a_departure_asked_for_between_two_managers_is_the_next_ones(house: Hous
     house.all_started()
     assert house.process is not None
     os.kill(house.pid("manager started"), signal.SIGKILL)
-    house.until(lambda: "The manager ended" in (house.directory / "log").read_text())
+    house.until(lambda: "The manager exited" in (house.directory / "log").read_text())
     house.process.send_signal(signal.SIGTERM)
     assert house.code() == 0
     assert house.count("manager started") == 2 and house.count("manager told") == 1

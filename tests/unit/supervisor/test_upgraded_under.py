@@ -49,7 +49,7 @@ from quorate.model.settings import Settings
 from quorate.model.words import in_words
 
 chosen = Settings.parse({SETTINGS!r}, "test")
-for module in preloading.shared_by(chosen):
+for module in preloading.shared_modules(chosen):
     importlib.import_module(module)
 before = set(sys.modules)
 worker = importlib.import_module("quorate.host.scheduler.worker")

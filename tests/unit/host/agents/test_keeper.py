@@ -180,7 +180,7 @@ def test_an_agent_that_cannot_be_executed_is_told_from_one_that_fails(rig: Agent
 def test_an_agent_that_a_signal_ends(rig: AgentRig) -> None:
     rig.ocf("kill -SEGV $$")
     exited: ev.AgentExited = rig.exited(agent("start"))
-    assert (exited.rc, exited.reason) == (1, f"the agent was ended by signal {signal.SIGSEGV.value}")
+    assert (exited.rc, exited.reason) == (1, f"the agent was killed by signal {signal.SIGSEGV.value}")
 
 
 def test_a_machine_without_control_groups(daemon: AgentRig, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -245,7 +245,7 @@ def test_agents_run_while_python_is_being_replaced(rig: AgentRig, monkeypatch: p
 @needs_groups
 def test_what_one_service_starts_for_all_belongs_to_none(daemon: AgentRig) -> None:
     """The keeper of volumes is such a process. Its guardian was killed, and the first volume is stopped: the others are still served."""
-    leaving = "import os\nfrom quorate.host.services.groups import leave\nos.setsid()\nleave()\n"
+    leaving = "import os\nfrom quorate.host.services.groups import leave_service_cgroup\nos.setsid()\nleave_service_cgroup()\n"
     (daemon.root / "daemon.py").write_text(DAEMON.replace("os.setsid()\n", leaving))
     first, *workers = started(daemon)
     os.kill(first, signal.SIGKILL)

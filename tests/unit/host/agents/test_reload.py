@@ -33,7 +33,7 @@ def test_the_agent_hears_its_own_word(rig: AgentRig, api: str, action: str, call
 def test_without_metadata_nothing_is_reloaded(rig: AgentRig) -> None:
     rig.ocf("exit 1")
     exited = rig.exited(agent("reload-agent"))
-    assert exited.rc == 3 and "ended with code 1" in exited.reason
+    assert exited.rc == 3 and "exited with code 1" in exited.reason
 
 
 def test_a_reload_is_killed_while_it_waits_for_the_metadata(rig: AgentRig) -> None:

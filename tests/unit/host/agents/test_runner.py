@@ -133,7 +133,7 @@ def test_output_that_is_not_text(rig: AgentRig) -> None:
 def test_ended_by_a_signal(rig: AgentRig) -> None:
     rig.ocf("kill -SEGV $$")
     exited = rig.exited(agent())
-    assert exited.rc == 1 and exited.reason == "the agent was ended by signal 11" and not exited.killed
+    assert exited.rc == 1 and exited.reason == "the agent was killed by signal 11" and not exited.killed
 
 
 @pytest.mark.parametrize("name", ["nope", "../test/x", "", "a/b"])
@@ -267,7 +267,7 @@ def test_metadata_of_each_class(rig: AgentRig) -> None:
 
 
 @pytest.mark.parametrize(
-    ("body", "error"), [("exit 3", "ended with code 3"), ("echo hi", "printed no metadata"), ("kill -9 $$", "code -9")]
+    ("body", "error"), [("exit 3", "exited with code 3"), ("echo hi", "printed no metadata"), ("kill -9 $$", "code -9")]
 )
 def test_metadata_that_is_not_to_be_had(rig: AgentRig, body: str, error: str) -> None:
     rig.ocf(body)

@@ -35,8 +35,8 @@ def quickly(rig: AgentRig, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(survey, "PID_DIRECTORY", str(rig.root))
     for module, name in (
         (clearing, "GRACE_S"),
-        (clearing, "PATIENCE_S"),
-        (lifecycle, "SETTLED_S"),
+        (clearing, "SHORT_KILL_DELAY_S"),
+        (lifecycle, "SETTLE_DELAY_S"),
         (left_running, "POLL_S"),
     ):
         monkeypatch.setattr(module, name, 0.1)

@@ -42,7 +42,7 @@ def test_one_that_answers_is_fine_and_only_looked_at(tmp_path: Path, service: Se
 def test_what_is_wrong_is_told(tmp_path: Path, service: Service, token: str) -> None:
     given = {"token_file": token, "insecure": "true"}
     service.outcome = {"outcome": "?"}
-    assert "does not fit" in tried(tmp_path, "lock", url=service.url, **given)
+    assert "does not match the request" in tried(tmp_path, "lock", url=service.url, **given)
     assert "refused" in tried(tmp_path, "lock", url="http://127.0.0.1:1", **given)
     assert "is not https" in tried(tmp_path, "lock", url=service.url, token_file=token)
     Path(token).chmod(0o644)

@@ -40,12 +40,12 @@ def asked(answer: bytes, **wanted: Any) -> tuple[tuple[bool, str], bytes]:
         (b"HTTP/1.0 200\r\n\r\nwell", {"text": "well"}, (True, "")),
         (b"HTTP/1.1 503 Busy\r\n\r\n", {}, (False, "HTTP status 503")),
         (b"HTTP/1.1 503 Busy\r\n\r\n", {"status": 503}, (True, "")),
-        (HEAD + b"Content-Length: 3\r\n\r\nill", {"text": "well"}, (False, "the answer does not have 'well'")),
+        (HEAD + b"Content-Length: 3\r\n\r\nill", {"text": "well"}, (False, "the answer does not contain 'well'")),
         (HEAD + b"Content-Length: 99\r\n\r\nwell", {"text": "well"}, (True, "")),
         (HEAD + b"Transfer-Encoding: chunked\r\n\r\n2\r\nwe\r\n2\r\nll\r\n0\r\n\r\n", {"text": "well"}, (True, "")),
-        (b"SSH-2.0-x\r\n\r\n", {}, (False, "what answers is no HTTP")),
-        (b"HTTP/1.1 20x\r\n\r\n", {}, (False, "what answers is no HTTP")),
-        (b"", {}, (False, "what answers is no HTTP")),
+        (b"SSH-2.0-x\r\n\r\n", {}, (False, "the response is not valid HTTP")),
+        (b"HTTP/1.1 20x\r\n\r\n", {}, (False, "the response is not valid HTTP")),
+        (b"", {}, (False, "the response is not valid HTTP")),
     ],
 )
 def test_an_answer_is_judged_by_status_and_text(answer: bytes, wanted: dict[str, Any], found: tuple[bool, str]) -> None:

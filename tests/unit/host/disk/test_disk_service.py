@@ -292,7 +292,7 @@ def test_a_holder_that_was_started_anew_has_let_go(house: House) -> None:
 def test_no_disk_process_and_a_broken_disk_are_silence_with_the_cause(house: House) -> None:
     nobody = house.asked("n1", Operation.ACQUIRE)
     assert nobody.verdict is Verdict.SILENT
-    assert "the disk process is not there" in nobody.detail
+    assert "the disk process is not running" in nobody.detail
     house.start("n1")
     house.granted("n1")
     with open(house.place / "disk", "r+b") as file:
@@ -363,7 +363,7 @@ def test_one_process_at_a_time_writes_for_a_node(house: House) -> None:
     second = house.make("n1")  # it has the socket now
     thread = threading.Thread(target=second.run, daemon=True)
     thread.start()
-    house.until(lambda: "has not ended yet" in house.asked("n1", Operation.ACQUIRE).detail)
+    house.until(lambda: "has not exited yet" in house.asked("n1", Operation.ACQUIRE).detail)
     house.stop("n1")
     assert first.machine is not None
     house.services["n1"], house.threads["n1"] = second, thread
@@ -380,7 +380,7 @@ def test_another_path_to_the_same_disk_makes_no_second_writer(house: House) -> N
         present, name=f"qd{COMING}", options={**present.options, "device": str(house.place / "by-id")}
     )
     second = house.make("n1", arbiter=other)
-    while "has not ended yet" not in second._problem:
+    while "has not exited yet" not in second._problem:
         second.run_once()
     assert second.machine is None and house.asked("n1", Operation.RENEW).verdict is Verdict.GRANTED
     house.stop("n1")

@@ -141,7 +141,7 @@ def test_what_a_stranger_to_the_protocol_sent_is_told_in_the_log(place: Place, s
     told = received(program)
     assert told
     last = applications.decode_event(told[frames.HEADER_BYTES :])
-    assert isinstance(last, applications.GroupEnded) and "no request" in last.cause
+    assert isinstance(last, applications.GroupEnded) and "an invalid request" in last.cause
     assert "program-ended" in place.log.read_text()
 
 
@@ -161,7 +161,7 @@ def test_who_does_not_end_what_it_begins_is_cut_and_who_waits_for_messages_is_no
     place.served.check_deadlines(clock.now() + 31 * SECOND)
     place.turn()
     for connection in (silent, half):
-        assert b"did not come to its end" in (received(connection) or b"")
+        assert b"did not complete a message in time" in (received(connection) or b"")
     assert b"ended" not in (received(member) or b"")
 
 

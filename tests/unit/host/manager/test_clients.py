@@ -146,7 +146,7 @@ def test_an_engine_that_talks_nonsense_is_left(tmp_path: Path) -> None:
         engine.serve()
         engine.connection.send(frames.frame(b"\xc1"))
         await until(lambda: bool(heard))
-        assert isinstance(heard[0], group.EngineGone) and "no engine sends" in heard[0].cause
+        assert isinstance(heard[0], group.EngineGone) and "it sent an invalid message" in heard[0].cause
         client.close()
         engine.listener.close()
         engine.die()

@@ -196,7 +196,7 @@ def test_a_state_that_cannot_be_kept_does_not_end_the_manager(tmp_path: Path) ->
     house.hear(ev.TimerFired(name="node-options"))
     house.recorder.close()
     ((severity, code, fields),) = house.told
-    assert (severity, code) == ("warning", "recording-ended") and "the manager's state cannot be kept" in fields[
+    assert (severity, code) == ("warning", "recording-ended") and "the manager's state cannot be saved" in fields[
         "error"
     ]
 

@@ -73,7 +73,7 @@ def test_a_long_log_is_put_aside(tmp_path: Path) -> None:
 FIRST = """
 import os, subprocess, sys, time
 from quorate.host.remote import container
-container.leave_process_one()
+container.fork_from_pid_one()
 orphan = subprocess.run(["sh", "-c", "sleep 0.1 >/dev/null & echo $!"], stdout=subprocess.PIPE, text=True).stdout.strip()
 while os.path.exists(f"/proc/{orphan}"):
     time.sleep(0.05)

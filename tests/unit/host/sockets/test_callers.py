@@ -91,7 +91,7 @@ def test_who_is_not_known_in_time_is_cut(tmp_path: Path, monkeypatch: pytest.Mon
         await house.until(lambda: bool(house.server._clients))
         house.server.drop_stuck_clients(clock.now() + 31 * SECONDS)
         assert await client.is_cut() and not asked(house)
-        assert "does not tell the names" in house.log.read_text()
+        assert "the lookup of its user and group names timed out" in house.log.read_text()
 
     inside(test, tmp_path)
 

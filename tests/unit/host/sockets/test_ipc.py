@@ -248,7 +248,7 @@ def test_half_sent_requests_do_not_fill_the_memory(tmp_path: Path, monkeypatch: 
         for client in house.server._clients.values():
             held[client.uid] = held.get(client.uid, 0) + client.held
         assert held[4242] + held[4243] <= (4 << 20) + 65_536 and held[4243] > 1 << 20 and held[os.geteuid()] > 6 << 20
-        assert "no room" in house.log.read_text()
+        assert "exceeds the memory limit" in house.log.read_text()
         answer = await house.clients[0].answer()
         assert isinstance(answer, protocol.Reply) and answer.rc == 11 and "try again later" in answer.message
 

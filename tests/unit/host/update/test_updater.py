@@ -82,7 +82,7 @@ def test_apt_installs_the_versions_of_the_plan(machine: Machine) -> None:
         (
             "apt-get",
             "*update) echo 'E: Failed to fetch x'; exit 100;;",
-            "source does not answer (apt-get ends with 100: E: Failed",
+            "source does not answer (apt-get exited with 100: E: Failed",
         ),
         ("apt-get", "*check) echo 'E: Could not get lock'; exit 100;;", "the package database is locked or broken"),
         ("dpkg", "--audit) echo half configured;;", "an earlier installation is not complete"),
@@ -142,7 +142,7 @@ def test_the_newest_kernel_of_the_same_flavour_must_run_after_the_reboot(machine
 
 def test_a_check_that_hangs_is_ended(machine: Machine) -> None:
     machine.program("check", "*) exec /bin/sleep 600;;")
-    assert "has not ended within 1 s" in machine.do(Task.VERIFY, options=Options(check=("check",), timeout_s=1)).problem
+    assert "did not exit within 1 s" in machine.do(Task.VERIFY, options=Options(check=("check",), timeout_s=1)).problem
 
 
 def test_the_doctor_names_what_is_not_wired_up(machine: Machine) -> None:

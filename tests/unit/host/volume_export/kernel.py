@@ -36,7 +36,7 @@ class FakeSystem(System):
         line = " ".join(command)
         self.log.append(line)
         if line.startswith(self.broken) and self.broken:
-            raise StepFailed(f"`{line}` ended with 1")
+            raise StepFailed(f"`{line}` exited with 1")
         words = [word for word in command[2:] if not word.startswith("--")]
         match command[0], command[1]:
             case "dmsetup", "create":

@@ -138,7 +138,7 @@ def test_a_keeper_does_not_end_before_the_last_agent_has_its_answer(
 def test_a_nodes_name_leads_nowhere_else(node: Node, tmp_path: Path, inner: str) -> None:  # noqa: F811
     node.start_keeper()
     code, reason = node.agent("start", inner=inner)
-    assert code == 1 and "is no name that the kernel could give" in reason
+    assert code == 1 and "is not a name that the kernel accepts" in reason
     assert not list(tmp_path.rglob("evil")) and not list((node.run / "fronts").glob("*.front"))
 
 

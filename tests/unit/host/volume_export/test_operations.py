@@ -274,7 +274,7 @@ def test_good_copies_of_a_journal(tmp_path: Path, said: str, copies: int | None)
 def test_a_command_that_is_missing_or_fails_is_one_sentence() -> None:
     with pytest.raises(StepFailed, match="there-is-none is not installed"):
         System().run("there-is-none")
-    with pytest.raises(StepFailed, match=r"`ls /there/is/none` ended with 2: ls: cannot access"):
+    with pytest.raises(StepFailed, match=r"`ls /there/is/none` exited with 2: ls: cannot access"):
         System().run("ls", "/there/is/none")
 
 

@@ -35,7 +35,7 @@ TERMS = FeederTerms(
 class Node:
     """A feeder, and the test's ends of all that it reads and feeds. The node is also the watchdog."""
 
-    name, stays = "softdog", ""
+    name, nowayout_reason = "softdog", ""
 
     def __init__(self, place, monkeypatch):
         self.where = Places(run=place, state=place)
@@ -169,7 +169,7 @@ def test_the_watchdog_waits_for_the_disk_process_and_starves_without_it(node):
 
 
 def test_a_watchdog_that_cannot_be_disarmed_is_reported_at_the_start_and_at_the_end(node):
-    node.stays = "cannot be disarmed (nowayout), so beware"
+    node.nowayout_reason = "cannot be disarmed (nowayout), so beware"
     node.run(1)
     assert "so beware" in node.log
     node.feeder.close()

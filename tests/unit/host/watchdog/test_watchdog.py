@@ -120,11 +120,12 @@ def test_the_others_are_told_when_it_is_not_armed(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    ("path", "said"), [("/dev/null", "is no watchdog"), ("/etc/passwd", "is no watchdog"), ("/none", "No such")]
+    ("path", "said"), [("/dev/null", "is not a watchdog"), ("file", "is not a watchdog"), ("none", "No such")]
 )
-def test_what_is_no_watchdog(path: str, said: str) -> None:
+def test_what_is_no_watchdog(tmp_path: Path, path: str, said: str) -> None:
+    (tmp_path / "file").touch()
     with pytest.raises(WatchdogError, match=said):
-        open_watchdog(Path(path), 5_000)
+        open_watchdog(tmp_path / path, 5_000)
 
 
 class Process:
