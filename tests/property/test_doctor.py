@@ -75,7 +75,7 @@ def configurations(draw: st.DrawFn) -> Cib:
 def test_every_configuration_has_a_diagnosis(cib: Cib, settings: str, is_running: bool) -> None:
     changes = {} if is_running else {"running": None}
     before = cib.serialize()
-    gathered = GatheredFacts(facts=facts(settings, cib, tried=tried(), **changes), sources="it")
+    gathered = GatheredFacts(facts=facts(settings, cib, fencing_attempts=tried(), **changes), sources="it")
     diagnosis = examine(gathered.facts)
     assert cib.serialize() == before
     for finding in diagnosis.findings:

@@ -30,10 +30,10 @@ QUICK_BUGS = (
     "tickets-not-held",
 )
 ONE_DAY = """
-from quorate.analysis.shell import crm
-from quorate.simulation.campaigns.daily.campaign import play
+from quorate.analysis.shell import run_crm
+from quorate.simulation.campaigns.daily.campaign import run_day
 from quorate.simulation.campaigns.daily.run import Day
-print([(seed, outcome.digest, outcome.steps) for seed in (3, 8, 117) for outcome in [play(Day(seed, crm))]])
+print([(seed, outcome.digest, outcome.steps) for seed in (3, 8, 117) for outcome in [run_day(Day(seed, run_crm))]])
 """
 
 

@@ -76,7 +76,7 @@ def test_a_few_of_all_pairs(script: Script) -> None:
         ("lock", "the heartbeats are cut", "the same node, without a pause"),
         ("lock-lapse", "the heartbeats are cut, and no arbiter answers", "nobody"),
         ("reference-reboot", "the manager of the other node hangs", "the same node, without a pause"),
-        ("fencing", "all networks are cut, and the power switch is slow", "the same node, without a pause"),
+        ("fencing", "all networks are cut, and the fence device is slow", "the same node, without a pause"),
         ("fencing", "the active node loses its power", "the other node, after 2 s"),
     ],
 )

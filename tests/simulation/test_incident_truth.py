@@ -94,4 +94,4 @@ def test_a_node_that_was_off_says_so_and_a_report_lets_another_one_tell(tmp_path
     (own,) = account_of(tmp_path, node)
     assert own.cause is IncidentCause.UNRECORDED and set(own.cause_fact.by.split(", ")) == {"n1", "n2", "n3"} - {node}
     told = "\n".join(format_incident(tmp_path, "last", None, None))
-    assert f"{node} IS LOST" in told and "Not served: mail for" in told
+    assert f"{node} IS LOST" in told and "Unavailable: mail for" in told

@@ -59,7 +59,7 @@ def test_the_chain_begins_with_the_first_cause_and_ends_with_what_was_done(repor
         "is to be fenced",
         "IS FENCED",
         "service1 started",
-        "Not served: service1 for",
+        "Unavailable: service1 for",
         "In short: monitor of service1",
         "was fenced",
     ]
@@ -84,7 +84,7 @@ def test_another_member_tells_the_same(report: Path):
     ("arguments", "said"),
     [
         (["--incident", "--recording", "{0}", "nobody"], "has no incident that concerns nobody"),
-        (["--incident", "soon", "--recording", "{0}"], "is no time"),
+        (["--incident", "soon", "--recording", "{0}"], "is not a valid time"),
         (["--incident", "--recording", "{0}", "--node", "n9"], "there is no recording of n9"),
         (["--incident", "--recording", "{0}/nowhere"], "No such file"),
         (["--recording", "{0}", "x"], "--recording needs --incident"),
@@ -123,7 +123,10 @@ def test_a_node_that_ran_on_is_not_called_fenced(tmp_path: Path):
     cluster.world.run_until(100 * SECOND)
     tapes.write(tmp_path)
     told = "\n".join(format_incident(tmp_path, format_date_time((WALL_EPOCH + 42) * SECOND), None, "n1"))
-    assert "SAID THAT n3 IS OFF, AND n3 RAN ON" in told and "said that n3 was off, but it ran on" in told, told
+    assert (
+        "REPORTED THAT n3 IS OFF, BUT n3 KEPT RUNNING" in told
+        and "reported that n3 was off, but it kept running" in told
+    ), told
     assert "IS FENCED" not in told and "was fenced" not in told, told
 
 

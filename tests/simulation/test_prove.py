@@ -391,7 +391,7 @@ from quorate.analysis.proof.proof import prove
 from tests.simulation.proved import cib, devices, service
 from tests.simulation.proved import settings
 proof = prove(settings(), cib(devices(), service("web")), jobs=1, select=lambda fault: fault.text in ("db1 hangs", "web dies"))
-print([(each.text, each.worst.digest, each.seconds) for each in proof.verdicts])
+print([(each.text, each.worst_run.digest, each.outage_seconds) for each in proof.verdicts])
 """
 
 
@@ -411,10 +411,10 @@ def test_times_of_a_recording() -> None:
         return Fact(at=at * SECOND, kind=kind, **more)  # type: ignore[arg-type]
 
     facts = [
-        fact(FactKind.DONE, resource="db:1", operation="start", took=3 * SECOND),
-        fact(FactKind.DONE, resource="db:0", operation="start", took=2 * SECOND),
-        fact(FactKind.FAILED, resource="web", operation="stop", took=20 * SECOND, is_cut_off=True),
-        fact(FactKind.FAILED, resource="web", operation="start", took=SECOND),
+        fact(FactKind.DONE, resource="db:1", operation="start", duration_ns=3 * SECOND),
+        fact(FactKind.DONE, resource="db:0", operation="start", duration_ns=2 * SECOND),
+        fact(FactKind.FAILED, resource="web", operation="stop", duration_ns=20 * SECOND, is_timed_out=True),
+        fact(FactKind.FAILED, resource="web", operation="start", duration_ns=SECOND),
         fact(FactKind.FENCING, at=10, key="f", delay=2 * SECOND),
         fact(FactKind.FENCED, at=15, key="f", by="power"),
     ]

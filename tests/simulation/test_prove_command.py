@@ -115,11 +115,11 @@ def test_rules_with_dates_are_those_of_today(operation: str, word: str, tmp_path
     ("configuration", "options", "said"),
     [
         (b"no xml", (), "cib.xml: "),
-        (cib(devices()), (), "has no services that can be played, so there is nothing to prove"),
+        (cib(devices()), (), "has no services that can be simulated, so there is nothing to prove"),
         (
             SOUND.serialize().replace(b'uname="db', b'uname="web'),
             (),
-            "is of another cluster: it has the nodes web1, web2",
+            "belongs to another cluster: it has the nodes web1, web2",
         ),
         (
             SOUND.serialize().replace(b'uname="db', b'uname="\xc2\x9b2J'),

@@ -69,7 +69,7 @@ POWERLESS = {
     "it has failed on every node": (
         cib(device("power", "fence_apc", pcmk_host_list=BOTH), WEB, status=failed_start("db1", "db2")),
         "power fences nobody: the start has failed on every node",
-        "find out why it has failed (quorate explain power), and mend it: crm resource cleanup power",
+        "find out why it has failed (quorate explain power), and fix it: crm resource cleanup power",
     ),
 }
 
@@ -181,7 +181,7 @@ def test_a_cluster_in_maintenance_is_played_as_it_is_afterwards() -> None:
     inputs = read(settings(), cib(devices(), WEB, maintenance_mode="true"), "cib.xml")
     proof, text = lost(inputs)
     assert proof.find(NO_FAULT) is None and only(proof, text).outcome is FaultOutcome.OUTAGE
-    assert format_proof(inputs, proof, {})[1].startswith("MAINTENANCE nobody mends a fault")
+    assert format_proof(inputs, proof, {})[1].startswith("MAINTENANCE no fault is recovered")
 
 
 def test_of_two_reasons_both_are_told_and_the_first_has_its_remedy() -> None:

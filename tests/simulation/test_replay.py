@@ -164,7 +164,7 @@ def test_a_truncated_recording_is_played_up_to_its_end(report: Path, tmp_path: P
     again = FrameEncoder()
     path.write_bytes(again.begin(opening) + again.encode_frame(events) + again.encode_frame(events)[:-5])
     text = shown(tmp_path)
-    assert "can be read up to here only: it is cut off" in text and "n1  absent" in text
+    assert "can only be read up to here: it is truncated" in text and "n1  absent" in text
 
 
 def changed(path: Path, **fields: object) -> None:
@@ -190,7 +190,7 @@ def test_a_report_of_a_stranger_runs_nothing(report: Path, tmp_path: Path, monke
     monkeypatch.chdir(tmp_path)
     changed(copied(report, tmp_path, "n2"), checkpoint=msgspec.msgpack.encode((pickle.dumps(Harm()), ())))
     done = CliRunner().invoke(replay.replay, [str(tmp_path)])
-    assert done.exit_code == Exit.DATAERR and "cannot be played: it names posix.mkdir" in done.output
+    assert done.exit_code == Exit.DATAERR and "cannot be replayed: it names posix.mkdir" in done.output
     assert not (tmp_path / "harm").exists()
 
 
@@ -208,7 +208,7 @@ def test_events_that_are_none_end_it_with_a_sentence(report: Path, tmp_path: Pat
     ("arguments", "said"),
     [
         (["{0}", "--at", "1999-01-01"], "the recording begins at"),
-        (["{0}", "--at", "soon"], "is no time"),
+        (["{0}", "--at", "soon"], "is not a valid time"),
         (["{0}", "--node", "n9"], "there is no recording of n9; there are: n1, n2, n3"),
         (["{0}/nowhere"], "No such file"),
         (["{1}"], "holds no recording"),

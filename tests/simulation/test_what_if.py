@@ -182,7 +182,7 @@ def test_what_cannot_be_re_enacted_gets_no_answer(reports: dict[str, Path], monk
         ("pgsql.migration-treshold=1", "did you mean migration-threshold?"),
         ("stonith-timeout=soon", "stonith-timeout"),
         ("token_ms=1", "out of range"),
-        ("stonith-timeout", "is no OPTION=VALUE"),
+        ("stonith-timeout", "is not OPTION=VALUE"),
         ("a.b.c.d=1", "has too many parts"),
     ],
 )

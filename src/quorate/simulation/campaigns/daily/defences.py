@@ -91,10 +91,10 @@ def device_fails(day: Day) -> str:
         day,
         resource,
         broken_s + RESTART_TIMEOUT_S + hangs * HANGING_ATTEMPT_S,
-        f"was on {owner}, whose power switch works again",
+        f"was on {owner}, whose fence device works again",
     )
     heal(day)
-    return f"{owner} is {'cut off' if is_cut else 'without power'}, and its power switch {'hangs' if hangs else 'fails'} for {broken_s} s"
+    return f"{owner} is {'cut off' if is_cut else 'without power'}, and its fence device {'hangs' if hangs else 'fails'} for {broken_s} s"
 
 
 def feigned_fencing(day: Day) -> str:
@@ -123,11 +123,11 @@ def feigned_fencing(day: Day) -> str:
         day.wait(broken_s * 1_000, broken_s * 1_000)
         fault.repair(day.cluster)
         check_recovers(
-            day, resource, broken_s + RESTART_TIMEOUT_S, f"was on {owners[0]}, whose power switch works again"
+            day, resource, broken_s + RESTART_TIMEOUT_S, f"was on {owners[0]}, whose fence device works again"
         )
         heal(day)
     remove_sbd_device(day)
-    return f"{' '.join(owners)} is cut off, the power switch fails for {broken_s} s, and {SBD_DEVICE} says that it has done it"
+    return f"{' '.join(owners)} is cut off, the fence device fails for {broken_s} s, and {SBD_DEVICE} says that it has done it"
 
 
 def remove_sbd_device(day: Day) -> None:
@@ -158,10 +158,10 @@ def dies_meanwhile(day: Day) -> str:
     day.wait(4_000, 15_000)
     if day.cluster.owners(resource) == [owner]:
         ServiceDies(node=owner, resource=resource).inject(day.cluster)
-        check_recovers(day, resource, RESTART_TIMEOUT_S, f"died on {owner} while the power switch of {lost_node} hangs")
+        check_recovers(day, resource, RESTART_TIMEOUT_S, f"died on {owner} while the fence device of {lost_node} hangs")
     fault.repair(day.cluster)
     _wait_until(day, lambda: machine.is_on and day.wait_idle(0), 2 * HANGING_ATTEMPT_S)
-    return f"{resource} died on {owner} while {lost_node} is lost and its power switch hangs"
+    return f"{resource} died on {owner} while {lost_node} is lost and its fence device hangs"
 
 
 def without_defence(day: Day) -> str:

@@ -519,7 +519,7 @@ def guests_do_not_count() -> list[Any]:
 @bug("a remote node is not probed after quorate remote has restarted", "remote-restart-and-death", "remote")
 def remote_not_looked_into() -> list[Any]:
     """Do not probe a remote node after `quorate remote` has restarted on it."""
-    return [mock.patch.object(RemoteHosts, "_on_restart", lambda self, remote, here, now: remote.open.clear())]
+    return [mock.patch.object(RemoteHosts, "_on_restart", lambda self, remote, here, now: remote.open_entries.clear())]
 
 
 @bug("a remote node decides which attributes are private on members", "remote-private", "remote")

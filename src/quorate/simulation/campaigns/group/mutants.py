@@ -119,7 +119,7 @@ def _install_any_round(self: ViewChanges, peer: Any, packet: wire.Install, now: 
 
 def _no_mark_merge(marks: conclusion.Marks, group: Any, cut: int) -> None:
     for state in group.values():
-        for node, run, mark, touched in state.marks:
+        for node, run, mark, touched in state.submission_marks:
             if run == state.run or (node, run) not in marks:
                 marks[node, run] = (mark, touched)
 
@@ -291,7 +291,9 @@ def _silent_while_asleep(original: Callable[..., bool]) -> Callable[..., bool]:
 
 
 def _everyone_transitional(view: Any, cut: int, group: Any) -> wire.ViewCut:
-    sources = tuple((n, s.received, tuple(e[0] for e in s.beyond if e[0] <= cut)) for n, s in group.items())
+    sources = tuple(
+        (n, s.received, tuple(e[0] for e in s.out_of_order_blocks if e[0] <= cut)) for n, s in group.items()
+    )
     return wire.ViewCut(view, cut, sources, tuple(n for n, s in group.items() if s.manager))
 
 
@@ -385,7 +387,7 @@ MUTANTS: tuple[GroupMutant, ...] = (
         "one-way",
         "one-way connectivity to a node is enough to share a view with it",
         ViewChanges,
-        "_unheard",
+        "_unheard_members",
         _no_unreachable_members,
         ((neighbourhood, "wanted_members", _wanted_one_way),),
     ),
@@ -455,7 +457,7 @@ MUTANTS: tuple[GroupMutant, ...] = (
         "late-are-left",
         "the old settings expire one token timeout after the new ones arrive, even if some nodes lack the new ones",
         Changeover,
-        "proceed",
+        "advance",
         _drop_late_nodes(Changeover.advance),
         needs_settings_change=True,
     ),
@@ -463,7 +465,7 @@ MUTANTS: tuple[GroupMutant, ...] = (
         "own-pace",
         "heartbeats slow down before the others have raised their timeouts",
         Changeover,
-        "_recompute_present",
+        "_recompute_current",
         _own_pace(Changeover._recompute_current),
         needs_settings_change=True,
     ),

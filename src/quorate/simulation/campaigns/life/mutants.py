@@ -86,9 +86,9 @@ def added_is_fenced() -> list[Any]:
                 nodes.append(nodes.makeelement("node", {"id": str(node.id), "uname": node.name}))
                 state.cib.status.remove(status.find_node_state(state.cib, node.name))
                 state.record(node.name).presence = Presence.UNSEEN
-                state.cib.touch()
+                state.cib.invalidate_caches()
 
-    return [mock.patch.object(module, "enrol", enrol) for module in (membership, establish)]
+    return [mock.patch.object(module, "sync_nodes_with_settings", enrol) for module in (membership, establish)]
 
 
 @bug("each node computes quorum from its own settings file", "edited-somewhere")
@@ -145,7 +145,7 @@ def leaving_arbiter_ignored() -> list[Any]:
 @bug("a settings change is accepted that leaves the online nodes without quorum", "tie-breaker")
 def quorum_given_away() -> list[Any]:
     return [
-        mock.patch.object(module, "costs_quorum", lambda state, arbitration, step, now: "")
+        mock.patch.object(module, "quorum_loss_refusal", lambda state, arbitration, step, now: "")
         for module in (clients, steps)
     ]
 

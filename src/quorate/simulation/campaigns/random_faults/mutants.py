@@ -116,7 +116,9 @@ def liar_trusted() -> list[Any]:
     from quorate.core.fencing import execution
     from quorate.core.fencing import machine as fencer
 
-    return [mock.patch.object(module, "doubted_for", lambda state, target: {}) for module in (execution, fencer)]
+    return [
+        mock.patch.object(module, "distrusted_devices_for", lambda state, target: {}) for module in (execution, fencer)
+    ]
 
 
 @mutant("two nodes fence each other at once: there is no fencing delay", sizes=(2,), kinds="partition")

@@ -50,10 +50,10 @@ def grant_kept_over_view() -> list[Any]:
     original = Arbitration.on_view_changed
 
     def view_changed(self: Any, now: int) -> Any:
-        grants = {name: arbiter_state.heard for name, arbiter_state in self._states.items()}
+        grants = {name: arbiter_state.effective_verdict for name, arbiter_state in self._states.items()}
         effects = original(self, now)
         for name, arbiter_state in self._states.items():
-            arbiter_state.heard = grants[name]
+            arbiter_state.effective_verdict = grants[name]
         self._recount(now)
         return effects
 
@@ -67,7 +67,7 @@ def lease_never_ends() -> list[Any]:
     def patched_apply(self: Any, entry: Any, now: int, *, mine: bool, index: int) -> Any:
         effects = original(self, entry, now, mine=mine, index=index)
         arbiter_state = self._states[entry.arbiter]
-        arbiter_state.heard = msgspec.structs.replace(arbiter_state.heard, until=1 << 61)
+        arbiter_state.effective_verdict = msgspec.structs.replace(arbiter_state.effective_verdict, until=1 << 61)
         return effects
 
     return [mock.patch.object(Arbitration, "on_entry_applied", patched_apply)]

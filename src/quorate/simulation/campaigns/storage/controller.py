@@ -167,7 +167,7 @@ class Kernel:
             case interface.LogOut():
                 self.session_export_id = 0
             case interface.PreferPath(node=node):
-                change = {"best": node}
+                change = {"preferred_node": node}
             case interface.SetWriteBack(on=on):
                 self.shelf.set_write_back(on)
         if change:
@@ -196,9 +196,7 @@ class Kernel:
         for connection in connections:
             connection.is_known_lost = True
             if self.name not in connection.client.unplugged_controllers:
-                self.world.after(
-                    NETWORK_DELAY_NS, lambda connection=connection: connection.client.disconnect(connection)
-                )  # type: ignore[misc]
+                self.world.after(NETWORK_DELAY_NS, lambda lost=connection: lost.client.disconnect(lost))  # type: ignore[misc]
 
     def observed_facts(self) -> KernelState:
         """Return the state of the kernel as the holder process reads it."""

@@ -110,7 +110,9 @@ def left_is_off() -> list[Any]:
 def longest_log_wins() -> list[Any]:
     return [
         mock.patch.object(
-            crew, "_rank", lambda hello: (bool(hello.crew.disks), hello.length, hello.crew.generation, hello.node)
+            crew,
+            "_rank",
+            lambda hello: (bool(hello.replica_set.disks), hello.length, hello.replica_set.generation, hello.node),
         )
     ]
 
@@ -141,8 +143,8 @@ def aside_for_ever() -> list[Any]:
 @bug("a device that only fences the disk counts as power fencing", "cable")
 def disk_fence_is_off() -> list[Any]:
     def fence(self: Managers, by: Any) -> None:
-        if not self._reaches_peer(by) and not by.known.is_off:
-            self._update_report(by, ManagerReport(boot=by.known.boot, is_off=True, may_take_over=True))
+        if not self._reaches_peer(by) and not by.manager_report.is_off:
+            self._update_report(by, ManagerReport(boot=by.manager_report.boot, is_off=True, may_take_over=True))
 
     return [mock.patch.object(Managers, "_fence", fence)]
 
@@ -178,7 +180,9 @@ def joiner_first() -> list[Any]:
 def outsider_as_source() -> list[Any]:
     return [
         mock.patch.object(
-            crew, "_rank", lambda hello: (bool(hello.crew.disks), hello.crew.generation, hello.length, hello.node)
+            crew,
+            "_rank",
+            lambda hello: (bool(hello.replica_set.disks), hello.replica_set.generation, hello.length, hello.node),
         )
     ]
 
