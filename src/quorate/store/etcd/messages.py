@@ -170,9 +170,9 @@ def _parse_compare(fields: Message) -> Compare:
     _check_fields(fields, "target", "result", "key", name)
     return Compare(
         _key_field(fields),
-        attribute,
+        attribute,  # type: ignore[arg-type]
         _bytes_field(fields, name) if attribute == "value" else _number_field(fields, name),
-    )  # type: ignore[arg-type]
+    )
 
 
 def _parse_steps(operations: Sequence[Any], *, is_nested: bool) -> tuple[Step, ...]:
