@@ -35,6 +35,7 @@ ARGUMENTS: dict[str, Any] = {
     "node": "n1",
     "now": 1_700_000_000,
     "wall": 1_700_000_000,
+    "wall_seconds": 1_700_000_000,
     "cluster": "c",
     "keys": (KEY,),
     "key": "k",
@@ -45,7 +46,6 @@ ARGUMENTS: dict[str, Any] = {
     "address": "127.0.0.1",
     "size": 1 << 20,
     "position": Position(1, 1),
-    "known": HEADER,
     "header": HEADER,
     "slot": 0,
 }
@@ -63,7 +63,7 @@ def _mount_table(case: Any) -> bytes:
 
 def _signed(module: Any, case: Any) -> object:
     body = base64.urlsafe_b64encode(as_bytes(case)).decode().rstrip("=")
-    return module.read(as_text(case), dict, "k", "fuzz") or module.read(
+    return module.verify_and_decode(as_text(case), dict, "k", "fuzz") or module.verify_and_decode(
         f"{body}.{module.signature(body, 'k', 'fuzz')}", dict, "k", "fuzz"
     )
 
@@ -102,7 +102,9 @@ def is_refusal(result: object) -> bool:
 # Decoders that take more than bytes or a text, and parsers with other names. Each call gets the module and the case.
 CALLS: dict[str, Callable[[Any, Any], object]] = {
     "checks.sandbox_init:parse_mounts": lambda module, case: module.parse_mounts(_mount_table(case)),
+    "core.arbitration.disk_format:read_again": lambda module, case: module.read_again(as_bytes(case), HEADER),
     "core.arbitration.disk_format:read_record": _slot,
+    "core.controller.transition:parse_int": lambda module, case: module.parse_int(as_text(case), 0),
     "base.frames:FrameReader.feed": lambda module, case: module.FrameReader(4096).feed(as_bytes(case)),
     "host.engine.adapters.serial:CobsDecoder.feed": lambda module, case: module.CobsDecoder(4096).feed(
         as_bytes(case) + b"\0"
@@ -121,10 +123,10 @@ CALLS: dict[str, Callable[[Any, Any], object]] = {
     "model.watchdog_driver:parse_limits": lambda module, case: module.parse_limits(
         dict.fromkeys(("identity", "min_timeout", "max_timeout", "nowayout"), as_text(case)[:SYSFS_BYTES_MAX])
     ),
-    "model.mounts:on_disks": lambda module, case: module.disk_mounts(as_text(case)),
+    "model.mounts:disk_mounts": lambda module, case: module.disk_mounts(as_text(case)),
     "model.options.option:Option.parse": _options,
     "model.posix.syntax:Parser.parse": lambda module, case: module.Parser(as_text(case)).parse(),
-    "model.signed:read": _signed,
+    "model.signed:verify_and_decode": _signed,
     "model.state.files:decode_generation": lambda module, case: module.decode_generation(1, as_bytes(case)),
     "tools.confinement.problems:parse_denials": lambda module, case: module.parse_denials(as_text(case).splitlines()),
     "tools.shell.language.lexer:split": lambda module, case: module.split(as_text(case)),
@@ -146,7 +148,7 @@ REFUSALS: dict[str, str] = {
     "model.files.authkey:parse": "AuthKeyError",
     "model.messages.peer_requests:decode_request": "DecodeError",
     "model.messages.peer_requests:decode_examined": "DecodeError",
-    "model.messages.peer_requests:decode_outcome": "DecodeError",
+    "model.messages.peer_requests:decode_answers": "DecodeError",
     "model.posix.syntax:Parser.parse": "PatternError",
     "model.settings:Settings.parse_bytes": "SettingsError",
     "model.time:_parse_day": "ValueError",
@@ -163,6 +165,7 @@ REFUSALS: dict[str, str] = {
 }
 
 _SCHEDULER = "It reads a parsed CIB. The target `manager` runs the scheduler."
+_PARSED_CIB = "It reads elements of a parsed CIB."
 _ARGUMENTS = "It reads the command line of whoever runs it."
 _STATEMENT = "It parses a part of a statement, and `tools.shell.language.parse:parse` calls it."
 _SHELL_INPUT = (
@@ -177,15 +180,27 @@ def _each(module: str, functions: str, reason: str) -> dict[str, str]:
 
 # What looks like a decoder and has no target of its own, with the reason.
 EXEMPT: dict[str, str] = {
-    "checks.programs:_parse_answer": "It reads what `sandbox_init` has written with `json.dumps`.",
+    "checks.programs:_parse_sandbox_reply": "It reads what `sandbox_init` has written with `json.dumps`.",
     "console.pages.actions:parse_action": "It gets the fields of a form that Starlette has parsed, from a user who has logged in.",
     "core.scheduler.facts.history_entries:parse_operation": _SCHEDULER,
     "core.scheduler.facts.resource_options:_decode_requires": _SCHEDULER,
+    **_each("core.scheduler.constraints.locations", "_parse_discovery _parse_location_role", _SCHEDULER),
     "host.agents.runner:AgentRunner._read_metadata": "It runs an agent. `parse_metadata` and `read_facts` get the output.",
     "host.alerts.alert_links:Links.read": "It hands the token to `model.alerts.answers:read`.",
-    "host.engine.adapters.corosync:MapHandle.read": "It calls Corosync's library.",
-    "host.services.records:Records.read": "It opens a file that only root can write.",
+    "host.alerts.receiver:_parse_request_head": "It gets a request that h11 has parsed and validated.",
+    **_each("host.engine.adapters.corosync", "MapHandle.read MapHandle._read_value", "It calls Corosync's library."),
+    "host.services.records:KeeperRecords.read": "It opens a file that only root can write.",
     "host.sockets.connections:_parse_connection": "It unpacks a struct of fixed layout that the kernel has filled, without any name in it.",
+    **_each("model.agents", "_parse_action _parse_parameter", "`parse_metadata` calls it."),
+    **_each("model.alerts", "_parse_alert _parse_recipient", _PARSED_CIB),
+    **_each("model.fencing.devices", "_parse_device _parse_hosts", _PARSED_CIB),
+    **_each(
+        "model.files.keepalived",
+        "_parse_addresses _parse_instance _parse_number _parse_seconds _parse_state _parse_statements",
+        "`parse` of its module calls it.",
+    ),
+    "model.settings.arbiters:ArbiterRules._read_table": "`Settings.parse` calls it.",
+    "model.settings.parser:SettingsReader._read_table": "`Settings.parse` calls it.",
     "model.decoding:Decoder.decode": "It is a protocol, without code.",
     "model.files.authkey:_parse_line": "`parse` of its module calls it.",
     "model.files.remote_key:_parse_line": "`parse` of its module calls it.",
@@ -231,6 +246,7 @@ EXEMPT: dict[str, str] = {
         Parser._parse_bracket_char Parser._read_until""",
         "`Parser.parse` calls it.",
     ),
+    "model.mounts:_parse_lines": "`disk_mounts` calls it.",
     "model.settings:decode_file": "`Settings.parse_bytes` calls it.",
     "model.settings.parser:SettingsReader._parse_node_address": "`Settings.parse` calls it.",
     **_each("model.state.usage", "_parse_services _parse_triple", "`parse_usage` calls it."),
@@ -238,7 +254,13 @@ EXEMPT: dict[str, str] = {
     "model.state.console:_decode_secret": "It passes a secret that the cluster has stored to `decode_json`.",
     "model.time:parse_rule_time": "It passes the text to `parse_zoned`.",
     "model.values:parse_digits": "`parse_integer` calls it, with digits only.",
-    "tools.apply.document:_DocumentReader._parse": "`read` of its module calls it.",
+    **_each("tools.apply.document", "_DocumentReader._parse _DocumentReader._parse_json", "`parse_document` calls it."),
+    "tools.shell.configuration:StagedCib.parse_context": "It returns the context for the parser and parses nothing.",
+    **_each(
+        "store.etcd.messages",
+        "_parse_compare _parse_delete _parse_put _parse_steps _parse_transaction parse_lease_id",
+        "It gets the fields of a request that `parse_request` has decoded.",
+    ),
     "tools.apply.resources:_parse_line": _SHELL_INPUT,
     "tools.backends.live:_parse_cib": _CIB,
     "tools.pacemaker_commands.cibsecret:_decode_secret": "It passes the bytes on to `model.files.saved_text:decode_text`.",
@@ -329,6 +351,7 @@ _DENIALS = (
 )
 # Good inputs, in which the fuzzer replaces a few words.
 SAMPLES: dict[str, tuple[str | bytes, ...]] = {
+    "arbiter_servers.lock_service.config:_parse_address": ("127.0.0.1", "::1"),
     "console.metrics.pacemaker:_parse_timestamp": ("Sat Nov 21 11:59:11 2026",),
     "console.web.guard:parse_form": ("a=1&b=%C3%A4",),
     "core.doctor.quorum:_parse_ip": ("127.0.0.1", "::1"),
@@ -342,7 +365,7 @@ SAMPLES: dict[str, tuple[str | bytes, ...]] = {
     ),
     "host.manager.icmp_refusals:parse_refusal6": (b"\1\4" + bytes(12) + b"\x11" + bytes(41),),
     "model.settings.agreed:unpack_settings": (pack_settings(Agreed.from_settings(Settings.parse(SETTINGS, "fuzz"))),),
-    "model.state.history:parse_reaches_comment": ("<cib/><!-- quorate-lineages 1:0123456789abcdef:2 -->\n",),
+    "model.state.history:parse_lineages_comment": ("<cib/><!-- quorate-lineages 1:0123456789abcdef:2 -->\n",),
     "model.watchdog_driver:parse_limits": ("1", "60"),
     "peer_requests.console:_parse_key_pair": ("a\n-----BEGIN PRIVATE KEY-----\nb\n",),
     "tools.cib_text:parse_cib_root": (CIB,),
@@ -354,6 +377,8 @@ SAMPLES: dict[str, tuple[str | bytes, ...]] = {
     "model.agents:parse_metadata": (_METADATA,),
     "model.cib.document:Cib.parse": (CIB,),
     "model.cib.document:parse_fragment": (CIB,),
+    "model.cib.patch_paths:_parse_steps": ("/cib/configuration/nodes/node[@id='1']",),
+    "model.cib.paths:_parse_segments": ("//nodes/node[@id='1']/@uname",),
     "model.untrusted:decode_attribute": ('{"a":["b",1]}',),
     "model.fencing.devices:parse_agent": (_METADATA,),
     "model.files.authkey:parse": (authkey.format_key_file(_KEYS),),
@@ -361,7 +386,7 @@ SAMPLES: dict[str, tuple[str | bytes, ...]] = {
         "vrrp_instance a {\n virtual_router_id 1\n virtual_ipaddress {\n 10.0.0.1/24\n }\n}\n",
     ),
     "model.files.remote_key:parse": (remote_key.render(remote_key.RemoteKey(node="edge", keys=_KEYS)),),
-    "model.mounts:on_disks": ("36 35 8:1 / /mnt\\040a rw,noatime master:1 - ext4 /dev/sda1 rw,errors=remount-ro\n",),
+    "model.mounts:disk_mounts": ("36 35 8:1 / /mnt\\040a rw,noatime master:1 - ext4 /dev/sda1 rw,errors=remount-ro\n",),
     "model.network:parse_arp": (network.arp_request(b"\x02abcde", "127.0.0.1", "127.0.0.2"),),
     "model.options.option:Option.parse": ("10", "10s", "true", "b", "50%", "-INFINITY", "PT10S"),
     "model.posix.syntax:Parser.parse": ("^(a|b[[:digit:]x-z]){1,3}c*$",),
@@ -387,10 +412,10 @@ SAMPLES: dict[str, tuple[str | bytes, ...]] = {
     ),
     "model.values:parse_integer": ("-10",),
     "model.values:parse_score": ("-10", "+INFINITY"),
-    "store.etcd.messages:parse": (
+    "store.etcd.messages:parse_request": (
         '{"key":"L2E=","compare":[{"key":"L2E=","target":"MOD","mod_revision":"1"}],"success":[]}',
     ),
-    "tools.apply.document:read": (SETTINGS.replace('node = "n1"\n', ""),),
+    "tools.apply.document:parse_document": (SETTINGS.replace('node = "n1"\n', ""),),
     "tools.confinement.problems:parse_denials": _DENIALS,
     "tools.server:parse_call": ("2\0crm\0status\x001\0A=b\0/\x0000 22",),
     "cli.init:_parse_serial": ("n1=/dev/ttyS0,n2=/dev/ttyS1",),

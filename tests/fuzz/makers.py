@@ -29,7 +29,7 @@ from quorate.host.engine.adapters import serial
 from quorate.model import network, signed
 from quorate.model.alerts import answers
 from quorate.model.cib.document import Cib
-from quorate.model.engine import wire
+from quorate.model.engine import applications, wire
 from quorate.model.entries import Position
 from quorate.model.files import detector
 from quorate.model.messages import enrolment
@@ -247,6 +247,10 @@ def _packet_header(source: Source) -> bytes:
     )
 
 
+def _enveloped(source: Source) -> bytes:
+    return applications.ENVELOPE_PREFIX + packed(source.message(applications.Enveloped))
+
+
 def _enrolment_code(source: Source) -> str:
     letters = list(enrolment.new_code(source.pick))
     for _ in range(source.pick(_CHANGES)):
@@ -335,10 +339,11 @@ MAKERS: dict[str, Maker] = {
     "host.engine.adapters.serial:CobsDecoder.feed": _stream(serial.cobs_encode),
     "host.probes.interface:_parse_route": _route,
     "model.alerts.answers:read": _answer_token,
+    "model.engine.applications:decode_enveloped": _enveloped,
     "model.engine.wire:unpack_header": _packet_header,
     "model.files.detector:parse": _document(_DETECTOR, detector.DetectorFile),
     "model.state.recording:decode_recording": _recording,
-    "model.messages.enrolment:read_code": _enrolment_code,
+    "model.messages.enrolment:parse_code": _enrolment_code,
     "model.network:parse_advertisement": _advertisement,
     "model.network:parse_echo_reply": _echo_reply,
     "model.settings:Settings.parse": _settings,
@@ -346,8 +351,8 @@ MAKERS: dict[str, Maker] = {
     "model.state.files:parse_journal": _journal,
     "model.state.files:parse_promise": _promise,
     "model.state.files:decode_generation": _generation,
-    "peer_requests.visitors.sessions:read": _session_cookie,
+    "peer_requests.visitors.sessions:read_session": _session_cookie,
     "arbiter_servers.lock_service.config:parse": _document(_LOCK_SERVICE, lock_config.ArbiterConfig),
     "arbiter_servers.witness.config:parse": _document(witness_config.EXAMPLE, witness_config.WitnessConfig),
-    "tools.apply.document:read": _apply_document,
+    "tools.apply.document:parse_document": _apply_document,
 }
