@@ -6,6 +6,8 @@ from collections.abc import Iterator
 
 from lxml import etree
 
+from quorate.model.values import parse_integer
+
 # OCF monitor exit codes; the second of each pair is for promoted instances
 HEALTHY_CODES, DEGRADED_CODES = ("0", "8"), ("190", "191")
 Element = etree._Element
@@ -52,4 +54,4 @@ def _recency(entry: Element) -> tuple[int, int]:
     The last failure of a recurring monitor stays in the history next to its later result, with the same call id, so the
     time breaks the tie.
     """
-    return int(entry.get("call-id") or 0), int(entry.get("last-rc-change") or 0)
+    return parse_integer(entry.get("call-id", "")) or 0, parse_integer(entry.get("last-rc-change", "")) or 0

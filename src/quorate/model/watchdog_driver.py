@@ -14,6 +14,7 @@ import msgspec
 
 from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import Said, say, with_remedy
+from quorate.model.values import parse_digits
 
 SYSFS_FILES = ("identity", "min_timeout", "max_timeout", "nowayout")
 FILE_BYTES_MAX = 256
@@ -46,7 +47,7 @@ def parse_limits(files: Mapping[str, str]) -> DriverLimits:
 
     def read_number(name: str) -> int:
         text = files.get(name, "").strip()
-        return int(text) if text.isascii() and text.isdecimal() else 0
+        return parse_digits(text) if text.isascii() and text.isdecimal() else 0
 
     return DriverLimits(
         identity=files.get("identity", "").strip(),

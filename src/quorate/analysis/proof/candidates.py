@@ -28,6 +28,7 @@ from quorate.model.fencing.devices import DELAY_OPTIONS, Device, fencing_levels,
 from quorate.model.patterns import lazy_pattern
 from quorate.model.settings import SerialLink, Settings, UdpLink
 from quorate.model.time import parse_interval_ms
+from quorate.model.values import parse_digits
 from quorate.tools.explain.causes import ExplainedCause
 from quorate.tools.explain.trials import DRBD_FENCING_PREFIXES, is_shell_safe
 
@@ -382,7 +383,7 @@ def _capacity_commands(cause: ExplainedCause, cib: Cib) -> Iterator[str]:
     }
     for name, needed, left in _SHORTAGE_PATTERN.findall(cause.detail or ""):
         if capacities.get(name, "").isdecimal():
-            yield f"node utilization {cause.node} set {name} {int(capacities[name]) + int(needed) - int(left)}"
+            yield f"node utilization {cause.node} set {name} {parse_digits(capacities[name]) + int(needed) - int(left)}"
 
 
 def _on_fail_candidates(cib: Cib, name: str) -> Iterator[Candidate]:

@@ -22,7 +22,7 @@ from quorate.model.cib.remotes import CONNECTION_AGENT, GUEST
 from quorate.model.fencing.devices import Device
 from quorate.model.patterns import lazy_pattern
 from quorate.model.time import parse_interval_ms
-from quorate.model.values import is_true
+from quorate.model.values import is_true, parse_digits
 
 _CLONE_TAGS = ("clone", "master")
 # Agents whose failure raises no event: they have no process, address or mount of their own, or another daemon starts
@@ -118,7 +118,7 @@ def _promoted_max(cib: Cib, clone: Element | None) -> int:
     texts = (
         [meta_attribute(cib, clone, name) or "" for name in ("promoted-max", "master-max")] if clone is not None else []
     )
-    return next((int(text) for text in texts if text.isdecimal()), 1)
+    return next((parse_digits(text) for text in texts if text.isdecimal()), 1)
 
 
 def template_of(cib: Cib, primitive: Element) -> Element:
@@ -196,7 +196,7 @@ def _ping(cib: Cib, primitive: Element, agent: str) -> Ping | None:
     return Ping(
         hosts=tuple((parameter(cib, primitive, "host_list") or "").split()),
         attribute=parameter(cib, primitive, "name") or "pingd",
-        weight=int(weight) if weight.isdecimal() else 1,
+        weight=parse_digits(weight) if weight.isdecimal() else 1,
     )
 
 

@@ -17,6 +17,7 @@ from quorate.analysis.replay.sources import RecordingSegment, find_recordings
 from quorate.model.cib import Cib
 from quorate.model.ids import MILLISECOND
 from quorate.model.state.recording import DIRECTORY
+from quorate.model.values import parse_digits
 from quorate.simulation.services import primitive_id
 from quorate.tools.doctor.stored import read_durations
 from quorate.tools.failure import CommandFailed
@@ -104,7 +105,9 @@ def _durations_in_status(cib: Cib) -> dict[tuple[str, str], int]:
             ):
                 continue
             key = (resource, operation)
-            longest_ms[key] = max(longest_ms.get(key, 0), int(text) + (TIMEOUT_OVERRUN_MS if is_timed_out else 0))
+            longest_ms[key] = max(
+                longest_ms.get(key, 0), parse_digits(text) + (TIMEOUT_OVERRUN_MS if is_timed_out else 0)
+            )
     return longest_ms
 
 

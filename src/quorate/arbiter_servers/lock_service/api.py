@@ -33,6 +33,7 @@ from quorate.model.access.rules import Role
 from quorate.model.access.table import LOCK_SERVICE, PLAIN_LOCK_SERVICE
 from quorate.model.arbiters import Operation
 from quorate.model.untrusted import decode_json
+from quorate.model.values import parse_digits
 
 from . import openapi
 from . import service as metrics
@@ -222,7 +223,7 @@ class JsonApi:
 
     async def _read_body(self, request: Request) -> bytes:
         length = request.headers.get("content-length", "")
-        if length.isdigit() and int(length[:10]) > BODY_BYTES_MAX:
+        if length.isdecimal() and parse_digits(length) > BODY_BYTES_MAX:
             raise HttpRefusal(413, "too-large", f"a body has up to {BODY_BYTES_MAX} bytes")
         body = bytearray()
         try:

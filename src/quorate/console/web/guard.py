@@ -24,6 +24,7 @@ from starlette.types import ASGIApp, Message, Receive, Scope, Send
 from quorate.host.web.access import RateLimiter, network_of
 from quorate.host.web.entrance import mark_authenticated
 from quorate.model.sentences import say
+from quorate.model.values import parse_digits
 
 from ..cluster import Principal, Refused
 from .page import refusal_response
@@ -198,11 +199,11 @@ class Guard:
         Raises Refused.
         """
         content_length = request.headers.get("content-length", "0")
-        if not content_length.isdigit():
+        if not content_length.isdecimal():
             raise Refused(400, "bad-length", "The length of the request is not a number.")
         body = bytearray()
         try:
-            self._check_size(int(content_length), limit, user)
+            self._check_size(parse_digits(content_length), limit, user)
             async for chunk in request.stream():
                 body += chunk
                 self._body_bytes[user] += len(chunk)

@@ -40,6 +40,7 @@ from quorate.model.cib.private import is_private_on
 from quorate.model.engine import group
 from quorate.model.messages import protocol
 from quorate.model.state import optional_parts
+from quorate.model.values import parse_digits
 from quorate.model.zones import UTC, LocalTime
 
 from .content import (
@@ -527,7 +528,7 @@ class Alerts(ManagerPart):
             state = str(self._wall) if rule.again_s else rule.task
             if rule.clears and not last_state:
                 return
-            if rule.again_s and last_state.isdecimal() and self._wall - int(last_state) < rule.again_s:
+            if rule.again_s and last_state.isdecimal() and self._wall - parse_digits(last_state) < rule.again_s:
                 return
             if not rule.again_s and last_state == state:
                 return
@@ -548,7 +549,7 @@ class Alerts(ManagerPart):
         question = model.TakeoverQuestion(
             target=fields.get("target", ""),
             boot_id=fields.get("boot_id", ""),
-            until=int(until) if until.isdecimal() else 0,
+            until=parse_digits(until) if until.isdecimal() else 0,
             loss=int(fields.get("loss", "0")),
         )
         lanes = self._lanes("takeover", skip_questioned=True)

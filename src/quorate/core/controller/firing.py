@@ -26,6 +26,7 @@ from quorate.model.cib.holdings import connection_host
 from quorate.model.cib.remotes import remote_names
 from quorate.model.entries import ActionRequest
 from quorate.model.graph import Action, ActionKind
+from quorate.model.values import parse_digits
 
 from . import requests
 from .absence import Absence
@@ -304,7 +305,7 @@ class Firing:
             target,
             operation,
             cause=requests.fence_cause(action, state),
-            delay_ms=int(delay) * 1000 if delay and delay.isdecimal() else 0,
+            delay_ms=parse_digits(delay) * 1000 if delay and delay.isdecimal() else 0,
             timeout_ms=transition.graph.stonith_timeout_ms,
             now=now,
             state=state,

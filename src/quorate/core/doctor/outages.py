@@ -14,6 +14,7 @@ from msgspec.structs import replace
 
 from quorate.model.cib.copies import multiple_active_findings as copies_of
 from quorate.model.sentences import Said, Sentence, say
+from quorate.model.time import clamp_to_calendar
 
 from .cluster_states import NO_NODE_REASONS, pending_fencings
 from .facts import Facts
@@ -242,4 +243,4 @@ def drill_findings(facts: Facts) -> Iterator[Finding]:
 
 
 def _format_day(at: int) -> str:
-    return f"{datetime.fromtimestamp(at, UTC):%F}"
+    return f"{datetime.fromtimestamp(clamp_to_calendar(at), UTC):%F}"

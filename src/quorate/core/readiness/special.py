@@ -15,6 +15,8 @@ import msgspec
 
 from quorate.model.readiness import Fact
 from quorate.model.sentences import Said, Sentence, say
+from quorate.model.time import clamp_to_calendar
+from quorate.model.values import parse_digits
 
 Problems = Iterator[tuple[Literal["error", "warning"], Sentence]]
 EXPIRY_WARNING_SECONDS = 21 * 86_400
@@ -225,7 +227,7 @@ def _check_ports(pair: ComparedService) -> Problems:
 
 
 def _format_day(value: str) -> str:
-    return f"{datetime.fromtimestamp(int(value), UTC):%F}"
+    return f"{datetime.fromtimestamp(clamp_to_calendar(parse_digits(value)), UTC):%F}"
 
 
 def _check_confinement_and_firewall(pair: ComparedService) -> Problems:
@@ -258,14 +260,14 @@ def _check_certificates(pair: ComparedService) -> Problems:
     first to notice.
     """
     for fact in pair.node_facts("certificate"):
-        if not fact.value.isdigit():
+        if not fact.value.isdecimal():
             yield "error", say("drill.certificate-damaged", path=fact.name)
-        elif int(fact.value) <= pair.now:
+        elif parse_digits(fact.value) <= pair.now:
             yield "error", say("drill.certificate-ended", path=fact.name, day=_format_day(fact.value))
-        elif int(fact.value) <= pair.now + EXPIRY_WARNING_SECONDS:
+        elif parse_digits(fact.value) <= pair.now + EXPIRY_WARNING_SECONDS:
             yield "warning", say("drill.certificate-ends", path=fact.name, day=_format_day(fact.value))
     for fact in pair.node_facts("certificate-from"):
-        if fact.value.isdigit() and int(fact.value) > pair.now:
+        if fact.value.isdecimal() and parse_digits(fact.value) > pair.now:
             yield "error", say("drill.certificate-early", path=fact.name, day=_format_day(fact.value))
     for fact in pair.reference_facts("certificate-for"):
         node_names = pair.facts.get(("certificate-for", fact.name), fact).value.split()

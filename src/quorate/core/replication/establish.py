@@ -30,6 +30,7 @@ from quorate.model.engine.group import View
 from quorate.model.entries import MAJORITY_STEP, REMOTE_NODES, RULES, Hello
 from quorate.model.sentences import Said, say
 from quorate.model.settings.agreed import agreed_settings, is_configured_node
+from quorate.model.values import parse_digits
 from quorate.model.words import in_words
 
 from .apply import bump_status, drop_requests, mark_lost_again, mark_stopped, write_node_state
@@ -47,7 +48,7 @@ from .unseen import is_still_followed, set_followed
 
 def _feature_key(feature_set: str) -> tuple[int, ...]:
     """Return the sort key of a feature set. A part that is not a number counts as 0."""
-    return tuple(int(part) if part.isdecimal() else 0 for part in feature_set.split("."))
+    return tuple(parse_digits(part) if part.isdecimal() else 0 for part in feature_set.split("."))
 
 
 def foreign_members(hellos: Mapping[str, Hello]) -> tuple[str, ...]:

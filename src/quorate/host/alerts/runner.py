@@ -38,6 +38,7 @@ from quorate.model.agents.programs import is_unsafe_variable
 from quorate.model.alerts import answers
 from quorate.model.files import is_plain_file_name
 from quorate.model.sentences import say
+from quorate.model.values import parse_digits
 from quorate.model.words.reports import format_report
 
 from . import launch
@@ -326,10 +327,10 @@ def format_timestamp(pattern: str, wall_us: int) -> str:
         expanded, rest = "", part
         while (position := rest.find("%")) >= 0:
             end = position + 1
-            while end < len(rest) and rest[end].isdigit():
+            while end < len(rest) and rest[end].isdecimal():
                 end += 1
             if end < len(rest) and rest[end] == "N":
-                digits = int(rest[position + 1 : end] or "9")
+                digits = parse_digits(rest[position + 1 : end] or "9")
                 expanded += rest[:position] + fraction[: max(1, min(digits, 9))]
                 rest = rest[end + 1 :]
             else:

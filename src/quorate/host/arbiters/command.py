@@ -25,6 +25,7 @@ import msgspec
 from quorate.host.agents.process import Exit, RunningProcess, SpawnError
 from quorate.host.arbiters import Surroundings
 from quorate.model.arbiters import Arbiter, ArbiterAnswer, Question, Verdict
+from quorate.model.values import parse_digits
 
 REASON_CHARACTERS_MAX = 200
 _OPTIONS = ("command", "clear", "reboot")
@@ -56,9 +57,9 @@ def read_options(name: str, options: Mapping[str, str]) -> CheckCommand:
             f"arbiter {name}: {argv[0]!r}: write an absolute path and at most {_ARGUMENTS_MAX} words; no shell runs it"
         )
     codes = options.get("clear", "0").replace(",", " ").split()
-    if not codes or not all(code.isascii() and code.isdigit() and int(code[:4]) <= 255 for code in codes):
+    if not codes or not all(code.isascii() and code.isdigit() and parse_digits(code) <= 255 for code in codes):
         raise ValueError(f"arbiter {name}: clear = {options.get('clear', '')!r}; use exit codes from 0 to 255")
-    return CheckCommand(argv=argv, clear=frozenset(int(code) for code in codes))
+    return CheckCommand(argv=argv, clear=frozenset(parse_digits(code) for code in codes))
 
 
 class Driver:

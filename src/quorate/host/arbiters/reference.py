@@ -22,6 +22,7 @@ import msgspec
 from quorate.host.arbiters import Surroundings
 from quorate.host.probes import ProbeError, echo, neighbour
 from quorate.model.arbiters import Arbiter, ArbiterAnswer, Question, Verdict
+from quorate.model.values import parse_digits
 
 ADDRESSES_MAX = 16
 METHODS = ("icmp", "arp", "either")
@@ -58,11 +59,13 @@ def read_options(name: str, options: Mapping[str, str]) -> ReferenceOptions:
         if parsed.is_multicast or parsed.is_loopback or parsed.is_unspecified:
             raise ValueError(f"arbiter {name}: {address} does not test the network; name a router or a switch")
     need, method = options.get("need", "1"), options.get("method", "icmp")
-    if not (need.isascii() and need.isdigit() and 1 <= int(need) <= len(addresses)):
+    if not (need.isascii() and need.isdigit() and 1 <= parse_digits(need) <= len(addresses)):
         raise ValueError(f"arbiter {name}: need = {need} of {len(addresses)} addresses; use 1 to {len(addresses)}")
     if method not in METHODS:
         raise ValueError(f"arbiter {name}: method {method}; use one of {', '.join(METHODS)}")
-    return ReferenceOptions(addresses=addresses, need=int(need), method=method, interface=options.get("interface", ""))
+    return ReferenceOptions(
+        addresses=addresses, need=parse_digits(need), method=method, interface=options.get("interface", "")
+    )
 
 
 class Driver:

@@ -24,6 +24,7 @@ from quorate.host.engine.carrier import fault_of
 from quorate.host.manager_client import ask_async
 from quorate.model.arbiters import Arbiter, ArbiterAnswer, Operation, Question, Verdict
 from quorate.model.messages import protocol
+from quorate.model.values import parse_digits
 
 REPORT_MS_DEFAULT = 1_000
 _OPTIONS = ("url", "server_ca", "token_file", "insecure", "report_ms")
@@ -214,7 +215,7 @@ def count_active_resources(node_state: bytes) -> int:
 
 def _call_id(record: etree._Element) -> int:
     text = record.get("call-id", "-1")
-    return int(text) if text.isdigit() else -1
+    return parse_digits(text) if text.isdecimal() else -1
 
 
 def _request_body(question: Question) -> bytes:

@@ -374,7 +374,9 @@ def _exit_failure(node: str, command: detector_file.Command, code: int | None) -
 def parse_addresses(text: str) -> frozenset[str]:
     """Parse IP addresses from the output of `ip address`, or from a text with one address per line."""
     addresses: set[str] = set()
-    for word in [*_ADDRESS.findall(text), *(line.strip().partition("/")[0] for line in text.splitlines())]:
+    for word in {*_ADDRESS.findall(text), *(line.strip().partition("/")[0] for line in text.splitlines())}:
+        if ":" not in word and word.count(".") != 3:  # `ip_address` is slow to reject a word
+            continue
         try:
             addresses.add(str(ip_address(word)))
         except ValueError:

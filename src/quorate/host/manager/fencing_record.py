@@ -13,6 +13,7 @@ from quorate.core.fencing.watchdog_fencing import WATCHDOG
 from quorate.core.replication.apply import SELF_FENCING_DEVICE
 from quorate.core.replication.refuted import RAN_ON
 from quorate.model.state.fencings import FILE_NAME, MANUAL_DEVICE, FencingAttempts, encode_record, parse, with_outcome
+from quorate.model.values import parse_digits
 
 # the "device" names for a manual confirmation, the watchdog and an expired self-fencing wait
 _PSEUDO_DEVICES = frozenset({MANUAL_DEVICE, WATCHDOG, SELF_FENCING_DEVICE})
@@ -47,7 +48,7 @@ class FencingRecord:
             outcome = FencingAttempts(
                 succeeded_at=wall_seconds,
                 device=fields.get("device", ""),
-                took_s=int(duration_text) if duration_text.isdecimal() else 0,
+                took_s=parse_digits(duration_text) if duration_text.isdecimal() else 0,
             )
         else:
             outcome = FencingAttempts(failed_at=wall_seconds, reason=fields.get("reason", ""))

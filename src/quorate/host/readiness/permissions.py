@@ -19,6 +19,7 @@ from quorate.checks.programs import output
 from quorate.host.accounts import group_name
 from quorate.host.sockets.credentials import group_id
 from quorate.model.readiness import Fact
+from quorate.model.values import parse_digits
 
 APPARMOR_PROFILES = Path("/sys/kernel/security/apparmor/profiles")
 SELINUX_ENFORCE = Path("/sys/fs/selinux/enforce")
@@ -159,4 +160,6 @@ def _has_expired(name: str) -> bool:
             row = next((fields for line in file if (fields := line.rstrip("\n").split(":"))[0] == name), None)
     except OSError:
         return False
-    return row is not None and len(row) > 7 and row[7].isdigit() and int(row[7]) * _DAY_SECONDS <= time.time()
+    return (
+        row is not None and len(row) > 7 and row[7].isdecimal() and parse_digits(row[7]) * _DAY_SECONDS <= time.time()
+    )

@@ -22,6 +22,7 @@ from quorate.core.volume_export.machine import VolumeExport
 from quorate.host import clock
 from quorate.host.sockets.connections import TcpConnection, established_connections
 from quorate.model.ids import MILLISECOND, SECOND
+from quorate.model.values import parse_digits
 
 from .device import path_states
 from .operations import KernelOperations
@@ -93,7 +94,7 @@ class ConnectionMonitor:
 def port_of(portal: str, default: int) -> int:
     """Return the port of "ADDRESS:PORT", or `default` if it has none."""
     port = portal.rpartition(":")[2]
-    return int(port) if port.isdigit() else default
+    return parse_digits(port) if port.isdecimal() else default
 
 
 SIZE_CHECK_INTERVAL_NS = (

@@ -13,6 +13,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from quorate.model.entries import ActionResult
+from quorate.model.values import parse_integer
 
 from .document import Cib, Element
 from .holdings import ARRIVING_FROM_ATTRIBUTE, may_run
@@ -125,7 +126,7 @@ def assume_arrived(cib: Cib, node: str) -> None:
             continue  # The node's own record is sufficient.
         for old_record in history.findall("lrm_rsc_op[@operation='migrate_from']"):
             history.remove(old_record)
-        highest_call = max((int(record.get("call-id", "0")) for record in history), default=0)
+        highest_call = max((parse_integer(record.get("call-id", "")) or 0 for record in history), default=0)
         record_id = f"{resource}_migrate_from_0"
         values = {str(name): str(value) for name, value in departure.items()} | {
             "id": record_id,

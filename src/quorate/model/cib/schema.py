@@ -16,6 +16,7 @@ from quorate.model.options import CLUSTER_BY_NAME
 from quorate.model.patterns import lazy_pattern
 from quorate.model.reports import Diagnostic, ExitCode, Location
 from quorate.model.sentences import Sentence, say
+from quorate.model.values import parse_digits
 
 from .document import SCHEMA_DEFAULT, Cib, Element, attributes_of, id_and_references, line_of
 from .edit import Edit
@@ -251,7 +252,7 @@ def schema_version(schema: str | None) -> tuple[int, int] | None:
     pacemaker-next).
     """
     match = _SCHEMA_VERSION_PATTERN.fullmatch(schema or "")
-    return None if match is None else (int(match[1]), int(match[2]))
+    return None if match is None else (parse_digits(match[1]), parse_digits(match[2]))
 
 
 def upgrade(edit: Edit) -> None:

@@ -18,12 +18,14 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterator, Sequence
 from ipaddress import ip_interface
+from itertools import islice
 
 import msgspec
 
 from quorate.model.escaping import invisible_names
 from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import Sentence, say
+from quorate.model.values import parse_digits
 
 FILE_BYTES_MAX = 1 << 20
 INSTANCES_MAX = 512
@@ -290,7 +292,7 @@ def _parse_statements(lines: Iterator[_Line], parser: _ParserState) -> list[_Sta
     open_blocks: list[tuple[_Line, list[_Statement]]] = [(_Line("", 0), top)]
     for line in lines:
         words: list[str] = []
-        for match in list(_WORD.finditer(line.text))[:_WORDS_MAX]:
+        for match in islice(_WORD.finditer(line.text), _WORDS_MAX):
             quoted, punctuation, word = match.groups()
             if punctuation == '"':
                 parser.add_problem(line, say("vrrp.lone-quote"))
@@ -400,8 +402,8 @@ def _parse_state(value: str, previous: str, statement: _Statement, parser: _Pars
 
 
 def _parse_number(value: str, lowest: int, highest: int, statement: _Statement, parser: _ParserState) -> int | None:
-    if value.isascii() and value.isdecimal() and lowest <= int(value[:6]) <= highest:
-        return int(value)
+    if value.isascii() and value.isdecimal() and lowest <= parse_digits(value) <= highest:
+        return parse_digits(value)
     parser.add_problem(
         statement.line, say("vrrp.out-of-range", name=statement.words[0], value=value, least=lowest, most=highest)
     )

@@ -16,6 +16,7 @@ from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import Sentence, say
 from quorate.model.settings import Settings, SettingsError
 from quorate.model.settings.corosync import Section
+from quorate.model.values import parse_digits
 
 from . import Difference, MigrationError, import_error
 from .members import KnownMembers, Member, members_of
@@ -147,7 +148,7 @@ def _token_ms(root: Section, node_count: int, source: str, differences: list[Dif
         return TOKEN_MS_DEFAULT
     if not token.isdecimal() or not coefficient.isdecimal():
         raise import_error(source, say("migration.no-times"))
-    effective_ms = int(token) + max(0, node_count - 2) * int(coefficient)
+    effective_ms = parse_digits(token) + max(0, node_count - 2) * parse_digits(coefficient)
     token_ms = min(max(effective_ms, TOKEN_MS_MIN), TOKEN_MS_MAX)
     differences.append(Difference(place="totem.token", consequence=say("migration.token", token_ms=token_ms)))
     return token_ms

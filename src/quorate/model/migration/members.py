@@ -16,6 +16,7 @@ from quorate.model.node_names import canonical_name
 from quorate.model.sentences import say
 from quorate.model.settings import NODE_ID_MAX
 from quorate.model.settings.corosync import Section
+from quorate.model.values import parse_digits
 
 from . import Difference, MigrationError, import_error
 
@@ -140,7 +141,7 @@ def _may_be_in_network(address: str, network: str) -> bool:
 
 def _ring_number(interface: Section, index: int) -> int:
     text = interface.values.get("linknumber", interface.values.get("ringnumber", str(index)))
-    return int(text) if text.isdecimal() else index
+    return parse_digits(text) if text.isdecimal() else index
 
 
 def _host_of_id(id: str, candidates: list[str], *, exact: bool) -> str:
@@ -150,11 +151,13 @@ def _host_of_id(id: str, candidates: list[str], *, exact: bool) -> str:
     cleared the highest bit. An address is accepted if it is among `candidates` or, without `exact`, begins like one of
     them.
     """
-    if not id.isdecimal() or not AUTOMATIC_ID_MIN <= int(id) < 1 << 32:
+    if not id.isdecimal() or not AUTOMATIC_ID_MIN <= parse_digits(id) < 1 << 32:
         return ""
     for order in ("big", "little"):
         for high_bit in (0, 1 << 31):
-            value = int.from_bytes((int(id) | high_bit).to_bytes(4, "little" if order == "little" else "big"), "big")
+            value = int.from_bytes(
+                (parse_digits(id) | high_bit).to_bytes(4, "little" if order == "little" else "big"), "big"
+            )
             address = str(ipaddress.IPv4Address(value))
             if any(
                 address == candidate if exact else address.split(".")[:2] == candidate.split(".")[:2]
@@ -176,7 +179,7 @@ def _complete_node(raw_node: _RawNode, votes: str, known_members: KnownMembers) 
     if not name:
         raise import_error(known_members.source, say("migration.nameless-node", node=raw_node.id or host))
     former_id = raw_node.id or ids_by_name.get(name, "")
-    if not former_id.isdecimal() or not int(former_id):
+    if not former_id.isdecimal() or not parse_digits(former_id):
         raise import_error(known_members.source, say("migration.no-id", node=name))
     vote_text = raw_node.votes or votes
     if not vote_text.isdecimal():
@@ -185,7 +188,11 @@ def _complete_node(raw_node: _RawNode, votes: str, known_members: KnownMembers) 
     if not addresses:
         raise import_error(known_members.source, say("migration.no-address", node=name))
     return Member(
-        name=name, id=int(former_id) & NODE_ID_MAX, former_id=former_id, votes=int(vote_text), addresses=addresses
+        name=name,
+        id=parse_digits(former_id) & NODE_ID_MAX,
+        former_id=former_id,
+        votes=parse_digits(vote_text),
+        addresses=addresses,
     )
 
 

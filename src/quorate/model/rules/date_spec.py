@@ -14,6 +14,7 @@ import msgspec
 from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import say
 from quorate.model.time import DAY, calendar_moment
+from quorate.model.values import parse_digits
 from quorate.model.words import SaidError
 from quorate.model.zones import Zone
 
@@ -43,8 +44,8 @@ def parse_range(text: str) -> Range:
         raise SaidError(say("rules.no-range", text=text))
     low, dash, high = match.groups()
     if dash is None:
-        return Range(int(low), int(low))
-    return Range(int(low) if low else None, int(high) if high else None)
+        return Range(parse_digits(low), parse_digits(low))
+    return Range(parse_digits(low) if low else None, parse_digits(high) if high else None)
 
 
 def phase_of_the_moon(year: int, yearday: int) -> int:

@@ -18,6 +18,7 @@ from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import Sentence, say
 from quorate.model.shared_settings import SHARED_KEYS, SharedSettings, longer_or_off
 from quorate.model.untrusted import decode_json
+from quorate.model.values import parse_digits
 
 from . import ConfiguredNode, Link, Quorum, SerialLink, Settings
 from .options import SHARED_KEY_NAMES
@@ -232,7 +233,7 @@ def unpack_settings(data: bytes) -> Agreed | None:
     head = _HEADER_PATTERN.match(data)
     if head is None:
         return None
-    if int(head[1]) > FILE_FORMAT_VERSION:
+    if parse_digits(head[1].decode()) > FILE_FORMAT_VERSION:
         raise NewerFormatError
     text = data[head.end() :]
     if hashlib.sha256(text).hexdigest().encode() != head[2]:

@@ -313,7 +313,7 @@ def _parse_value(table: str, name: str, text: str) -> object:
 
 def _convert(option: SettingsKey, text: str) -> object:
     match option.kind:
-        case SettingType.NUMBER if text.lstrip("-").isdecimal():
+        case SettingType.NUMBER if text.removeprefix("-").isdecimal() and len(text) <= 20:
             return int(text)
         case SettingType.SWITCH:
             return {"true": True, "yes": True, "on": True, "false": False, "no": False, "off": False}.get(

@@ -16,6 +16,7 @@ from quorate.model.arbiters import Arbiter, Nature
 from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import Said, say
 from quorate.model.settings import corosync as corosync_conf
+from quorate.model.values import parse_digits
 from quorate.model.words import SaidError, error_message
 
 from . import Link, Mistake, Settings, SettingsError
@@ -103,7 +104,7 @@ def _error_prefixes(key: str, raw: Raw) -> Iterator[str]:
     setting.
     """
     if match := _ROW_KEY.fullmatch(key):
-        table, number, subkey = match[1], int(match[2]) - 1, match[3] or ""
+        table, number, subkey = match[1], parse_digits(match[2]) - 1, match[3] or ""
         if table != "nodes":
             yield f"{table.removesuffix('s')} {raw[table][number].get('name', '')}:"
         if subkey and subkey not in ("name", "addresses", "devices"):

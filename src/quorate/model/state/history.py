@@ -30,7 +30,7 @@ from quorate.model.untrusted import decode_json
 # only the last `LINEAGES_MAX` lineages with changes are kept, and nothing is known about older ones.
 
 LINEAGES_MAX = 64
-_COMMENT = lazy_pattern(rb"<!-- quorate-lineages((?: \d+:[0-9a-f]{16}:\d+)+) -->\s*")
+_COMMENT = lazy_pattern(rb"<!-- quorate-lineages((?: \d{1,20}:[0-9a-f]{16}:\d{1,20})+) -->\s*")
 
 
 class LineageProgress(msgspec.Struct, frozen=True, array_like=True):

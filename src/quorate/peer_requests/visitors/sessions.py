@@ -23,6 +23,7 @@ from quorate.model.messages.visits import CODE_SECONDS
 from quorate.model.signed import sign
 from quorate.model.signed import verify_and_decode as read_signed
 from quorate.model.state.console import Scope
+from quorate.model.values import parse_digits
 
 KEY_FILE = "console-key"  # In the state directory.
 _KEY_CHARACTERS = 64
@@ -122,7 +123,9 @@ class RevokedSessions:
         lines = os.pread(self._fd, os.fstat(self._fd).st_size, 0).decode("ascii", "replace").splitlines()
         rows = (line.split(" ") for line in lines)
         self._expiry_by_id = {
-            row[0]: int(row[1]) for row in rows if len(row) == 2 and row[1].isdecimal() and int(row[1]) > now
+            row[0]: parse_digits(row[1])
+            for row in rows
+            if len(row) == 2 and row[1].isdecimal() and parse_digits(row[1]) > now
         }
         os.ftruncate(self._fd, 0)
         self._write(self._expiry_by_id)

@@ -12,6 +12,7 @@ import msgspec
 
 from quorate.model.cib import parse_fragment
 from quorate.model.cib.bundles import nodes_of
+from quorate.model.values import parse_digits
 
 from ..backends import Backend
 from ..failure import CommandFailed, Exit, NoSuchNode
@@ -98,10 +99,10 @@ def members(backend: Backend) -> list[MemberEntry]:
 
 def name_for_id(backend: Backend, node_id: str) -> str:
     """Return the name of the node with this id. Raises CommandFailed(68) for an unknown id, (64) for a malformed one."""
-    if not node_id.isdecimal() or int(node_id) == 0:
+    if not node_id.isdecimal() or parse_digits(node_id) == 0:
         raise CommandFailed(Exit.USAGE, f"Invalid node ID '{node_id}'")
     for member in members(backend):
-        if member.id == int(node_id):
+        if member.id == parse_digits(node_id):
             return member.name
     raise CommandFailed(Exit.NOHOST, "Node is not known to cluster")
 

@@ -15,7 +15,7 @@ from lxml import etree
 
 from quorate.model.options import CLUSTER_BY_NAME
 from quorate.model.patterns import lazy_pattern
-from quorate.model.values import boolean, is_true
+from quorate.model.values import boolean, is_true, parse_digits
 
 _REMOVED_OPTIONS = {  # options that no schema from 3.0 on allows, and their replacements
     "is-managed-default": "is-managed in rsc_defaults",
@@ -43,8 +43,8 @@ def find_obsolete_settings(cib: etree._Element) -> Iterator[ObsoleteSetting]:
     if configuration is None:
         return
     major = _SCHEMA_MAJOR.match(cib.get("validate-with") or "")
-    yield from _check_options(configuration, is_new_schema=major is not None and int(major[1]) >= 3)
-    if major is not None and int(major[1]) >= 3:
+    yield from _check_options(configuration, is_new_schema=major is not None and parse_digits(major[1]) >= 3)
+    if major is not None and parse_digits(major[1]) >= 3:
         yield from _check_removed_syntax(configuration)
     yield from _check_target_roles(configuration)
     for order in configuration.iterfind("constraints/rsc_order"):

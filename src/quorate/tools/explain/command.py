@@ -12,6 +12,8 @@ from quorate.core.scheduler import schedule
 from quorate.core.scheduler.outcome import primitives
 from quorate.model.escaping import escape_one_line
 from quorate.model.messages import protocol
+from quorate.model.time import clamp_to_calendar
+from quorate.model.values import parse_digits
 from quorate.model.zones import LocalTime
 
 from ..backends import is_offline, open_backend
@@ -59,7 +61,7 @@ def evaluation_time(call: Invocation, root: etree._Element, file: str | None) ->
     """Return the time to schedule for: a file's execution-date if it has one, else the current time."""
     recorded, now = root.get("execution-date"), call.now()
     return (
-        LocalTime(int(recorded), now.zone)
+        LocalTime(int(clamp_to_calendar(parse_digits(recorded))), now.zone)
         if file is not None and recorded is not None and recorded.isdecimal()
         else now
     )

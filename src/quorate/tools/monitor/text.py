@@ -7,6 +7,7 @@ from quorate.model.cib.failures import failed_resource
 from quorate.model.escaping import escape_one_line
 from quorate.model.messages import protocol
 from quorate.model.promise_summary import summarize_promises
+from quorate.model.values import parse_digits
 from quorate.model.words import in_words
 
 from . import resource_text
@@ -269,7 +270,7 @@ def _write_attributes(status: ClusterStatus, lines: ListWriter) -> None:
             text = f"{name:<32}\t: {value:<10}"
             expected = expected_pingd(status, node, name)
             if expected is not None:
-                number = int(value) if value.lstrip("-").isdecimal() else 0
+                number = parse_digits(value) if value.isdecimal() else 0
                 if number <= 0:
                     text += "\t: Connectivity is lost"
                 elif number < expected:

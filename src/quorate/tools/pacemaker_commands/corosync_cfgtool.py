@@ -7,6 +7,8 @@ from __future__ import annotations
 
 import getopt
 
+from quorate.model.values import parse_digits
+
 from .. import group_facts
 from ..group_facts import GroupFacts
 from ..invocation import Invocation
@@ -51,7 +53,7 @@ def main(call: Invocation) -> int:
         call.print_error("Could not initialize corosync configuration API error 2")
         return 1
     if "-a" in options:
-        name = settings.name_of(int(options["-a"]))
+        name = settings.name_of(parse_digits(options["-a"]))
         if name is None:
             call.print_error(f"Could not get node address for nodeid {options['-a']}")
             return 1

@@ -14,6 +14,7 @@ from lxml import etree
 from quorate.base import atomic_file
 from quorate.model.cib import CibError, parse_fragment
 from quorate.model.time import parse_interval_ms
+from quorate.model.values import parse_digits
 
 from ..backends import is_offline, open_backend
 from ..failure import CommandFailed, Exit
@@ -255,9 +256,9 @@ def _display_options(parsed: ParsedArgs, output_format: str) -> DisplayOptions:
 def _fence_level(value: str) -> int:
     if value == "":
         return 2
-    if not value.isdecimal() or int(value) > 3:
+    if not value.isdecimal() or parse_digits(value) > 3:
         raise CommandFailed(Exit.USAGE, "Fence history must be 0-3")
-    return int(value)
+    return parse_digits(value)
 
 
 def _fetch_status(call: Invocation, display_options: DisplayOptions) -> ClusterStatus:

@@ -6,6 +6,8 @@ from contextlib import closing
 
 from lxml import etree
 
+from quorate.model.values import parse_digits
+
 from ..backends import Backend, open_backend
 from ..commands import nodes
 from ..failure import CommandFailed, Exit
@@ -60,7 +62,7 @@ def _dispatch(call: Invocation, parsed: ParsedArgs, output: Output, kind: str, v
         output.root.set("api-version", API_VERSION)
     if kind == "name" and (name := _node_name_from_environment(call)):
         return _print_name(output, name)
-    if kind == "name-for-id" and (not value.isdecimal() or int(value) == 0):
+    if kind == "name-for-id" and (not value.isdecimal() or parse_digits(value) == 0):
         raise CommandFailed(Exit.USAGE, f"Invalid node ID '{value}'")
     with closing(open_backend(call)) as backend:
         if not backend.live and kind != "name":

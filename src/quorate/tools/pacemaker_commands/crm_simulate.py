@@ -16,7 +16,8 @@ from quorate.core.scheduler.working_set import WorkingSet
 from quorate.model.cib import Cib, validate
 from quorate.model.graph import iter_xml_chunks
 from quorate.model.reports import Severity
-from quorate.model.time import format_utc_moment, parse_rule_time
+from quorate.model.time import clamp_to_calendar, format_utc_moment, parse_rule_time
+from quorate.model.values import parse_digits
 from quorate.model.words import in_words
 from quorate.model.zones import LocalTime
 
@@ -204,9 +205,8 @@ def _simulated_time(call: Invocation, parsed: ParsedArgs, root: etree._Element) 
             raise CommandFailed(Exit.USAGE, f"--set-datetime: {error}") from None
     execution_date = root.get("execution-date")
     if execution_date is not None and execution_date.isdecimal():
-        return LocalTime(
-            int(execution_date), now.zone
-        ), f"Using the original execution date of: {format_utc_moment(int(execution_date))}"
+        moment = int(clamp_to_calendar(parse_digits(execution_date)))
+        return LocalTime(moment, now.zone), f"Using the original execution date of: {format_utc_moment(moment)}"
     return now, None
 
 
@@ -371,7 +371,7 @@ def _write_file(call: Invocation, name: str, data: bytes) -> None:
 def _profile(call: Invocation, parsed: ParsedArgs) -> int:
     directory = call.resolve_path(parsed.get_text("profile"))
     text = parsed.get_text("repeat", "1") or "1"
-    if not text.isdecimal() or not int(text):
+    if not text.isdecimal() or not parse_digits(text):
         raise CommandFailed(Exit.USAGE, f"--repeat: '{text}' is not a number of times")
     call.print("Timings:")
     for name in sorted(os.listdir(directory)):
@@ -383,7 +383,7 @@ def _profile(call: Invocation, parsed: ParsedArgs) -> int:
             call.print_error(f"{call.name}: {error}")
             continue
         start_time = time.process_time()
-        for _ in range(int(text)):
+        for _ in range(parse_digits(text)):
             schedule(root, call.now())
         call.print(
             f"  * Testing {os.path.join(parsed.get_text('profile'), name)} ... {time.process_time() - start_time:.2f} secs"

@@ -31,6 +31,7 @@ from quorate.model.messages import peer_requests
 from quorate.model.patterns import lazy_pattern
 from quorate.model.state.history import DIRECTORY as HISTORY
 from quorate.model.untrusted import decode_msgpack
+from quorate.model.values import parse_digits
 from quorate.tools.masks import SecretMasker
 
 from ..client import CONFIG_BYTES_MAX, RUN_DIR_DEFAULT
@@ -85,7 +86,7 @@ def masked_names(parts: Mapping[str, bytes]) -> Counter[str] | None:
     if MASKED_NAMES_FILE not in parts:
         return None
     rows = [line.rpartition(" ") for line in parts[MASKED_NAMES_FILE].decode(errors="replace").splitlines()]
-    return Counter({name: int(number) for name, _, number in rows if number.isdecimal()})
+    return Counter({name: parse_digits(number) for name, _, number in rows if number.isdecimal()})
 
 
 class _LocalNode:

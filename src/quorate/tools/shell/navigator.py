@@ -9,6 +9,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from quorate.model.values import parse_digits
+
 from ..failure import CommandFailed
 from ..terminal import wrap_paragraph
 from . import levels
@@ -291,7 +293,7 @@ class Navigator:
             case _:
                 code = self.finish()
                 self.session.should_quit = True
-                return (int(args[0]) if args and args[0].isdecimal() else code), True
+                return (parse_digits(args[0]) if args and args[0].isdecimal() else code), True
 
     def _cd(self, target: str) -> int:
         self._previous_path = list(self.path)

@@ -14,7 +14,7 @@ from quorate.core.scheduler.facts.failcounts import strip_instance
 from quorate.core.scheduler.working_set import WorkingSet
 from quorate.model.cib.digests import parameters_digest
 from quorate.model.graph import Action, ActionKind, Graph, Synapse
-from quorate.model.values import add_scores, format_score, parse_score
+from quorate.model.values import add_scores, format_score, parse_digits, parse_integer, parse_score
 
 FEATURE_SET = "3.20.0"
 # the UUID that simulated operation histories use, so that their entries sort together with ours
@@ -208,7 +208,7 @@ class Execution:
         """
         task, interval = action.operation, int(action.attributes.get("CRM_meta_interval", "0") or 0)
         if not interval:
-            interval = int(action.key.rpartition("_")[2]) if action.key.rpartition("_")[2].isdecimal() else 0
+            interval = parse_digits(action.key.rpartition("_")[2]) if action.key.rpartition("_")[2].isdecimal() else 0
         state = self._node_state(node)
         element = self._lrm_resource(state, action)
         name = str(element.get("id"))
@@ -221,7 +221,7 @@ class Execution:
             identifiers = [f"{name}_last_0"]
         if not succeeded:
             identifiers.insert(0, f"{name}_last_failure_0")
-        self.call_id = max([self.call_id, *(int(op.get("call-id", "0") or 0) for op in element)]) + 1
+        self.call_id = max([self.call_id, *(parse_integer(op.get("call-id", "")) or 0 for op in element)]) + 1
         for op in list(element):
             is_pending = (
                 op.get("op-status") == "-1" and op.get("operation") == task and op.get("interval", "0") == str(interval)

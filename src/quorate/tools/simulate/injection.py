@@ -14,6 +14,7 @@ from lxml import etree
 from quorate.core.scheduler import unpack
 from quorate.model.graph import Action, ActionKind
 from quorate.model.patterns import lazy_pattern
+from quorate.model.values import parse_digits
 from quorate.tools.failure import CommandFailed, Exit
 
 from .execution import Execution, FailedAction
@@ -166,7 +167,7 @@ def _inject_operation(root: etree._Element, text: str, now: int) -> list[Injecte
     failure = parse_failure(text)
     match = _OPERATION_SPEC.match(text)
     assert match is not None
-    resource, task, interval = match[1], match[2], int(match[3])
+    resource, task, interval = match[1], match[2], parse_digits(match[3])
     ws = unpack(root, now)
     rsc = ws.resource_by_id.get(resource) or ws.resource_by_id.get(f"{resource}:0")
     if rsc is None:

@@ -11,6 +11,7 @@ from collections.abc import Collection, Mapping
 
 from quorate.core.scheduler.working_set import WorkingSet
 from quorate.model.graph import Action, ActionKind, Graph
+from quorate.model.values import parse_digits
 
 DEFAULT_ACTION_MS = 1_000
 FENCING_MS = 5_000  # the assumed duration of a fencing
@@ -66,7 +67,7 @@ def _durations(ws: WorkingSet) -> dict[tuple[str, str], int]:
             exec_time = record.get("exec-time") or ""
             if exec_time.isdecimal():
                 key = (resource.get("id") or "", record.get("operation") or "")
-                durations[key] = max(durations.get(key, 0), int(exec_time))
+                durations[key] = max(durations.get(key, 0), parse_digits(exec_time))
     return durations
 
 

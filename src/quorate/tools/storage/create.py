@@ -15,6 +15,7 @@ from lxml import etree
 
 from quorate.model.cib.nvpairs import literal_parameters
 from quorate.model.storage_sets import Storage, iscsi_name, storage_of
+from quorate.model.values import parse_digits
 
 from ..commands import agent_actions
 from ..failure import CommandFailed, Exit
@@ -244,7 +245,7 @@ def free_fsid(configuration: etree._Element) -> int:
         for primitive in configuration.iter("primitive")
         if primitive.get("type") == "exportfs"
     ]
-    return max((int(fsid) for fsid in fsids if fsid.isdecimal()), default=0) + 1
+    return max((parse_digits(fsid) for fsid in fsids if fsid.isdecimal()), default=0) + 1
 
 
 def _check_findings(session: Session) -> None:

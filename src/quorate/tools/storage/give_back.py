@@ -17,6 +17,7 @@ from lxml import etree
 from quorate.core.scheduler import WorkingSet, schedule
 from quorate.core.scheduler.working_set import Node
 from quorate.model.ids import SECOND
+from quorate.model.values import parse_digits
 from quorate.tools.monitor.storage_sets import SetLocation, SetState, storage_set_states
 
 from ..backends import Backend
@@ -169,7 +170,7 @@ def expected_pause_ms(ws: WorkingSet, state: SetState) -> int | None:
         for record in entry.iterfind("lrm_rsc_op") if name in names else ():
             exec_time, operation = record.get("exec-time") or "", record.get("operation") or ""
             if operation in MOVE_OPERATIONS and exec_time.isdecimal() and record.get("rc-code") == "0":
-                longest_ms[name, operation] = max(longest_ms.get((name, operation), 0), int(exec_time))
+                longest_ms[name, operation] = max(longest_ms.get((name, operation), 0), parse_digits(exec_time))
     resource = state.storage_set.resource
     start_ms, stop_ms = longest_ms.get((resource, "start")), longest_ms.get((resource, "stop"))
     if start_ms is None and stop_ms is None:

@@ -15,6 +15,7 @@ from collections.abc import Callable, Sequence
 from lxml import etree
 
 from quorate.model.escaping import escape_one_line, escape_xml
+from quorate.model.values import parse_digits
 
 from . import render_sets
 from .kinds import RESOURCE_TAGS, ConfigObject, Element, members
@@ -192,7 +193,9 @@ def _format_topology(element: Element, rendering: RenderOptions) -> tuple[str, l
         else:
             key = f"attr:{level.get('target-attribute')}={level.get('target-value')}"
         index = level.get("index") or "1"
-        targets.setdefault(key, []).append((int(index) if index.isdecimal() else 0, level.get("devices") or ""))
+        targets.setdefault(key, []).append(
+            (parse_digits(index) if index.isdecimal() else 0, level.get("devices") or "")
+        )
     rows = {key: " ".join(devices for _, devices in sorted(levels)) for key, levels in targets.items()}
     if len(rows) > 1 and len(set(rows.values())) == 1 and [f"{name}:" for name in rendering.nodes] == list(rows):
         return next(iter(rows.values())), []

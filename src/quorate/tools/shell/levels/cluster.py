@@ -18,6 +18,7 @@ from quorate.model import python
 from quorate.model.messages import protocol
 from quorate.model.node_names import canonical_name
 from quorate.model.settings import SettingsError
+from quorate.model.values import parse_digits
 from quorate.model.words import in_words
 from quorate.tools.installation.layout import UNIT_NAME, has_systemd
 
@@ -228,7 +229,7 @@ def _config_path(session: Session) -> Path:
 def _wait_for_startup(session: Session, args: list[str]) -> int:
     if len(args) > 1 or (args and not args[0].isdecimal()):
         raise session.usage_error("cluster wait_for_startup [SECONDS]")
-    seconds = int(args[0]) if args else STARTUP_TIMEOUT_SECONDS
+    seconds = parse_digits(args[0]) if args else STARTUP_TIMEOUT_SECONDS
     deadline = time.clock_gettime_ns(time.CLOCK_BOOTTIME) + seconds * 10**9
     while True:
         try:

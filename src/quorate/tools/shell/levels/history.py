@@ -20,6 +20,7 @@ from quorate.model.messages import protocol
 from quorate.model.patterns import lazy_pattern
 from quorate.model.state.fencings import MANUAL_DEVICE
 from quorate.model.time import clamp_to_calendar
+from quorate.model.values import parse_digits
 
 from ...client import raw_settings
 from ...failure import CommandFailed, Exit
@@ -65,7 +66,7 @@ def operation_events(cib: Cib) -> Iterator[HistoryEvent]:
                 reason = f" ({op.get('exit-reason')})" if op.get("exit-reason") else ""
                 result_text = _RESULT_TEXTS.get(code, f"failed with {code}")
                 yield HistoryEvent(
-                    int(at),
+                    parse_digits(at),
                     state.get("uname") or "",
                     f"{task} of {name}{interval_suffix}: {result_text}{reason}{unexpected_suffix}",
                     name,
@@ -140,7 +141,7 @@ def _starts(cib: Cib) -> Iterator[tuple[int, str, str, bool]]:
                 at = op.get("last-rc-change") or ""
                 if op.get("operation") in ("start", "promote") and op.get("rc-code") == "0" and at.isdecimal():
                     announces_address = resource.get("type") in ADDRESS_AGENTS and op.get("operation") == "start"
-                    yield int(at), resource.get("id") or "", state.get("uname") or "", announces_address
+                    yield parse_digits(at), resource.get("id") or "", state.get("uname") or "", announces_address
 
 
 def format_failover(record: protocol.FenceRecord, starts: Iterable[tuple[int, str, str, bool]]) -> list[str]:
@@ -201,7 +202,7 @@ def _transitions(session: Session, args: list[str]) -> int:
     inputs = _inputs(session)
     if not inputs:
         session.info("this node has kept no inputs of the scheduler; the DC has them")
-    for number, path in list(inputs.items())[-(int(args[0]) if args else DEFAULT_TRANSITION_COUNT) :]:
+    for number, path in list(inputs.items())[-(parse_digits(args[0]) if args else DEFAULT_TRANSITION_COUNT) :]:
         timestamp = time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(os.stat(path).st_mtime))
         session.print_text(f"{number:>6}  {timestamp}  {path}")
     return 0
@@ -209,9 +210,9 @@ def _transitions(session: Session, args: list[str]) -> int:
 
 def _input_path(session: Session, number: str) -> str:
     inputs = _inputs(session)
-    if not number.isdecimal() or int(number) not in inputs:
+    if not number.isdecimal() or parse_digits(number) not in inputs:
         raise LanguageError(f"this node has no transition {number}", remedy="`history transitions` lists those it has")
-    return inputs[int(number)]
+    return inputs[parse_digits(number)]
 
 
 def _transition(session: Session, args: list[str]) -> int:
